@@ -105,6 +105,9 @@ impl Candidate {
         self.next_with(heard, if has_waited { &Needs::Majority } else { &Needs::AllForNow })
     }
 
+    /// Returns the first step that applies: enter a chosen charter, wait or exit under rule 4, let
+    /// the members with data go first, or accept the newest proposal. Failing those, the voter with
+    /// the most complete log leads, and the others promise the highest ballot.
     pub(crate) fn next_with(&self, heard: &Statuses, needs: &Needs) -> Step {
         if let Some(charter) = self.chosen(heard) {
             return match charter.urls.contains_key(&self.id) {
@@ -268,7 +271,9 @@ impl Candidate {
         }
     }
 
-    /// The next step of the voter with the most complete log. `peers` includes that voter.
+    /// The next step of the voter with the most complete log. `peers` includes that voter. Once
+    /// enough voters are present, it starts a ballot of its own. Once enough have promised that
+    /// ballot, it proposes the latest charter that one of them has accepted, or else a new one.
     fn lead(&self, peers: &[&Candidate], highest: Ballot, heard: &Statuses, needs: &Needs) -> Step {
         let (last, commit) = (self.origin.position().1, |it: &Data| it.commit_index);
         if let Some(ahead) =

@@ -1,9 +1,12 @@
 //! Decides who owns the data in a `gryadka-etcd` directory, and how to prepare it for a start.
 //!
-//! The server reads the directory into [`Facts`], executes the actions of [`plan`], and repeats both
-//! until one is [`Action::Run`]. The node then has [its own plan](identity::start) for the store.
-//! The member's [`Identity`] is written last, so a crash repeats the rest. Nothing here ever chooses
-//! between two sets of data.
+//! The server reads the directory into [`Facts`], executes the actions of [`plan`], and repeats
+//! both until one is [`Action::Run`]. The node then has [its own plan](identity::start) for the
+//! store. The member's [`Identity`] is written last, so a crash repeats the rest. Nothing here ever
+//! chooses between two sets of data.
+//!
+//! To *guard* a directory is to set etcd's files aside and lock etcd out. A *charter* is the
+//! initial state of a new cluster, on which its members agree (`agreement.rs`).
 
 #[cfg(test)]
 mod tests;
@@ -51,8 +54,9 @@ pub struct Converted {
 /// The contents of a directory. An unreadable file is an error only if it is needed.
 #[derive(Clone)]
 pub struct Facts {
-    /// Whether etcd is locked out, and whether that was interrupted.
+    /// Whether etcd is locked out.
     pub is_guarded: bool,
+    /// Whether locking etcd out was interrupted.
     pub is_half_guarded: bool,
     /// Whether etcd or a restore has left anything that has not been set aside.
     pub has_etcd_files: bool,
@@ -202,7 +206,9 @@ pub fn undo(facts: &Facts, has_served: bool) -> Undo {
     }
 }
 
-/// Decides whose data a directory holds.
+/// Decides whose data a directory holds, by the first file that exists: release 0.3.0's identity,
+/// the current identity, or a bootstrap record. etcd's files count only if this server has neither
+/// served nor promised anything. Otherwise they are a conflict, unless 0.3.0 left them there.
 pub fn owner(facts: &Facts, responses: &Responses) -> Result<Owner, Error> {
     let has_served = facts.has_joined.then_some(true).or(responses.has_served);
     let has_etcd_files = facts.has_etcd_files;

@@ -113,6 +113,9 @@ impl Lookout {
                  and restart this member"
             )
         });
+        // The agreement's step stands, with three exceptions: a call from a foreign cluster
+        // explains or forces a wait, a sign of the member's own cluster prevents a promise or an
+        // accept, and a member that may still be repaired waits instead of exiting.
         match (me.next_with(&self.heard, &needs), start) {
             // A sole member waits for the operator. One with peers bootstraps the cluster that they
             // expect.
