@@ -1,4 +1,6 @@
-//! Reads buckets in key order, holding one path from the root in memory.
+//! Reads the buckets (named B+ trees) of a bbolt file in key order, holding one path from the root
+//! in memory. A tree's *node* is a header, an array of fixed-size *elements*, and their keys and
+//! values.
 //!
 //! Nodes have no checksums, so everything that bbolt guarantees is checked instead: a node names
 //! its own page, its elements lie end to end, and keys ascend. A walk reads no more pages than the
@@ -122,6 +124,8 @@ impl<'a, 'b> Walk<'a, 'b> {
         self.node(id, node, depth)
     }
 
+    /// Checks a node, and visits its keys above `after` (a leaf) or descends into its children (a
+    /// branch). `end` is the offset at which the next element's key must begin.
     fn node(&mut self, id: u64, node: Bytes, depth: usize) -> io::Result<()> {
         let malformed = || invalid(id, "is malformed");
         let Header { kind, count, .. } = Header::parse(&node).ok_or_else(malformed)?;
