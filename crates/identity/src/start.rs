@@ -163,6 +163,7 @@ pub fn plan(facts: &Facts, flags: Flags, response: Response) -> Result<Vec<Actio
         Response::Diverged => fail(Stage::Diverged),
         Response::Readable => fail(record.stage.clone()),
         Response::QuorumConfirmed(cluster) => set_aside(facts, cluster, Restart),
+        // Record the cluster. If this ends a repair, delete its corrupt stores (rule 3).
         Response::Whole { cluster, members, was_admitted } => {
             let mut next = Record {
                 cluster: Some(cluster),
