@@ -164,7 +164,6 @@ impl<'a> SearchState<'a> {
         self.candidates[candidate].operation
     }
 
-    /// Whether the operation's outcome is unknown.
     pub fn is_unknown(&self, candidate: usize) -> bool {
         self.candidates[candidate].observation.is_none()
     }
