@@ -248,12 +248,10 @@ impl Index {
         self.forget(key, before);
     }
 
-    /// The size of the live records in one segment.
     pub fn live_bytes_in(&self, segment: u32) -> u64 {
         self.live_bytes.get(&segment).copied().unwrap_or(0)
     }
 
-    /// The size of all live records.
     pub fn live_bytes(&self) -> u64 {
         self.live_bytes.values().sum()
     }
@@ -276,7 +274,6 @@ impl Index {
         assert_eq!(live_bytes.unwrap_or(0), 0, "segment {segment} holds records");
     }
 
-    /// How many keys a space has.
     pub fn key_count(&self, space: u32) -> usize {
         self.spaces.get(&space).map_or(0, Places::len)
     }

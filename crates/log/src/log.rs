@@ -1,4 +1,8 @@
 //! `Log`, the public handle for reads and commits.
+//!
+//! The log is a key-value store in append-only *segment* files, and a *space* is one of its ordered
+//! maps. *Cleaning* copies a segment's live records, so that the segment can be removed. The
+//! *reserve* is disk space that is kept free for that and for writes that cannot be rejected.
 
 pub mod loader;
 

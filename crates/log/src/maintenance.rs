@@ -116,7 +116,6 @@ pub fn lock(maintenance: &Mutex<Maintenance>) -> MutexGuard<'_, Maintenance> {
 }
 
 impl Maintenance {
-    /// Creates the maintenance state for a log that was just opened.
     pub fn new(
         shared: Arc<Shared>,
         manifest: Manifest,

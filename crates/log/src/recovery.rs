@@ -1,4 +1,6 @@
-//! Recovery, which reads and validates a log's directory. Only `Recovered::mend` writes.
+//! Recovery, which reads and validates a log's directory. Only `Recovered::mend` writes. A *frame*
+//! is one synced write to a segment file, and the *manifest* lists the segments in two alternating
+//! *slots*. A *deletes file* keeps the deletes of a segment that cleaning has removed.
 //!
 //! | finding | interpretation |
 //! |---|---|
@@ -38,7 +40,6 @@ pub struct Recovered {
     pub deletes: BTreeMap<u32, u64>,
     /// Where the newest record of each key is.
     pub index: Index,
-    /// The segments by number.
     pub segments: BTreeMap<u32, Segment>,
     /// The segments that have no index file yet.
     pub unindexed: BTreeMap<u32, Unindexed>,
@@ -52,11 +53,8 @@ pub struct Recovered {
 
 /// A segment that recovery has found.
 pub struct Segment {
-    /// The segment's open file.
     pub file: Arc<dyn File>,
-    /// The result of scanning its frames.
     pub scan: Scan,
-    /// Its disk usage.
     pub sizes: Sizes,
 }
 
@@ -83,7 +81,9 @@ pub enum Reading {
     Full,
 }
 
-/// Reads a log. `None` when there is none, or one that was being created.
+/// Reads a log. `None` when there is none, or one that was being created. It reads the manifest,
+/// sets apart the leftover files, replays the segments, and checks that no frame that the manifest
+/// records as durable is missing.
 pub fn recover(directory: &dyn Directory, reading: Reading) -> Result<Option<Recovered>, Error> {
     let failed = |error| Error::io(directory.path(""), "reading the directory", &error);
     let names = directory.names().map_err(failed)?;
@@ -201,6 +201,7 @@ impl Recovered {
         let Manifest { log_id, segment_bytes, .. } = self.manifest;
         // The frame before the oldest segment is unknown, unless that is the log's first segment.
         let mut before = (self.manifest.first == 1).then(FrameLink::default);
+        // The first segment that is empty or torn. No later segment may hold frames.
         let mut end: Option<u32> = None;
         let mut index = Builder::default();
         for number in self.manifest.segments() {

@@ -8,7 +8,6 @@ use crate::index::Place;
 use crate::planted::Bug;
 use crate::record::{self, Change};
 
-/// The name of the file of a segment.
 pub fn name(segment: u32) -> String {
     format!("{segment:010}.log")
 }

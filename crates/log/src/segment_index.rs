@@ -41,7 +41,6 @@ const NOTE_BYTES: usize = 8;
 /// How much of a file is read at once. It is more than the longest record.
 const READ_BYTES: usize = 128 << 10;
 
-/// The name of the index file of a segment.
 pub fn name(segment: u32) -> String {
     format!("{segment:010}.index")
 }
@@ -250,7 +249,6 @@ impl Writer {
         write_record(&mut self.records, change, place, None);
     }
 
-    /// The size of the records that are not written yet.
     pub fn unwritten_bytes(&self) -> usize {
         self.records.len() - self.written
     }

@@ -65,8 +65,9 @@ pub struct Shared {
     pub wanted_bytes: AtomicU64,
     /// The free space that the latest call of `Log::has_space_for` set aside for its caller.
     pub promised_bytes: AtomicU64,
-    /// Whether the layout is to be upgraded, and whether that is durable.
+    /// Whether an upgrade of the layout was requested.
     pub wants_upgrade: AtomicBool,
+    /// Whether the upgraded layout is durable.
     pub is_upgraded: AtomicBool,
     /// How many writers wait for the lock of background maintenance, to get more space.
     pub blocked_writers: AtomicUsize,
@@ -99,9 +100,9 @@ pub struct State {
     pub throttle: Throttle,
     /// The number of marks (periodic updates of the manifest) since the last commit.
     pub idle_marks: u8,
-    /// The number of marks since writers were last busy, and the bytes committed since the last
-    /// mark.
+    /// The number of marks since writers were last busy.
     pub quiet_marks: u8,
+    /// The bytes committed since the last mark.
     pub committed_bytes: u64,
     /// Thorough cleaning was requested, for the segments up to this one.
     pub cleans_upto: Option<u32>,

@@ -37,7 +37,6 @@ struct Disk {
     is_forgotten: bool,
     /// The limit on the total size of all files.
     capacity_bytes: Option<usize>,
-    /// The total bytes written to all files.
     written_bytes: usize,
 }
 

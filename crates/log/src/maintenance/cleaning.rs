@@ -1,5 +1,7 @@
-//! Cleaning: the live records of a segment are written again at the end of the log, and once
-//! they are durable there the segment is removed.
+//! Cleaning: the live records of a segment are written again at the end of the log, and once they
+//! are durable there the segment is removed. Each call of `clean` does one bounded step: it
+//! searches for live records, moves them, waits for older read views to end, saves the segment's
+//! deletes, or removes the segment.
 
 use std::sync::atomic::Ordering;
 use std::vec::IntoIter;

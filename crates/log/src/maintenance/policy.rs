@@ -1,4 +1,6 @@
-//! Decides when to clean, and which segment. It does no I/O.
+//! Decides when to *clean* (copy a segment's live records and remove it), and which segment. It
+//! does no I/O. A *sealed* segment takes no more writes. Cleaning any but the oldest leaves a
+//! *deletes file*, because its deletes may still cancel puts in older segments.
 //!
 //! The segment that is cheapest to copy goes first, so cold data stays where it is (the greedy
 //! policy of Rosenblum and Ousterhout, *The Design and Implementation of a Log-Structured File
@@ -64,7 +66,9 @@ pub struct Census {
 }
 
 impl Census {
-    /// The segment to clean now.
+    /// The segment to clean now, among those whose copies fit on the disk. If garbage or a lack of
+    /// space makes cleaning due, it is the cheapest or the oldest. Otherwise it is the emptiest of
+    /// those that thorough cleaning covers.
     pub fn choose(&self) -> Option<u32> {
         let oldest = self.sealed.first()?;
         let candidates = if self.is_upgraded { &self.sealed[..] } else { &self.sealed[..1] };
