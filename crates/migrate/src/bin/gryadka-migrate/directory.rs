@@ -1,4 +1,4 @@
-//! Migrates a node's data directory.
+//! Migrates a node's store and `configuration.json` from the first release, 900dea8.
 //!
 //! The new store is built in `store.migrating`, and nodes do not start while that exists.
 //! Then `store` becomes `store.900dea8` and the new store takes its place. An interrupted run
@@ -41,6 +41,8 @@ pub fn migrate_store(
     Ok(())
 }
 
+/// Converts the old store, which is `store`, or `store.900dea8` if a run was interrupted between
+/// its two renames. An old store has a `keyspaces` directory, and a new one has a `manifest`.
 fn replace_store(
     data_dir: &Path,
     snapshots: Option<&Path>,

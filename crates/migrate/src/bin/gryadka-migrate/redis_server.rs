@@ -26,6 +26,7 @@ use crate::error::{Context, Result};
 /// Registers per transaction; each may hold about 1 MiB.
 const PAGE_KEYS: usize = 64;
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// The name of the Redis hash with the acceptor's metadata, such as its epoch and configuration.
 const STANDING: &str = "standing";
 const MIGRATING: &str = "migrating";
 const CONCURRENT_CHANGE: &str =
@@ -118,6 +119,7 @@ impl Server {
         let mut writes = pipe();
         writes.cmd("HSET").arg(&kept).arg(fields);
         writes.cmd("HSET").arg(self.live(STANDING)).arg((MIGRATING, "yes"));
+        // An acceptor rejects proposers below its age, so the highest age locks them all out.
         writes.arg("age").arg(digits(u64::MAX));
         writes.arg("collected").arg(encode(&CollectedKeys::default()));
         self.commit(&mut writes)
