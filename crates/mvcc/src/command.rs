@@ -1,4 +1,7 @@
-//! Commands, their stored form, and their results.
+//! A `Command` changes the v3 keyspace, a `Proposal` is its validated encoding for the Raft log,
+//! and an `Output` is its result. The encoding may start with extra protobuf fields, in this order:
+//! the *principal* (the user who sent it), a *tag* by which its proposer recognizes it, and
+//! `OVERSIZED`.
 
 use bytes::Bytes;
 use etcd_proto::request_op::Request;

@@ -1,9 +1,9 @@
 //! Past events, for watchers that lag.
 //!
-//! There are two ways to find the changes of a range. The rows are in order, but include all other
-//! keys. The index has only the range, but every key in it must be visited for each page. Both
-//! searches advance in turn and the first to finish wins, so a page costs about as much as the
-//! cheaper one.
+//! There are two ways to find the changes of a range. The *rows* (the stored changes) are in order,
+//! but include all other keys. The in-memory index has only the range, but every key in it must be
+//! visited for each page. Both searches advance in turn and the first to finish wins, so a page
+//! costs about as much as the cheaper one.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -47,7 +47,6 @@ pub struct Found {
 }
 
 impl Found {
-    /// The memory used by this result.
     pub fn size_bytes(&self) -> usize {
         self.changes.iter().map(|change| size_of_val(change) + change.0.len()).sum()
     }

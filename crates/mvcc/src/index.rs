@@ -264,7 +264,6 @@ impl Scan<'_> {
         self.next.as_ref().map(|key| Span::new(key, self.span.end))
     }
 
-    /// Whether the last chunk has been visited.
     pub fn is_done(&self) -> bool {
         self.next.is_none()
     }

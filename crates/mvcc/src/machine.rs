@@ -55,9 +55,9 @@ pub struct Status {
 }
 
 impl Status {
-    /// Corrects `revision`, computed as the current revision minus a number to keep, for the
-    /// revisions that `Command::Floor` skipped. The result may be too low while that span includes
-    /// such a gap.
+    /// Takes a `revision` that was computed as the current revision minus a number of revisions to
+    /// keep, and lowers it so that those which `Command::Floor` skipped do not count as kept. The
+    /// result may be too low while the kept revisions include such a gap.
     #[doc(hidden)]
     pub fn discount_skipped(&self, revision: i64) -> i64 {
         let pending = (self.floor - self.revision).max(0);

@@ -1,4 +1,6 @@
-//! Reading versions and ranges within a budget.
+//! Reads ranges and builds watch events for one request. Its *budget* limits both the size of the
+//! response and the work of scanning, in bytes. The index in memory finds each key's version, and
+//! the stored *rows* hold the values. A `Position` is a revision and a change's number within it.
 
 use bytes::Bytes;
 use etcd_proto::event::EventType;
