@@ -273,6 +273,9 @@ impl Search<'_> {
         Ok(())
     }
 
+    /// Walks back through windows of revisions. A window that reaches `WINDOW_ROWS` rows lacks its
+    /// newest ones, so it is retried with one revision, which is then read in parts. Otherwise the
+    /// next window is sized to be half full, and skips the revisions without rows.
     fn walk_rows(&mut self) -> Result<(), Stop> {
         // How many revisions the next window has. It is 1 within a revision.
         let mut width = 1;
@@ -367,7 +370,9 @@ impl Search<'_> {
         }
     }
 
-    /// Adds the deletion at the cursor. Chunks entirely within the range are counted, not scanned.
+    /// Adds the range deletion at the cursor. The index holds its keys in chunks, called parts.
+    /// Once no more keys are listed, a full part that lies within the queried range is only
+    /// counted.
     fn add_range_deletion(&mut self) -> Result<(), Stop> {
         let parts = self.index.read().range_deletions.get(&self.at.position()).cloned();
         let (parts, span) = (parts.unwrap_or_default(), self.query.range.span());

@@ -132,6 +132,8 @@ impl Step {
         self.examined += 1;
         while let Some(versions) = index.versions(key) {
             let latest = versions.latest;
+            // A put is obsolete if the key changed again at or before `revision`. A tombstone is
+            // obsolete if it is older than `revision`.
             let (mut oldest, successor) = versions.oldest();
             let successor = successor.filter(|it| it.position.revision <= revision);
             let horizon = revision + i64::from(drops_deletes && !oldest.is_live());

@@ -43,7 +43,7 @@ pub trait Rows {
     /// The value of a row. It fails only with a [`storage_error`].
     fn get(&self, row: &[u8]) -> Result<Option<Bytes>, Error>;
 
-    /// The values of rows, which are best given in order. They may share their memory.
+    /// The values of several rows, which may share one buffer. Sorted rows are read fastest.
     fn get_many(&self, rows: &[&[u8]]) -> Result<Vec<Option<Bytes>>, Error> {
         rows.iter().map(|row| self.get(row)).collect()
     }

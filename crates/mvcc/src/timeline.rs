@@ -1,4 +1,7 @@
 //! The readable history as etcd stores it: one record per changed key, in the order of revisions.
+//!
+//! A `Timeline` exports it in two parts: the older versions that were still live at the compacted
+//! revision, and then every change from that revision on.
 
 use bytes::Bytes;
 use etcd_proto::{Error, KeyValue};
@@ -77,7 +80,8 @@ impl Timeline<'_> {
         })
     }
 
-    /// The rows at [`Timeline::kept`]. They mostly follow one another, which saves a search.
+    /// The rows at the positions of [`Timeline::kept`]. They are mostly adjacent, so each is first
+    /// sought among the `NEAR_ROWS` rows after the previous one.
     fn kept_rows(&self) -> impl Iterator<Item = Result<HistoryRow, Error>> {
         let (rows, end) = (self.reader.query().rows, Position::start_of(self.compacted));
         let (mut following, mut last) = (history(rows, Position::default()..end), None);
@@ -96,7 +100,9 @@ impl Timeline<'_> {
     }
 
     /// The positions of the older versions that the compaction kept. They are ordered by
-    /// `mod_revision`, which for an imported key is not the revision of its position.
+    /// `mod_revision`, which for an imported key is not the revision of its position. To bound the
+    /// memory, each scan of the index collects only the next batch: the positions above `after` and
+    /// below `limit`.
     fn kept(&self) -> impl Iterator<Item = Position> {
         let (index, compacted) = (self.reader.query().index, self.compacted);
         let (mut after, mut is_done) = (None, compacted <= 0);

@@ -1,4 +1,5 @@
-//! Checks that need no state, in etcd's order: clients see the first error only.
+//! Validates v3 requests without reading any state, and classifies transactions, for example as
+//! read-only. The checks run in etcd's order, because clients see only the first error.
 
 use std::collections::{BTreeMap, BTreeSet};
 

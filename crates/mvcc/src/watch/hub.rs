@@ -1,4 +1,6 @@
-//! Routes changes and requests to streams, and serves the streams in turn.
+//! `Hub` routes a store's changes and clients' requests to watch streams, and serves the streams in
+//! turn. The caller feeds it with `publish` and `request`, reports with `demand` that a client has
+//! room, and takes the responses from `next_delivery`.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,4 +1,7 @@
 //! The watchers of one stream, and the order of its responses.
+//!
+//! A watcher is *idle* if it has every event, *pending* if its next events are in its group's
+//! buffer (`groups.rs`), and *lagging* if it must read them from the store with a `Fetch`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -236,6 +239,9 @@ impl Stream {
         self.pending.is_empty() && self.lagging() == 0
     }
 
+    /// Takes the next responses. While a revision is `split`, only that watcher advances. Otherwise
+    /// it serves the pending watchers, then a progress request, and starts a lagging watcher's
+    /// read.
     pub fn deliver(&mut self, shared: &mut Shared) -> Delivery {
         if let Some((id, rest)) = self.split.clone() {
             let fetch = self.has_work().then(|| self.fetch(id, rest.position.revision, shared));
