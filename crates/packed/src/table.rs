@@ -1,4 +1,5 @@
-//! An ordered table of records of numbers.
+//! An ordered table of records of numbers. It is a B-tree of *leaves*, each of which packs a run of
+//! consecutive records.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
