@@ -149,6 +149,8 @@ impl Table {
         Ok(())
     }
 
+    /// Runs the HTTP workloads once on a new cluster. CASPaxos on Redis runs only the increments,
+    /// and etcd v3 only the reads. Only Raft runs stale reads, and only gryadka the hot keys.
     async fn measure_round(
         &mut self,
         subject: Subject,

@@ -1,5 +1,6 @@
-//! Pairs invocations with completions. Anything that could change the verdict is either
-//! interpreted or rejected.
+//! Builds a `History` from the events of a Jepsen history, which are EDN maps, by pairing each
+//! process's invocation with its completion. Anything that could change the checker's verdict is
+//! either interpreted or rejected.
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::{Discriminant, discriminant};
@@ -76,6 +77,8 @@ impl Reading {
         self.interpret(&map).map_err(|why| invalid(why, &map))
     }
 
+    /// Handles one event. `:invoke` opens an operation. A completion must match it, and ends it
+    /// with a result (`:ok`), without effect (`:fail`) or with an unknown outcome (`:info`).
     fn interpret(&mut self, map: &Form) -> Result<(), Invalid> {
         let process = field(map, "process").ok_or("missing :process")?;
         if !matches!(process, Edn::Int(_) | Edn::Str(_) | Edn::Key(_) | Edn::Symbol(_)) {
@@ -93,6 +96,7 @@ impl Reading {
         if event.f != invocation.event.f {
             return Err(":f differs from the invocation");
         }
+        // A completion may omit the key, unless it returns a value in a `[key value]` pair.
         let needs_key =
             kind == "ok" && matches!(&*event.f, "read" | "incr") && !invocation.has_key_field;
         if (needs_key || event.key.is_some()) && event.key != invocation.event.key {

@@ -162,6 +162,7 @@ async fn outcome(
     Ok(Outcome { succeeded: latencies.len() as u64, failed: *failed, elapsed, median, p99 })
 }
 
+/// Drives one connection in an open loop: a call starts at each arrival, if there is room for it.
 async fn run_open(
     url: &str,
     mut arrivals: Arrivals,
