@@ -110,6 +110,8 @@ impl Failover {
         }
     }
 
+    /// Campaigns repeatedly while the leader is disconnected. Each other follower with a lower ID
+    /// goes one `turn` earlier, and a `round` is one turn for every follower.
     async fn campaign_while_disconnected(&self, prepare_campaign: &impl AsyncFn() -> bool) {
         let is_disconnected =
             |vote: &Vote| self.connections.is_disconnected(vote.leader_id.voted_for);
@@ -126,8 +128,9 @@ impl Failover {
             _ => Duration::ZERO,
         };
         pause += turn * rivals().filter(|id| **id < me).count() as u32;
-        // Precedence defers only to lower IDs. A late member that has granted a pre-vote to a higher
-        // ID would split the vote, which takes a second to resolve.
+        // A member that has just granted a pre-vote must not campaign: it would split the vote,
+        // which takes a second to resolve. `Precedence` prevents that only if the rival has a lower
+        // ID.
         let has_granted = || {
             lock(&self.memory).pre_voted_at.is_some_and(|at| at.elapsed() < turn * DEFERRED_TURNS)
         };

@@ -1,4 +1,7 @@
-//! The messages between replicas. A `Message` carries a `Call`, and its response is a `Reply`.
+//! The messages between replicas. A `Message` carries a `Call`, and its response is a `Reply`. A
+//! *nonce* is a random number that identifies a member's store, and a *generation* is a version of
+//! that store, by which an outdated copy is detected. Section numbers (§) refer to the Raft paper,
+//! unless they name the dissertation.
 
 mod raft_rpcs;
 

@@ -233,7 +233,10 @@ impl Replica {
             && roster.urls.get(&id).is_some_and(is_at_url)
     }
 
-    /// Joins the cluster, and then runs the background maintenance.
+    /// Finds this replica's cluster, and waits until it may participate. Then, at each tick, it
+    /// stops the replica if that has failed or was removed, advances membership changes as the
+    /// leader or checks its own membership if no leader is heard, compacts the Raft log, and
+    /// publishes this member's profile until that is recorded.
     async fn tend(self) {
         if !self.belong().await {
             return;

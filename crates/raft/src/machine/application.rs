@@ -1,5 +1,8 @@
 //! Applies committed entries to the keys and the membership. An `Application` runs the commands of
 //! several entries in memory, and returns their changes for the store to write in one commit.
+//!
+//! A command is *awaited* if a client of this replica waits for its output. Other commands return
+//! none, so a plain set need not read the old record.
 
 use std::sync::Arc;
 

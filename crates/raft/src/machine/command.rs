@@ -1,8 +1,9 @@
 //! The interface between Raft and the state machines that it replicates.
 //!
-//! Raft batches, forwards and orders [`Command`]s, and leaves their meaning to the state
-//! machines. It inspects a command only to decide how to carry it: for example its size, the
-//! feature level it needs, and whether it may use a full disk's reserve (`serving/reserve.rs`).
+//! Raft batches, forwards and orders [`Command`]s, and leaves their meaning to the state machines.
+//! It inspects a command only to decide how to carry it: for example its size, the feature level it
+//! needs, and whether it may use a full disk's reserve (`serving/reserve.rs`). The *feature level*
+//! is a cluster-wide number that is raised once all members can use a release's new formats.
 //!
 //! A state machine is a pure crate that reaches its rows through traits, which `transaction`
 //! implements for writes and `reading` for reads. It can rely on this:

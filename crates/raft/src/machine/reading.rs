@@ -141,6 +141,8 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Lists the stored directories under `prefix`, and then the keys. Unless `recursive`, the keys
+    /// are read from the gaps between the subdirectories, whose prefixes are in `skipped`.
     fn list(&self, prefix: &str, recursive: bool) -> Result<Vec<Node>, Refusal> {
         let (mut nodes, mut bytes) = (Vec::new(), [0; 2]);
         let max_bytes = self.state.disk().ledger().largest_listing_bytes();

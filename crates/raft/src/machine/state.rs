@@ -66,8 +66,9 @@ pub struct Expiry {
 struct Visible {
     summary: Summary,
     expiry: Expiry,
-    /// A view that matches `summary`, set during a commit that does more than put records. Without
-    /// it, readers may see records that are newer than the summary, and report their index.
+    /// A view of the disk that matches `summary`. Readers use it during a commit that does more
+    /// than put records. Other commits need none: a reader may then see a record that is newer than
+    /// the summary, but it reports that record's index.
     isolated: Option<Arc<DiskView>>,
     is_being_replaced: bool,
     catch_up_limits: CatchUpLimits,

@@ -1,4 +1,8 @@
 //! `Transaction`: the rows as the commands of one commit see them, with their unwritten changes.
+//!
+//! It implements the storage traits of the v2 tree (`Nodes`, `NodesMut`). A read tries the changes,
+//! then the in-memory copies (`Resident`), then the disk. A *record* is a key's row, a *lease* is a
+//! TTL, and a *sweep* removes the rows of a deleted directory after the commit.
 
 use std::collections::BTreeMap;
 
@@ -278,7 +282,8 @@ impl NodesMut for Transaction<'_> {
     }
 
     fn retire_requests(&mut self, key: &Key) -> Result<(), StoreError> {
-        // A key in a cleared range counts as live here. `Sweep::run` gives it a slot later.
+        // An absent key's request table takes a slot in a ring, which bounds the number of such
+        // tables. A key in a cleared range counts as live here, and gets its slot in `Sweep::run`.
         let is_live = |other: &Key| match self.records.get(other) {
             Some(changed) => Ok(changed.record.is_live()),
             None => Ok(record(self.disk, self.state_number, other)?.is_live()),

@@ -102,7 +102,9 @@ impl Replica {
             let others = members.nodes().map(|(id, _)| *id).filter(|id| *id != self.settings.id);
             let (mut aware, silent): (BTreeSet<ReplicaId>, BTreeSet<ReplicaId>) =
                 others.partition(|id| noted.get(id) == Some(&own));
-            // Check again once if a peer started between the history check and the announcement.
+            // `aware` members have recorded this generation. If one started too late for
+            // `check_start`, check again once. Those whose history contradicts this replica's do
+            // not count.
             let is_checked = checked.all.is_empty() || aware.is_subset(&checked.all);
             if !is_checked && !std::mem::replace(&mut has_checked_again, true) {
                 continue;
@@ -189,6 +191,8 @@ impl Replica {
                 Ok(Reply::Announced { known, members: newest }) => {
                     self.hear(newest);
                     let of_this = known.get(&me).copied().unwrap_or_default();
+                    // The peer has recorded this generation, or knows one that this store does not
+                    // continue. Then the store is stale, unless the peer may be on a fork itself.
                     if of_this == own || self.is_let_in_anyway() {
                         noted.insert(id, own);
                     } else if !self.generation().continues(of_this) {
@@ -229,7 +233,8 @@ impl Replica {
         from: ReplicaId,
         Announcement { generation, members }: Announcement,
     ) -> Result<Reply, String> {
-        // The query's timeout is short, because the caller proceeds without a late response.
+        // Reject a sender that looks stale if this replica may be the one on a fork (`may_refute`).
+        // The query's timeout is short, because the sender proceeds without a late response.
         if !generation.continues(self.generations().of(from))
             && !Box::pin(self.report(from)).await.has_served
             && let Some((own, other)) =

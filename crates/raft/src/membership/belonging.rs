@@ -172,7 +172,8 @@ impl Replica {
         lock(&self.log).nonce
     }
 
-    /// Records the evidence in a rejected call that names a cluster.
+    /// Learns from a rejected call that names a cluster: that the cluster exists and, from an
+    /// announcement, who its members are. A cluster already found to be unrelated is ignored.
     pub(crate) fn note_caller(&self, from: ReplicaId, cluster: ClusterId, call: &Call) {
         if self.options.awaits_restore
             || self.discovery.foreign(Instant::now()) == Some(cluster)

@@ -266,9 +266,10 @@ impl Replica {
             .count()
     }
 
-    /// Changes an address. A member that checks its address must be running to receive the entry,
-    /// because before release 0.6.0 it looks only at its own log. The others must be a quorum until
-    /// it has moved.
+    /// Changes a member's address. The other voters must form a quorum until it has moved. Unless
+    /// `ignores_address` is set, the member must also be running to receive the entry: it does not
+    /// start at an address that differs from the known one, and before release 0.6.0 it looks for
+    /// that only in its own log.
     async fn update(
         &self,
         id: ReplicaId,
@@ -307,7 +308,8 @@ impl Replica {
         // The change itself commits, because their leader keeps an address until a call fails.
         let is_pair = self.options.ignores_address && voters == 2 && rest.len() == 1;
         let needed = if is_pair { membership.voter_ids().collect() } else { rest };
-        // A member that has just been given a new URL still gets entries at the previous one.
+        // A member that has just been given a new URL still gets entries at the previous one, so it
+        // looks alive even if it has yet to move. Hence the members are also probed at their URLs.
         if !needed.is_empty()
             && (self.count_alive(&needed, deadline).await <= voters / 2
                 || voters > 2 && self.count_at_their_urls(&needed).await <= voters / 2)

@@ -229,6 +229,9 @@ impl Policy {
         best.filter(|id| lasted >= self.failures(*id).delay(now).max(notice))
     }
 
+    /// Hands over to a fit successor if the leader's disk has stayed slow, or else if the successor
+    /// has had a higher priority for long enough. Otherwise it asks for a measurement if a voter
+    /// with a higher priority is unfit only because its append time is slow or unknown.
     fn advise_by_fitness(&mut self, now: Instant, voters: &Voters<'_>) -> Advice {
         let leader = &voters.leader;
         let successor = voters.successor().filter(|it| it.priority > 0 && voters.is_fit(it));

@@ -1,6 +1,8 @@
 //! Starts transfers of leadership: on request, before a leader stops, and to a better member.
 //! `Placement` collects each voter's priority, latency and connectivity for `policy.rs`, and runs
-//! the transfer with `handover.rs`. To *pin* a leader is to record that an operator chose it.
+//! the transfer with `handover.rs`. To *pin* a leader is to record that an operator chose it. A
+//! follower's *standing* is what it reports to its leader: its priority, and the number of voters
+//! with which it lacks two-way contact (`unreached`).
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -214,7 +216,8 @@ impl Placement {
 
     /// Sends this follower's `Standing` to the leader, if due. A corrupt member reports priority 0.
     pub fn report_standing(&self, now: Instant, leader: ReplicaId, is_damaged: bool) {
-        // At this distance, a leader's heartbeats are acknowledged too rarely to count as contact.
+        // If the round trip to a majority takes half an election timeout, this member's heartbeats
+        // would be acknowledged too rarely for it to lead. So it reports all voters as unreached.
         let is_remote = self.quorum_round_trip() >= self.election_timeout / 2;
         let unreached = self.consensus.with_membership(|it| match is_remote {
             true => peer_count(it),
@@ -277,6 +280,8 @@ impl Placement {
         let follower = |id| {
             let matched = replication.get(&id).copied().flatten().map(|it| it.index);
             let Standing { priority, unreached } = preferences.standing_of(now, id);
+            // To judge `needs_leader`, assume that the follower cannot reach the remote voters.
+            // Without reports, assume that it misses as many voters as this leader does.
             let assumed = if has_reports { remote } else { own_unreached };
             let needs_leader = needs_leader(membership, me, unreached.max(assumed));
             // A follower that is far from a majority reports all voters as unreached. Ignore that,

@@ -108,8 +108,9 @@ pub enum StoredDoubt {
 }
 
 impl StoredDoubt {
-    /// Returns the reason, if any, to distrust a store that has just been opened. `has_admission`
-    /// says that the log has the entry that admitted the store.
+    /// Returns the reason, if any, to distrust a store that has just been opened. `is_torn` says
+    /// that the store may lack its last writes, which counts only with `heeds_tails`.
+    /// `has_admission` says that the log has the entry that admitted the store.
     pub fn at_start(
         stored: Option<StoredDoubt>,
         (is_torn, has_admission): (bool, bool),

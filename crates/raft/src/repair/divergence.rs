@@ -93,6 +93,8 @@ impl Replica {
             return Ok(());
         };
         let has_others_url = roster.urls.iter().any(|(id, url)| *id != me && url == given);
+        // Pass if this process responded there, or if nobody did and the flags agree with the URL.
+        // If they differ, wait; then pass unless they name another member's URL. Otherwise stop.
         match at_url {
             _ if ShortcutBug::TrustsDirectory.is_planted() => return Ok(()),
             Some(there) if there.life == self.settings.seed => return Ok(()),
@@ -187,6 +189,7 @@ impl Replica {
         }
     }
 
+    /// Stops this replica if it bootstrapped `own` by mistake while it was a member of `other`.
     async fn stop_if_second(&self, own: ClusterId, other: ClusterId, members: &StoredMembership) {
         let (me, present, listed) = (self.settings.id, self.state.members(), members.membership());
         let is_meant = listed

@@ -73,7 +73,9 @@ impl Replica {
         !self.peers.has_ended()
     }
 
-    /// Makes one attempt to let this replica rejoin. The error says what it is waiting for.
+    /// Makes one attempt to let this replica rejoin. The error says what it is waiting for. A torn
+    /// or stale store first tries to resume, unless that would overwrite entries of its own. In all
+    /// other cases the replica asks a leader for admission.
     pub(crate) async fn try_fence(&self) -> Result<(), String> {
         let Condition::Fenced(doubt) = self.repair.condition() else { return Ok(()) };
         let what = doubt.describe();
@@ -126,6 +128,9 @@ impl Replica {
         admitted.map_err(|why| waits([reasons, vec![why]].concat().join("; ")))
     }
 
+    /// Asks the leader, through `helper`, to permit the repair. A stale or corrupt store is then
+    /// set aside. A new or torn one is admitted by a log entry, unless another store has replaced
+    /// it.
     async fn seek_admission(
         &self,
         cluster: ClusterId,

@@ -109,6 +109,8 @@ impl Replica {
         ShortcutBug::CountsOldVote.is_planted() && self.metrics().state.is_leader()
     }
 
+    /// Serves a call on the leader. `Confirm` and `Admit` need the member's turn to be repaired.
+    /// `Confirm` then only responds, whereas `Admit` and `Compare` are appended to the Raft log.
     async fn lead_repair(&self, call: RepairCall, deadline: Instant) -> Result<Served, NotLeader> {
         let failed = |why: String| Ok(Err(Refusal::Failed(why)));
         let counts_old_vote = self.counts_old_vote();

@@ -131,7 +131,7 @@ pub struct Report {
     pub(crate) takes_part: bool,
     /// Whether a scrub has found corruption, or may be about to.
     pub(crate) is_suspect: bool,
-    /// A random number that identifies this run of its process (its incarnation).
+    /// The run ID: a random number that identifies this run of the member's process.
     pub(crate) life: u64,
     /// Whether the member's log has changed since its process started.
     pub(crate) has_served: bool,
@@ -179,6 +179,12 @@ pub struct Resumption {
 }
 
 /// Decides whether a member with a torn or stale store may resume. `reports` include its own.
+///
+/// All voters must have reported. A store is *kept* if it is intact or only torn. A member with
+/// such a store resumes if a quorum has lost nothing. Without that quorum, the members resume from
+/// their copies, provided that no store is new or corrupt, no log has changed since its process
+/// started, and all share one history. A member also follows the others if they have already
+/// resumed from copies with it.
 pub fn resumption(me: ReplicaId, roster: &Roster, reports: &Reports) -> Result<Resumption, String> {
     // A member that is still starting may turn out to be stale.
     let report = |id: &ReplicaId| reports.get(id).filter(|it| it.takes_part || it.doubt.is_some());

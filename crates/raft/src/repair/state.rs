@@ -1,4 +1,6 @@
-//! Everything that a running replica remembers about repairs, behind one lock.
+//! Everything that a running replica remembers about repairs, behind one lock: the condition of its
+//! own store (`condition.rs`), its checksum scans (*scrubs*), which follower may be repaired now
+//! (`turns.rs`), and how its history and state compare with those of its peers.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -51,14 +53,15 @@ struct Memory {
     roster: Roster,
     /// The cluster of `roster`. A replica without a cluster may query several in turn.
     roster_cluster: Option<ClusterId>,
-    /// The incarnations (`Report::life`) of the members with which this one resumed from copies.
+    /// The run IDs (`Report::life`) of the members with which this one resumed from copies.
     resumed_with: BTreeSet<u64>,
     scrubs: Scrubs,
     turn: Turn,
     /// The run ID (`Report::life`) of the leader that this replica has asked to scrub its store.
     asked_to_scrub: Option<u64>,
     handed_over_at: Option<Instant>,
-    /// The limits on elections after this start, and when the minimum for candidates' logs expires.
+    /// The limits on the first elections after this start (see `history.rs`).
+    /// The `Instant` is when a candidate's log no longer has to reach `FirstElection::floor`.
     first_election: Option<(FirstElection, Instant)>,
     suspicions: Suspicions,
     /// The index of the latest digest of its state, and that digest.

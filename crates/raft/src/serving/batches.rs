@@ -103,7 +103,10 @@ impl Replica {
         })
     }
 
-    /// Offers commands to one leader after another, until each has an outcome or time is up.
+    /// Offers commands to one leader after another, until each has an outcome or time is up. An
+    /// `Ok` attempt is final, even if it holds an error for the client. An `Err` attempt is
+    /// retried. Once an attempt may have taken effect, every error is reported as an unknown
+    /// outcome.
     async fn commit_all(
         &self,
         commands: &[Command],

@@ -133,7 +133,9 @@ impl Replica {
         })
     }
 
-    /// Checks that a quorum responds to this leader, and that its disk completes writes.
+    /// Checks that a quorum responds to this leader, and that its disk completes writes. Without
+    /// acknowledgements the quorum `is_lost`. The leader also withholds heartbeats (`is_silent`) if
+    /// no quorum responds to its probes either, or if its disk hangs.
     fn check_responses(&self, now: Instant, metrics: &Metrics, looks: &mut Looks) {
         if is_planted(self.settings.bug, Bug::HeartbeatsWithoutQuorum) {
             return;
@@ -210,7 +212,8 @@ impl Replica {
         }
     }
 
-    /// Checks that a quorum can call this replica, and that it has space.
+    /// Checks that a quorum can call this replica, and that it has space. If not, and another voter
+    /// can lead, it lets the others campaign first, and hands over if it leads.
     async fn check_callable(&self, now: Instant, metrics: &Metrics, looks: &mut Looks) {
         if is_planted(self.settings.bug, Bug::LeadsUnreachable) {
             return;

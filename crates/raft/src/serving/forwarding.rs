@@ -74,7 +74,9 @@ impl Drop for WriteIds<'_> {
 }
 
 impl Replica {
-    /// Sends commands to the leader, then waits until local reads show their effects.
+    /// Sends commands to the leader, then waits until local reads show their effects. If the
+    /// commands carry write IDs, a missing reply is resolved from the Raft log. Without IDs the
+    /// outcome stays unknown, and only keep-alives may be sent again.
     pub(super) async fn forward_all(
         &self,
         leader: ReplicaId,

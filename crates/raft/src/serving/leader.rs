@@ -1,4 +1,8 @@
 //! The leader's write path: it queues commands, appends them in entries and returns the results.
+//!
+//! `write` checks a command against the feature level and the free space. Renewals of leases and
+//! TTLs have their own queue, so that they do not wait behind other commands. One task per queue
+//! groups the waiting commands, and `append` turns each group into one entry.
 
 use std::collections::BTreeSet;
 use std::iter::repeat;
@@ -62,6 +66,8 @@ impl Replica {
         } else {
             WriteQueue::Commands
         };
+        // Below level 3, applying an entry does not check whether a restore blocks clients. So the
+        // leader checks that itself, both before and after the write.
         let unchecked = (self.state.feature_level() < LEVEL_3).then(|| command.clone());
         let hold = || unchecked.as_ref().and_then(|command| self.check_hold(command).err());
         if let Some(why) = hold() {
@@ -183,7 +189,9 @@ impl Replica {
         }
     }
 
-    /// Appends one entry and responds to its writers. Returns how many commands it has applied.
+    /// Appends one entry and responds to its writers. Returns how many commands it has applied. The
+    /// entry may begin with a timestamp for the v3 history, and ends with the IDs of any forwarded
+    /// writes (`Receipts`).
     async fn append(&self, mut group: Vec<WaitingWrite>) -> usize {
         self.thrifty.note_queued(false);
         let _in_flight = self.placement.handover.admit_entry().await;

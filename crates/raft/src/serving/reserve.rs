@@ -292,6 +292,8 @@ impl Replica {
     }
 
     /// Whether this follower has the disk space and memory to accept the entries of a message.
+    /// `Account::admit` decides. A full follower accepts more if the leader has no quorum without
+    /// it, unless the entries that are already committed (`backlog`) would exhaust its memory.
     pub(super) fn has_room_for(&self, rpc: &AppendRequest, account: &Account) -> bool {
         // Only a follower that rejects some entries needs to look at them.
         if !rejects_entries(account) {

@@ -1,4 +1,6 @@
 //! Serves the calls of other replicas, and sends calls to the leader, which may be this replica.
+//! Start at `answer` for the first, and at `at_leader` for the second. A *publication* is a
+//! member's nonce, name and client URLs, which the leader records in the Raft log.
 
 use std::time::Duration;
 

@@ -181,6 +181,8 @@ impl Store {
     }
 
     /// As [`Store::run`], but leaves the last sync to the caller. Returns whether one is needed.
+    /// Jobs that write add to a `Group`, and get their responses after its sync. `Read` and
+    /// `Install` sync the group first, whereas `Apply` only passes its writes to the disk.
     #[doc(hidden)]
     pub fn stage_jobs(&mut self, jobs: Vec<Job>) -> Result<bool, StoreError> {
         let mut group = Group::default();

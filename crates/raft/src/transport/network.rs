@@ -209,8 +209,8 @@ impl Way {
         let call = Call::Append(rpc);
         let bytes = call.size_bytes();
         thrifty.note_sent(&append);
-        // Without the round trips, no entry reaches a follower that is a second away. The scene
-        // `proxies` of the campaign `links` shows that.
+        // The timeout includes two round trips, or every message to a follower that is a second
+        // away would time out. The scene `proxies` of the long-running test `links` shows that.
         let round_trip = self.network.quorum.reachability.distance(self.to);
         let timeout = lock(&self.sizing).timeout(began, bytes) + 2 * round_trip;
         let response = self.append(call, timeout).await;

@@ -64,14 +64,15 @@ struct Transfer<'a> {
     sender: Sender<'a>,
     vote: Vote,
     meta: SnapshotMeta,
-    /// It is `None` once it has taken too much memory.
+    /// Encodes the view as snapshot bytes. It is `None` once the view has taken too much memory.
     source: Arc<Mutex<Option<SnapshotSource>>>,
-    /// Reads the source.
+    /// Runs the blocking reads of `source`.
     worker: Worker,
     total_bytes: u64,
-    /// What the receiver has confirmed, and when.
+    /// How many bytes the receiver has confirmed, and when that number last grew.
     confirmed: (u64, Instant),
-    /// A disk that was full already gains nothing if the transfer ends.
+    /// Whether this disk was full from the start, so that giving up the transfer would gain
+    /// nothing.
     was_full: bool,
 }
 
@@ -93,7 +94,7 @@ pub async fn send_snapshot(
     // openraft goes on with the entry after this one, whatever else was applied since.
     let upto = meta.last_log_id.map_or(0, |id| id.index);
     let _sending = sender.retention.note_sending(sender.to, upto);
-    // No view is taken for a member that is away.
+    // Call the member first, so that no view is taken for one that is unreachable.
     (sender.call)(Call::Identify, CHUNK_TIMEOUT).await?;
     let (meta, source, worker) =
         open(&sender, snapshot).await.map_err(|it| unreachable(&it.to_string()))?;
@@ -159,7 +160,8 @@ async fn open(
 }
 
 impl<'a> Transfer<'a> {
-    /// Asks where to continue, and sends from there until a chunk is not taken.
+    /// Asks where to continue, and sends from there until a chunk is not taken. The question is an
+    /// empty chunk at the end of the snapshot; `next` is `None` until its response has arrived.
     async fn send_rest(&mut self) -> Result<Vote, Interruption> {
         // Earlier releases drop a chunk that overtakes another.
         let max_window = if self.sender.state.feature_level() >= LEVEL_4 { MAX_WINDOW } else { 1 };

@@ -62,7 +62,7 @@ struct Follower {
     heartbeat_times: Recent,
     /// The index of the last entry that it acknowledged.
     acknowledged: Option<u64>,
-    /// Until when it may rest, and what was committed when that began.
+    /// The time until which the follower may rest, and the commit index in its last message.
     rest: Option<(Instant, Option<u64>)>,
     /// A term, and how long it has taken in that term to acknowledge entries.
     append_times: (u64, Recent),
@@ -138,6 +138,8 @@ impl Thrifty {
         due.map(|due| due.min(now + MAX_DELAY))
     }
 
+    /// The end of a follower's rest, or `None` if it needs its entries now. It rests only while it
+    /// has no waiting clients, and prompt, up-to-date followers form a majority with the leader.
     fn entries_due(&self, now: Instant, to: ReplicaId) -> Option<Instant> {
         let is_served = |follower: &Follower| follower.needs_entries > Some(now);
         let (due, committed) = lock(&self.followers).get(&to).filter(|it| !is_served(it))?.rest?;
