@@ -1,4 +1,4 @@
-//! Runs Redis requests on this node's registers.
+//! Runs Redis requests on this node's *registers*, the CASPaxos keys that store Redis's keys.
 //!
 //! All connection threads share one queue per key. A request that finds its key idle commits in
 //! its connection's task. If others have arrived by then, a new task commits batches until the

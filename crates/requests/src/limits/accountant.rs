@@ -1,5 +1,7 @@
 //! Checks clients' commands against the node's resource account (`room::Account`), and tracks which
-//! clients add the most data, here and on the other nodes.
+//! clients add the most data, here and on the other nodes. While memory is short, a *heavy* client,
+//! which adds more than its allowance, is rejected first. The allowance depends on the top client
+//! of all nodes, so the nodes exchange a `RoomReport`.
 
 use std::net::IpAddr;
 use std::sync::atomic::Ordering::Relaxed;
@@ -48,8 +50,9 @@ impl From<MemoryReport> for RoomReport {
 #[derive(Default)]
 pub struct Accountant {
     pub ledger: Arc<Ledger>,
-    /// The bytes recently added by the top client here, and by the top client of the other nodes.
+    /// The bytes recently added by this node's top client.
     top_bytes: AtomicU64,
+    /// The highest `top_bytes` in the latest reports of the voters or acceptors.
     peers_top_bytes: AtomicU64,
     has_additions: AtomicBool,
     ranking: Mutex<Ranking>,

@@ -57,7 +57,7 @@ pub fn delete(key: Bytes) -> Request {
     Request::RequestDeleteRange(DeleteRangeRequest { key, ..DeleteRangeRequest::default() })
 }
 
-/// Joins a queue and waits to be first. The entry was first at the revision of the header.
+/// Joins a queue and waits to be first. The returned header has a revision at which it was first.
 ///
 /// `authorize` checks each later transaction against the users file, which may change meanwhile.
 pub async fn acquire(

@@ -1,4 +1,5 @@
-//! One method per etcd request.
+//! One method of `V3` per etcd request. A `_reserved` variant also returns the memory reservation
+//! of its response, which the caller holds until the response is sent.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! The clients and the open connections of a node.
+//! The clients and the open connections of a node. An `Account` is a client, and a `Session` is one
+//! connection. The `Registry` holds both, and remembers a client for a while after it has left.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;

@@ -1,4 +1,5 @@
 //! Tracks one client's recent request rates, leases and busiest prefixes in bounded memory. No I/O.
+//! `Pace` measures whether a connection's large transfers are slow.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
