@@ -1,4 +1,4 @@
-//! The names of this process, and the threads that look them up.
+//! The process's cache of host names, and the threads that look them up in DNS. Start at `resolve`.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
@@ -88,6 +88,8 @@ impl Table {
     }
 
     /// The outcome for a caller that waits until `deadline`, or else how long it should wait next.
+    /// With known addresses it waits only for a running lookup, at most `GRACE`. Without any, it
+    /// waits until the deadline, unless the last lookup has failed and no other is running.
     fn poll(
         &mut self,
         (host, port): (&str, u16),
