@@ -1,5 +1,9 @@
 //! Evaluates the requests that wait for one key, in order, on a copy of its value. Their changes
 //! become one write, which must be committed before any reply is sent.
+//!
+//! A CASPaxos proposer may try the batch on several states of the key. Each such *trial* is cached,
+//! so that `replies_at` can return the replies of the one that was chosen. The batch also records
+//! which request stored a value without a TTL, the value's *origin* (`origin.rs`).
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -239,6 +243,9 @@ impl Batch {
         self.evaluate_with(state, Some(lua), |position, it| self.requests()[position].verdict(it))
     }
 
+    /// Runs each request on a copy of the draft, and asks `decide` about its effect. `Run` keeps
+    /// the copy, `Wait` ends the batch, and `Withdraw` drops the copy. Of a withdrawn group, the
+    /// leading requests that only give the key its first TTL may still run.
     fn evaluate_with(
         &self,
         state: &State,

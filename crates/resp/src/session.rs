@@ -243,6 +243,8 @@ impl Session {
         error.into()
     }
 
+    /// Handles a command according to the connection's mode, in this order: not authenticated,
+    /// subscribed in RESP2 (`is_listening`), inside `MULTI` (`is_queuing`), or none of these.
     fn dispatch(&mut self, words: &[Bytes], is_authenticated: bool) -> Result<Task, Rejection> {
         let name = syntax::identify(words)?;
         if !is_authenticated && !matches!(name, "auth" | "hello" | "quit") {

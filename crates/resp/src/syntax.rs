@@ -1,4 +1,6 @@
-//! Turns words into the commands that connections, transactions and scripts have in common.
+//! Parses the commands that connections, transactions and scripts have in common. A *word* is a
+//! command's name or one argument. `identify` checks the name and the number of words, and `parse`
+//! builds the `Command`.
 
 use bytes::Bytes;
 use kv::MAX_VALUE_BYTES;
@@ -273,6 +275,8 @@ pub(crate) fn syntax_error() -> Rejection {
     Rejection::argument("ERR syntax error")
 }
 
+/// Parses the options of `SET`. An option may repeat, but `NX` excludes `XX`, and `KEEPTTL`, `EX`,
+/// `PX`, `EXAT` and `PXAT` exclude one another.
 fn set_with_options(value: &Bytes, options: &[Bytes], now: Time) -> Result<Command, Rejection> {
     let (mut if_exists, mut returns) = (None, SetReply::Status);
     let (mut keeps_ttl, mut ttl) = (false, None::<(&Bytes, Unit)>);

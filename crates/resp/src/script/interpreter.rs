@@ -129,7 +129,9 @@ impl Interpreter {
         Ok(self.compile(script)?.map_or_else(|error| error, |_| Reply::bulk(hex(&script.digest))))
     }
 
-    /// Runs `EVAL`. As in Redis, a script that fails keeps its earlier writes.
+    /// Runs `EVAL`. As in Redis, a script that fails keeps its earlier writes. But it changes
+    /// nothing if it exceeds its budget, or fails after it has tried to use something that this
+    /// server lacks.
     pub(crate) fn eval(
         &mut self,
         eval: &Eval,
