@@ -1,5 +1,9 @@
 //! Admission control: decides whether a member has room for a command. All decisions are made
 //! before a command is applied, so replicas never differ in what they apply.
+//!
+//! Start at `Account::admit`, which has one rule for each `Role`. Memory pressure rises through the
+//! stages `Ample`, `Low`, `Tight`, `Full` and `Exhausted`. *History* is old versions and deleted
+//! keys that are not freed yet, and *backpressure* rejects the deletes that would add to it.
 
 use crate::account::Account;
 use crate::backpressure::Backpressure;

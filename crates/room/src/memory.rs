@@ -1,6 +1,7 @@
 //! Divides a member's memory among stored data, traffic and the *pool*, from which responses
 //! reserve. Decisions use the counted sizes. The measured size of the process is a *backstop*: a
-//! higher threshold that catches what the counts miss.
+//! higher threshold that catches what the counts miss. A *stage* is a level of memory pressure,
+//! such as `Full`, which begins at a percentage of the limit.
 
 use crate::stage::{HYSTERESIS_PERCENT, Stage};
 
