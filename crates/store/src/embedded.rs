@@ -280,6 +280,8 @@ impl Registers for DiskRegisters {
             Some(register) => register,
             None => read.insert(self.read(key)?),
         };
+        // Two indexes follow each change: the keys that garbage collection may remove (*dead*), and
+        // the keys with a TTL (*leased*).
         let was_dead = register.is_dead();
         let was_leased = register.value.lineage.lease().is_some();
         let (written, output) = step(register);

@@ -155,6 +155,7 @@ pub fn connect_to_any(
             Ok(connection) => return Ok((connection, at)),
             Err(error) => drop(failure.get_or_insert_with(|| reason(&error))),
         }
+        // With TLS the client resolves the name itself, so another address would change nothing.
         if certificates.is_some() {
             break;
         }
