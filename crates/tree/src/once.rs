@@ -1,8 +1,14 @@
-//! Requests with an idempotency key take effect once.
+//! Applies requests to the tree, so that one with an idempotency key takes effect only once.
 //!
-//! Commands and v2 writes share one [`RequestTable`] per name. A write that acted like a command
-//! is remembered as that command, because its retry may arrive as one while the feature level
-//! rises. Any other write is remembered by a [`Receipt`] in place of the previous value.
+//! A *command* acts on one key and ignores directories. A v2 *write* may also use TTLs and
+//! directories, and is *plain* if a command can express it. Both are remembered in one
+//! [`RequestTable`] per *name*, the path of a key or directory. A request `is_awaited` if a caller
+//! waits for this replica's result.
+//!
+//! A plain write that ended as its command would have is remembered as that command, because its
+//! retry may arrive as one: nodes send plain writes as commands until they learn that the cluster
+//! has enabled v2 writes (by raising its *feature level*). Any other write is remembered by a
+//! `Receipt`, which the table stores in place of the previous value.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -98,6 +104,7 @@ pub fn write_with<N: NodesMut>(
     if let Some(result) = recall(&requests, &key, write, index) {
         return Ok(result);
     }
+    // What the equivalent command would do. Nothing is stored yet.
     let outcome = kv::apply(&nodes.record(&key)?, &write.command(), index + 1);
     let was_live = outcome.before.is_live();
     // Create the request table first, because removing the key schedules its table for expiry.
@@ -127,12 +134,15 @@ pub fn write_with<N: NodesMut>(
     Ok(result.map_err(Failure::from))
 }
 
+/// Returns the result of a retry, or a rejection of its ID. `None` if the write must be applied.
 fn recall(
     requests: &RequestTable,
     key: &Key,
     write: &Write,
     index: u64,
 ) -> Option<Result<Event, Failure>> {
+    // Look the write up as a command first. `IdReused` may only mean that it has a receipt, which
+    // is stored under another fingerprint, so the second lookup tries that one.
     let outcome = requests.recall(&Record::default(), &as_command(write))?;
     let is_command = write.is_plain() && outcome.verdict != Verdict::IdReused;
     if is_command || outcome.verdict == Verdict::Superseded {

@@ -1,4 +1,7 @@
 //! The writes of the v2 API. Every check comes before the first change.
+//!
+//! A key and a directory may have the same name. A stored directory is *explicit* if a client asked
+//! for it, and *automatic* if it was only created as a parent. An *implicit* one is not stored.
 
 use crate::nodes::{Directory, Kind, Lease, NodesMut};
 use crate::read::{self, directory, first_missing_parent, get, key_node, not_found};
@@ -58,6 +61,8 @@ fn reject<N: NodesMut>(nodes: &N, code: ErrorCode, key: &Key) -> Written<N::Erro
     Ok(Err(Error::at(code, key.as_str(), nodes.index())))
 }
 
+/// Creates a key or directory. Only `Set` may replace a key. A new directory conflicts with any
+/// directory of its name, and a new key only with an explicit one.
 fn create<N: NodesMut>(
     nodes: &mut N,
     key: &Key,
