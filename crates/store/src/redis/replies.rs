@@ -1,4 +1,5 @@
-//! Parses the replies of the Lua scripts.
+//! Parses the replies of the Lua scripts that run an acceptor inside Redis. Each is a list: a word
+//! that names the kind of `Reply`, and then its fields in a fixed order.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,6 @@ use identity::generation::{Claim, Generation};
 use identity::{BadClusterId, FeatureLevel, Nonce};
 use kv::Key;
 
-/// The parsed result of a script.
 pub struct ScriptReply {
     /// The reply to the call.
     pub reply: Reply,

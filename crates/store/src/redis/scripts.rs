@@ -1,4 +1,5 @@
-//! The acceptor's Lua scripts, and the encoding of calls as their arguments.
+//! The acceptor's Lua scripts, and the encoding of calls as their arguments. Each script, also
+//! called a *step*, serves one kind of request atomically inside Redis.
 
 use redis::{Cmd, Connection, RedisResult, Script};
 
@@ -11,7 +12,7 @@ use disk::encode_at;
 use identity::generation::Claim;
 use kv::Key;
 
-/// The scripts, one per kind of request.
+/// The acceptor's scripts.
 pub struct Scripts {
     prepare: LuaScript,
     accept: LuaScript,
@@ -74,7 +75,7 @@ impl Names {
         &self.registers
     }
 
-    /// The sorted sets of the keys with an accepted value, without a live record, and with a TTL.
+    /// Three sorted sets of keys: with an accepted value, without a live record, and with a TTL.
     pub fn sets(&self) -> [String; 3] {
         [self.index.clone(), self.dead.clone(), format!("{}:leased", self.index)]
     }
@@ -126,8 +127,8 @@ impl Scripts {
         all.try_for_each(|step| step.script.load(connection).map(drop))
     }
 
-    /// The command that begins an acceptor's next generation if its server has restarted. `run` is
-    /// the server's `run_id`.
+    /// The command that advances the store's generation, by which stale copies are detected, if the
+    /// Redis server has restarted. `run` is the server's `run_id`.
     pub fn begin(names: &Names, run: &str) -> Cmd {
         let mut command = redis::cmd("EVAL");
         command.arg(include_str!("../lua/begin.lua")).arg(1).arg(&names.membership);
