@@ -54,7 +54,7 @@ struct Client {
     answer: Responder,
     /// Held until the command is answered.
     _permit: Option<Permit>,
-    /// The key and arrival time of a write. The write is withdrawn if its client disconnects or the
+    /// For a write: its key and when it arrived. It is withdrawn if its client disconnects or the
     /// process pauses.
     write: Option<(Key, Moment)>,
 }
@@ -323,11 +323,13 @@ impl Proposer {
         });
     }
 
+    /// Fires the due timers. A round or a listing first gets more time if a large transfer is still
+    /// advancing, so that a slow link is not taken for a dead acceptor.
     fn fire_timers(&mut self, ctx: &mut Context<Self>) {
         let now = self.now();
         let due = std::iter::from_fn(|| self.task_timers.take_due(now));
         let mut events: Vec<Event> = due.map(|token| Event::TimerFired { token }).collect();
-        // Checking for transfers takes system calls, so cache it for small and for large keys.
+        // Finding transfers takes system calls, so cache the result: [small values, large values].
         let mut transferring = [None, None];
         while let Some(call_id) = self.timers.take_due(now) {
             let is_large = matches!(&call_id, CallId::Round(it) if self.core.is_large(&it.key));
@@ -397,6 +399,8 @@ impl Handler<Replies> for Proposer {
         }
         self.handle_events(events.drain(..), ctx);
         self.events = events;
+        // An acceptor rejected these listings as outdated. Restart them only now, after the core
+        // has learned the newer configuration or garbage collection number from that rejection.
         for id in fenced {
             if !self.restart_listing(id, ctx) {
                 self.on_listed(id, &from, None, ctx);

@@ -29,7 +29,7 @@ const RECENT: std::time::Duration = std::time::Duration::from_secs(3);
 pub(super) struct Refusals {
     cause: RepeatedWarning,
     remedy: RepeatedWarning,
-    /// The proposer's count of successful rounds when the acceptor last rejected it, and the time.
+    /// At the acceptor's latest rejection: the number of successful rounds so far, and the time.
     successes: Option<(u64, std::time::Instant)>,
 }
 

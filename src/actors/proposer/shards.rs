@@ -56,6 +56,9 @@ impl<'a> Shards<'a> {
         self.proposers.iter().map(open).collect()
     }
 
+    /// Runs an operation on the key's shard, and returns the key's *leases* (TTLs) before and
+    /// after. Only the first shard times leases. So for a key of another shard, this first asks it
+    /// which leases have run out, if any may have, and afterwards has it time the command's leases.
     pub(crate) async fn submit(
         self,
         key: Key,

@@ -59,6 +59,7 @@ impl Proposer {
         }
     }
 
+    /// Sends a watcher its pending events, and schedules a retry if its queue fills up.
     fn deliver(&mut self, id: WatcherId, shared: &mut Shared, ctx: &mut Context<Self>) {
         let is_ready = |it: &&mut Watcher| it.answer.is_none() && !it.awaits_retry;
         let Some(watcher) = self.watchers.get_mut(&id).filter(is_ready) else { return };
