@@ -76,6 +76,8 @@ impl Bootstrapping<'_> {
         })
     }
 
+    /// Polls the peers and takes the protocol's steps, until this member has a cluster or must
+    /// exit. Each promise or acceptance is saved before the peers see it through `shown`.
     async fn agree(
         &self,
         me: &mut Candidate,
@@ -116,6 +118,7 @@ impl Bootstrapping<'_> {
                     since = Instant::now();
                 }
                 let is_settled = since.elapsed() >= self.max_wait();
+                // There is no step until every known URL has been polled once.
                 let step = || seen.next(me, self.flags, began.elapsed(), is_settled);
                 ((seen.tried == asked).then(step), members)
             };
@@ -160,6 +163,7 @@ impl Bootstrapping<'_> {
         self.election_timeout.max(MIN_WAIT)
     }
 
+    /// Whether evidence of an existing cluster matters: this member is empty and replaces none.
     fn heeds_signs(&self, me: &Candidate) -> bool {
         me.origin.data.is_none() && !self.flags.replaces_cluster
     }

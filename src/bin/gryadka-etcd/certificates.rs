@@ -56,6 +56,7 @@ pub fn plan(
     let (name, is_peer) = (side.name(), side == Side::Peer);
     let own = pair(given, &side.setting("cert-file"), &side.setting("key-file"))?;
     let ca = given.path(&side.setting("trusted-ca-file"));
+    // Whether callers must present a certificate. As in etcd, a CA file implies that.
     let is_required = given.is_on(&side.setting("client-cert-auth")) || ca.is_some();
     let is_generated = given.is_on(&side.setting("auto-tls")) && own.is_none();
     let mut policy = policy(given, side, is_required)?;

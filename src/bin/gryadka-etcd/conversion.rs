@@ -1,4 +1,6 @@
-//! Builds a replica's store from etcd's database and log. etcd's files are only read.
+//! Builds a replica's store from etcd's database and log. etcd's files are only read. `Source`
+//! opens them, and `Source::convert` copies the database and then replays the later requests of the
+//! log.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};

@@ -108,6 +108,8 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
         let was_down = |id| {
             saved.iter().flat_map(|it| &it.members).any(|it| it.id == id && it.name.is_empty())
         };
+        // Without current data, use what an earlier restore set aside, unless etcd has run since.
+        // Ignore it if it is from another cluster and the snapshot shows that this member was down.
         let held = match (current, last_numbered(&layout.member().join(SET_ASIDE))) {
             (None, Some((_, earlier))) if etcd.is_none() => Held::read(&earlier)?.filter(|held| {
                 let is_current =
@@ -122,6 +124,8 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
             false => 0,
         };
         let cluster = cluster_id(&opened, members, skipped_revisions).map_err(failed(file))?;
+        // Find this member by the ID in our data, else by the ID in etcd's data (only if it missed
+        // the switch, as that data is otherwise newer), else by its peer URL.
         let listed = match (&held, etcd) {
             (Some(held), _) => members.iter().find(|it| it.id == held.id),
             (None, Some((id, of, false))) if was_down(id) && of != cluster => {
@@ -184,8 +188,8 @@ fn revisions_to_skip(held: Option<&Held>, snapshot: &Database) -> io::Result<i64
     Ok((ahead + step / 2) / step * step + step)
 }
 
-/// Returns the member ID and cluster ID in etcd's data, and whether etcd may have run on it since
-/// an earlier rollback. Returns `None` if there is no such data, or it is an unused restore.
+/// Returns three things about etcd's data: the member ID, the cluster ID, and whether etcd may have
+/// run on it since a rollback. `None` if there is no such data, or it is an unused restore.
 fn etcd_that_ran(layout: &Layout) -> Result<Option<(u64, u64, bool)>, String> {
     if layout.snap().join(STAGED).join("db").exists() {
         return Ok(None);

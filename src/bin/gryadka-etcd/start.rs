@@ -1,4 +1,7 @@
 //! Executes the [plans](etcd_bootstrap::directory) that make a data directory ready for a replica.
+//! `prepare` alternates between reading the directory and executing the actions planned for it,
+//! such as converting etcd's data, bootstrapping a cluster or looking up this member in a running
+//! one.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,4 +1,5 @@
-//! Reads a directory into the facts that [`etcd_bootstrap::directory`] decides on.
+//! Finds out whose data a data directory holds: etcd's, this server's or nobody's. `read_facts` and
+//! `inspect` gather the evidence, and [`etcd_bootstrap::directory`] decides.
 
 use std::fs;
 use std::path::Path;
