@@ -191,6 +191,7 @@ impl Nodes {
         let https = urls.iter().filter(|url| url.starts_with("https:")).count();
         let wants_tls = credentials.has_tls_option() || has_our_ca || follows && has_their_ca;
         let tls = if wants_tls || https > 0 { certificates.load()? } else { None };
+        // The scheme for addresses that have none.
         let bare_scheme = if wants_tls {
             BareScheme::Https
         } else if borrowed.is_some() || certificates.skips_verification {

@@ -1,4 +1,6 @@
-//! The Helm hooks before and after a change. They gather facts, and run what [`rollout`] decides.
+//! The Helm hooks. `prepare` runs before a change: it rejects an unsafe one, and removes members
+//! whose pods the change would delete. `apply` runs after it, and makes the members match the
+//! values. Both repeatedly survey the cluster, and execute the step that [`rollout`] chooses.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -59,7 +61,8 @@ struct Hook<'a> {
     wanted: Wanted,
     /// The timeout of one step.
     wait: Duration,
-    /// Each pod's process identity (UID and restart count) and health, and when they last changed.
+    /// For each pod: its state (a process identity, and whether it is healthy), and when that
+    /// began.
     seen: BTreeMap<Ordinal, ((String, bool), Instant)>,
 }
 
@@ -83,6 +86,7 @@ pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
     {
         release.password("root")?;
     }
+    // Give up field ownership of `replicas`, which would block Helm's next apply.
     let disown = async || match hook.kubernetes.stateful_set().await? {
         Some(set) if set.owns_replicas() => {
             hook.kubernetes.disown_replicas(&set).await.map(|()| Some(set))
@@ -205,6 +209,7 @@ impl<'a> Hook<'a> {
                     Ok(_) => why,
                 },
                 step => {
+                    // Only a step's first success counts as progress, and extends the deadline.
                     let result = self.execute(&step, &survey, !tried.contains_key(&step)).await;
                     if tried.insert(step, result.is_ok()) != Some(true) && result.is_ok() {
                         deadline = Instant::now() + self.wait;
@@ -260,6 +265,7 @@ impl<'a> Hook<'a> {
         let found = join_all((0..MAX_REPLICAS).map(read_pod)).await.into_iter();
         let (pods, mut parsed): (Vec<_>, Vec<_>) = found.collect::<Result<_>>()?;
         // Ask the lowest pod first: it is the last to leave, so it also takes membership changes.
+        // Prefer a member list that a quorum confirms, and fall back to a pod's own.
         let mut view = Err("no pod is running".into());
         for are_confirmed in [true, false] {
             for (n, pod) in (0..).zip(&parsed) {

@@ -46,6 +46,7 @@ impl StatefulSet {
         self.0["status"]["updateRevision"].as_str().filter(|_| is_current)
     }
 
+    /// Whether a hook is the field manager of `replicas`, which would block Helm's next apply.
     pub fn owns_replicas(&self) -> bool {
         items(&self.0["metadata"]["managedFields"]).any(is_own_spec)
     }

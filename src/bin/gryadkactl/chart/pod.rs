@@ -162,8 +162,8 @@ pub async fn start(release: &Release, own: Ordinal, server: &[OsString]) -> Resu
     if release.restores && volume.has(AWAITS_RESTORE) {
         server.arg("--await-restore");
     }
-    // With `--await-restore`, a majority of empty pods could otherwise form a cluster. The chart's
-    // value `restore.from` may be set only from an earlier restore, while an absent pod has newer data.
+    // Require all pods for a restore. `restore.from` may be left over from an earlier one, and with
+    // `--await-restore` an empty majority would then bootstrap while an absent pod has newer data.
     server.env("GRYADKA_RESTORE_NEEDS_ALL", "1");
     let mut wanted: BTreeSet<_> = (0..release.replicas).chain([own]).collect();
     // After an unfinished shrink, a new cluster must include the members due to leave.
