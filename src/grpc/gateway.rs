@@ -145,7 +145,8 @@ async fn call(
     })
 }
 
-/// Whether a call could delete a key, or shorten its life by attaching it to a lease.
+/// Whether a call could delete a key or attach it to a lease. Such a call is cancelled if its
+/// client disconnects, because it could later free a lock that another client has taken.
 fn is_harmful(path: &str, body: &[u8]) -> bool {
     fn has_harm(txn: &TxnRequest) -> bool {
         let mut operations = txn.success.iter().chain(&txn.failure).flat_map(|it| &it.request);

@@ -1,4 +1,6 @@
-//! Runs a call for either transport: admission, the handler, encoding and metrics.
+//! Runs a call for either transport: admission, the handler, encoding and metrics. The transports
+//! are gRPC and the JSON gateway. A node has one `Api`, which gives each thread a `Server` with an
+//! `Endpoint` per method. Start reading at `Endpoint::call`.
 
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
@@ -247,6 +249,8 @@ impl Endpoint {
         })
     }
 
+    /// Checks, in order: that the member has caught up, that it has a leader if the call needs one,
+    /// who the caller is, its role, and for key methods that no restore is blocking clients.
     async fn admit(&self, metadata: &Metadata<'_>) -> Result<Call, Error> {
         let Metadata { format, credentials, certificate, identities, requires_leader, .. } =
             *metadata;

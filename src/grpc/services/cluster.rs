@@ -1,4 +1,5 @@
-//! The Cluster service.
+//! etcd's Cluster service, which lists and changes the members. `LEARNER_LEVEL` and `TREE_LEVEL`
+//! are *feature levels*: a cluster enables newer features only once all members support them.
 //!
 //! The leader explains a rejection in its own words, but Go clients match etcd's errors by text. So
 //! each change has a check that returns etcd's error. It runs before the change, and again after a
