@@ -1,7 +1,8 @@
 //! The routes of each listener, and who may use them.
 //!
 //! A resource cannot be added without stating the roles that it needs. [`Access`](super::Access)
-//! enforces them on a node with a users file.
+//! enforces them on a node with a users file. A route with an empty `add` function only states
+//! roles: an earlier route registers its handlers.
 
 pub(crate) mod etcd;
 

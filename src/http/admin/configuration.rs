@@ -1,4 +1,6 @@
-//! Reads and changes the CASPaxos configuration, in the JSON format of the upstream Gryadka JS.
+//! Reads and changes the CASPaxos configuration, in the JSON format of the upstream Gryadka JS. A
+//! change is one *step* to new acceptor lists and quorum sizes. Some steps are safe only after a
+//! *rescan*, which reads every key so that a quorum of the current acceptors holds it.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,7 @@
 //! `POST /v2/admin/restore/keys`: writes a batch of lines from a backup.
+//!
+//! The cluster's *restore mark* says whether a restore is blocking clients. The mark that a restore
+//! sets is also its ID (`run`). A *merge* is a restore into a cluster that already has keys.
 
 use std::num::NonZeroU32;
 
@@ -77,7 +80,8 @@ pub async fn batch(
     if state.protocol == Protocol::Caspaxos && (work.v3.is_some() || !work.directories.is_empty()) {
         return Err(ApiError::Conflict("v3 data and explicit directories need Raft".into()));
     }
-    // This check only gives a clear error. The protocol repeats it where it orders the writes.
+    // Reject a batch whose restore is no longer the current one. This check only gives a clear
+    // error: the protocol repeats it where it orders the writes.
     let mark = state.restore_mark().await?;
     if options.run.map_or(mark.unfinished() != options.backup, |run| run != mark) {
         return Err(ApiError::Conflict(identity::reasons::RESTORE_ENDED.into()));

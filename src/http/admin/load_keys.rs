@@ -1,4 +1,5 @@
-//! Writes the v2, raw and Redis keys of a batch, and names them in the audit log.
+//! Writes the v2, raw and Redis keys of a batch from a backup, and names them in the audit log.
+//! `run` identifies the restore that the batch belongs to.
 
 use std::collections::{HashMap, HashSet};
 

@@ -115,6 +115,8 @@ pub(super) fn withdraw_if_harmful(request: &HttpRequest, write: &Write) -> Resul
     withdraw_if_abandoned(request, move || is_harmful)
 }
 
+/// Executes a write. A non-recursive delete that finds nothing, although keys exist below its name,
+/// gets etcd's error for a directory.
 async fn apply(
     request: &HttpRequest,
     state: &ClientState,
@@ -145,6 +147,8 @@ async fn apply(
     Ok(result?)
 }
 
+/// Reads a page if there is `after`, else the key of this name, else the directory. The key is
+/// skipped for the root, and for `dir=true` if keys exist below the name.
 async fn get(
     request: &HttpRequest,
     state: &ClientState,

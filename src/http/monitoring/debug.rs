@@ -1,4 +1,5 @@
-//! Diagnostics for operators: `GET /debug` and `GET /raft` on the admin listener.
+//! Diagnostics on the admin listener. `GET /debug` returns the `NodeStatus` that `status` collects,
+//! `GET /debug/{variable}` one field of it, and `GET /raft` the replica's state.
 
 use std::time::Duration;
 

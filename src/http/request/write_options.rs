@@ -153,10 +153,12 @@ pub fn check_parameter(name: &str, value: &str) -> Result<(), ApiError> {
 fn is_condition(name: &str, letters: &str) -> bool {
     let rest = CONDITION_PREFIXES.iter().find_map(|prefix| letters.strip_prefix(prefix));
     let subject = SUBJECTS.iter().find(|subject| letters.contains(**subject));
+    // `if` or `prev` as a word of its own (`if_foo`), or followed by a known stem (`prevval`).
     let is_prefixed = rest.is_some_and(|rest| {
         first_word(name).len() == letters.len() - rest.len()
             || CONDITION_STEMS.iter().any(|stem| rest.starts_with(stem))
     });
+    // A subject with at most two more letters (`values`), or with a qualifier (`oldValue`).
     let is_qualified = subject.is_some_and(|subject| {
         let others = letters.replacen(subject, " ", 1);
         others.starts_with(' ') && others.len() <= " es".len()
