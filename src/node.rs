@@ -210,6 +210,8 @@ impl Node {
         })
     }
 
+    /// Waits for `stop`, or for the replica or a load-only node to end, and then shuts down. If the
+    /// cluster has rejected the replica's store and self-repair can help, the process restarts.
     async fn run_until(self, stop: impl Future<Output = &'static str>) -> Result<(), StartError> {
         let stop = stop.map(str::to_owned);
         let mut refused = Ok(());

@@ -74,6 +74,7 @@ pub fn start_own_acceptor(
             let heeds_callers = deployment.listen.peer.is_some() && !options.await_restore;
             let guard = heeds_callers.then(Default::default);
             let copies = SafetyCopies::new(acceptor.clone(), &deployment.data_dir);
+            // `Protected` saves safety copies, and `Followed` keeps the repair record current.
             Box::new(Followed::new(
                 Protected::new(acceptor.clone(), opened, copies),
                 self_repair.then_some(repair),

@@ -240,6 +240,7 @@ impl Repair {
         }
     }
 
+    /// Records that this member is healthy and counts towards the cluster's quorums.
     pub fn note_whole(
         &self,
         cluster: ClusterId,

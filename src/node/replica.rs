@@ -90,6 +90,7 @@ pub async fn start_replica(
         (None, true) => SelfRepair::Copies,
         (None, false) => SelfRepair::Off,
     };
+    // A doubt is a reason not to trust the store until it has been checked or repaired.
     extra.doubt = Doubt::in_mode(mode);
     if extra.doubt.is_some() {
         // The initial members may have left, so add those from the repair record.

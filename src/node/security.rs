@@ -1,4 +1,6 @@
 //! A node's certificates and users. Both can be replaced while it runs: it reloads them on SIGHUP.
+//! `gryadka-etcd` instead reloads its certificates when their files change
+//! (`reload_when_replaced`).
 
 use std::env;
 use std::path::PathBuf;

@@ -1,4 +1,6 @@
-//! The listeners of `gryadka-etcd`, the drop-in replacement for etcd.
+//! The listeners of `gryadka-etcd`, the drop-in replacement for etcd. `listen_as_etcd` opens those
+//! of a running member, and `listen_for_bootstrap` the temporary ones of a member without a
+//! cluster.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

@@ -1,4 +1,5 @@
-//! The HTTP/1 server of one listener on one thread.
+//! The HTTP/1 server of one listener on one thread. A `Site` describes what the listener serves,
+//! `build` creates the server, and `Checks::respond` wraps every request.
 
 use std::cell::RefCell;
 use std::net::SocketAddr;
@@ -161,6 +162,8 @@ impl Checks {
         (!is_v3).then(|| Accounting::begin(request, routes))
     }
 
+    /// Checks a request, and rejects it or passes it to the v3 gateway or the routes. Then records
+    /// its metrics, and decides whether the connection stays open.
     fn respond<S: Service<ServiceRequest, Response = ServiceResponse, Error = Error>>(
         self: Rc<Self>,
         mut request: ServiceRequest,
