@@ -155,6 +155,7 @@ impl Collector {
         let statuses = self.look(progress).await.inspect_err(|_| drop(progress.dead.take()))?;
         let fences = statuses.iter().map(|(_, status)| &status.fence);
         let Some(newest) = fences.max_by_key(|fence| fence.age) else { return Ok(()) };
+        // A watermark with a higher number than this node has seen or requested is a rival's.
         if turn.age.is_some_and(|age| age < newest.age)
             && newest.collected.watermark_since().is_some()
         {
@@ -169,6 +170,8 @@ impl Collector {
         if progress.has_failed.take() {
             turn.failed_at = Some(Instant::now());
         }
+        // Stand by after a rival's watermark or a failed sweep. Otherwise raise a watermark once
+        // the backlog is a period old and the pause after the previous attempt is over.
         if is_within(turn.rival_seen_at, standby) {
             return Err("another node's collector is at work".into());
         } else if is_within(turn.failed_at, standby * 2) {
@@ -225,6 +228,7 @@ impl Collector {
                 sleep(self.interval() * 2).await;
             }
             progress.has_failed.set(!is_complete);
+            // After a full sweep that left little behind, count the old tombstones as gone.
             if is_due && is_complete && total.left <= total.removed.max(BATCH_KEYS) {
                 let clean = began.checked_sub(self.retain() + self.period());
                 progress.clean_until.update(|since| since.and(since.max(clean)));
@@ -248,7 +252,8 @@ impl Collector {
         }
     }
 
-    /// Passes over the tombstones of one acceptor. Returns whether it reached their end.
+    /// Lists one acceptor's tombstones, and removes the due ones in concurrent batches. After half
+    /// a period it stops pausing and allows more batches. Returns whether it reached the end.
     async fn sweep(
         &self,
         holder: &AcceptorId,

@@ -1,4 +1,5 @@
-//! The keys of a CASPaxos cluster, for the v2 and Redis APIs.
+//! The keys of a CASPaxos cluster, for the v2 and Redis APIs. An operation on one key goes to the
+//! proposer shard that owns it. Recursive deletes and restores work key by key, and are not atomic.
 
 #[cfg(test)]
 mod tests;
@@ -139,7 +140,7 @@ impl ProposerKeyspace {
             });
             let mut deletes = deletes.buffer_unordered(CONCURRENT_DELETES);
             while let Some(result) = deletes.next().await {
-                // Other deletes are still in flight when one fails.
+                // After a failure, any delete that was sent may still succeed, so report index 0.
                 let (answer, _) =
                     result.inspect_err(|_| *highest_index = has_sent.get().then_some(0))?;
                 if answer.outcome.verdict == Verdict::Done {

@@ -39,6 +39,9 @@ impl AcceptorAdmin {
     /// Repairs acceptors for as long as the node runs.
     pub(crate) async fn repair(self) {
         let (mut repairer, mut warning) = (Repairer::default(), RepeatedWarning::default());
+        // `own` is the epoch that this proposer's latest step produced. `seen` holds the epoch at
+        // the last sign of progress (a new epoch, or fewer missing keys), and the time of that
+        // sign.
         let (mut own, mut seen) = (Epoch(0), (Epoch(0), Instant::now()));
         let (mut has_progressed, mut fewest_missing) = (false, u64::MAX);
         loop {
@@ -65,6 +68,7 @@ impl AcceptorAdmin {
             let is_filling =
                 now.repairing().is_some_and(|target| now.accept.acceptors.contains(&target.id));
             let limit = if is_filling { MAX_FILLING_TIMEOUT } else { MAX_RESCAN_TIMEOUT };
+            // Act if nothing has begun, if we made the latest step, or after the takeover timeout.
             let is_its_turn = now.repairing().is_none() && now.resumption().is_none()
                 || own == now.epoch
                 || seen.1.elapsed()
@@ -146,6 +150,7 @@ impl AcceptorAdmin {
         }
     }
 
+    /// Fetches the statuses of the members, and of the acceptor under repair even if it has left.
     pub(super) async fn survey(&self, now: &Configuration) -> Statuses {
         let outside = now.repairing().filter(|it| now.acceptors().all(|id| *id != it.id));
         let outside = async {
