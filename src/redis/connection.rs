@@ -101,6 +101,7 @@ struct Client {
     outages: OutageWatch,
     /// The source of Sentinel announcements, while the client has subscriptions.
     announcements: Option<Receiver<Announcement>>,
+    /// When the connection was accepted or last got a reply. Its next command counts as sent then.
     since: Since,
     /// When the client must have sent what the node is waiting for.
     deadline: Option<Instant>,
@@ -193,7 +194,8 @@ impl Client {
         login.is_some_and(|(login, users)| login.user(&users.borrow()).is_none())
     }
 
-    /// Sends the replies so far, and waits for more input.
+    /// Sends the replies so far, and waits for input, a finished command, an announcement or a
+    /// reason to close: eviction, the receive timeout, or an outage while the client is idle.
     async fn receive(&mut self) -> io::Result<Next> {
         let is_incomplete = !self.socket.input.is_empty() || self.parser.held_bytes() > 0;
         let asks_again = self.pipeline.on_waiting(|| is_incomplete || self.socket.has_input());
@@ -207,6 +209,7 @@ impl Client {
                 Ok(holds_memory) => holds_memory,
                 Err(refusal) => return Ok(self.close_with(explain(&refusal).1).await),
             };
+        // The timeout runs only while the client owes a login or the rest of a request.
         let is_awaited = is_incomplete || holds_memory || !is_authenticated;
         self.deadline =
             is_awaited.then(|| self.deadline.unwrap_or_else(|| Instant::now() + RECEIVE_TIMEOUT));

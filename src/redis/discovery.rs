@@ -87,9 +87,9 @@ impl Discovery {
         }
     }
 
-    /// Most clients ask the next Sentinel if one names no master, but Predis gives up. So after one
-    /// empty reply during an outage, later queries get another node. Like the master that a real
-    /// Sentinel names, that node may be down.
+    /// Returns another node to name as the master during an outage, but only after one empty reply.
+    /// Most clients then ask the next Sentinel, but Predis gives up, so its retry needs an address.
+    /// Like the master that a real Sentinel names, that node may be down.
     fn substitute(&self) -> Option<Address> {
         self.service.quorum.outage()?;
         let mut refused_at = self.refused_at.lock().expect("a panic ends the process");
