@@ -1,4 +1,4 @@
-//! What a proposer says to one acceptor.
+//! A proposer's link to one acceptor, which runs on this node or on another.
 
 use std::time::Duration;
 
@@ -23,16 +23,16 @@ pub type AcceptorLink = Link<AcceptorDestination>;
 pub struct ServeAcceptor {
     /// The calls.
     pub calls: Vec<Call>,
-    /// Gets the replies once they are durable. It is dropped where none will come,
-    /// though the calls may have been served.
+    /// Receives the replies once they are durable. If it is dropped instead, the calls may still
+    /// have been served.
     pub answer: oneshot::Sender<Vec<Reply>>,
     /// Their share of the memory for batches, held until they are served.
     pub held: Held,
 }
 
 impl ServeAcceptor {
-    /// Has an acceptor of this node serve calls; `None` when it gives no answer. One
-    /// that has too much to do drops them.
+    /// Sends calls to a local acceptor. Returns `None` if it does not respond, as when its mailbox
+    /// is full.
     pub async fn ask(
         acceptor: &Recipient<ServeAcceptor>,
         calls: Vec<Call>,
@@ -51,15 +51,15 @@ pub enum CallId {
     Round(Token),
     /// A listing.
     Listing(u64),
-    /// A single question, such as how the acceptor stands.
+    /// A single request, such as for the acceptor's status.
     Inquiry(u64),
 }
 
-/// What became of calls to an acceptor.
+/// The results of calls to an acceptor.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Replies {
-    /// Who was asked.
+    /// The acceptor that was called.
     pub from: AcceptorId,
     /// The replies; `None` where it is known that none will come.
     pub replies: Vec<(CallId, Option<Reply>)>,
@@ -84,14 +84,14 @@ pub struct AcceptorDestination {
     pub node: String,
     /// The acceptor.
     pub acceptor: AcceptorId,
-    /// The way there.
+    /// How the acceptor is reached.
     pub route: AcceptorRoute,
     /// The proposer.
     pub reply_to: Recipient<Replies>,
 }
 
 impl AcceptorDestination {
-    /// A link to it. Of an acceptor of this node its own thread says when it is away.
+    /// Creates the link. It logs no outages of a local acceptor, whose own thread does that.
     pub fn link(self, chaos: Chaos) -> AcceptorLink {
         let name = match self.route {
             AcceptorRoute::Local(_) => None,
@@ -179,6 +179,6 @@ impl Destination for AcceptorDestination {
         self.reply_to.do_send(Replies { from: self.acceptor.clone(), replies });
     }
 
-    /// Rounds and listings have timers of their own, and so has who asks.
+    /// Does nothing, because rounds, listings and inquiries have their own timeouts.
     fn forget(&self, _: CallId) {}
 }

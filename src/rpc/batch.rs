@@ -1,15 +1,16 @@
 //! The wire format: batches of calls, and their replies.
 //!
-//! A body is a version byte, [postcard](https://postcard.jamesmunns.com) bytes, and since
-//! version 10 the XXH3 of both in 8 bytes, the lowest first: what TCP calls whole may have
-//! been changed in the memory of something on its way.
+//! A body is a version byte, [postcard](https://postcard.jamesmunns.com) bytes, and since version
+//! 10 the XXH3 of both in 8 little-endian bytes. The checksum catches corruption that TCP misses,
+//! such as in the memory of a device on the path.
 //!
-//! A node reads the version of every feature level that it supports, and responds in the version
-//! of the request, so that a cluster serves while its nodes get a new release one by one.
+//! Each *feature level* (a set of features that a cluster can enable) has a wire version. A node
+//! reads all versions that it supports, and responds in the version of the request, so that a
+//! cluster keeps serving during a rolling upgrade.
 //!
-//! Decoding is safe for bytes from anywhere: postcard never reserves more than
-//! the body is long, and lists of calls and of replies, and the numbers in a batch,
-//! have bounds of their own, since a call of one byte may take hundreds in memory.
+//! Decoding is safe for untrusted input. postcard never reserves more than the body's length. The
+//! counts of calls, replies and integers have their own limits, because a call of one byte may take
+//! hundreds in memory.
 
 mod numbers;
 #[cfg(test)]
@@ -38,8 +39,7 @@ pub const FORMER_WIRE_VERSION: u8 = WIRE_VERSION - 1;
 /// The oldest version that is read: that of feature level 1.
 pub(super) const OLDEST_WIRE_VERSION: u8 = 10;
 
-/// In each answer to a batch: the newest version that the node reads. Those before version 10
-/// have none.
+/// The response header with the newest version that the node reads. Absent before version 10.
 pub const WIRE_HEADER: &str = "gryadka-wire-version";
 
 /// The first version with a checksum.
@@ -67,16 +67,15 @@ pub const MAX_BATCH_CALLS: usize = 256;
 /// A batch ends once its calls reach this many bytes of keys and values.
 pub const BATCH_BYTES: usize = 1 << 20;
 
-/// The largest request body: a batch that is almost full, and as its last call
-/// the largest there is, an entry that swaps a value of 1 MiB when it finds
-/// another. A client says both in one form (3 MiB, percent-encoded).
+/// The largest request body: an almost full batch plus the largest call, a compare-and-swap of two
+/// 1 MiB values. A client can send both in one form (3 MiB, percent-encoded).
 pub const MAX_REQUEST_BYTES: usize = 5 << 20;
 const _: () = assert!(BATCH_BYTES + crate::raft::MAX_ENTRY_BYTES < MAX_REQUEST_BYTES);
 
 /// The largest request body for a replica, whose members may have raised the limit on v3 requests.
 pub const MAX_OVERSIZED_BYTES: usize = MAX_REQUEST_BYTES + mvcc::RequestLimits::HIGHEST.bytes;
 
-/// The most numbers in a batch: each call counts for more than four bytes a number.
+/// The most integers in a batch. A call's size counts more than four bytes for each of them.
 const MAX_BATCH_NUMBERS: usize = BATCH_BYTES / 4;
 
 /// The largest reply body; replies that do not fit are left out.
@@ -89,7 +88,7 @@ pub const BATCH_PATH: &str = "/peer/v1/batch";
 /// which would have to permit it first.
 pub const BATCH_CONTENT_TYPE: &str = "application/x-gryadka-batch";
 
-/// What a large batch counts for among all that are being read or served.
+/// A large batch's share of the memory for batches that are being read or served.
 pub type Held = Option<SemaphorePermit<'static>>;
 
 /// Calls from one node to another.
@@ -122,7 +121,7 @@ pub enum BatchCalls {
         from: ReplicaId,
         /// The replica that is meant.
         to: ReplicaId,
-        /// The calls, which know nothing of each other.
+        /// The calls, which are independent of each other.
         #[serde(deserialize_with = "as_many_as_a_batch_holds")]
         calls: Vec<raft::Message>,
     },
@@ -154,7 +153,7 @@ impl BatchCalls {
         matches!(self, BatchCalls::Replica { calls, .. } if calls.iter().any(has_id))
     }
 
-    /// How many there are.
+    /// The number of calls.
     pub fn count(&self) -> usize {
         match self {
             BatchCalls::Acceptor { calls, .. } => calls.len(),
@@ -167,16 +166,16 @@ impl BatchCalls {
 /// Calls beyond them may have been served or not.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum BatchReplies {
-    /// Of an acceptor.
+    /// An acceptor's replies.
     Acceptor(#[serde(deserialize_with = "as_many_as_a_batch_holds")] Vec<caspaxos::Reply>),
-    /// Of a replica.
+    /// A replica's replies.
     Replica(#[serde(deserialize_with = "as_many_as_a_batch_holds")] Vec<raft::Reply>),
 }
 
 /// Why bytes are not a message of this version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
-    /// Nothing at all.
+    /// The body is empty.
     #[error("the body is empty")]
     Empty,
     /// The other side runs a release that is too old, or too new.
@@ -188,7 +187,7 @@ pub enum WireError {
         /// The version byte that came.
         theirs: u8,
     },
-    /// They are not those that were sent.
+    /// The checksum does not match.
     #[error("message checksum mismatch")]
     Changed,
     /// The bytes after the version do not make sense.
@@ -215,7 +214,7 @@ pub fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, WireError> {
     decode_within(body, usize::MAX)
 }
 
-/// Decodes a batch from anywhere.
+/// Decodes a batch from an untrusted sender.
 pub fn decode_batch(body: &[u8]) -> Result<Batch, WireError> {
     decode_within(body, MAX_BATCH_NUMBERS)
 }

@@ -1,4 +1,8 @@
-//! The way of a batch to another node and of its replies back, over HTTP.
+//! `PeerClient`, which posts a batch of calls to another node over HTTP and returns the replies.
+//!
+//! If a response is overdue, it may send *copies* of the batch on new connections. A batch that
+//! must not be served twice needs a *ticket* for that: a session ID from the receiver and a
+//! sequence number, by which the receiver recognizes duplicates.
 
 use std::cell::{Cell, RefCell};
 use std::future::{pending, poll_fn};
@@ -40,8 +44,8 @@ const ETCD_NOT_FOUND: &str = "404 page not found";
 const IS_ETCD: &str = "it responds like a member of etcd, and gryadka cannot share a cluster with \
                        etcd; replace all members together, as docs/run/from-etcd.md describes";
 
-/// The way to the peer listener of another node. Clones share its connections,
-/// which are enough for one link.
+/// A client for another node's peer listener. Clones share its connections, which suffice for one
+/// link.
 ///
 /// A connection goes back to the pool only when the whole answer was read from
 /// it. One whose batch timed out is not used meanwhile, so a connection that died silently
@@ -50,7 +54,7 @@ const IS_ETCD: &str = "it responds like a member of etcd, and gryadka cannot sha
 pub struct PeerClient {
     url: Rc<str>,
     pool: Rc<Pool>,
-    /// The newest wire version that both nodes read, as its last answer told.
+    /// The newest wire version that both nodes read, as of the latest response.
     version: Rc<Cell<u8>>,
     copies: Option<Rc<Copies>>,
     failures: IntCounter,
@@ -83,7 +87,7 @@ struct Post<'a> {
     body: &'a Bytes,
     timeout: Duration,
     opens_session: bool,
-    /// For a copy: its pool, and the count of the copies that have left.
+    /// Set only for a copy: the pool to connect with, and the counter of the copies sent.
     copy: Option<(&'a Pool, &'a Cell<u32>)>,
 }
 
@@ -99,7 +103,7 @@ enum Failure {
 }
 
 impl PeerClient {
-    /// To the peer listener at this base URL.
+    /// Creates a client for the peer listener at this base URL.
     pub fn new(url: &str) -> Self {
         PeerClient::resending(url, Resend::Never)
     }
@@ -125,7 +129,7 @@ impl PeerClient {
         }
     }
 
-    /// Where it leads.
+    /// The peer listener's base URL.
     pub fn url(&self) -> &str {
         &self.url
     }
@@ -153,7 +157,7 @@ impl PeerClient {
     /// Sends a batch and waits for the replies. The batch's timeout begins once there is a
     /// connection, and begins again whenever bytes move on it.
     ///
-    /// When the node turns out to read another version, it is asked once more.
+    /// If the node turns out to need another URL scheme or wire version, the batch is sent again.
     pub async fn exchange(&self, batch: &Batch) -> Result<BatchReplies, RpcError> {
         let least = batch.calls.least_version();
         let version = self.version.get().max(least);
@@ -210,6 +214,9 @@ impl PeerClient {
     async fn exchange_in(&self, version: u8, batch: &Batch) -> Result<BatchReplies, Failure> {
         let timeout = Duration::from_millis(batch.timeout_ms.into());
         let body = Bytes::from(encode_in(version, batch));
+        // A batch is sent with copies if it needs no ticket, or one is free. Otherwise, or if the
+        // node has forgotten the session, it is sent once, and asks for a session if it could use
+        // one.
         let is_resent = version > OLDEST_WIRE_VERSION && body.len() <= MAX_RESENT_BYTES;
         let copies = self.copies.as_deref().filter(|_| is_resent);
         let post =
@@ -220,7 +227,8 @@ impl PeerClient {
             }
             let ticket = copies.tickets.borrow_mut().pop();
             if let Some(ticket) = ticket {
-                // Without IDs, a quick error keeps later writes from waiting for a dead leader.
+                // Retry over a broken connection only if the writes have IDs to look up in the Raft
+                // log. For others, a quick error keeps later writes from waiting for a dead leader.
                 let has_ids = batch.calls.has_write_ids();
                 let path = &format!("{BATCH_PATH}/{}/{}", ticket.session, ticket.number);
                 let result = self.send_with_copies(copies, Post { path, ..post }, has_ids).await;

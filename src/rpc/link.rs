@@ -1,9 +1,9 @@
-//! A link: the queue of calls for one destination, and the batches that are under
-//! way to it.
+//! A *link* queues the calls for one destination, and sends them in batches. Its *window* limits
+//! the number and the size of the batches in flight.
 //!
-//! While they are, the next batch collects, so batches grow with the load and a
-//! lone call is not delayed. Every call ends with a reply or with why it has none,
-//! but for those that the connection matrix drops: as on a network, nobody is told.
+//! Calls collect while earlier batches are in flight, so batches grow with the load and a lone call
+//! is not delayed. Every call ends with a reply or an error, unless fault injection drops it: then,
+//! as on a real network, the caller is not notified.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -23,16 +23,16 @@ use super::window::Window;
 use crate::chaos::{Chaos, Delivery};
 use crate::raft::{RpcError, gather};
 
-/// What became of a call.
+/// A call's ID, and its reply or error.
 pub type Ended<CallId, Reply> = (CallId, Result<Reply, RpcError>);
 
-/// The other end of a link: what is said to it, how, and who waits for it.
+/// The other end of a link: its message types, its transport, and the delivery of results.
 pub trait Destination: 'static {
     /// What the sender of a call recognizes its reply by.
     type CallId: 'static;
-    /// What is asked.
+    /// A request.
     type Call: 'static;
-    /// What is answered.
+    /// The response to a call.
     type Reply: 'static;
 
     /// Whether requests with large values get later deadlines if it is slow or distant.
@@ -41,7 +41,7 @@ pub trait Destination: 'static {
     /// The base URL of its node's peer listener; none when it is on this node.
     fn url(&self) -> Option<&str>;
 
-    /// Whether each call is that of a client, so that more are worth waiting for.
+    /// Whether the calls come from clients, so that waiting briefly for more is worthwhile.
     fn gathers(&self) -> bool;
 
     /// Whether its batches wait for a sync that later batches could share.
@@ -55,11 +55,11 @@ pub trait Destination: 'static {
         false
     }
 
-    /// No less than what the call takes in a batch, in bytes.
+    /// An upper bound on the call's size in a batch, in bytes.
     fn size_bytes(call: &Self::Call) -> usize;
 
-    /// How long a batch may take on account of a call that has `waited` for
-    /// it; none when that was too long.
+    /// The batch timeout that a call needs after it has `waited` in the queue. `None` if the call
+    /// has waited too long to be sent.
     fn timeout(call_id: &Self::CallId, waited: Duration) -> Option<Duration>;
 
     /// Sends a batch of calls, of so many bytes, and waits for the replies. They are
@@ -71,24 +71,23 @@ pub trait Destination: 'static {
         timeout: Duration,
     ) -> impl Future<Output = Result<Vec<Self::Reply>, RpcError>>;
 
-    /// Tells who waits what became of the calls.
+    /// Delivers the results to the callers.
     fn end(&self, ended: Vec<Ended<Self::CallId, Self::Reply>>);
 
-    /// The call or its reply was dropped on its way: who waits for it is not
-    /// told, and waits as long as ever.
+    /// Discards a call that fault injection has dropped, or whose reply it has dropped. The caller
+    /// is not notified, and waits for its own timeout.
     fn forget(&self, call_id: Self::CallId);
 }
 
 /// The longest that a call is held back that was sent with `may_wait`.
 const LONGEST_WAIT: Duration = Duration::from_millis(3);
 
-/// How many calls may wait for a batch, and how many be delayed; more are turned away.
+/// The limit on queued calls, and on calls that fault injection delays. More are rejected.
 const MAX_QUEUE: usize = 16_384;
 
 const TOO_OLD: &str = "calls timed out in the send queue";
 
-/// How long the other nodes take to answer, by their peer listener; of the process, which
-/// is one node.
+/// Round-trip times by peer URL. The metric is process-wide, because a process is one node.
 static ROUND_TRIPS: LazyLock<HistogramVec> = LazyLock::new(|| {
     let name = "etcd_network_peer_round_trip_time_seconds";
     let help = "Round-trip time of a batch of calls to a peer.";
@@ -104,12 +103,12 @@ pub struct LinkLoad {
     pub batches_under_way: usize,
     /// How long the last batch took that was answered.
     pub round_trip: Duration,
-    /// For how long it owes an answer, without having given any since.
+    /// How long the destination has been unresponsive while a call was outstanding.
     pub silence: Duration,
 }
 
-/// A link to one destination, for the thread that made it. Clones share it; its
-/// batches end though it is dropped.
+/// A link to one destination, for use on the thread that created it. Clones share it. Batches in
+/// flight finish even if it is dropped.
 pub struct Link<D: Destination>(Rc<Shared<D>>);
 
 struct Shared<D: Destination> {
@@ -122,40 +121,37 @@ struct Shared<D: Destination> {
 }
 
 struct State<D: Destination> {
-    /// Calls, and since when they wait.
+    /// The waiting calls, each with the time at which it was submitted.
     queue: VecDeque<(Instant, D::CallId, D::Call)>,
-    /// When the queue has to go.
+    /// When the queued calls must be sent.
     due: Option<Instant>,
-    /// How many calls are held back, on their way to the queue.
+    /// How many calls fault injection is delaying before they enter the queue.
     delayed: usize,
     calls_in_flight: usize,
     window: Window,
     /// A timer is set for when the window opens.
     awaits_window: bool,
-    /// Batches are sent once calls are gathered.
+    /// Whether a task is already scheduled to send the queued calls.
     sends_soon: bool,
     round_trip: Duration,
     /// None where it leads to the node itself.
     meter: Option<Meter>,
-    /// When the first call came that it owes an answer to, unless another was answered
-    /// since.
+    /// When the first call since the latest reply was submitted.
     silent_since: Option<Instant>,
     warning: RepeatedWarning,
 }
 
-/// A batch to be sent.
 struct Next<D: Destination> {
     call_ids: Vec<D::CallId>,
     calls: Vec<D::Call>,
     bytes: usize,
     timeout: Duration,
-    /// Calls that have waited too long.
     too_old: Vec<D::CallId>,
 }
 
 impl<D: Destination> Link<D> {
-    /// A link to `destination`, whose messages `chaos` may delay and drop. The log
-    /// says when it does not answer, if it has a `name` there.
+    /// Creates a link to `destination`, whose messages `chaos` may delay and drop. With a `name`,
+    /// its failures are logged.
     pub fn new(name: Option<String>, destination: D, chaos: Chaos) -> Self {
         let state = RefCell::new(State {
             queue: VecDeque::new(),
@@ -205,13 +201,13 @@ impl<D: Destination> Link<D> {
         &self.0.chaos
     }
 
-    /// Takes the distance from another link to the same node. Large batches do not show it.
+    /// Copies the network latency from another link to the same node. Large batches hide it.
     pub(super) fn adopt_distance(&self, other: &Link<impl Destination>) {
         self.0.state.borrow_mut().window.adopt_distance(&other.0.state.borrow().window);
     }
 
-    /// Sends a call. When it `may_wait`, nobody needs the reply soon: it goes when a
-    /// batch is full, or with what is urgent, or after 3 ms; a congested link rejects it.
+    /// Sends a call. One that `may_wait` is not urgent: it leaves with a full batch, with an urgent
+    /// call or after 3 ms, and a congested link rejects it.
     pub fn send(&self, call_id: D::CallId, call: D::Call, may_wait: bool) {
         let now = Instant::now();
         self.give_up_old(now);
@@ -241,7 +237,7 @@ impl<D: Destination> Link<D> {
         }
     }
 
-    /// Ends the calls that have waited too long: where no batch ends, nobody else does.
+    /// Fails the calls that have waited too long. While no batch ends, nothing else would.
     fn give_up_old(&self, now: Instant) {
         let (mut state, mut too_old) = (self.0.state.borrow_mut(), Vec::new());
         while let Some((since, waiting, _)) = state.queue.front()
@@ -340,7 +336,8 @@ impl<D: Destination> Link<D> {
         })
     }
 
-    /// The calls that go next, if some have to go now.
+    /// Takes the next batch from the queue, if the queue is due or full and the window has room. If
+    /// the window opens later, it sets a timer. During an overload it adds no TLS connection.
     fn next_batch(&self, now: Instant) -> Option<Next<D>> {
         let mut state = self.0.state.borrow_mut();
         let is_due = state.due.is_some_and(|due| due <= now);
@@ -384,7 +381,7 @@ impl<D: Destination> Link<D> {
         Some(next)
     }
 
-    /// Hands out the replies of a batch, as the connection matrix lets them arrive.
+    /// Delivers the replies of a batch, unless fault injection delays or drops them.
     fn take_in(&self, call_ids: Vec<D::CallId>, replies: Vec<D::Reply>) {
         let Shared { name, destination, chaos, state, .. } = &*self.0;
         if let Some(name) = name {

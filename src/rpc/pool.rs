@@ -1,4 +1,5 @@
-//! The connections to another node.
+//! A pool of HTTP/1 connections to another node. It drops them when the certificates are reloaded,
+//! or when an unexpected server responds.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -29,7 +30,7 @@ fn host_header(authority: &str) -> &str {
     host.strip_suffix(":80").or(host.strip_suffix(":443")).unwrap_or(host)
 }
 
-/// The connections that wait for a request, and since when. They take turns, so that all stay open.
+/// The idle connections, each with the time of its last use. They take turns, so all stay open.
 type Idle = RefCell<VecDeque<(Instant, Box<Connection>)>>;
 
 /// The rest of connecting once TCP has connected, which is TLS's handshake if the URL asks for it.
@@ -96,7 +97,7 @@ pub struct Pool {
 }
 
 impl Pool {
-    /// No connections yet.
+    /// Creates an empty pool.
     pub fn new() -> Pool {
         let (idle, destination, dropped, round_trip) = Default::default();
         Pool { generation: tls_generation().into(), idle, destination, dropped, round_trip }

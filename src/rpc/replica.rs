@@ -1,5 +1,5 @@
-//! What a replica says to the others, over a link for each [`Lane`] to each of them:
-//! heartbeats and votes never wait behind entries, commands or snapshots.
+//! Carries a replica's calls to the other replicas. Each kind of traffic ([`Lane`]) has its own
+//! link to each replica, so heartbeats and votes never wait behind entries, commands or snapshots.
 
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -20,9 +20,8 @@ use super::timeouts::{IDLE, raised};
 use crate::chaos::Chaos;
 use crate::raft::{Call, Lane, Message, Peers, ReplicaId, Reply, RpcError};
 
-/// Calls for the replica of this node. They know nothing of each other, so
-/// they are served side by side; the replies come in the order of the calls,
-/// when all of them are there.
+/// Calls for this node's replica. They are independent, so they are served concurrently. The
+/// replies are returned together, in the order of the calls.
 #[derive(ActorMessage)]
 #[rtype(result = "Vec<Reply>")]
 pub struct ServeReplica {
@@ -34,7 +33,7 @@ pub struct ServeReplica {
     pub held: Held,
 }
 
-/// Who waits for the reply to a call, and for how long.
+/// The channel for a call's result, and the call's timeout.
 struct CallId {
     answer: oneshot::Sender<Result<Reply, RpcError>>,
     timeout: Duration,
@@ -80,7 +79,7 @@ impl Destination for ReplicaDestination {
     }
 
     fn timeout(call_id: &CallId, waited: Duration) -> Option<Duration> {
-        // Who gave the call up took it for lost; it must not be sent later.
+        // A caller that has given up treats the call as lost, so it must not be sent later.
         let is_wanted = !call_id.answer.is_closed();
         let waited = if call_id.is_bulk { Duration::ZERO } else { waited };
         call_id.timeout.checked_sub(waited).filter(|_| is_wanted)
@@ -108,26 +107,25 @@ impl Destination for ReplicaDestination {
 
     fn end(&self, ended: Vec<Ended<CallId, Reply>>) {
         for (call_id, result) in ended {
-            // Who no longer listens has given the call up.
+            // The caller may have given up.
             let _ = call_id.answer.send(result);
         }
     }
 
     fn forget(&self, mut call_id: CallId) {
-        // Were it dropped now, who waits would be told at once.
+        // Keep the sender alive, because dropping it would notify the caller immediately.
         actix::spawn(async move { call_id.answer.closed().await });
     }
 }
 
-/// The links of a replica, which its [`Peers`] reach from any thread. Members come
-/// and go, so it makes links as they are asked for, and ends them when they are not
-/// any more.
+/// The actor that owns a replica's links, so that [`Peers`] can use them from any thread. Members
+/// come and go, so it creates links on demand and drops idle ones.
 pub struct ReplicaLinks {
     cluster: String,
     node: String,
     replica: ReplicaId,
     chaos: Chaos,
-    /// By their number within a lane. Links other than 0 forward renewals.
+    /// The links by replica, lane and number. Numbers other than 0 forward lease renewals.
     links: HashMap<(ReplicaId, Lane, usize), ReplicaLink>,
 }
 
@@ -139,17 +137,16 @@ struct ReplicaLink {
 }
 
 impl ReplicaLinks {
-    /// The longest that a call may take on [`Lane::Control`] and [`Lane::Read`]: a link
-    /// has few batches in flight, and on a connection that died silently each
-    /// takes as long as its calls wait. A read index that is lost may be asked
-    /// for again.
+    /// The longest timeout on [`Lane::Control`] and [`Lane::Read`]. A link has few batches in
+    /// flight, and a silently dead connection blocks one of them until its calls time out. A lost
+    /// read index request can be repeated.
     pub const CONTROL_TIMEOUT: Duration = Duration::from_millis(500);
     /// A link has few batches in flight, and each takes as long as the leader's disk. This many
     /// links carry all renewals that a member admits in about one round trip.
     const RENEWAL_LINKS: usize = 24;
 
-    /// A long election timeout stands for distant members, whose heartbeats and votes take longer
-    /// too. Only the first call counts.
+    /// Raises the control timeout for a long election timeout, which implies distant members. Only
+    /// the first call has an effect.
     pub(crate) fn allow_for_distance(election_timeout: Duration) {
         let least = Self::CONTROL_TIMEOUT.max(election_timeout / 3);
         context().settings.least_control_timeout.get_or_init(|| least);
@@ -170,7 +167,7 @@ impl ReplicaLinks {
     /// more link whenever each has a full batch, waiting or in flight.
     fn choose(&self, to: ReplicaId, lane: Lane, call: &Call) -> usize {
         if matches!((lane, call), (Lane::Forward, Call::Identify)) {
-            // It only keeps a connection open, that of commands and that of renewals in turn.
+            // This is a keep-alive. It alternates between the links for commands and for renewals.
             let used = |number| self.links.get(&(to, lane, number)).map(|it| it.last_used);
             return usize::from(used(1) < used(0));
         }
@@ -277,7 +274,7 @@ impl Handler<SilentFrom> for ReplicaLinks {
     }
 }
 
-/// The way to the other replicas, for the one of this node.
+/// The handle through which this node's replica calls the others.
 pub struct OtherReplicas(pub Addr<ReplicaLinks>);
 
 impl Peers for OtherReplicas {

@@ -1,4 +1,8 @@
 //! Timeouts that count from the last progress, so that a slow link is not mistaken for a dead one.
+//!
+//! `Transfers` tracks one link's requests. After a request times out, the link may keep *listening*
+//! for its response. If that still comes, later requests to the node get more time (an
+//! *allowance*).
 
 use std::cell::{Cell, RefCell};
 use std::future::ready;
@@ -12,9 +16,9 @@ use super::latency::Latency;
 use super::timeouts::{self, LATE_TIMER, MAX_ALLOWANCE, OVERLOAD, SILENCE};
 use crate::client::Progress;
 
-/// A proxy takes a request at once and passes it on unseen. From this size on, that may take long.
+/// From this size on, a proxy may take long to forward a request, and TCP does not show that.
 const LARGE_BYTES: usize = 8 << 10;
-/// To how many requests that have timed out a link listens. It has as many more connections.
+/// The most timed-out requests that a link keeps listening to. Each holds an extra connection.
 pub const MAX_LISTENERS: usize = 8;
 
 /// Resolves once `timeout` has passed since this call, and since the time that `silent_from` gives.
@@ -38,7 +42,7 @@ pub struct Transfers {
     in_flight: RefCell<Vec<Request>>,
     latency: Arc<Latency>,
     has_tls: bool,
-    /// To how many requests that have timed out the link still listens.
+    /// The number of timed-out requests that the link still listens to.
     listeners: Rc<Cell<usize>>,
 }
 
@@ -114,8 +118,8 @@ impl Transfers {
         self.in_flight.borrow().iter().any(|it| it.is_transferring(&self.latency))
     }
 
-    /// The time from which all of them count as silent. One that has just begun does not, because
-    /// the calls in the queue are advancing.
+    /// The latest progress of any request in flight. Starting one counts as progress, because it
+    /// shows that the link's queue is advancing.
     pub fn silent_from(&self) -> Option<Instant> {
         let in_flight = self.in_flight.borrow();
         in_flight.iter().filter_map(|it| it.silent_from(&self.latency).max(Some(it.began))).max()
@@ -195,6 +199,7 @@ impl Transfer<'_> {
             }
             is_overdue = true;
             sleep_until(left_at + latency.allowance()).await;
+            // During an overload, wait longer rather than pay for another TLS handshake.
             if self.transfers.spares_handshakes() && !request.progress.is_in_transit() {
                 let _probing = request.progress.probe_host();
                 sleep_until(left_at + OVERLOAD).await;
