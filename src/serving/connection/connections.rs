@@ -114,6 +114,8 @@ impl Connection {
         matches!(self.slot.get(), Some(Slot::Watching(_)))
     }
 
+    /// Moves the connection to the ordinary pool, whose cap grows by the watcher slots that it may
+    /// borrow. The connection gets no slot if there is no room.
     fn join_served(&self) {
         let Listed { served, cap, watching, watch_cap, borrowable, borrowed, .. } = &*self.listed;
         let others = watching.len().saturating_sub(self.is_watching().into());
@@ -135,7 +137,8 @@ impl Connection {
             }
             None => {}
         }
-        // Under the lock, so that the last thread to set these has seen every change.
+        // Connections beyond the cap count as borrowed. Update the counts under the pool's lock, so
+        // that the last thread to set them has seen every change.
         served.with_len(|len| {
             let excess = len.saturating_sub(*cap);
             watching.lent.fetch_add(excess.wrapping_sub(borrowed.swap(excess, Relaxed)), Relaxed);
