@@ -53,6 +53,7 @@ struct State {
     /// How many batches the thread has taken, and how many it has finished.
     taken: u64,
     finished: u64,
+    /// Whether a caller is waiting for the queued lines, so that they are written without delay.
     is_awaited: bool,
     is_asleep: bool,
     no_wait_until: Option<Instant>,
@@ -108,7 +109,8 @@ impl Output {
     }
 
     fn run(&self, mut writer: Box<dyn Write + Send>, marker: Marker) {
-        // After a failed write, the file may end in the middle of a line.
+        // `unmarked` counts the lost lines that no marker reports yet. `is_torn` means that a
+        // failed write has left the file in the middle of a line.
         let (mut unmarked, mut is_torn) = (0, false);
         loop {
             let (lines, dropped) = self.next_batch(unmarked > 0);

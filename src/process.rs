@@ -272,6 +272,7 @@ pub fn stop_signal() -> LocalBoxFuture<'static, &'static str> {
     })
 }
 
+/// Installs the panic hook, raises the open file limit and applies the `GRYADKA_` variables.
 fn prepare_for_node() {
     end_on_panic();
     allow_descriptors();
