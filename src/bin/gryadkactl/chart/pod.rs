@@ -1,7 +1,7 @@
 //! The commands that run inside a server pod of the Helm chart.
 //!
-//! [`start`] is the container's entry point. It compares the pod's volume with the cluster's members
-//! to decide whether the server resumes, joins or bootstraps, and then executes the server.
+//! [`start`] is the container's entry point. It compares the pod's volume with the cluster's
+//! members to decide whether the server resumes, joins or bootstraps, and then executes it.
 //! [`attend`] runs alongside the server. An operator runs [`recover`] after the quorum is lost.
 
 use std::collections::BTreeSet;
