@@ -75,12 +75,8 @@ impl Accounting {
 impl Drop for Accounting {
     fn drop(&mut self) {
         let (operation, outcome) = (self.method.as_str(), self.outcome.label());
-        clients::end_request(Ended {
-            api: self.api,
-            operation,
-            outcome,
-            took: self.began.elapsed(),
-        });
+        let took = self.began.elapsed();
+        clients::end_request(Ended { api: self.api, operation, outcome, took });
     }
 }
 

@@ -9,8 +9,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::ApiError;
-use super::api::v2_answer::put_cluster;
+use super::ApiResult;
+use super::api::v2_answer::with_cluster;
 use super::resources::readable;
 use crate::identity::OwnCluster;
 use crate::kv::Refusal;
@@ -55,7 +55,7 @@ pub fn add(config: &mut web::ServiceConfig, replica: Replica, cluster: OwnCluste
 
 /// Returns each member's peer URL by ID, so that a newly added member can find its own ID. The read
 /// is linearizable, because a lagging member may still list a predecessor at the same URL.
-async fn list(replica: web::Data<Replica>) -> Result<HttpResponse, ApiError> {
+async fn list(replica: web::Data<Replica>) -> ApiResult {
     replica.catch_up(Instant::now() + TIMEOUT).await?;
     let members = replica.state().members();
     let urls = members.membership.nodes().map(|(id, member)| (*id, &member.peer_url));
@@ -64,7 +64,7 @@ async fn list(replica: web::Data<Replica>) -> Result<HttpResponse, ApiError> {
 
 /// etcd's `GET /members`, where Patroni's SRV discovery finds the client URLs. As in etcd, it needs
 /// no quorum. gryadka's members never request it, as it does not distinguish them from etcd's.
-fn list_as_etcd(replica: &Replica, cluster: &OwnCluster) -> Result<HttpResponse, ApiError> {
+fn list_as_etcd(replica: &Replica, cluster: &OwnCluster) -> ApiResult {
     let members = replica.state().members();
     let listed = Vec::from_iter(members.membership.nodes().map(|(id, member)| {
         let profile = members.profiles.get(id).cloned().unwrap_or_default();
@@ -80,7 +80,5 @@ fn list_as_etcd(replica: &Replica, cluster: &OwnCluster) -> Result<HttpResponse,
     if listed.is_empty() {
         return Err(Refusal::Failed("this member has not joined its cluster yet".into()).into());
     }
-    let mut response = HttpResponse::Ok();
-    put_cluster(cluster, &mut response);
-    Ok(response.json(listed))
+    Ok(with_cluster(HttpResponse::Ok(), cluster).json(listed))
 }

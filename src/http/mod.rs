@@ -31,3 +31,8 @@ pub use crate::serving::{
     Activity, ApiError, ClientState, Configurations, Connections, Guard, Metrics, Portions,
     Protocol, SEND_TIMEOUT, Stream,
 };
+
+/// The argument through which a handler gets its node's state.
+type State = actix_web::web::Data<ClientState>;
+/// What a handler returns.
+type ApiResult<T = actix_web::HttpResponse> = Result<T, ApiError>;

@@ -67,11 +67,13 @@ pub struct PeerState {
     pub chaos: Chaos,
 }
 
+type SharedState = web::Data<PeerState>;
+
 /// `POST /peer/v1/batch`: checks the sender, and passes its calls to the acceptor or the replica.
 pub async fn batch(
     request: HttpRequest,
     payload: web::Payload,
-    state: web::Data<PeerState>,
+    state: SharedState,
 ) -> HttpResponse {
     // With TLS, only a node may send a batch, and only in its own name.
     let caller = request.conn_data::<Caller>();
@@ -131,7 +133,7 @@ pub async fn batch(
 /// Serves a batch that has passed all checks.
 async fn process(
     request: HttpRequest,
-    state: web::Data<PeerState>,
+    state: SharedState,
     version: u8,
     batch: Batch,
     held: Held,

@@ -11,13 +11,13 @@ use super::request::write_options;
 use crate::serving::guard;
 pub use crate::serving::guard::JSON;
 
+/// A handler whose arguments are `A`, and whose output actix can send.
+pub trait Respond<A>: Handler<A, Output: Responder + 'static> {}
+
+impl<A, F: Handler<A, Output: Responder + 'static>> Respond<A> for F {}
+
 /// A resource that is read with GET and HEAD, and nothing else.
-pub fn readable<F, Args>(path: &str, handler: F) -> Resource
-where
-    F: Handler<Args> + Clone,
-    Args: FromRequest + 'static,
-    F::Output: Responder + 'static,
-{
+pub fn readable<A: FromRequest + 'static>(path: &str, handler: impl Respond<A>) -> Resource {
     web::resource(path)
         .route(web::get().to(handler.clone()))
         .route(web::head().to(handler))
@@ -25,27 +25,26 @@ where
 }
 
 /// A readable resource that treats OPTIONS as GET, because HAProxy's checks send that by default.
-pub fn probed<F, Args>(path: &str, handler: F) -> Resource
-where
-    F: Handler<Args> + Clone,
-    Args: FromRequest + 'static,
-    F::Output: Responder + 'static,
-{
+pub fn probed<A: FromRequest + 'static>(path: &str, handler: impl Respond<A>) -> Resource {
     readable(path, handler.clone())
         .route(web::method(Method::OPTIONS).to(handler))
         .default_service(otherwise("GET, HEAD, OPTIONS", JSON))
 }
 
 /// A resource that takes POST of JSON, and nothing else.
-pub fn writable<F, Args>(path: &str, handler: F) -> Resource
-where
-    F: Handler<Args>,
-    Args: FromRequest + 'static,
-    F::Output: Responder + 'static,
-{
+pub fn writable<A: FromRequest + 'static>(path: &str, handler: impl Respond<A>) -> Resource {
     web::resource(path)
         .route(json(web::post().to(handler)))
         .default_service(otherwise("POST", JSON))
+}
+
+/// A writable resource that is also read with GET.
+pub fn editable<R: FromRequest + 'static, W: FromRequest + 'static>(
+    path: &str,
+    read: impl Respond<R>,
+    write: impl Respond<W>,
+) -> Resource {
+    writable(path, write).route(web::get().to(read)).default_service(otherwise("GET, POST", JSON))
 }
 
 /// Adds the checks that every JSON write must pass to a route that has its handler.

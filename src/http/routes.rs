@@ -1,25 +1,25 @@
 //! The routes of each listener, and who may use them.
 //!
 //! A resource cannot be added without stating the roles that it needs. [`Access`](super::Access)
-//! enforces them on a node with a users file. A route with an empty `add` function only states
-//! roles: an earlier route registers its handlers.
+//! enforces them on a node with a users file. A route without handlers only states roles.
 
 pub(crate) mod etcd;
 
-use actix_web::dev::HttpServiceFactory;
 use actix_web::guard::{Options, Post, fn_guard};
 use actix_web::http::Method;
 use actix_web::middleware::DefaultHeaders;
-use actix_web::{FromRequest, Handler, HttpRequest, HttpResponse, Resource, Responder, web};
+use actix_web::{FromRequest, HttpRequest, HttpResponse, Resource, web};
 
-use super::ClientState;
+use self::Handlers::{At, Custom, Earlier};
+use super::State;
 use super::admin::{
-    acceptors, backup, chaos, clients, configuration, copies, load, page, restore, upgrade, viewer,
+    acceptors, backup, chaos, clients, configuration, copies, load, page, restore, scrub, upgrade,
+    viewer,
 };
 use super::api::{gryadka, member_changes, members, raw, stats, v2};
 use super::monitoring::{debug, figures, health, probes};
 use super::peer;
-use super::resources::{JSON, json, otherwise, probed, readable, writable};
+use super::resources::{JSON, Respond, editable, json, otherwise, probed, readable, writable};
 use crate::config::Role::{self, Admin, Read, Write};
 use crate::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH, WIRE_HEADER, WIRE_VERSION};
 use crate::serving::guard;
@@ -34,7 +34,17 @@ pub struct Route {
     put: Role,
     /// The role for methods other than GET, HEAD and PUT.
     other: Role,
-    add: fn(&mut web::ServiceConfig, &'static str),
+    handlers: Handlers,
+}
+
+/// How a route registers its handlers.
+#[derive(Clone, Copy)]
+enum Handlers {
+    /// They form one resource at the route's path.
+    At(fn(&'static str) -> Resource),
+    Custom(fn(&mut web::ServiceConfig)),
+    /// An earlier route registers them.
+    Earlier,
 }
 
 /// The path under which etcd's clients find keys.
@@ -43,36 +53,30 @@ pub const V2_KEYS: &str = "/v2/keys/*";
 pub const RAW_KEYS: &str = "/*";
 
 // The routes that the client and admin listeners share.
-const V2: Route = keys(V2_KEYS, Write, |config, _| add(config, v2_scope()));
-const V2_BACKUP: Route = route("/v2/admin/backup", Admin, Admin, |_, _| {});
-const V2_RESTORE: Route = route("/v2/admin/restore/*", Admin, Admin, |_, _| {});
+const V2: Route = keys(V2_KEYS, Write, Custom(add_v2));
+const V2_BACKUP: Route = route("/v2/admin/backup", Admin, Admin, Earlier);
+const V2_RESTORE: Route = route("/v2/admin/restore/*", Admin, Admin, Earlier);
 // The client list shows every user's keys, so it is for admins.
-const V2_CLIENTS: Route = route("/v2/admin/clients/*", Admin, Admin, |_, _| {});
-const V2_ADMIN: Route = route("/v2/admin/*", Read, Admin, |_, _| {});
-const V2_MEMBERS: Route = route("/v2/members/*", Read, Admin, |_, _| {});
-const V2_OTHERS: Route = keys("/v2/*", Write, |_, _| {});
-const METRICS: Route =
-    route("/metrics", Read, Admin, |config, path| add(config, readable(path, figures::all)));
-const HEALTH: Route = open("/health", |config, path| add(config, probed(path, probes::health)));
-const READY: Route = open("/readyz", |config, path| add(config, probed(path, probes::ready)));
-const LIVE: Route = open("/livez", |config, path| add(config, probed(path, probes::live)));
+const V2_CLIENTS: Route = route("/v2/admin/clients/*", Admin, Admin, Earlier);
+const V2_ADMIN: Route = route("/v2/admin/*", Read, Admin, Earlier);
+const V2_MEMBERS: Route = route("/v2/members/*", Read, Admin, Earlier);
+const V2_OTHERS: Route = keys("/v2/*", Write, Earlier);
+const METRICS: Route = route("/metrics", Read, Admin, At(|path| readable(path, figures::all)));
+const HEALTH: Route = open("/health", At(|path| probed(path, probes::health)));
+const READY: Route = open("/readyz", At(|path| probed(path, probes::ready)));
+const LIVE: Route = open("/livez", At(|path| probed(path, probes::live)));
 // The listener for raw keys omits these two, because existing keys may have these paths.
-const READY_CHECK: Route =
-    open("/readyz/{check}", |config, path| add(config, probed(path, probes::one)));
-const LIVE_CHECK: Route =
-    open("/livez/{check}", |config, path| add(config, probed(path, probes::one)));
-const VERSION: Route = open("/version", |config, path| add(config, probed(path, version)));
+const READY_CHECK: Route = open("/readyz/{check}", At(|path| probed(path, probes::one)));
+const LIVE_CHECK: Route = open("/livez/{check}", At(|path| probed(path, probes::one)));
+const VERSION: Route = open("/version", At(|path| probed(path, version)));
 
 // The dashboard.
-const NODES: Route =
-    route("/nodes", Read, Admin, |config, path| add(config, readable(path, page::nodes)));
-const CLIENTS: Route = route("/clients", Admin, Admin, |config, path| {
-    add(config, readable(path, clients::of_cluster))
-});
-const VIEWER: Route =
-    route(viewer::PATH, Read, Admin, |config, path| add(config, readable(path, viewer::describe)));
-const PAGE: Route = route("/", Read, Admin, |config, _| page::routes(config));
-const PAGE_FILES: Route = route("/{file}", Read, Admin, |_, _| {});
+const NODES: Route = route("/nodes", Read, Admin, At(|path| readable(path, page::nodes)));
+const CLIENTS: Route =
+    route("/clients", Admin, Admin, At(|path| readable(path, clients::of_cluster)));
+const VIEWER: Route = route(viewer::PATH, Read, Admin, At(|path| readable(path, viewer::describe)));
+const PAGE: Route = route("/", Read, Admin, Custom(page::routes));
+const PAGE_FILES: Route = route("/{file}", Read, Admin, Earlier);
 
 /// The client listener's routes. Fixed routes take precedence over raw keys, and so does everything
 /// below `/v2`, so that a request for another etcd API is never treated as a key.
@@ -85,21 +89,20 @@ pub const CLIENT_ROUTES: &[Route] = &[
     V2_MEMBERS,
     V2_OTHERS,
     METRICS,
-    route("/change", Write, Write, |config, path| add(config, writable(path, gryadka::change))),
-    route("/register-change", Write, Write, |config, path| {
-        add(config, writable(path, gryadka::register_change));
-    }),
-    route("/configuration", Read, Admin, |config, path| {
-        add(config, configuration_resource(path, configuration::change_among_known));
-    }),
+    route("/change", Write, Write, At(|path| writable(path, gryadka::change))),
+    route("/register-change", Write, Write, At(|path| writable(path, gryadka::register_change))),
+    route(
+        "/configuration",
+        Read,
+        Admin,
+        At(|path| configurable(path, configuration::change_among_known)),
+    ),
     HEALTH,
     READY,
     LIVE,
     VERSION,
     // POST and DELETE change the members of the cluster.
-    keys(RAW_KEYS, Admin, |config, _| {
-        config.default_service(web::to(raw::key));
-    }),
+    keys(RAW_KEYS, Admin, Custom(add_raw_keys)),
 ];
 
 /// The admin listener's routes.
@@ -111,53 +114,27 @@ pub const ADMIN_ROUTES: &[Route] = &[
     V2_ADMIN,
     V2_MEMBERS,
     V2_OTHERS,
-    route("/configuration", Read, Admin, |config, path| {
-        add(config, configuration_resource(path, configuration::change));
-    }),
-    route("/acceptors", Read, Admin, |config, path| add(config, readable(path, acceptors::all))),
-    route("/acceptors/{id}/keys", Read, Admin, |config, path| {
-        add(config, readable(path, acceptors::keys));
-    }),
-    route("/acceptors/status", Admin, Admin, |config, path| {
-        add(config, writable(path, acceptors::status));
-    }),
-    route("/acceptors/wipe", Admin, Admin, |config, path| {
-        add(config, writable(path, acceptors::wipe));
-    }),
-    route("/rescan", Admin, Admin, |config, path| add(config, writable(path, acceptors::rescan))),
-    route("/collector", Read, Admin, |config, path| {
-        add(config, readable(path, acceptors::collector));
-    }),
+    route("/configuration", Read, Admin, At(|path| configurable(path, configuration::change))),
+    route("/acceptors", Read, Admin, At(|path| readable(path, acceptors::all))),
+    route("/acceptors/{id}/keys", Read, Admin, At(|path| readable(path, acceptors::keys))),
+    route("/acceptors/status", Admin, Admin, At(|path| writable(path, acceptors::status))),
+    route("/acceptors/wipe", Admin, Admin, At(|path| writable(path, acceptors::wipe))),
+    route("/rescan", Admin, Admin, At(|path| writable(path, acceptors::rescan))),
+    route("/collector", Read, Admin, At(|path| readable(path, acceptors::collector))),
     METRICS,
     NODES,
     CLIENTS,
     // A backup exposes all values, so only admins may read it.
-    route("/backup", Admin, Admin, |config, path| add(config, readable(path, backup::all))),
-    route("/copies", Read, Admin, |config, path| add(config, readable(path, copies::all))),
-    route("/debug", Read, Admin, |config, path| add(config, readable(path, debug::all))),
-    route("/debug/{variable}", Read, Admin, |config, path| {
-        add(config, readable(path, debug::one));
-    }),
-    route("/raft", Read, Admin, |config, path| add(config, readable(path, debug::replica))),
-    route("/raft/hash", Read, Admin, |config, path| {
-        add(config, readable(path, debug::replica_hash));
-    }),
-    route("/chaos", Read, Admin, |config, path| {
-        let chaos = web::resource(path)
-            .route(web::get().to(chaos::read))
-            .route(json(web::put().to(chaos::install)));
-        add(config, chaos.default_service(otherwise("GET, PUT", JSON)));
-    }),
-    route("/chaos/cluster", Read, Admin, |config, path| {
-        let cluster = web::resource(path)
-            .route(web::get().to(chaos::of_cluster))
-            .route(json(web::post().to(chaos::order)));
-        add(config, cluster.default_service(otherwise("GET, POST", JSON)));
-    }),
-    route("/chaos/kill", Admin, Admin, |config, path| add(config, writable(path, chaos::kill))),
-    route("/chaos/revive", Admin, Admin, |config, path| {
-        add(config, writable(path, chaos::revive));
-    }),
+    route("/backup", Admin, Admin, At(|path| readable(path, backup::all))),
+    route("/copies", Read, Admin, At(|path| readable(path, copies::all))),
+    route("/debug", Read, Admin, At(|path| readable(path, debug::all))),
+    route("/debug/{variable}", Read, Admin, At(|path| readable(path, debug::one))),
+    route("/raft", Read, Admin, At(|path| readable(path, debug::replica))),
+    route("/raft/hash", Read, Admin, At(|path| readable(path, debug::replica_hash))),
+    route("/chaos", Read, Admin, At(chaos_resource)),
+    route("/chaos/cluster", Read, Admin, At(cluster_chaos_resource)),
+    route("/chaos/kill", Admin, Admin, At(|path| writable(path, chaos::kill))),
+    route("/chaos/revive", Admin, Admin, At(|path| writable(path, chaos::revive))),
     HEALTH,
     READY,
     LIVE,
@@ -169,31 +146,22 @@ pub const ADMIN_ROUTES: &[Route] = &[
     PAGE_FILES,
 ];
 
-const fn route(
-    path: &'static str,
-    read: Role,
-    change: Role,
-    add: fn(&mut web::ServiceConfig, &'static str),
-) -> Route {
-    Route { path, read: Some(read), put: change, other: change, add }
+const fn route(path: &'static str, read: Role, change: Role, handlers: Handlers) -> Route {
+    Route { path, read: Some(read), put: change, other: change, handlers }
 }
 
 /// A route for keys. `other` is the role for methods other than GET, HEAD and PUT.
-const fn keys(
-    path: &'static str,
-    other: Role,
-    add: fn(&mut web::ServiceConfig, &'static str),
-) -> Route {
-    Route { path, read: Some(Read), put: Write, other, add }
+const fn keys(path: &'static str, other: Role, handlers: Handlers) -> Route {
+    Route { path, read: Some(Read), put: Write, other, handlers }
 }
 
 /// A route that can be read without authentication.
-const fn open(path: &'static str, add: fn(&mut web::ServiceConfig, &'static str)) -> Route {
-    Route { path, read: None, put: Admin, other: Admin, add }
+const fn open(path: &'static str, handlers: Handlers) -> Route {
+    Route { path, read: None, put: Admin, other: Admin, handlers }
 }
 
 /// `GET /version`. It also names the kind of listener, so that tools can explain a wrong address.
-async fn version(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+async fn version(request: HttpRequest, state: State) -> HttpResponse {
     let routes = request.app_data::<Vec<Route>>().map_or(&[][..], Vec::as_slice);
     let has = |path: &str| routes.iter().any(|route| route.path == path);
     let listener = match (has("/debug"), has(VIEWER.path)) {
@@ -202,10 +170,6 @@ async fn version(request: HttpRequest, state: web::Data<ClientState>) -> HttpRes
         (false, false) => "client",
     };
     health::version(state, listener)
-}
-
-fn add(config: &mut web::ServiceConfig, resource: impl HttpServiceFactory + 'static) {
-    config.service(resource);
 }
 
 impl Route {
@@ -255,12 +219,22 @@ pub(super) fn is_balancer_check(method: &Method, path: &str) -> bool {
 pub fn add_all(routes: &[Route], config: &mut web::ServiceConfig) {
     config.app_data(routes.to_vec());
     config.service(web::resource("/").guard(Options()).to(HttpResponse::Ok));
-    routes.iter().for_each(|route| (route.add)(config, route.path));
+    for route in routes {
+        match route.handlers {
+            At(resource) => _ = config.service(resource(route.path)),
+            Custom(add) => add(config),
+            Earlier => {}
+        }
+    }
+}
+
+fn add_raw_keys(config: &mut web::ServiceConfig) {
+    config.default_service(web::to(raw::key));
 }
 
 /// Builds the routes below `/v2`. Scopes match by prefix, which spares v2 keys and paths outside
 /// `/v2` any pattern matching.
-fn v2_scope() -> actix_web::Scope {
+fn add_v2(config: &mut web::ServiceConfig) {
     let scope = web::scope("/v2")
         .service(web::scope("/keys").default_service(web::to(v2::keys)))
         .service(
@@ -275,43 +249,35 @@ fn v2_scope() -> actix_web::Scope {
         .service(web::resource("/stats/leader").to(stats::leader))
         .service(web::resource("/stats/store").to(stats::store))
         .service(web::resource("/machines").to(members::machines));
-    with_v2_admin(scope).default_service(web::to(v2::nothing))
+    config.service(with_v2_admin(scope).default_service(web::to(v2::nothing)));
 }
 
 fn with_v2_admin(scope: actix_web::Scope) -> actix_web::Scope {
     scope
-        .service(
-            writable("/admin/upgrade", upgrade::raise_level)
-                .route(web::get().to(upgrade::level))
-                .default_service(otherwise("GET, POST", JSON)),
-        )
+        .service(editable("/admin/upgrade", upgrade::level, upgrade::raise_level))
         .service(writable("/admin/index-floor", upgrade::raise_index_floor))
-        .service(
-            writable("/admin/scrub", super::admin::scrub::start)
-                .route(web::get().to(super::admin::scrub::show))
-                .default_service(otherwise("GET, POST", JSON)),
-        )
-        .service(writable("/admin/compare", super::admin::scrub::compare))
+        .service(editable("/admin/scrub", scrub::show, scrub::start))
+        .service(writable("/admin/compare", scrub::compare))
         .service(readable("/admin/clients", clients::of_node))
         .service(writable("/admin/clients/disconnect", clients::disconnect))
         .service(readable("/admin/backup", backup::in_any_format))
-        .service(
-            writable("/admin/restore", restore::step)
-                .route(web::get().to(restore::status))
-                .default_service(otherwise("GET, POST", JSON)),
-        )
+        .service(editable("/admin/restore", restore::status, restore::step))
         .service(writable("/admin/restore/keys", load::batch))
 }
 
-fn configuration_resource<F, Args>(path: &str, change: F) -> Resource
-where
-    F: Handler<Args>,
-    Args: FromRequest + 'static,
-    F::Output: Responder + 'static,
-{
+fn cluster_chaos_resource(path: &str) -> Resource {
+    editable(path, chaos::of_cluster, chaos::order)
+}
+
+fn chaos_resource(path: &str) -> Resource {
     web::resource(path)
-        .route(web::get().to(configuration::read))
-        .route(web::head().to(configuration::read))
+        .route(web::get().to(chaos::read))
+        .route(json(web::put().to(chaos::install)))
+        .default_service(otherwise("GET, PUT", JSON))
+}
+
+fn configurable<A: FromRequest + 'static>(path: &str, change: impl Respond<A>) -> Resource {
+    readable(path, configuration::read)
         .route(json(web::post().to(change)))
         .default_service(otherwise("GET, HEAD, POST", JSON))
 }

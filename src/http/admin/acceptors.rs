@@ -9,7 +9,7 @@ use super::configuration::{PostedNode, check_known, node};
 use crate::caspaxos::{AcceptorAddress, AcceptorId, AcceptorStatus, ListKind};
 use crate::config::parse_acceptor_id;
 use crate::http::api::gryadka::{Refused, refuse};
-use crate::http::{ApiError, ClientState, Configurations, field_aliases};
+use crate::http::{ApiError, ApiResult, ClientState, Configurations, State, field_aliases};
 use crate::identity::ClusterId;
 use crate::kv::Key;
 use crate::operations::{AcceptorAdmin, RescanError, WipeError};
@@ -18,7 +18,7 @@ use crate::serving::body;
 /// The largest body that names an acceptor: a host name has up to 253 bytes.
 const MAX_NODE_BYTES: usize = 4 << 10;
 
-fn acceptors(state: &ClientState) -> Result<&AcceptorAdmin, ApiError> {
+fn acceptors(state: &ClientState) -> ApiResult<&AcceptorAdmin> {
     state.acceptors().ok_or_else(no_acceptors)
 }
 
@@ -27,7 +27,7 @@ fn no_acceptors() -> ApiError {
 }
 
 /// `GET /acceptors`: the status of each acceptor in the configuration.
-pub async fn all(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
+pub async fn all(state: State) -> ApiResult {
     let acceptors = acceptors(&state)?;
     let addresses = acceptors.configuration().addresses;
     let shown = acceptors.statuses().await.into_iter().map(|(id, status)| {
@@ -62,7 +62,7 @@ fn describe(status: Option<AcceptorStatus>, ours: Option<ClusterId>) -> Value {
 async fn posted(
     payload: web::Payload,
     acceptors: &AcceptorAdmin,
-) -> Result<Result<(AcceptorId, Option<AcceptorAddress>), Refused>, ApiError> {
+) -> ApiResult<Result<(AcceptorId, Option<AcceptorAddress>), Refused>> {
     let body = body::read(payload, MAX_NODE_BYTES).await?;
     let posted: Result<PostedNode, _> = serde_json::from_slice(&body);
     let addresses = acceptors.configuration().addresses;
@@ -79,10 +79,7 @@ async fn posted(
 }
 
 /// `POST /acceptors/status`: the status of one acceptor, which need not be in the configuration.
-pub async fn status(
-    payload: web::Payload,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn status(payload: web::Payload, state: State) -> ApiResult {
     let acceptors = acceptors(&state)?;
     match posted(payload, acceptors).await? {
         Err(refused) => Ok(refused.answer()),
@@ -96,7 +93,7 @@ pub async fn status(
 }
 
 /// `GET /collector`: the progress of this node's garbage collection of deleted keys.
-pub async fn collector(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
+pub async fn collector(state: State) -> ApiResult {
     match &state.configuration {
         Configurations::Acceptors { collector, .. } => {
             Ok(HttpResponse::Ok().json(field_aliases::collector(collector)))
@@ -113,18 +110,14 @@ pub struct After {
     limit: Option<usize>,
 }
 
-fn after(query: &After) -> Result<Option<Key>, ApiError> {
+fn after(query: &After) -> ApiResult<Option<Key>> {
     let key = query.after.as_deref().map(Key::try_from).transpose();
     key.map_err(|error| ApiError::Malformed(format!("after: {error}")))
 }
 
 /// `GET /acceptors/{id}/keys?after=KEY&deleted=true`: a page of an acceptor's
 /// keys.
-pub async fn keys(
-    id: web::Path<String>,
-    query: web::Query<After>,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn keys(id: web::Path<String>, query: web::Query<After>, state: State) -> ApiResult {
     let acceptors = acceptors(&state)?;
     let id = parse_acceptor_id(&id).map_err(ApiError::Malformed)?;
     if !acceptors.configuration().acceptors().any(|member| *member == id) {
@@ -149,10 +142,7 @@ pub async fn keys(
 }
 
 /// `POST /acceptors/wipe`: removes all registers of an acceptor that has left the configuration.
-pub async fn wipe(
-    payload: web::Payload,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn wipe(payload: web::Payload, state: State) -> ApiResult {
     let acceptors = acceptors(&state)?;
     match posted(payload, acceptors).await? {
         Err(refused) => Ok(refused.answer()),
@@ -169,10 +159,7 @@ pub async fn wipe(
 }
 
 /// `POST /rescan?after=KEY&limit=N`: rescans up to N keys that follow KEY.
-pub async fn rescan(
-    query: web::Query<After>,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn rescan(query: web::Query<After>, state: State) -> ApiResult {
     let acceptors = acceptors(&state)?;
     Ok(match acceptors.rescan(after(&query)?, query.limit.unwrap_or(usize::MAX).max(1)).await {
         Ok(rescanned) => HttpResponse::Ok().json(rescanned),

@@ -3,23 +3,20 @@
 //! With `?format=etcd`, the response is an [`backup::EtcdHeading`] and a snapshot in etcd's format.
 //! `etcd-stale` also works without a quorum.
 
-use actix_web::{HttpRequest, HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse};
 use futures::{StreamExt, stream};
 
+use crate::http::{ApiError, ApiResult, ClientState, State};
 use crate::serving::backup::{Local, stream, stream_etcd};
-use crate::serving::{ApiError, ClientState};
 
 /// Streams the backup once a quorum has responded. A later read error truncates the response.
-pub async fn all(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
+pub async fn all(state: State) -> ApiResult {
     let lines = stream(ClientState::clone(&state), None).await?;
     Ok(HttpResponse::Ok().content_type("application/x-ndjson").streaming(lines))
 }
 
 /// Streams a backup: as lines like [`all`], or as an etcd snapshot if `format` asks for one.
-pub(crate) async fn in_any_format(
-    state: web::Data<ClientState>,
-    request: HttpRequest,
-) -> Result<HttpResponse, ApiError> {
+pub(crate) async fn in_any_format(state: State, request: HttpRequest) -> ApiResult {
     let mut query = form_urlencoded::parse(request.query_string().as_bytes());
     let accepts_stale = match query.find(|(name, _)| name == "format").map(|it| it.1).as_deref() {
         None => return all(state).await,

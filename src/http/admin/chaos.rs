@@ -9,7 +9,7 @@ use serde_json::{Map, json};
 
 use crate::chaos::{Chaos, ChaosError, ConnectionMatrix};
 use crate::ctl::{ChaosControl, ControlError};
-use crate::http::{ApiError, ClientState};
+use crate::http::{ApiError, ApiResult, ClientState, State};
 use crate::kv::Refusal;
 use crate::serving::body;
 
@@ -43,20 +43,17 @@ impl From<ControlError> for ApiError {
 }
 
 /// Returns this node's fault injector, if the caller may use it.
-fn admitted<'a>(request: &HttpRequest, state: &'a ClientState) -> Result<&'a Chaos, ApiError> {
+fn admitted<'a>(request: &HttpRequest, state: &'a ClientState) -> ApiResult<&'a Chaos> {
     state.chaos.check(request.peer_addr().map(|address| address.ip()))?;
     Ok(&state.chaos)
 }
 
-fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+fn parse<T: DeserializeOwned>(body: &[u8]) -> ApiResult<T> {
     serde_json::from_slice(body).map_err(|error| ApiError::Malformed(error.to_string()))
 }
 
 /// `GET /chaos`: the active matrix, and the message counts since it was installed.
-pub async fn read(
-    request: HttpRequest,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn read(request: HttpRequest, state: State) -> ApiResult {
     let chaos = admitted(&request, &state)?;
     let (matrix, messages) = match chaos.matrix()? {
         None => (None, Map::new()),
@@ -75,11 +72,7 @@ pub async fn read(
 }
 
 /// `PUT /chaos`: installs a matrix, whose version must be higher than the previous one's.
-pub async fn install(
-    request: HttpRequest,
-    payload: web::Payload,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn install(request: HttpRequest, payload: web::Payload, state: State) -> ApiResult {
     let chaos = admitted(&request, &state)?;
     let matrix: ConnectionMatrix = parse(&body::read(payload, MAX_MATRIX_BYTES).await?)?;
     let version = matrix.version;
@@ -98,11 +91,7 @@ struct Kill {
 
 /// `POST /chaos/kill`: simulates a crash by disconnecting the node from its peers and clients.
 /// With `{"process": true}`, the process aborts.
-pub async fn kill(
-    request: HttpRequest,
-    payload: web::Payload,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn kill(request: HttpRequest, payload: web::Payload, state: State) -> ApiResult {
     let chaos = admitted(&request, &state)?;
     let body = body::read(payload, MAX_KILL_BYTES).await?;
     let kill: Kill = match body.is_empty() {
@@ -119,10 +108,7 @@ pub async fn kill(
 }
 
 /// `POST /chaos/revive`: ends a simulated crash.
-pub async fn revive(
-    request: HttpRequest,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn revive(request: HttpRequest, state: State) -> ApiResult {
     admitted(&request, &state)?.cut(false)?;
     log::warn!("fault injection: the simulated crash has ended");
     Ok(HttpResponse::NoContent().finish())
@@ -148,7 +134,7 @@ enum Order {
 }
 
 /// Returns a controller for all nodes, if the caller may inject faults.
-fn control(request: &HttpRequest, state: &ClientState) -> Result<ChaosControl, ApiError> {
+fn control(request: &HttpRequest, state: &ClientState) -> ApiResult<ChaosControl> {
     admitted(request, state)?;
     match &state.chaos_nodes[..] {
         [] => Err(ApiError::NotFound(
@@ -166,10 +152,7 @@ fn control(request: &HttpRequest, state: &ClientState) -> Result<ChaosControl, A
 
 /// `GET /chaos/cluster`: the newest matrix on any node. If the caller may not inject faults, the
 /// response has an empty list of nodes and the reason.
-pub async fn of_cluster(
-    request: HttpRequest,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn of_cluster(request: HttpRequest, state: State) -> ApiResult {
     Ok(HttpResponse::Ok().json(match control(&request, &state) {
         Ok(control) => json!(control.newest().await?),
         Err(why) => json!({ "nodes": [], "why": why.to_string() }),
@@ -177,11 +160,7 @@ pub async fn of_cluster(
 }
 
 /// `POST /chaos/cluster`: applies a fault injection command to the whole cluster.
-pub async fn order(
-    request: HttpRequest,
-    payload: web::Payload,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn order(request: HttpRequest, payload: web::Payload, state: State) -> ApiResult {
     let control = control(&request, &state)?;
     let done = match parse(&body::read(payload, MAX_KILL_BYTES).await?)? {
         Order::Edit { from, to, drop, delay } => {

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::page::{fetch, node_client};
 use crate::client::Security;
 use crate::http::api::members;
-use crate::http::{ApiError, ClientState};
+use crate::http::{ApiError, ApiResult, ClientState, State};
 use crate::serving::body;
 
 /// A node reports this many of its heaviest clients.
@@ -29,12 +29,12 @@ fn describe(state: &ClientState) -> Value {
 }
 
 /// Builds the client report on another thread, because it can take milliseconds.
-async fn describe_off_the_loop(state: web::Data<ClientState>) -> Result<Value, String> {
+async fn describe_off_the_loop(state: State) -> Result<Value, String> {
     web::block(move || describe(&state)).await.map_err(|error| error.to_string())
 }
 
 /// `GET /v2/admin/clients`: this node's clients, heaviest first.
-pub async fn of_node(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
+pub async fn of_node(state: State) -> ApiResult {
     let report = describe_off_the_loop(state).await.map_err(crate::kv::Refusal::Failed)?;
     Ok(HttpResponse::Ok().json(report))
 }
@@ -43,7 +43,7 @@ pub async fn of_node(state: web::Data<ClientState>) -> Result<HttpResponse, ApiE
 ///
 /// A certificate cannot be forwarded, so a token for its user is sent instead. Nodes with a users
 /// file have no such tokens, and accept this node's certificate.
-pub async fn of_cluster(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+pub async fn of_cluster(request: HttpRequest, state: State) -> HttpResponse {
     let mut urls = members::client_urls(&state);
     urls.entry(state.node.clone()).or_default();
     let (client, authorization) = (node_client(urls.len()), request.headers().get(AUTHORIZATION));
@@ -81,10 +81,7 @@ struct Selection {
 }
 
 /// `POST /v2/admin/clients/disconnect`: closes the matching connections, except the caller's.
-pub async fn disconnect(
-    request: HttpRequest,
-    payload: web::Payload,
-) -> Result<HttpResponse, ApiError> {
+pub async fn disconnect(request: HttpRequest, payload: web::Payload) -> ApiResult {
     let (body, _) = body::read_reserved(request.headers(), payload, MAX_REQUEST_BYTES).await?;
     let Selection { user, address } =
         serde_json::from_slice(&body).map_err(|error| ApiError::Malformed(error.to_string()))?;

@@ -17,7 +17,7 @@ use crate::caspaxos::{
 };
 use crate::config::{HttpUrl, RedisAddress, parse_acceptor_id};
 use crate::http::api::gryadka::{Refused, refuse};
-use crate::http::{ApiError, ClientState, Configurations};
+use crate::http::{ApiResult, ClientState, Configurations, State};
 use crate::operations::{AcceptorAdmin, Location};
 use crate::serving::body;
 
@@ -26,7 +26,7 @@ use crate::serving::body;
 const MAX_BYTES: usize = 128 << 10;
 
 /// `GET /configuration`.
-pub async fn read(state: web::Data<ClientState>) -> HttpResponse {
+pub async fn read(state: State) -> HttpResponse {
     match &state.configuration {
         Configurations::Fixed(configuration) => HttpResponse::Ok().json(configuration),
         Configurations::Acceptors { acceptors, .. } => HttpResponse::Ok().json(describe(acceptors)),
@@ -187,19 +187,13 @@ fn is_at(address: &AcceptorAddress, location: &Location) -> bool {
 
 /// `POST /configuration` on the admin listener: applies one step to the version that the caller
 /// has read. A new acceptor may have any address.
-pub async fn change(
-    payload: web::Payload,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn change(payload: web::Payload, state: State) -> ApiResult {
     make_step(payload, &state, |_, _, _| Ok(())).await
 }
 
 /// `POST /configuration` on the client listener. A new acceptor must have an address that this
 /// node already knows.
-pub async fn change_among_known(
-    payload: web::Payload,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn change_among_known(payload: web::Payload, state: State) -> ApiResult {
     make_step(payload, &state, check_known).await
 }
 
@@ -207,7 +201,7 @@ async fn make_step(
     payload: web::Payload,
     state: &ClientState,
     check: impl Fn(&AcceptorAdmin, &AcceptorId, &AcceptorAddress) -> Result<(), Refused>,
-) -> Result<HttpResponse, ApiError> {
+) -> ApiResult {
     let body = body::read(payload, MAX_BYTES).await?;
     let Configurations::Acceptors { acceptors, .. } = &state.configuration else {
         let why = "the members of a Raft cluster change by POST /ID and DELETE /ID";

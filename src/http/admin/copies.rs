@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::http::{ApiError, ClientState, Configurations};
+use crate::http::{ApiResult, Configurations, State};
 use crate::kv::{Consistency, Key, Record};
 
 #[derive(Deserialize)]
@@ -15,10 +15,7 @@ pub struct Asked {
 }
 
 /// Returns a JSON object with an entry per acceptor or replica, null if it does not respond.
-pub async fn all(
-    asked: web::Query<Asked>,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn all(asked: web::Query<Asked>, state: State) -> ApiResult {
     let key = Key::try_from(asked.key.as_str())?;
     let copies: Map<String, Value> = match &state.configuration {
         Configurations::Acceptors { acceptors, .. } => {

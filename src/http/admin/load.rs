@@ -14,7 +14,7 @@ use super::load_keys;
 use crate::backup::{Batch, Entry, Item, Loaded};
 use crate::http::api::v2;
 use crate::http::request::authorization::Authorization;
-use crate::http::{ApiError, ClientState, Protocol};
+use crate::http::{ApiError, ApiResult, ClientState, Protocol, State};
 use crate::identity::RestoreMark;
 use crate::kv::v2::{Failure, MAX_TTL_SECONDS, Operation, Write};
 use crate::kv::{Consistency, Refusal};
@@ -55,11 +55,7 @@ struct Work {
 }
 
 /// Writes one batch. A batch is not atomic, but is safe to repeat.
-pub async fn batch(
-    request: HttpRequest,
-    payload: web::Payload,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn batch(request: HttpRequest, payload: web::Payload, state: State) -> ApiResult {
     let lines = body::read(payload, Entry::MAX_LINE_BYTES).await?;
     let options = web::Query::<Options>::from_query(request.query_string());
     let options = options.map_err(|error| ApiError::Malformed(error.to_string()))?;
@@ -140,7 +136,7 @@ impl Work {
         state: &ClientState,
         run: RestoreMark,
         mode: ImportMode,
-    ) -> Result<Loaded, ApiError> {
+    ) -> ApiResult<Loaded> {
         let mut loaded = Loaded { written: 0, skipped: self.skipped };
         if !self.directories.is_empty() {
             write_directories(state, run, self.directories).await?;
@@ -158,11 +154,7 @@ impl Work {
 }
 
 /// Stages users and roles, which take effect when the restore admits clients.
-async fn stage_users(
-    state: &ClientState,
-    run: RestoreMark,
-    auth: AuthData,
-) -> Result<(), ApiError> {
+async fn stage_users(state: &ClientState, run: RestoreMark, auth: AuthData) -> ApiResult<()> {
     let Some(v3) = state.service.v3().filter(|_| !run.admits(None)) else {
         return Err(ApiError::Conflict("users and roles need an empty Raft cluster".into()));
     };
@@ -180,7 +172,7 @@ async fn write_directories(
     state: &ClientState,
     run: RestoreMark,
     mut writes: Vec<Write>,
-) -> Result<(), ApiError> {
+) -> ApiResult<()> {
     for write in writes.iter_mut().filter(|write| write.ttl_seconds.is_some()) {
         // A local read is enough: `batch` has just made a linearizable read on this node.
         let found = match state.service.get_node(body::key(&write.name)?, Consistency::Stale).await
@@ -195,7 +187,7 @@ async fn write_directories(
     Ok(state.service.load(run, writes).await.map(drop)?)
 }
 
-fn to_write(Item { key, value, ttl, .. }: &Item, replace: bool) -> Result<Write, ApiError> {
+fn to_write(Item { key, value, ttl, .. }: &Item, replace: bool) -> ApiResult<Write> {
     let operation = if replace && value.is_some() { Operation::Set } else { Operation::Create };
     let mut write =
         Write::new(v2::clean(key.as_str()), operation, value.clone().unwrap_or_default());

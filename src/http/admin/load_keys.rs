@@ -8,7 +8,7 @@ use requests::clients::amend_audit;
 
 use crate::backup::Loaded;
 use crate::http::api::v2_answer;
-use crate::http::{ApiError, ClientState, Protocol};
+use crate::http::{ApiResult, ClientState, Protocol};
 use crate::identity::RestoreMark;
 use crate::kv::v2::{Error, ErrorCode, Failure, Operation, Write};
 use crate::kv::{Compare, Consistency};
@@ -23,7 +23,7 @@ pub async fn write(
     run: RestoreMark,
     writes: Vec<Write>,
     loaded: &mut Loaded,
-) -> Result<(), ApiError> {
+) -> ApiResult<()> {
     amend_audit(|entry| entry.plan_writes(writes.iter().map(path)));
     let errors = state.service.load(run, writes.clone()).await?;
     audit_results(&writes, || match_errors(&writes, &errors));
@@ -39,7 +39,7 @@ pub async fn replace_permanent(
     run: RestoreMark,
     mut writes: Vec<Write>,
     loaded: &mut Loaded,
-) -> Result<(), ApiError> {
+) -> ApiResult<()> {
     loaded.written += remove_superseded(&mut writes);
     // The first reads may be local, because the caller has just made a linearizable read.
     let mut consistency = Consistency::Stale;
@@ -82,7 +82,7 @@ async fn with_condition(
     state: &ClientState,
     mut write: Write,
     consistency: Consistency,
-) -> Result<Option<Write>, ApiError> {
+) -> ApiResult<Option<Write>> {
     let found = match state.service.get_node(body::key(&write.name)?, consistency).await {
         Err(Failure::Rejected(_)) => None,
         found => found?.value.filter(|node| !node.dir),

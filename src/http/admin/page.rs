@@ -15,10 +15,10 @@ use serde_json::{Value, json};
 
 use crate::client::{Bounds, ErrorKind, http_client};
 use crate::grpc::gateway;
-use crate::http::ClientState;
+use crate::http::State;
 use crate::http::api::members;
 use crate::http::monitoring::figures;
-use crate::http::resources::{JSON, otherwise};
+use crate::http::resources::readable;
 use crate::rpc::call_error::CallError;
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
@@ -113,13 +113,12 @@ pub fn routes(config: &mut web::ServiceConfig) {
                 ))
                 .body(content)
         };
-        let resource = web::resource(path).route(web::get().to(file)).route(web::head().to(file));
-        config.service(resource.default_service(otherwise("GET, HEAD", JSON)));
+        config.service(readable(path, file));
     }
 }
 
 /// `GET /nodes`: each node's `GET /metrics` response, or the error from fetching it.
-pub async fn nodes(state: web::Data<ClientState>) -> HttpResponse {
+pub async fn nodes(state: State) -> HttpResponse {
     let mut urls = members::client_urls(&state);
     // A member that has lost its store knows no members.
     urls.entry(state.node.clone()).or_default();
@@ -143,7 +142,7 @@ pub async fn nodes(state: web::Data<ClientState>) -> HttpResponse {
 }
 
 /// Reads the metrics directly: a node may lack the credentials for its own client listener.
-async fn own_metrics(state: web::Data<ClientState>) -> Result<String, String> {
+async fn own_metrics(state: State) -> Result<String, String> {
     let response = tokio::time::timeout(TIMEOUT, figures::all(state)).await;
     let response = response.map_err(|_| "no answer in time")?;
     let is_success = response.status().is_success();

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::upgrade::read;
 use crate::http::request::authorization::Authorization;
-use crate::http::{ApiError, ClientState};
+use crate::http::{ApiError, ApiResult, ClientState, State};
 use crate::identity::{Raise, RestoreMark, RestoreStep};
 use crate::kv::v2::{Page, PageRequest};
 use crate::kv::{Consistency, Refusal};
@@ -46,10 +46,7 @@ struct Options {
 }
 
 /// `GET`: the backup that is being restored, and whether the cluster is empty.
-pub async fn status(
-    request: HttpRequest,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn status(request: HttpRequest, state: State) -> ApiResult {
     let options = web::Query::<Options>::from_query(request.query_string());
     let options = options.map_err(|error| ApiError::Malformed(error.to_string()))?;
     state.require_keyspace().await?;
@@ -75,10 +72,7 @@ pub async fn status(
 
 /// `POST`: begins or ends a restore. The check for keys here is preliminary: only a search after
 /// the restore has begun proves the cluster empty.
-pub async fn step(
-    payload: web::Payload,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn step(payload: web::Payload, state: State) -> ApiResult {
     let step = read(payload).await?;
     state.require_keyspace().await?;
     let mark = state.restore_mark().await?;
@@ -109,11 +103,7 @@ pub async fn step(
 }
 
 /// Applies a step unless it is already done or obsolete, and returns the resulting restore mark.
-async fn make(
-    state: &ClientState,
-    step: RestoreStep,
-    mark: RestoreMark,
-) -> Result<RestoreMark, ApiError> {
+async fn make(state: &ClientState, step: RestoreStep, mark: RestoreMark) -> ApiResult<RestoreMark> {
     let Some(raised) = step.raise_at(mark) else { return Ok(mark) };
     if mark.admits(None) && !raised.admits(None) {
         require_no_key(state).await?;
@@ -130,7 +120,7 @@ fn backup_of(mark: RestoreMark) -> Option<NonZeroU32> {
 
 /// Fails if the cluster has v3 keys, or if the first page of a listing has a key. Checking early
 /// avoids blocking a live cluster.
-async fn require_no_key(state: &ClientState) -> Result<(), ApiError> {
+async fn require_no_key(state: &ClientState) -> ApiResult<()> {
     match search(state, String::new()).await?.empty {
         true => Ok(()),
         false => Err(ApiError::Conflict("the cluster is no longer empty".into())),
@@ -138,13 +128,13 @@ async fn require_no_key(state: &ClientState) -> Result<(), ApiError> {
 }
 
 /// Whether a single page proves the cluster empty.
-pub(super) async fn is_empty(state: &ClientState) -> Result<bool, ApiError> {
+pub(super) async fn is_empty(state: &ClientState) -> ApiResult<bool> {
     search(state, String::new()).await.map(|search| search.empty && search.next.is_none())
 }
 
 /// Looks for a key in one page. Deleted keys leave any number of tombstones and directories
 /// behind, which do not count, so the whole search may take longer than a request.
-async fn search(state: &ClientState, after: String) -> Result<Search, ApiError> {
+async fn search(state: &ClientState, after: String) -> ApiResult<Search> {
     let mut request = PageRequest::new("");
     (request.recursive, request.hidden, request.limit, request.after) = (true, true, 1, after);
     let page = state.service.page(request, Consistency::Linearizable, |page| page);

@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::http::{ApiError, ClientState};
+use crate::http::{ApiError, ApiResult, State};
 use crate::identity::{FeatureLevel, Raise};
 use crate::serving::body;
 
@@ -24,7 +24,7 @@ struct PostedFloor {
 }
 
 /// `GET /v2/admin/upgrade`: the cluster's feature level and index, and the newest level known here.
-pub async fn level(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
+pub async fn level(state: State) -> ApiResult {
     let upgrader = state.upgrader();
     let index = upgrader.index().await?;
     let mut shown = show(upgrader.known_level());
@@ -35,10 +35,7 @@ pub async fn level(state: web::Data<ClientState>) -> Result<HttpResponse, ApiErr
 /// `POST /v2/admin/upgrade`: raises the feature level. A request for a level that the cluster has
 /// passed succeeds and returns the cluster's level, so it is safe to repeat. A request for the base
 /// level is rejected, because no upgrade ends there.
-pub async fn raise_level(
-    payload: web::Payload,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn raise_level(payload: web::Payload, state: State) -> ApiResult {
     let PostedLevel { mut feature_level } = read(payload).await?;
     let upgrader = state.upgrader();
     if feature_level > FeatureLevel::BASE {
@@ -49,10 +46,7 @@ pub async fn raise_level(
 }
 
 /// `POST /v2/admin/index-floor`: gives every later change an index above the given one.
-pub async fn raise_index_floor(
-    payload: web::Payload,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn raise_index_floor(payload: web::Payload, state: State) -> ApiResult {
     let PostedFloor { index } = read(payload).await?;
     state.upgrader().raise(Raise::IndexFloor(index)).await?;
     Ok(HttpResponse::NoContent().finish())
@@ -62,7 +56,7 @@ fn show(level: FeatureLevel) -> Value {
     json!({ "featureLevel": level, "newestFeatureLevel": FeatureLevel::NEWEST })
 }
 
-pub(super) async fn read<T: DeserializeOwned>(payload: web::Payload) -> Result<T, ApiError> {
+pub(super) async fn read<T: DeserializeOwned>(payload: web::Payload) -> ApiResult<T> {
     let parsed = serde_json::from_slice(&body::read(payload, MAX_BODY_BYTES).await?);
     parsed.map_err(|error| ApiError::Malformed(format!("invalid body: {error}")))
 }

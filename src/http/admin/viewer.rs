@@ -5,7 +5,7 @@
 //! ranges to the functions that check requests, and returns the permitted ones.
 
 use actix_web::http::header::CACHE_CONTROL;
-use actix_web::{HttpMessage, HttpRequest, HttpResponse, web};
+use actix_web::{HttpMessage, HttpRequest, HttpResponse};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use requests::V3;
@@ -14,7 +14,7 @@ use serde_json::{Map, Value, json};
 use super::page::accepts_writes;
 use crate::config::User;
 use crate::grpc::{is_within, ranges_within};
-use crate::http::ClientState;
+use crate::http::State;
 use crate::http::api::members;
 
 pub(in crate::http) const PATH: &str = "/viewer";
@@ -35,10 +35,7 @@ pub(in crate::http) type MayGet = Box<dyn Fn(&str, Option<&str>) -> bool>;
 pub(in crate::http) struct LoginRights(pub MayGet);
 
 /// Describes the caller and the features of this listener.
-pub(in crate::http) async fn describe(
-    request: HttpRequest,
-    state: web::Data<ClientState>,
-) -> HttpResponse {
+pub(in crate::http) async fn describe(request: HttpRequest, state: State) -> HttpResponse {
     let extensions = request.extensions();
     let (listed, login) = (extensions.get::<Viewer>(), extensions.get::<V3>());
     let caller = Caller { listed, login, rights: extensions.get() };

@@ -16,7 +16,7 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use crate::http::request::write_options;
-use crate::http::{ApiError, ClientState};
+use crate::http::{ApiResult, ClientState, State};
 use crate::kv::{Command, Key, Record, Refusal, Submission, VersionedJson};
 use crate::serving::body::{self, MAX_JSON_BYTES};
 use crate::serving::connection::sending;
@@ -80,11 +80,7 @@ impl Refused {
 }
 
 /// `POST /change {"name", "key", "params"}`: runs `read`, `write` or `id` on a key.
-pub async fn change(
-    request: HttpRequest,
-    payload: web::Payload,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn change(request: HttpRequest, payload: web::Payload, state: State) -> ApiResult {
     let (body, _memory) = body::read_reserved(request.headers(), payload, MAX_JSON_BYTES).await?;
     let change: Change = match serde_json::from_slice(&body) {
         Ok(change) => change,
@@ -154,7 +150,7 @@ fn malformed(error: &serde_json::Error) -> HttpResponse {
     refuse(StatusCode::BAD_REQUEST, "BadRequest", why)
 }
 
-fn write_command(params: Option<&RawValue>) -> Result<Result<Command, String>, ApiError> {
+fn write_command(params: Option<&RawValue>) -> ApiResult<Result<Command, String>> {
     let params = params.map_or("null", RawValue::get);
     let WriteParams { ver, val } = match serde_json::from_str(params) {
         Ok(params) => params,
@@ -169,7 +165,7 @@ fn write_command(params: Option<&RawValue>) -> Result<Result<Command, String>, A
 }
 
 /// Rejects unsupported write options, such as `ttl`, among the other fields of an object.
-fn check_extra_fields(json: &[u8], known: &[&str]) -> Result<(), ApiError> {
+fn check_extra_fields(json: &[u8], known: &[&str]) -> ApiResult<()> {
     // serde also reads a struct from an array, which has no field names.
     let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(json).unwrap_or_default();
     let mut extra = fields.iter().filter(|(name, _)| !known.contains(&name.as_str()));
@@ -186,7 +182,7 @@ fn render(record: &Record, absent: &str) -> String {
 }
 
 /// `POST /register-change {"name", "body"}`: accepts only built-in names, and stores nothing.
-pub async fn register_change(payload: web::Payload) -> Result<HttpResponse, ApiError> {
+pub async fn register_change(payload: web::Payload) -> ApiResult {
     let body = body::read(payload, MAX_FUNCTION_BYTES).await?;
     let change: RegisterChange = match serde_json::from_slice(&body) {
         Ok(change) => change,

@@ -6,11 +6,11 @@ use requests::MemberView;
 use serde::Deserialize;
 
 use super::members::Member;
-use super::v2_answer::{Answerer, EtcdError, put_cluster};
+use super::v2_answer::{Answerer, EtcdError, with_cluster};
 use crate::client;
 use crate::http::request::write_options;
 use crate::http::resources::not_here;
-use crate::http::{ApiError, ClientState};
+use crate::http::{ApiError, ApiResult, ClientState, State};
 use crate::raft::{Changed, MemberChange, ReplicaId};
 use crate::serving::body::{self, MAX_URL_BYTES, peer_url};
 use crate::serving::guard;
@@ -23,11 +23,7 @@ struct Addresses {
 }
 
 /// Handles every request below `/v2/members`, except reads of the member list and the leader.
-pub async fn change(
-    request: HttpRequest,
-    payload: web::Payload,
-    state: web::Data<ClientState>,
-) -> HttpResponse {
+pub async fn change(request: HttpRequest, payload: web::Payload, state: State) -> HttpResponse {
     if !state.service.can_change_members() {
         let cause = "a CASPaxos cluster changes its members with `gryadkactl acceptors`";
         let error = EtcdError::Unsupported { allowed: "GET, HEAD", cause };
@@ -43,11 +39,7 @@ pub async fn change(
     }
 }
 
-async fn handle(
-    request: &HttpRequest,
-    payload: web::Payload,
-    state: &ClientState,
-) -> Result<HttpResponse, ApiError> {
+async fn handle(request: &HttpRequest, payload: web::Payload, state: &ClientState) -> ApiResult {
     let body = body::read(payload, MAX_URL_BYTES).await?;
     write_options::check_unconditional(request)?;
     let change = match (request.method(), request.match_info().get("id")) {
@@ -63,20 +55,16 @@ async fn handle(
         (_, Some(_)) => return Err(ApiError::MethodNotAllowed("PUT, DELETE")),
     };
     state.service.change_members(change).await.ok_or_else(not_here)??;
-    let mut response = HttpResponse::NoContent();
-    put_cluster(&state.cluster_id, &mut response);
-    Ok(response.finish())
+    Ok(with_cluster(HttpResponse::NoContent(), &state.cluster_id).finish())
 }
 
-async fn add(state: &ClientState, peer_url: String) -> Result<HttpResponse, ApiError> {
+async fn add(state: &ClientState, peer_url: String) -> ApiResult {
     let member = add_member(state, peer_url).await?;
-    let mut response = HttpResponse::Created();
-    put_cluster(&state.cluster_id, &mut response);
-    Ok(response.json(Member::from(member)))
+    Ok(with_cluster(HttpResponse::Created(), &state.cluster_id).json(Member::from(member)))
 }
 
 /// Adds a member under an id that was never used.
-pub async fn add_member(state: &ClientState, peer_url: String) -> Result<MemberView, ApiError> {
+pub async fn add_member(state: &ClientState, peer_url: String) -> ApiResult<MemberView> {
     // After a linearizable read, this node knows every earlier member.
     state.upgrader().index().await?;
     let members = state.service.members().unwrap_or_default();
@@ -89,13 +77,13 @@ pub async fn add_member(state: &ClientState, peer_url: String) -> Result<MemberV
     Ok(MemberView { id, name, peer_url, client_url: None, is_voter, is_leader: false })
 }
 
-fn parse_id(text: &str) -> Result<ReplicaId, ApiError> {
+fn parse_id(text: &str) -> ApiResult<ReplicaId> {
     let is_hexadecimal = text.bytes().all(|byte| byte.is_ascii_hexdigit());
     let id = ReplicaId::from_str_radix(text, 16).ok().filter(|_| is_hexadecimal);
     id.ok_or_else(|| ApiError::NotFound(format!("No such member: {text:.64}")))
 }
 
-fn parse_address(request: &HttpRequest, body: &[u8]) -> Result<String, ApiError> {
+fn parse_address(request: &HttpRequest, body: &[u8]) -> ApiResult<String> {
     guard::check_json(request.headers())?;
     let malformed = |error| ApiError::Malformed(format!("send {{\"peerURLs\":[URL]}}: {error}"));
     match &serde_json::from_slice::<Addresses>(body).map_err(malformed)?.peer_urls[..] {

@@ -4,17 +4,18 @@
 use std::collections::BTreeMap;
 
 use actix_web::http::Method;
-use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, ResponseError, web};
+use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
 use requests::MemberView;
 use serde::Serialize;
 use serde_json::json;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::v2_answer::{Answerer, EtcdError, put_cluster};
+use super::v2_answer::{Answerer, EtcdError, with_cluster};
+use super::v2_json::line;
 use crate::client;
 use crate::http::request::write_options;
 use crate::http::resources::not_here;
-use crate::http::{ApiError, ClientState};
+use crate::http::{ApiError, ApiResult, ClientState, State};
 use crate::kv::Refusal;
 use crate::raft::{Changed, MemberChange, ReplicaId};
 use crate::serving::body::{self, MAX_URL_BYTES, peer_url};
@@ -56,7 +57,7 @@ pub async fn add(
     name: &str,
     payload: web::Payload,
     state: &ClientState,
-) -> Result<HttpResponse, ApiError> {
+) -> ApiResult {
     let id = member_id(name)?;
     let body = body::read(payload, MAX_URL_BYTES).await?;
     write_options::check_unconditional(request)?;
@@ -70,18 +71,14 @@ pub async fn remove(
     name: &str,
     payload: web::Payload,
     state: &ClientState,
-) -> Result<HttpResponse, ApiError> {
+) -> ApiResult {
     let id = member_id(name)?;
     write_options::check_form(&body::read(payload, MAX_URL_BYTES).await?)?;
     write_options::check_unconditional(request)?;
     change(MemberChange::Remove { id }, id, state).await
 }
 
-async fn change(
-    change: MemberChange,
-    id: ReplicaId,
-    state: &ClientState,
-) -> Result<HttpResponse, ApiError> {
+async fn change(change: MemberChange, id: ReplicaId, state: &ClientState) -> ApiResult {
     let Some(result) = state.service.change_members(change).await else { return Err(not_here()) };
     Ok(match result? {
         Changed::Done => HttpResponse::NoContent().finish(),
@@ -91,7 +88,7 @@ async fn change(
     })
 }
 
-fn member_id(name: &str) -> Result<ReplicaId, ApiError> {
+fn member_id(name: &str) -> ApiResult<ReplicaId> {
     let is_decimal = name.bytes().all(|byte| byte.is_ascii_digit());
     name.parse().ok().filter(|id| is_decimal && *id > 0).ok_or_else(|| {
         ApiError::Malformed(format!(
@@ -102,7 +99,7 @@ fn member_id(name: &str) -> Result<ReplicaId, ApiError> {
 }
 
 /// `GET /v2/members`: the Raft members or, on CASPaxos, the nodes that serve clients.
-pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
+pub async fn all(state: State) -> HttpResponse {
     let members = match state.service.members() {
         Some(members) => members.into_iter().map(Member::from).collect(),
         None => client_urls(&state).into_iter().map(proposer).collect(),
@@ -117,7 +114,7 @@ fn proposer((name, url): (String, String)) -> Member {
 }
 
 /// `GET /v2/members/leader`: the Raft leader. It fails during an election, and on CASPaxos.
-pub async fn leader(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+pub async fn leader(request: HttpRequest, state: State) -> HttpResponse {
     let leader = check_read(&request).and_then(|()| {
         let members = state.service.members().ok_or_else(leaderless)?;
         let leader = members.into_iter().find(|member| member.is_leader);
@@ -128,9 +125,9 @@ pub async fn leader(request: HttpRequest, state: web::Data<ClientState>) -> Http
 }
 
 /// `GET /v2/machines`: the nodes' client URLs, for clients that fail over to another node.
-pub async fn machines(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
-    if ![Method::GET, Method::HEAD].contains(request.method()) {
-        return answer(&state, Err::<(), _>(ApiError::MethodNotAllowed("GET, HEAD")));
+pub async fn machines(request: HttpRequest, state: State) -> HttpResponse {
+    if let Err(error) = check_read(&request) {
+        return answer(&state, Err::<(), _>(error));
     }
     HttpResponse::Ok()
         .content_type("text/plain; charset=utf-8")
@@ -154,7 +151,7 @@ pub fn leaderless() -> ApiError {
 }
 
 /// Rejects methods other than GET and HEAD.
-pub fn check_read(request: &HttpRequest) -> Result<(), ApiError> {
+pub fn check_read(request: &HttpRequest) -> ApiResult<()> {
     match *request.method() {
         Method::GET | Method::HEAD => Ok(()),
         _ => Err(ApiError::MethodNotAllowed("GET, HEAD")),
@@ -163,17 +160,14 @@ pub fn check_read(request: &HttpRequest) -> Result<(), ApiError> {
 
 /// Responds in etcd's format. As in etcd, a rejected request gets only a message. Other errors,
 /// such as for a request that is not supported, also get an error code.
-pub fn answer(state: &ClientState, body: Result<impl Serialize, ApiError>) -> HttpResponse {
+pub fn answer(state: &ClientState, body: ApiResult<impl Serialize>) -> HttpResponse {
     let body = match body {
         Ok(body) => body,
         Err(error @ ApiError::Refused(_)) => return error.error_response(),
         Err(error) => return Answerer::new(&state.cluster_id).error(&EtcdError::Api(error)),
     };
-    let mut response: HttpResponseBuilder = HttpResponse::Ok();
-    put_cluster(&state.cluster_id, &mut response);
-    let mut text = serde_json::to_string(&body).expect("plain data is JSON");
-    text.push('\n');
-    response.content_type("application/json").body(text)
+    let mut response = with_cluster(HttpResponse::Ok(), &state.cluster_id);
+    response.content_type("application/json").body(line(&body))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use super::indices::Indices;
 use super::{members, v2_answer};
 use crate::http::request::condition::Condition;
 use crate::http::request::etag;
-use crate::http::{ApiError, ClientState};
+use crate::http::{ApiError, ApiResult, ClientState, State};
 use crate::kv::v2::{ErrorCode, Failure, Write};
 use crate::kv::{Answer, Command, Consistency, Key, MAX_VALUE_BYTES, Submission, Verdict};
 use crate::serving::body;
@@ -24,11 +24,7 @@ const PRESENT: &str = "the key already exists";
 const DIFFERENT: &str = "the key has a different value or ETag";
 
 /// `PUT|GET|HEAD /{key}`, and where members can be changed `POST|DELETE /{id}`.
-pub async fn key(
-    request: HttpRequest,
-    payload: web::Payload,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn key(request: HttpRequest, payload: web::Payload, state: State) -> ApiResult {
     let path = request.uri().path();
     let name = body::decode_path(path.strip_prefix('/').unwrap_or(path))?;
     let can_change_members = state.service.can_change_members();
@@ -52,7 +48,7 @@ async fn put(
     payload: web::Payload,
     state: &ClientState,
     key: Key,
-) -> Result<HttpResponse, ApiError> {
+) -> ApiResult {
     let request_id = request_id(request)?;
     let (value, _memory) = body::read_reserved(request.headers(), payload, MAX_VALUE_BYTES).await?;
     let (condition, ttl_seconds) = Condition::from_query(request.query_string())?;
@@ -77,7 +73,7 @@ async fn put(
     })
 }
 
-async fn put_with_ttl(state: &ClientState, write: Write) -> Result<HttpResponse, ApiError> {
+async fn put_with_ttl(state: &ClientState, write: Write) -> ApiResult {
     state.require_keyspace().await?;
     let result = state.service.write(write, None).await;
     if !matches!(result, Err(Failure::Refused(_))) {
@@ -103,11 +99,7 @@ async fn put_with_ttl(state: &ClientState, write: Write) -> Result<HttpResponse,
     Ok(explain(tagged(StatusCode::PRECONDITION_FAILED, (&error).into(), error.found_index), why))
 }
 
-async fn get(
-    request: &HttpRequest,
-    state: &ClientState,
-    key: Key,
-) -> Result<HttpResponse, ApiError> {
+async fn get(request: &HttpRequest, state: &ClientState, key: Key) -> ApiResult {
     state.check_not_restoring().await?;
     let answer = state.service.get(key, consistency(request.query_string())?).await?;
     state.check_no_restore_began(true)?;
@@ -146,7 +138,7 @@ fn explain(mut response: HttpResponseBuilder, why: &str) -> HttpResponse {
 }
 
 /// Parses the query's `consistency` parameter. If it is repeated, the first one applies.
-fn consistency(query: &str) -> Result<Consistency, ApiError> {
+fn consistency(query: &str) -> ApiResult<Consistency> {
     let mut pairs = form_urlencoded::parse(query.as_bytes());
     match pairs.find(|(name, _)| name == "consistency") {
         Some((_, value)) => Ok(value.parse()?),

@@ -2,16 +2,16 @@
 
 use std::time::SystemTime;
 
-use actix_web::{HttpRequest, HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse};
 use node_status::ReplicaStatus;
 use serde_json::{Map, Value, json};
 
 use super::members::{answer, check_read, leaderless};
 use super::v2_json::timestamp;
-use crate::http::{ApiError, ClientState};
+use crate::http::{ApiResult, ClientState, State};
 
 /// `GET /v2/stats/self`: this member's name, ID, Raft role, start time and leader.
-pub async fn own(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+pub async fn own(request: HttpRequest, state: State) -> HttpResponse {
     let stats = replica(&request, &state).map(|replica| {
         let role = match replica.role.as_deref() {
             Some("leader") => "StateLeader",
@@ -30,7 +30,7 @@ pub async fn own(request: HttpRequest, state: web::Data<ClientState>) -> HttpRes
 }
 
 /// `GET /v2/stats/leader`, which only the leader serves.
-pub async fn leader(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+pub async fn leader(request: HttpRequest, state: State) -> HttpResponse {
     let replica = replica(&request, &state);
     if replica.as_ref().is_ok_and(|replica| replica.leader != replica.id) {
         return HttpResponse::Forbidden().json(json!({ "message": "not current leader" }));
@@ -49,7 +49,7 @@ pub async fn leader(request: HttpRequest, state: web::Data<ClientState>) -> Http
 }
 
 /// `GET /v2/stats/store`: the v2 requests that this node has served since it started.
-pub async fn store(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+pub async fn store(request: HttpRequest, state: State) -> HttpResponse {
     let counts = state.metrics.operations().counts();
     let mut stats: Map<String, Value> = counts.map(|(name, count)| (name, count.into())).collect();
     stats.insert("expireCount".into(), state.service.ttl_counts().expired.into());
@@ -57,7 +57,7 @@ pub async fn store(request: HttpRequest, state: web::Data<ClientState>) -> HttpR
     answer(&state, check_read(&request).map(|()| stats))
 }
 
-fn replica(request: &HttpRequest, state: &ClientState) -> Result<ReplicaStatus, ApiError> {
+fn replica(request: &HttpRequest, state: &ClientState) -> ApiResult<ReplicaStatus> {
     check_read(request)?;
     state.service.replica_status().ok_or_else(leaderless)
 }

@@ -26,7 +26,7 @@ use super::{indices, v2_json};
 use crate::http::request::form::Form;
 use crate::http::request::prefer;
 use crate::http::resources::not_here;
-use crate::http::{ClientState, Protocol};
+use crate::http::{ClientState, Protocol, State};
 use crate::kv::v2::{Error, ErrorCode, Event, Failure, Indexed, Operation, Write};
 use crate::kv::{Consistency, Refusal};
 use crate::serving::body::{self, MAX_FORM_BYTES};
@@ -40,11 +40,7 @@ const NO_DIRECTORIES: &str = "explicit directories need an order across keys, wh
                               not have; a directory exists while it contains a key";
 
 /// Handles every method on `/v2/keys` and below.
-pub async fn keys(
-    request: HttpRequest,
-    payload: web::Payload,
-    state: web::Data<ClientState>,
-) -> HttpResponse {
+pub async fn keys(request: HttpRequest, payload: web::Payload, state: State) -> HttpResponse {
     let answerer = Answerer::new(&state.cluster_id);
     let response = handle(&request, payload, &state, &answerer).await;
     // Errors count against the memory budget too, because they may quote a large value.
@@ -56,7 +52,7 @@ pub async fn keys(
 
 /// Responds to any other path below `/v2` with an error in etcd's format. Some of etcd's clients
 /// treat a response without an error code as success.
-pub async fn nothing(state: web::Data<ClientState>) -> HttpResponse {
+pub async fn nothing(state: State) -> HttpResponse {
     Answerer::new(&state.cluster_id).error(&EtcdError::Api(not_here()))
 }
 

@@ -34,7 +34,7 @@ struct ErrorBody<'a> {
 }
 
 /// Why a v2 request failed.
-#[derive(Debug)]
+#[derive(Debug, derive_more::From)]
 pub enum EtcdError {
     /// A parameter is wrong; the code says which kind.
     Invalid {
@@ -55,6 +55,7 @@ pub enum EtcdError {
         cause: &'static str,
     },
     /// Any other failure.
+    #[from]
     Api(ApiError),
 }
 
@@ -73,12 +74,6 @@ impl From<Refusal> for EtcdError {
     }
 }
 
-impl From<ApiError> for EtcdError {
-    fn from(error: ApiError) -> Self {
-        EtcdError::Api(error)
-    }
-}
-
 /// Adds the cursor header to a finished response.
 pub fn put_cursor(cursor: Option<&Cursor>, response: &mut HttpResponse) {
     if let Some(Ok(value)) = cursor.map(|cursor| HeaderValue::from_str(cursor.as_str())) {
@@ -88,10 +83,11 @@ pub fn put_cursor(cursor: Option<&Cursor>, response: &mut HttpResponse) {
 
 /// Adds the cluster ID header. Clients remember the first ID that they see, so the header is
 /// omitted until the ID is known.
-pub fn put_cluster(cluster: &OwnCluster, response: &mut HttpResponseBuilder) {
-    if let Some(cluster) = cluster.get() {
-        response.insert_header((CLUSTER_HEADER, cluster.to_string()));
+pub fn with_cluster(mut response: HttpResponseBuilder, id: &OwnCluster) -> HttpResponseBuilder {
+    if let Some(id) = id.get() {
+        response.insert_header((CLUSTER_HEADER, id.to_string()));
     }
+    response
 }
 
 /// The response to a request that is rejected before routing. Below `/v2` it has an error code,
@@ -116,7 +112,7 @@ impl Answerer {
 
     fn head(&self, mut response: HttpResponseBuilder, indices: Indices) -> HttpResponseBuilder {
         indices.put_on(&mut response);
-        put_cluster(&self.cluster, &mut response);
+        let mut response = with_cluster(response, &self.cluster);
         response.content_type(HeaderValue::from_static("application/json"));
         response
     }

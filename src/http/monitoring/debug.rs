@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 
 use super::redundancy;
 use crate::http::admin::configuration;
-use crate::http::{ApiError, ClientState, Configurations, field_aliases};
+use crate::http::{ApiError, ApiResult, ClientState, Configurations, State, field_aliases};
 use crate::kv::{Consistency, Listed};
 use crate::operations::health_checks;
 use crate::store::Usage;
@@ -34,7 +34,7 @@ const MAX_PAIRS_BYTES: usize = 2 << 20;
 const NO_REPLICA: &str = "no replica runs on this node";
 
 /// `GET /debug`: the node's status as JSON. Each top-level field is called a *variable*.
-pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
+pub async fn all(state: State) -> HttpResponse {
     HttpResponse::Ok().json(json!(with_redundancy(&state).await))
 }
 
@@ -43,10 +43,7 @@ pub(super) async fn with_redundancy(state: &ClientState) -> NodeStatus {
 }
 
 /// `GET /debug/{variable}`: one top-level field of the node's status.
-pub async fn one(
-    variable: web::Path<String>,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn one(variable: web::Path<String>, state: State) -> ApiResult {
     if *variable == HEALTH {
         return Ok(HttpResponse::Ok().json(with_redundancy(&state).await.health()));
     }
@@ -242,13 +239,13 @@ fn add_replica(all: &mut NodeStatus, state: &ClientState) {
 }
 
 /// `GET /raft`: the state of the replica.
-pub async fn replica(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
+pub async fn replica(state: State) -> ApiResult {
     let shown = state.service.state().ok_or(ApiError::NotFound(NO_REPLICA.into()))?;
     Ok(HttpResponse::Ok().json(shown))
 }
 
 /// `GET /raft/hash`: a hash of the replica's keys.
-pub async fn replica_hash(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
+pub async fn replica_hash(state: State) -> ApiResult {
     let hash = state.service.hash().await.ok_or(ApiError::NotFound(NO_REPLICA.into()))?;
     Ok(HttpResponse::Ok().json(hash?))
 }

@@ -8,7 +8,7 @@
 //! to other nodes are in `src/rpc/link.rs`.
 
 use ::health::Cause;
-use actix_web::{HttpResponse, web};
+use actix_web::HttpResponse;
 use node_status::{NodeStatus, ProposerStatus, ReplicaStatus, read};
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
@@ -17,10 +17,10 @@ use requests::context::context;
 use serde_json::{Value, json};
 
 use super::{debug, health};
-use crate::http::ClientState;
+use crate::http::State;
 
 /// `GET /metrics`: the recorded metrics, plus those that are derived from the node's status.
-pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
+pub async fn all(state: State) -> HttpResponse {
     let (server, cluster) = health::etcd_versions(&state);
     let description = complete(debug::with_redundancy(&state).await, (&server, &cluster));
     let mut families = state.metrics.gather();

@@ -1,12 +1,12 @@
 //! A node's liveness, readiness and version.
 
-use actix_web::{HttpRequest, HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse};
 use node_status::Redundancy;
 use requests::context::context;
 use serde_json::{Value, json};
 
 use super::redundancy;
-use crate::http::ClientState;
+use crate::http::{ClientState, State};
 use crate::kv::Refusal;
 use crate::raft::TREE_LEVEL;
 use crate::serving::health::quorum_timeout;
@@ -14,7 +14,7 @@ use crate::store::Disk;
 
 /// `GET /health`: whether clients can read and write through this node. `GET /readyz`: whether they
 /// can read, and this node's store counts towards quorums. `?verbose` lists one check per line.
-pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+pub async fn health(request: HttpRequest, state: State) -> HttpResponse {
     let health = state.probe_health(quorum_timeout()).await;
     let store = if health.serves_reads { state.check_store().await } else { Ok(()) };
     let mut reads = health.check_reads();
@@ -106,7 +106,7 @@ pub async fn live() -> HttpResponse {
 }
 
 /// `GET /version`: the etcd versions that clients see, and this node's release and identity.
-pub fn version(state: web::Data<ClientState>, listener: &str) -> HttpResponse {
+pub fn version(state: State, listener: &str) -> HttpResponse {
     let (server, cluster) = etcd_versions(&state);
     let mut shown = json!({
         "etcdserver": server,

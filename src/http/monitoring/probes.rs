@@ -12,7 +12,7 @@ use requests::v3::COUNTERS;
 use serde_json::json;
 
 use super::health;
-use crate::http::{ApiError, ClientState};
+use crate::http::{ApiError, ApiResult, ClientState, State};
 use crate::kv::Key;
 
 const LIVENESS: &[Check] = &[Check::SerializableRead];
@@ -95,7 +95,7 @@ impl Parameters {
 }
 
 /// `GET /health`. In etcd's format, it fails on an alarm, without a leader, or if a read fails.
-pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+pub async fn health(request: HttpRequest, state: State) -> HttpResponse {
     let parameters = Parameters::of(&request);
     if !state.etcd().is_etcd && parameters.serializable.is_none() && parameters.excluded.is_empty()
     {
@@ -135,7 +135,7 @@ async fn check_health(parameters: &Parameters, state: &ClientState) -> Result<()
 }
 
 /// `GET /readyz`: the readiness probe, which needs a quorum.
-pub async fn ready(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+pub async fn ready(request: HttpRequest, state: State) -> HttpResponse {
     let parameters = Parameters::of(&request);
     if !state.etcd().is_etcd && parameters.excluded.is_empty() {
         return health::health(request, state).await;
@@ -144,7 +144,7 @@ pub async fn ready(request: HttpRequest, state: web::Data<ClientState>) -> HttpR
 }
 
 /// `GET /livez`: the liveness probe, which needs no quorum.
-pub async fn live(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+pub async fn live(request: HttpRequest, state: State) -> HttpResponse {
     let parameters = Parameters::of(&request);
     if !state.etcd().is_etcd && !parameters.is_verbose {
         return health::live().await;
@@ -153,11 +153,7 @@ pub async fn live(request: HttpRequest, state: web::Data<ClientState>) -> HttpRe
 }
 
 /// `GET /readyz/{check}` and `GET /livez/{check}`: runs one of etcd's named checks.
-pub async fn one(
-    request: HttpRequest,
-    name: web::Path<String>,
-    state: web::Data<ClientState>,
-) -> Result<HttpResponse, ApiError> {
+pub async fn one(request: HttpRequest, name: web::Path<String>, state: State) -> ApiResult {
     let checks = if request.path().starts_with("/livez/") { LIVENESS } else { READINESS };
     let Some(check) = checks.iter().find(|check| check.name() == *name) else {
         let names: Vec<&str> = checks.iter().map(|check| check.name()).collect();

@@ -1,13 +1,13 @@
 //! Responds to other nodes' inquiries outside consensus: free space, TTLs and reachability.
 
-use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
+use actix_web::{FromRequest, HttpRequest, HttpResponse, Resource, ResponseError, web};
 use requests::context::context;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{NOT_A_NODE, PeerState};
+use super::{NOT_A_NODE, PeerState, SharedState};
 use crate::actors::Countdowns;
-use crate::http::resources::otherwise;
+use crate::http::resources::{Respond, otherwise};
 use crate::operations::AcceptorAdmin;
 use crate::rpc::{
     BATCH_CONTENT_TYPE, COUNTDOWNS_PATH, MEMORY_PATH, REACH_PATH, ROOM_PATH, decode, encode,
@@ -20,57 +20,36 @@ const MAX_REQUEST_BYTES: usize = 64 << 10;
 
 /// Adds the routes that both protocols have.
 pub fn add_room(config: &mut web::ServiceConfig) {
-    for (path, route) in [(MEMORY_PATH, web::post().to(memory)), (ROOM_PATH, web::post().to(room))]
-    {
-        let resource = web::resource(path).route(route);
-        config.service(resource.default_service(otherwise("POST", BATCH_CONTENT_TYPE)));
-    }
+    config.service(inquiry(MEMORY_PATH, memory)).service(inquiry(ROOM_PATH, room));
 }
 
 /// Adds CASPaxos's routes to a peer listener.
 pub fn add(config: &mut web::ServiceConfig, acceptors: AcceptorAdmin) {
     // The route for batches also uses this `AcceptorAdmin`.
     config.app_data(acceptors);
-    for (path, route) in
-        [(COUNTDOWNS_PATH, web::post().to(page)), (REACH_PATH, web::post().to(reach))]
-    {
-        let resource = web::resource(path).route(route);
-        config.service(resource.default_service(otherwise("POST", BATCH_CONTENT_TYPE)));
-    }
+    config.service(inquiry(COUNTDOWNS_PATH, page)).service(inquiry(REACH_PATH, reach));
 }
 
-async fn page(
-    request: HttpRequest,
-    payload: web::Payload,
-    state: web::Data<PeerState>,
-) -> HttpResponse {
+fn inquiry<A: FromRequest + 'static>(path: &str, handler: impl Respond<A>) -> Resource {
+    web::resource(path).post(handler).default_service(otherwise("POST", BATCH_CONTENT_TYPE))
+}
+
+async fn page(request: HttpRequest, payload: web::Payload, state: SharedState) -> HttpResponse {
     respond(&request, payload, &state, async |after| {
         Countdowns::of(acceptors(&request).shards()).page(after).await
     })
     .await
 }
 
-async fn reach(
-    request: HttpRequest,
-    payload: web::Payload,
-    state: web::Data<PeerState>,
-) -> HttpResponse {
+async fn reach(request: HttpRequest, payload: web::Payload, state: SharedState) -> HttpResponse {
     respond(&request, payload, &state, async |asked| acceptors(&request).reaches(asked).await).await
 }
 
-async fn memory(
-    request: HttpRequest,
-    payload: web::Payload,
-    state: web::Data<PeerState>,
-) -> HttpResponse {
+async fn memory(request: HttpRequest, payload: web::Payload, state: SharedState) -> HttpResponse {
     respond(&request, payload, &state, async |()| Some(context().accountant.report().memory)).await
 }
 
-async fn room(
-    request: HttpRequest,
-    payload: web::Payload,
-    state: web::Data<PeerState>,
-) -> HttpResponse {
+async fn room(request: HttpRequest, payload: web::Payload, state: SharedState) -> HttpResponse {
     respond(&request, payload, &state, async |()| Some(context().accountant.report())).await
 }
 

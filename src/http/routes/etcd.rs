@@ -2,9 +2,10 @@
 
 use actix_web::web;
 
+use super::Handlers::{At, Custom};
 use super::{
     CLIENTS, HEALTH, LIVE, LIVE_CHECK, NODES, PAGE, PAGE_FILES, READY, READY_CHECK, Route, V2,
-    V2_ADMIN, V2_BACKUP, V2_CLIENTS, V2_MEMBERS, V2_OTHERS, V2_RESTORE, VERSION, VIEWER, add, open,
+    V2_ADMIN, V2_BACKUP, V2_CLIENTS, V2_MEMBERS, V2_OTHERS, V2_RESTORE, VERSION, VIEWER, open,
     route, with_v2_admin,
 };
 use crate::config::Role::Admin;
@@ -14,17 +15,12 @@ use crate::http::monitoring::figures;
 use crate::http::resources::readable;
 
 /// Metrics need no login, even with etcd's authentication enabled.
-const METRICS: Route = open("/metrics", |config, path| add(config, readable(path, figures::all)));
+const METRICS: Route = open("/metrics", At(|path| readable(path, figures::all)));
 
 /// The part of `/v2` that `gryadkactl` needs. It holds no keys except in backups.
-const V2_TOOLS: Route = route("/v2/*", Admin, Admin, |config, _| {
-    let scope = web::scope("/v2").service(readable("/members", members::all));
-    add(config, with_v2_admin(scope).default_service(web::to(v2_is_off)));
-});
+const V2_TOOLS: Route = route("/v2/*", Admin, Admin, Custom(add_v2_tools));
 
-const NOTHING: Route = open("/*", |config, _| {
-    config.default_service(web::to(not_found));
-});
+const NOTHING: Route = open("/*", Custom(|config| _ = config.default_service(web::to(not_found))));
 
 /// The routes of a client listener, in addition to the v3 gateway.
 pub const V3_ROUTES: &[Route] =
@@ -62,6 +58,11 @@ pub const V2_DASHBOARD_ROUTES: &[Route] = &[
     V2, V2_BACKUP, V2_RESTORE, V2_CLIENTS, V2_ADMIN, V2_MEMBERS, V2_OTHERS, NODES, CLIENTS,
     VERSION, VIEWER, PAGE, PAGE_FILES, NOTHING,
 ];
+
+fn add_v2_tools(config: &mut web::ServiceConfig) {
+    let scope = web::scope("/v2").service(readable("/members", members::all));
+    config.service(with_v2_admin(scope).default_service(web::to(v2_is_off)));
+}
 
 async fn v2_is_off() -> Result<(), ApiError> {
     Err(ApiError::NotFound("the v2 API is off; start every member with --enable-v2".into()))
