@@ -11,6 +11,7 @@ use futures::stream::LocalBoxStream;
 use requests::V3;
 use requests::v3::v3_error;
 
+use super::Result;
 use super::codec::{Format, offload};
 use super::identity::{Grant, is_within};
 use crate::config::{Role, Users};
@@ -18,7 +19,7 @@ use crate::serving::ClientState;
 use crate::serving::credentials::BOTH_KINDS_OF_USERS;
 
 /// The requests or responses of a stream. An error ends it.
-pub type Messages<T> = LocalBoxStream<'static, Result<T, Error>>;
+pub type Messages<T> = LocalBoxStream<'static, Result<T>>;
 
 /// The undecoded requests of a call.
 pub enum Requests {
@@ -65,37 +66,37 @@ impl Call {
     }
 
     /// Fails if the user, its credentials, or a right that the call relies on are gone.
-    pub fn check_user(&self) -> Result<(), Error> {
+    pub fn check_user(&self) -> Result<()> {
         self.v3.check_login()?;
         let Some((grant, users)) = self.grant.as_ref().zip(self.users()) else { return Ok(()) };
         grant.check(&users).map(drop)
     }
 
     /// Admits the caller as a user of etcd's Auth service, if that is enabled.
-    pub(super) async fn admit_login(&self) -> Result<(), Error> {
+    pub(super) async fn admit_login(&self) -> Result<()> {
         if self.node.users.is_some() && self.v3.auth().is_enabled() {
             return Err(Error::new(Code::FailedPrecondition, BOTH_KINDS_OF_USERS));
         }
         self.v3.admit_login().await
     }
 
-    pub fn require_role(&self, role: Role) -> Result<(), Error> {
+    pub fn require_role(&self, role: Role) -> Result<()> {
         self.require(role, |_| true)
     }
 
     /// Requires `role` on every key that the range can hold.
-    pub fn authorize(&self, role: Role, key: &[u8], range_end: &[u8]) -> Result<(), Error> {
+    pub fn authorize(&self, role: Role, key: &[u8], range_end: &[u8]) -> Result<()> {
         self.require(role, |directory| is_within(directory, key, range_end))
     }
 
-    pub async fn authorize_txn(&self, txn: &TxnRequest) -> Result<(), Error> {
+    pub async fn authorize_txn(&self, txn: &TxnRequest) -> Result<()> {
         let mut leases = Vec::new();
         self.authorize_keys(txn, &mut leases)?;
         self.authorize_leases(&leases).await
     }
 
     /// Checks the comparisons and both branches, and collects the leases that they put keys on.
-    fn authorize_keys(&self, txn: &TxnRequest, leases: &mut Vec<i64>) -> Result<(), Error> {
+    fn authorize_keys(&self, txn: &TxnRequest, leases: &mut Vec<i64>) -> Result<()> {
         for compare in &txn.compare {
             self.authorize(Role::Read, &compare.key, &compare.range_end)?;
         }
@@ -112,12 +113,12 @@ impl Call {
     }
 
     /// Requires that all keys attached to a lease are the user's. 0 means no lease.
-    pub async fn authorize_lease(&self, id: i64) -> Result<(), Error> {
+    pub async fn authorize_lease(&self, id: i64) -> Result<()> {
         self.authorize_leases((id != 0).then_some(id).as_slice()).await
     }
 
     /// Requires that all keys attached to these leases are the user's, using a single read.
-    pub async fn authorize_leases(&self, ids: &[i64]) -> Result<(), Error> {
+    pub async fn authorize_leases(&self, ids: &[i64]) -> Result<()> {
         if ids.is_empty() {
             return Ok(());
         }
@@ -129,7 +130,7 @@ impl Call {
 
     /// Checks the leases like [`Call::authorize_leases`]. On an error, `ids` keeps only the leases
     /// before the first denied one.
-    pub async fn authorize_renewals(&self, ids: &mut Vec<i64>) -> Result<(), Error> {
+    pub async fn authorize_renewals(&self, ids: &mut Vec<i64>) -> Result<()> {
         let Some(directory) = self.directory().inspect_err(|_| ids.clear())? else { return Ok(()) };
         let foreign = async {
             self.v3().catch_up_to_renew().await?;
@@ -141,11 +142,7 @@ impl Call {
     }
 
     /// The position of the first lease that has a key outside the directory.
-    async fn first_foreign_lease(
-        &self,
-        directory: String,
-        ids: &[i64],
-    ) -> Result<Option<usize>, Error> {
+    async fn first_foreign_lease(&self, directory: String, ids: &[i64]) -> Result<Option<usize>> {
         let (replica, ids) = (self.v3().replica().clone(), ids.to_vec());
         offload(move || {
             let (reader, mut seen) =
@@ -157,18 +154,18 @@ impl Call {
         .await
     }
 
-    fn require(&self, role: Role, sufficient: impl FnOnce(&str) -> bool) -> Result<(), Error> {
+    fn require(&self, role: Role, sufficient: impl FnOnce(&str) -> bool) -> Result<()> {
         let Some((grant, users)) = self.grant.as_ref().zip(self.users()) else { return Ok(()) };
         grant.require(&users, role, sufficient)
     }
 
     /// The directory to which the user is currently restricted, if any.
-    fn directory(&self) -> Result<Option<String>, Error> {
+    fn directory(&self) -> Result<Option<String>> {
         let Some((grant, users)) = self.grant.as_ref().zip(self.users()) else { return Ok(None) };
         Ok(grant.check(&users)?.keys.clone())
     }
 }
 
-fn permit(is_permitted: bool) -> Result<(), Error> {
+fn permit(is_permitted: bool) -> Result<()> {
     if is_permitted { Ok(()) } else { Err(Error::PermissionDenied) }
 }

@@ -13,6 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::Result;
 use super::json;
 
 /// Messages up to this size are converted on the event loop.
@@ -130,7 +131,7 @@ impl Output {
     }
 
     /// Appends a message with its framing.
-    pub async fn push(&mut self, format: Format, message: Box<dyn Response>) -> Result<(), Error> {
+    pub async fn push(&mut self, format: Format, message: Box<dyn Response>) -> Result<()> {
         let length = message.protobuf_len();
         if length > MAX_RESPONSE_BYTES {
             let why = "the request was executed, but its response exceeds 2 GiB; read fewer keys";
@@ -177,7 +178,7 @@ impl Output {
     }
 }
 
-pub async fn decode<T: Request>(format: Format, bytes: Bytes) -> Result<T, Error> {
+pub async fn decode<T: Request>(format: Format, bytes: Bytes) -> Result<T> {
     let is_small = bytes.len() <= INLINE_BYTES;
     let decode = move || match format {
         Format::Protobuf => T::decode(bytes).map_err(malformed),
@@ -191,7 +192,7 @@ pub fn malformed(error: impl ToString) -> Error {
     Error::new(Code::InvalidArgument, format!("malformed request: {:.200}", error.to_string()))
 }
 
-fn parse_json(bytes: &[u8]) -> Result<Value, Error> {
+fn parse_json(bytes: &[u8]) -> Result<Value> {
     let bytes = if bytes.trim_ascii().is_empty() { b"{}" } else { bytes };
     let mut value = serde_json::from_slice(bytes).map_err(malformed)?;
     json::normalize(&mut value);
@@ -200,13 +201,13 @@ fn parse_json(bytes: &[u8]) -> Result<Value, Error> {
 
 /// Runs `work` on the blocking pool.
 pub async fn offload<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
-) -> Result<T, Error> {
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
     let result = run_blocking(Box::new(|| Ok(Box::new(work()?)))).await?;
     Ok(*result.downcast().expect("the work returned this type"))
 }
 
-type Erased = Result<Box<dyn std::any::Any + Send>, Error>;
+type Erased = Result<Box<dyn std::any::Any + Send>>;
 
 /// Not generic, so that tokio's task machinery is compiled once rather than per message type.
 fn run_blocking(work: Box<dyn FnOnce() -> Erased + Send>) -> LocalBoxFuture<'static, Erased> {

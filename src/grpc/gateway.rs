@@ -19,6 +19,7 @@ use serde::de::IgnoredAny;
 use serde_json::{Deserializer, json};
 use tokio::time::timeout;
 
+use super::Result;
 use super::call::{Messages, Requests};
 use super::codec::{Format, malformed};
 use super::deadline::Deadline;
@@ -56,7 +57,7 @@ pub async fn respond(server: Rc<Server>, mut request: ServiceRequest) -> Service
     request.into_response(response)
 }
 
-async fn wait_for_turn(server: &Server) -> Result<Option<Grant>, Error> {
+async fn wait_for_turn(server: &Server) -> Result<Option<Grant>> {
     let Some(calls) = &server.gateway_calls else { return Ok(None) };
     let Ok(Ok(turn)) = timeout(REQUEST_TIMEOUT, calls.take(1)).await else {
         clients::note_rejection("calls of the gateway");
@@ -65,10 +66,7 @@ async fn wait_for_turn(server: &Server) -> Result<Option<Grant>, Error> {
     Ok(Some(turn))
 }
 
-async fn read(
-    request: &mut ServiceRequest,
-    max_bytes: usize,
-) -> Result<(Bytes, Reservation), Error> {
+async fn read(request: &mut ServiceRequest, max_bytes: usize) -> Result<(Bytes, Reservation)> {
     guard::check_json(request.headers()).map_err(api_error)?;
     let payload = request.extract::<web::Payload>().await.map_err(malformed)?;
     let base64_bytes = max_bytes / 3 * 4;
@@ -91,7 +89,7 @@ async fn call(
     body: Bytes,
     (memory, turn): (Reservation, Option<Grant>),
     format: Format,
-) -> Result<HttpResponse, Error> {
+) -> Result<HttpResponse> {
     let header = |name| request.headers().get(name).map(HeaderValue::as_bytes);
     let metadata = Metadata {
         format,

@@ -90,14 +90,8 @@ pub fn unary<Q: Request, R: Response>(
             Ok(Responses::One(Box::new(handle(call, request).await?)))
         })
     });
-    Method {
-        path,
-        gateway_paths,
-        access,
-        requirement: access.requirement(),
-        shape: Shape::Unary,
-        handler,
-    }
+    let requirement = access.requirement();
+    Method { path, gateway_paths, access, requirement, shape: Shape::Unary, handler }
 }
 
 pub fn server_stream<Q: Request, R: Response>(
@@ -112,14 +106,8 @@ pub fn server_stream<Q: Request, R: Response>(
             handle(call, request).await.map(many)
         })
     });
-    Method {
-        path,
-        gateway_paths,
-        access,
-        requirement: access.requirement(),
-        shape: Shape::ServerStream,
-        handler,
-    }
+    let requirement = access.requirement();
+    Method { path, gateway_paths, access, requirement, shape: Shape::ServerStream, handler }
 }
 
 pub fn duplex<Q: Request, R: Response>(
@@ -141,14 +129,8 @@ pub fn duplex<Q: Request, R: Response>(
         let requests = requests.fuse().boxed_local();
         Box::pin(async move { handle(call, requests).await.map(many) })
     });
-    Method {
-        path,
-        gateway_paths,
-        access,
-        requirement: access.requirement(),
-        shape: Shape::Duplex,
-        handler,
-    }
+    let requirement = access.requirement();
+    Method { path, gateway_paths, access, requirement, shape: Shape::Duplex, handler }
 }
 
 fn many<R: Response>(responses: Messages<R>) -> Responses {

@@ -20,25 +20,17 @@ use crate::serving::{ClientState, Metrics};
 
 const LABELS: [&str; 4] = ["grpc_type", "grpc_service", "grpc_method", "grpc_code"];
 
-static STARTED: LazyLock<IntCounterVec> = LazyLock::new(|| {
-    register_int_counter_vec!("grpc_server_started_total", "v3 calls started.", &LABELS[..3])
-        .expect("it is registered once")
-});
+static STARTED: LazyLock<IntCounterVec> =
+    LazyLock::new(|| counters("grpc_server_started_total", "v3 calls started.", &LABELS[..3]));
 
-static HANDLED: LazyLock<IntCounterVec> = LazyLock::new(|| {
-    register_int_counter_vec!("grpc_server_handled_total", "v3 calls completed.", &LABELS)
-        .expect("it is registered once")
-});
+static HANDLED: LazyLock<IntCounterVec> =
+    LazyLock::new(|| counters("grpc_server_handled_total", "v3 calls completed.", &LABELS));
 
-static RECEIVED: LazyLock<IntCounterVec> = LazyLock::new(|| {
-    register_int_counter_vec!("grpc_server_msg_received_total", "v3 requests.", &LABELS[..3])
-        .expect("it is registered once")
-});
+static RECEIVED: LazyLock<IntCounterVec> =
+    LazyLock::new(|| counters("grpc_server_msg_received_total", "v3 requests.", &LABELS[..3]));
 
-static SENT: LazyLock<IntCounterVec> = LazyLock::new(|| {
-    register_int_counter_vec!("grpc_server_msg_sent_total", "v3 responses.", &LABELS[..3])
-        .expect("it is registered once")
-});
+static SENT: LazyLock<IntCounterVec> =
+    LazyLock::new(|| counters("grpc_server_msg_sent_total", "v3 responses.", &LABELS[..3]));
 
 static HANDLING: LazyLock<HistogramVec> = LazyLock::new(|| {
     register_histogram_vec!("grpc_server_handling_seconds", "Duration of v3 calls.", &LABELS[..3])
@@ -46,14 +38,20 @@ static HANDLING: LazyLock<HistogramVec> = LazyLock::new(|| {
 });
 
 pub static RECEIVED_BYTES: LazyLock<IntCounter> = LazyLock::new(|| {
-    register_int_counter!("etcd_network_client_grpc_received_bytes_total", "Bytes of v3 requests.")
-        .expect("it is registered once")
+    counter("etcd_network_client_grpc_received_bytes_total", "Bytes of v3 requests.")
 });
 
 pub static SENT_BYTES: LazyLock<IntCounter> = LazyLock::new(|| {
-    register_int_counter!("etcd_network_client_grpc_sent_bytes_total", "Bytes of v3 responses.")
-        .expect("it is registered once")
+    counter("etcd_network_client_grpc_sent_bytes_total", "Bytes of v3 responses.")
 });
+
+fn counter(name: &str, help: &str) -> IntCounter {
+    register_int_counter!(name, help).expect("it is registered once")
+}
+
+fn counters(name: &str, help: &str, labels: &[&str]) -> IntCounterVec {
+    register_int_counter_vec!(name, help, labels).expect("it is registered once")
+}
 
 /// The metrics of one method. A successful call looks up no labels.
 pub struct MethodMetrics {
@@ -189,13 +187,8 @@ impl Drop for Measurement {
     fn drop(&mut self) {
         if !self.has_ended {
             self.method.handled("Canceled").inc();
-            let [.., operation] = self.method.labels;
-            clients::end_request(Ended {
-                api: "v3",
-                operation,
-                outcome: "unknown",
-                took: self.took(),
-            });
+            let ([.., operation], took) = (self.method.labels, self.took());
+            clients::end_request(Ended { api: "v3", operation, outcome: "unknown", took });
         }
         if let Some(handling) = &self.method.handling {
             handling.observe(self.began.elapsed().as_secs_f64());

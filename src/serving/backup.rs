@@ -112,7 +112,6 @@ pub(crate) async fn stream_etcd(local: Local) -> Result<(EtcdHeading, Parts), Ap
 }
 
 /// Describes the state of a cluster up to the entry `last`, for a snapshot in etcd's format.
-#[doc(hidden)]
 pub fn provenance(cluster: ClusterId, last: Option<LogId>, members: &Members) -> Provenance {
     let position =
         |id: Option<LogId>| id.map_or((0, 0), |it| (**it.committed_leader_id(), it.index));

@@ -68,35 +68,29 @@ impl Metrics {
         let etcd_requests = etcd_requests.expect(sound);
         let connections = IntGauge::new("gryadka_client_connections", "Open client connections.");
         let connections = connections.expect(sound);
-        let mut collectors: Vec<Box<dyn Collector>> = vec![
-            Box::new(requests.clone()),
-            Box::new(etcd_requests.clone()),
-            Box::new(connections.clone()),
-        ];
+        let register = |collector: Box<dyn Collector>| registry.register(collector).expect(sound);
+        register(Box::new(requests.clone()));
+        register(Box::new(etcd_requests.clone()));
+        register(Box::new(connections.clone()));
         if let Some(disk) = disk {
+            let registered = |name, help| {
+                let histogram = Histogram::with_opts(histogram(name, help)).expect(sound);
+                register(Box::new(histogram.clone()));
+                histogram
+            };
             let help = "Latency of a write to the store, including fsync.";
-            let syncs =
-                Histogram::with_opts(histogram("etcd_disk_wal_fsync_duration_seconds", help));
-            let syncs = syncs.expect(sound);
+            let syncs = registered("etcd_disk_wal_fsync_duration_seconds", help);
             // One store holds the Raft log and the state, so the same syncs make both durable.
             let help = "Latency of making applied changes durable; the same writes as the WAL's.";
-            let commits =
-                Histogram::with_opts(histogram("etcd_disk_backend_commit_duration_seconds", help));
-            let commits = commits.expect(sound);
+            let commits = registered("etcd_disk_backend_commit_duration_seconds", help);
             let help = "Duration of background maintenance steps: preallocation and compaction.";
-            let upkeep =
-                Histogram::with_opts(histogram("gryadka_log_upkeep_duration_seconds", help));
-            let upkeep = upkeep.expect(sound);
-            collectors.extend([&syncs, &commits, &upkeep].map(|each| Box::new(each.clone()) as _));
+            let upkeep = registered("gryadka_log_upkeep_duration_seconds", help);
             disk.observe(move |work, took| match work {
                 Work::Sync => {
                     [&syncs, &commits].iter().for_each(|it| it.observe(took.as_secs_f64()))
                 }
                 Work::Upkeep => upkeep.observe(took.as_secs_f64()),
             });
-        }
-        for collector in collectors {
-            registry.register(collector).expect(sound);
         }
         let (since, slow_ones) = (Instant::now(), Arc::default());
         Metrics {

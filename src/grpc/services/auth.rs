@@ -10,6 +10,7 @@ use etcd_proto::{Code, Error, ResponseHeader, User};
 use mvcc::{Auth, AuthChange};
 use requests::clients;
 
+use super::Result;
 use crate::grpc::call::Call;
 use crate::grpc::codec::malformed;
 use crate::grpc::error::api_error;
@@ -21,7 +22,7 @@ use crate::serving::credentials;
 pub async fn authenticate(
     call: Call,
     pb::AuthenticateRequest { name, password }: pb::AuthenticateRequest,
-) -> Result<pb::AuthenticateResponse, Error> {
+) -> Result<pb::AuthenticateResponse> {
     let is_in_file = call.users().map(|users| users.by_name(&name, &password).is_some());
     let token = match is_in_file {
         Some(true) => credentials::with_name(&name, &password),
@@ -34,7 +35,7 @@ pub async fn authenticate(
     Ok(pb::AuthenticateResponse { header: Some(call.header()), token })
 }
 
-pub async fn status(call: Call, _: pb::AuthStatusRequest) -> Result<pb::AuthStatusResponse, Error> {
+pub async fn status(call: Call, _: pb::AuthStatusRequest) -> Result<pb::AuthStatusResponse> {
     let has_file = call.users().is_some();
     let (enabled, auth_revision) = match has_file {
         true => (true, 0),
@@ -43,14 +44,11 @@ pub async fn status(call: Call, _: pb::AuthStatusRequest) -> Result<pb::AuthStat
     Ok(pb::AuthStatusResponse { header: Some(call.header()), enabled, auth_revision })
 }
 
-pub async fn enable(call: Call, _: pb::AuthEnableRequest) -> Result<pb::AuthEnableResponse, Error> {
+pub async fn enable(call: Call, _: pb::AuthEnableRequest) -> Result<pb::AuthEnableResponse> {
     Ok(pb::AuthEnableResponse { header: change(&call, AuthChange::SetEnabled(true)).await? })
 }
 
-pub async fn disable(
-    call: Call,
-    _: pb::AuthDisableRequest,
-) -> Result<pb::AuthDisableResponse, Error> {
+pub async fn disable(call: Call, _: pb::AuthDisableRequest) -> Result<pb::AuthDisableResponse> {
     if call.state().etcd().root_password_file.is_some() {
         let why = "authentication must stay on while a member runs with --root-password-file";
         return Err(Error::new(Code::FailedPrecondition, why));
@@ -61,7 +59,7 @@ pub async fn disable(
 pub async fn add_user(
     call: Call,
     request: pb::AuthUserAddRequest,
-) -> Result<pb::AuthUserAddResponse, Error> {
+) -> Result<pb::AuthUserAddResponse> {
     let options = request.options.unwrap_or_default();
     let password = match options.no_password {
         true => Bytes::new(),
@@ -77,7 +75,7 @@ pub async fn add_user(
 pub async fn change_password(
     call: Call,
     request: pb::AuthUserChangePasswordRequest,
-) -> Result<pb::AuthUserChangePasswordResponse, Error> {
+) -> Result<pb::AuthUserChangePasswordResponse> {
     let password = match request.password.is_empty() && request.hashed_password.is_empty() {
         true => Bytes::new(),
         false => hash(&call, request.password.clone(), &request.hashed_password).await?,
@@ -94,7 +92,7 @@ pub async fn change_password(
 pub async fn delete_user(
     call: Call,
     request: pb::AuthUserDeleteRequest,
-) -> Result<pb::AuthUserDeleteResponse, Error> {
+) -> Result<pb::AuthUserDeleteResponse> {
     let header = change(&call, AuthChange::DeleteUser(request.name)).await?;
     Ok(pb::AuthUserDeleteResponse { header })
 }
@@ -103,7 +101,7 @@ pub async fn delete_user(
 pub async fn get_user(
     call: Call,
     request: pb::AuthUserGetRequest,
-) -> Result<pb::AuthUserGetResponse, Error> {
+) -> Result<pb::AuthUserGetResponse> {
     let auth = current(&call).await?;
     if request.name != call.v3().principal().name {
         call.v3().rights(&auth)?.check_root()?;
@@ -115,7 +113,7 @@ pub async fn get_user(
 pub async fn list_users(
     call: Call,
     _: pb::AuthUserListRequest,
-) -> Result<pb::AuthUserListResponse, Error> {
+) -> Result<pb::AuthUserListResponse> {
     let users = current(&call).await?.user_names();
     Ok(pb::AuthUserListResponse { header: Some(call.header()), users })
 }
@@ -123,7 +121,7 @@ pub async fn list_users(
 pub async fn grant_role(
     call: Call,
     request: pb::AuthUserGrantRoleRequest,
-) -> Result<pb::AuthUserGrantRoleResponse, Error> {
+) -> Result<pb::AuthUserGrantRoleResponse> {
     let header = change(&call, AuthChange::GrantRole(request)).await?;
     Ok(pb::AuthUserGrantRoleResponse { header })
 }
@@ -131,7 +129,7 @@ pub async fn grant_role(
 pub async fn revoke_role(
     call: Call,
     request: pb::AuthUserRevokeRoleRequest,
-) -> Result<pb::AuthUserRevokeRoleResponse, Error> {
+) -> Result<pb::AuthUserRevokeRoleResponse> {
     let header = change(&call, AuthChange::RevokeRole(request)).await?;
     Ok(pb::AuthUserRevokeRoleResponse { header })
 }
@@ -139,14 +137,14 @@ pub async fn revoke_role(
 pub async fn add_role(
     call: Call,
     request: pb::AuthRoleAddRequest,
-) -> Result<pb::AuthRoleAddResponse, Error> {
+) -> Result<pb::AuthRoleAddResponse> {
     Ok(pb::AuthRoleAddResponse { header: change(&call, AuthChange::AddRole(request.name)).await? })
 }
 
 pub async fn delete_role(
     call: Call,
     request: pb::AuthRoleDeleteRequest,
-) -> Result<pb::AuthRoleDeleteResponse, Error> {
+) -> Result<pb::AuthRoleDeleteResponse> {
     let header = change(&call, AuthChange::DeleteRole(request.role)).await?;
     Ok(pb::AuthRoleDeleteResponse { header })
 }
@@ -155,7 +153,7 @@ pub async fn delete_role(
 pub async fn get_role(
     call: Call,
     request: pb::AuthRoleGetRequest,
-) -> Result<pb::AuthRoleGetResponse, Error> {
+) -> Result<pb::AuthRoleGetResponse> {
     let auth = current(&call).await?;
     let rights = call.v3().rights(&auth)?;
     if !rights.account().is_some_and(|account| account.has_role(&request.role)) {
@@ -168,7 +166,7 @@ pub async fn get_role(
 pub async fn list_roles(
     call: Call,
     _: pb::AuthRoleListRequest,
-) -> Result<pb::AuthRoleListResponse, Error> {
+) -> Result<pb::AuthRoleListResponse> {
     let roles = current(&call).await?.role_names();
     Ok(pb::AuthRoleListResponse { header: Some(call.header()), roles })
 }
@@ -176,7 +174,7 @@ pub async fn list_roles(
 pub async fn grant_permission(
     call: Call,
     request: pb::AuthRoleGrantPermissionRequest,
-) -> Result<pb::AuthRoleGrantPermissionResponse, Error> {
+) -> Result<pb::AuthRoleGrantPermissionResponse> {
     let header = change(&call, AuthChange::GrantPermission(request)).await?;
     Ok(pb::AuthRoleGrantPermissionResponse { header })
 }
@@ -184,31 +182,31 @@ pub async fn grant_permission(
 pub async fn revoke_permission(
     call: Call,
     request: pb::AuthRoleRevokePermissionRequest,
-) -> Result<pb::AuthRoleRevokePermissionResponse, Error> {
+) -> Result<pb::AuthRoleRevokePermissionResponse> {
     let header = change(&call, AuthChange::RevokePermission(request)).await?;
     Ok(pb::AuthRoleRevokePermissionResponse { header })
 }
 
-async fn hash(call: &Call, password: String, hashed: &str) -> Result<Bytes, Error> {
+async fn hash(call: &Call, password: String, hashed: &str) -> Result<Bytes> {
     require_no_users_file(call)?;
     let hashed = STANDARD.decode(hashed).map_err(|_| malformed("hashedPassword is not base64"))?;
     call.v3().password_hash(password, hashed).await
 }
 
-async fn current(call: &Call) -> Result<Arc<Auth>, Error> {
+async fn current(call: &Call) -> Result<Arc<Auth>> {
     require_no_users_file(call)?;
     call.v3().catch_up().await?;
     Ok(call.v3().auth())
 }
 
-async fn change(call: &Call, change: AuthChange) -> Result<Option<ResponseHeader>, Error> {
+async fn change(call: &Call, change: AuthChange) -> Result<Option<ResponseHeader>> {
     require_no_users_file(call)?;
     call.state().upgrader().require(AUTH_LEVEL).await.map_err(api_error)?;
     call.state().check_not_restoring().await.map_err(api_error)?;
     Ok(Some(call.v3().header(call.v3().execute(change.into()).await?.revision)))
 }
 
-fn require_no_users_file(call: &Call) -> Result<(), Error> {
+fn require_no_users_file(call: &Call) -> Result<()> {
     let why = "users and roles are kept in the users file: change it with `gryadkactl user`, then \
                send SIGHUP to each node. A cluster cannot also use etcd's users";
     call.users().map_or(Ok(()), |_| Err(Error::new(Code::Unimplemented, why)))

@@ -15,6 +15,7 @@ use etcd_proto::{
 use requests::context::context;
 use requests::raft_loop::Task;
 
+use super::Result;
 use crate::client;
 use crate::grpc::call::Call;
 use crate::grpc::error::api_error;
@@ -27,12 +28,12 @@ use crate::serving::body::{MAX_URL_BYTES, peer_url};
 
 const MAX_PEER_URLS: usize = 64;
 
-pub async fn list(call: Call, request: MemberListRequest) -> Result<MemberListResponse, Error> {
+pub async fn list(call: Call, request: MemberListRequest) -> Result<MemberListResponse> {
     let members = if request.linearizable { current(&call).await? } else { known(&call) };
     Ok(MemberListResponse { header: Some(call.header()), members: listed(&members) })
 }
 
-pub async fn add(call: Call, request: MemberAddRequest) -> Result<MemberAddResponse, Error> {
+pub async fn add(call: Call, request: MemberAddRequest) -> Result<MemberAddResponse> {
     let urls = checked_urls(&request.peer_ur_ls)?;
     let peer_url = urls[0].clone();
     let may_add = call.state().service.may_add_member();
@@ -68,7 +69,7 @@ pub async fn add(call: Call, request: MemberAddRequest) -> Result<MemberAddRespo
 pub async fn remove(
     call: Call,
     MemberRemoveRequest { id }: MemberRemoveRequest,
-) -> Result<MemberRemoveResponse, Error> {
+) -> Result<MemberRemoveResponse> {
     let check = |members: &Members| {
         check_exists(members, id)?;
         let is_last = members.membership.voter_ids().all(|voter| voter == id);
@@ -84,10 +85,7 @@ pub async fn remove(
     Ok(MemberRemoveResponse { header: Some(header), members })
 }
 
-pub async fn update(
-    call: Call,
-    request: MemberUpdateRequest,
-) -> Result<MemberUpdateResponse, Error> {
+pub async fn update(call: Call, request: MemberUpdateRequest) -> Result<MemberUpdateResponse> {
     let (id, urls) = (request.id, checked_urls(&request.peer_ur_ls)?);
     let url = urls[0].clone();
     let check = |members: &Members| {
@@ -108,7 +106,7 @@ pub async fn update(
 pub async fn promote(
     call: Call,
     MemberPromoteRequest { id }: MemberPromoteRequest,
-) -> Result<MemberPromoteResponse, Error> {
+) -> Result<MemberPromoteResponse> {
     let check = |members: &Members| {
         check_exists(members, id)?;
         if members.is_learner(id) { Ok(()) } else { Err(Error::MemberNotLearner) }
@@ -145,9 +143,9 @@ async fn submit(call: &Call, request: MemberRequest) -> Result<(), ChangeError> 
 async fn conclude(
     call: &Call,
     result: Result<(), ChangeError>,
-    check: impl Fn(&Members) -> Result<(), Error>,
+    check: impl Fn(&Members) -> Result<()>,
     otherwise: Error,
-) -> Result<(), Error> {
+) -> Result<()> {
     match result {
         Ok(()) => {
             // Best effort, so that this member's next list shows the committed change.
@@ -163,15 +161,12 @@ async fn conclude(
     }
 }
 
-async fn checked(
-    call: &Call,
-    check: impl Fn(&Members) -> Result<(), Error>,
-) -> Result<Arc<Members>, Error> {
+async fn checked(call: &Call, check: impl Fn(&Members) -> Result<()>) -> Result<Arc<Members>> {
     let members = current(call).await?;
     check(&members).map(|()| members)
 }
 
-async fn current(call: &Call) -> Result<Arc<Members>, Error> {
+async fn current(call: &Call) -> Result<Arc<Members>> {
     call.v3().catch_up().await?;
     Ok(known(call))
 }
@@ -180,16 +175,16 @@ fn known(call: &Call) -> Arc<Members> {
     call.v3().replica().state().members()
 }
 
-fn require_level(call: &Call, level: FeatureLevel) -> Result<(), Error> {
+fn require_level(call: &Call, level: FeatureLevel) -> Result<()> {
     let required = call.v3().replica().state().feature_level().require(level);
     required.map_err(|too_low| Error::new(Code::FailedPrecondition, too_low.to_string()))
 }
 
-fn check_exists(members: &Members, id: ReplicaId) -> Result<(), Error> {
+fn check_exists(members: &Members, id: ReplicaId) -> Result<()> {
     members.url(id).map(drop).ok_or(Error::MemberNotFound)
 }
 
-fn check_unused(members: &Members, urls: &[String], owner: Option<ReplicaId>) -> Result<(), Error> {
+fn check_unused(members: &Members, urls: &[String], owner: Option<ReplicaId>) -> Result<()> {
     let mut others = members.membership.nodes().filter(|(id, _)| Some(**id) != owner);
     let is_used = others.any(|(_, it)| urls.iter().any(|url| it.is_at(url)));
     if is_used { Err(Error::PeerUrlExists) } else { Ok(()) }
@@ -200,7 +195,7 @@ fn was_used(members: &Members, id: ReplicaId) -> bool {
 }
 
 /// Validates a request's peer URLs. There must be at least one; members use and list the first.
-fn checked_urls(urls: &[String]) -> Result<Vec<String>, Error> {
+fn checked_urls(urls: &[String]) -> Result<Vec<String>> {
     if !(1..=MAX_PEER_URLS).contains(&urls.len()) {
         return Err(Error::MemberBadUrls);
     }

@@ -13,17 +13,18 @@ use futures::StreamExt;
 use futures::stream::try_unfold;
 use requests::v3::{WatchStream, queue};
 
+use super::Result;
 use super::{kv, lock};
 use crate::grpc::call::{Call, Messages};
 
-pub async fn campaign(call: Call, request: CampaignRequest) -> Result<CampaignResponse, Error> {
+pub async fn campaign(call: Call, request: CampaignRequest) -> Result<CampaignResponse> {
     let CampaignRequest { name, lease, value } = request;
     let (entry, header) = lock::acquire(call, &name, lease, value).await?;
     let leader = LeaderKey { name, key: entry.key, rev: entry.create_revision, lease: entry.lease };
     Ok(CampaignResponse { header: Some(header), leader: Some(leader) })
 }
 
-pub async fn proclaim(call: Call, request: ProclaimRequest) -> Result<ProclaimResponse, Error> {
+pub async fn proclaim(call: Call, request: ProclaimRequest) -> Result<ProclaimResponse> {
     let (LeaderKey { key, rev, .. }, value) = (required(request.leader)?, request.value);
     let put = PutRequest { key: key.clone(), value, ignore_lease: true, ..PutRequest::default() };
     let response = kv::txn(call, queue::if_created_at(key, rev, Request::RequestPut(put))).await?;
@@ -33,26 +34,23 @@ pub async fn proclaim(call: Call, request: ProclaimRequest) -> Result<ProclaimRe
     }
 }
 
-pub async fn resign(call: Call, request: ResignRequest) -> Result<ResignResponse, Error> {
+pub async fn resign(call: Call, request: ResignRequest) -> Result<ResignResponse> {
     let LeaderKey { key, rev, .. } = required(request.leader)?;
     let resign = queue::if_created_at(key.clone(), rev, queue::delete(key));
     Ok(ResignResponse { header: kv::txn(call, resign).await?.header })
 }
 
-fn required(leader: Option<LeaderKey>) -> Result<LeaderKey, Error> {
+fn required(leader: Option<LeaderKey>) -> Result<LeaderKey> {
     leader.ok_or_else(|| Error::new(Code::Unknown, r#""leader" field must be provided"#))
 }
 
-pub async fn leader(call: Call, request: LeaderRequest) -> Result<LeaderResponse, Error> {
+pub async fn leader(call: Call, request: LeaderRequest) -> Result<LeaderResponse> {
     let mut first = kv::range(call, queue::first(&request.name)).await?;
     let kv = first.kvs.pop().ok_or_else(|| Error::new(Code::Unknown, "election: no leader"))?;
     Ok(LeaderResponse { header: first.header, kv: Some(kv) })
 }
 
-pub async fn observe(
-    call: Call,
-    request: LeaderRequest,
-) -> Result<Messages<LeaderResponse>, Error> {
+pub async fn observe(call: Call, request: LeaderRequest) -> Result<Messages<LeaderResponse>> {
     let observer = Observer::start(call, request.name).await?;
     let next = async |mut observer: Observer| Ok(Some((observer.next().await?, observer)));
     Ok(try_unfold(observer, next).boxed_local())
@@ -70,7 +68,7 @@ struct Observer {
 }
 
 impl Observer {
-    async fn start(call: Call, name: Bytes) -> Result<Self, Error> {
+    async fn start(call: Call, name: Bytes) -> Result<Self> {
         let mut first = kv::range(call.clone(), queue::first(&name)).await?;
         let (leader, revision) = (first.kvs.pop(), first.header.unwrap_or_default().revision);
         let (RangeRequest { key, range_end, .. }, start_revision) =
@@ -81,7 +79,7 @@ impl Observer {
         Ok(Observer { call, name, stream, events, leader, unreported: Some(revision) })
     }
 
-    async fn next(&mut self) -> Result<LeaderResponse, Error> {
+    async fn next(&mut self) -> Result<LeaderResponse> {
         loop {
             if let (Some(revision), Some(leader)) = (self.unreported.take(), &self.leader) {
                 let RangeRequest { key, range_end, .. } = queue::first(&self.name);
@@ -97,7 +95,7 @@ impl Observer {
     }
 
     /// Waits for the leader's next value. `None` if its key was deleted or the events compacted.
-    async fn next_proclamation(&mut self) -> Result<Option<KeyValue>, Error> {
+    async fn next_proclamation(&mut self) -> Result<Option<KeyValue>> {
         loop {
             for event in self.events.by_ref() {
                 let (kind, kv) = (event.r#type(), event.kv.unwrap_or_default());

@@ -4,6 +4,7 @@ use etcd_proto::{Code, Error};
 use futures::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
 
+use super::Result;
 use crate::grpc::call::{Call, Messages};
 
 const SERVING: i32 = 1;
@@ -22,7 +23,7 @@ pub struct HealthCheckResponse {
     status: i32,
 }
 
-pub async fn check(_: Call, request: HealthCheckRequest) -> Result<HealthCheckResponse, Error> {
+pub async fn check(_: Call, request: HealthCheckRequest) -> Result<HealthCheckResponse> {
     match request.service.is_empty() {
         true => Ok(HealthCheckResponse { status: SERVING }),
         false => Err(Error::new(Code::NotFound, "unknown service")),
@@ -30,10 +31,7 @@ pub async fn check(_: Call, request: HealthCheckRequest) -> Result<HealthCheckRe
 }
 
 /// Sends the status once, and keeps the stream open until the node stops.
-pub async fn watch(
-    _: Call,
-    request: HealthCheckRequest,
-) -> Result<Messages<HealthCheckResponse>, Error> {
+pub async fn watch(_: Call, request: HealthCheckRequest) -> Result<Messages<HealthCheckResponse>> {
     let status = if request.service.is_empty() { SERVING } else { SERVICE_UNKNOWN };
     Ok(stream::iter([Ok(HealthCheckResponse { status })]).chain(stream::pending()).boxed_local())
 }

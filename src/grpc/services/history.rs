@@ -4,13 +4,13 @@
 mod changes;
 mod intervals;
 
-use etcd_proto::Error;
 use requests::context::context;
 use requests::v3::v3_error;
 use tokio::time::Instant;
 
 use self::changes::{ChangesRequest, ChangesResponse};
 use self::intervals::{IntervalsRequest, IntervalsResponse};
+use super::Result;
 use crate::config::Role::Read;
 use crate::grpc::call::Call;
 use crate::grpc::codec::offload;
@@ -20,7 +20,7 @@ const SPARE_BYTES: usize = 1 << 20;
 
 /// The changes of a range from `max_mod_revision` back to `min_mod_revision`, with up to `limit`
 /// keys of each revision.
-pub async fn changes(call: Call, request: ChangesRequest) -> Result<ChangesResponse, Error> {
+pub async fn changes(call: Call, request: ChangesRequest) -> Result<ChangesResponse> {
     request.check()?;
     call.authorize(Read, &request.range.key, &request.range.range_end)?;
     let (v3, context) = (call.v3().clone(), context());
@@ -41,7 +41,7 @@ pub async fn changes(call: Call, request: ChangesRequest) -> Result<ChangesRespo
 }
 
 /// Divides this member's history into intervals of equal time. It names no keys.
-pub async fn intervals(call: Call, request: IntervalsRequest) -> Result<IntervalsResponse, Error> {
+pub async fn intervals(call: Call, request: IntervalsRequest) -> Result<IntervalsResponse> {
     let replica = call.v3().replica().clone();
     offload(move || Ok(intervals::divide(&replica.state().try_v3().map_err(v3_error)?, request)))
         .await

@@ -2,28 +2,26 @@
 
 use etcd_proto::times::{TimesRequest, TimesResponse};
 use etcd_proto::{
-    CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, Error,
-    PutRequest, PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
+    CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
+    PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
 };
 use requests::clients::amend_audit;
 use requests::memory::Reserved;
 
+use super::Result;
 use crate::config::Role::{Read, Write};
 use crate::grpc::call::Call;
 use crate::grpc::codec::WithMemory;
 use crate::grpc::range::Range;
 use crate::grpc::subjects;
 
-pub async fn range_reserved(call: Call, request: RangeRequest) -> Result<WithMemory<Range>, Error> {
+pub async fn range_reserved(call: Call, request: RangeRequest) -> Result<WithMemory<Range>> {
     call.authorize(Read, &request.key, &request.range_end)?;
     let Reserved { value, memory } = call.v3().range_reserved(request).await?;
     Ok(WithMemory(Reserved { value: Range(value), memory }))
 }
 
-pub async fn put_reserved(
-    call: Call,
-    request: PutRequest,
-) -> Result<WithMemory<PutResponse>, Error> {
+pub async fn put_reserved(call: Call, request: PutRequest) -> Result<WithMemory<PutResponse>> {
     call.authorize(Write, &request.key, &[])?;
     call.authorize_lease(request.lease).await?;
     call.v3().put_reserved(request).await.map(WithMemory)
@@ -32,7 +30,7 @@ pub async fn put_reserved(
 pub async fn delete_range_reserved(
     call: Call,
     request: DeleteRangeRequest,
-) -> Result<WithMemory<DeleteRangeResponse>, Error> {
+) -> Result<WithMemory<DeleteRangeResponse>> {
     call.authorize(Write, &request.key, &request.range_end)?;
     let response = call.v3().delete_range_reserved(request).await?;
     amend_audit(|entry| {
@@ -42,10 +40,7 @@ pub async fn delete_range_reserved(
     Ok(WithMemory(response))
 }
 
-pub async fn txn_reserved(
-    call: Call,
-    request: TxnRequest,
-) -> Result<WithMemory<TxnResponse>, Error> {
+pub async fn txn_reserved(call: Call, request: TxnRequest) -> Result<WithMemory<TxnResponse>> {
     call.authorize_txn(&request).await?;
     let mut audited = None;
     amend_audit(|entry| audited = entry.has_plan().then(|| request.clone()));
@@ -57,29 +52,26 @@ pub async fn txn_reserved(
 }
 
 /// Discards old revisions. That affects all keys, so it needs write access to all of them.
-pub async fn compact(call: Call, request: CompactionRequest) -> Result<CompactionResponse, Error> {
+pub async fn compact(call: Call, request: CompactionRequest) -> Result<CompactionResponse> {
     call.authorize(Write, b"\0", b"\0")?;
     call.v3().compact(request).await
 }
 
 // The next three functions serve locks and elections, whose small responses need no reservation.
 
-pub async fn range(call: Call, request: RangeRequest) -> Result<RangeResponse, Error> {
+pub async fn range(call: Call, request: RangeRequest) -> Result<RangeResponse> {
     Ok(range_reserved(call, request).await?.0.value.0)
 }
 
-pub async fn delete_range(
-    call: Call,
-    request: DeleteRangeRequest,
-) -> Result<DeleteRangeResponse, Error> {
+pub async fn delete_range(call: Call, request: DeleteRangeRequest) -> Result<DeleteRangeResponse> {
     Ok(delete_range_reserved(call, request).await?.0.value)
 }
 
-pub async fn txn(call: Call, request: TxnRequest) -> Result<TxnResponse, Error> {
+pub async fn txn(call: Call, request: TxnRequest) -> Result<TxnResponse> {
     Ok(txn_reserved(call, request).await?.0.value)
 }
 
 /// Looks up revision times. It needs no quorum: the caller got those revisions from this member.
-pub async fn times(call: Call, request: TimesRequest) -> Result<TimesResponse, Error> {
+pub async fn times(call: Call, request: TimesRequest) -> Result<TimesResponse> {
     call.v3().times(request)
 }

@@ -13,6 +13,7 @@ use requests::clients::audit::{self, Action};
 use requests::memory::Reserved;
 use requests::v3::{V3, v3_error};
 
+use super::Result;
 use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
 use crate::grpc::codec::{WithMemory, offload};
@@ -22,14 +23,14 @@ const BATCH_RENEWALS: usize = 256;
 /// How many batches of one stream are in flight. A client renews all its leases on one stream.
 const MAX_BATCHES: usize = 48;
 
-pub async fn grant(call: Call, request: LeaseGrantRequest) -> Result<LeaseGrantResponse, Error> {
+pub async fn grant(call: Call, request: LeaseGrantRequest) -> Result<LeaseGrantResponse> {
     let response = call.v3().lease_grant(request).await?;
     clients::note_leases([(response.id, response.ttl)]);
     clients::amend_audit(|entry| entry.set_target(format!("lease {:x}", response.id)));
     Ok(response)
 }
 
-pub async fn revoke(call: Call, request: LeaseRevokeRequest) -> Result<LeaseRevokeResponse, Error> {
+pub async fn revoke(call: Call, request: LeaseRevokeRequest) -> Result<LeaseRevokeResponse> {
     let id = request.id;
     call.authorize_lease(id).await?;
     if audit::is_on() {
@@ -50,7 +51,7 @@ pub async fn revoke(call: Call, request: LeaseRevokeRequest) -> Result<LeaseRevo
 pub async fn keep_alive(
     call: Call,
     requests: Messages<LeaseKeepAliveRequest>,
-) -> Result<Messages<LeaseKeepAliveResponse>, Error> {
+) -> Result<Messages<LeaseKeepAliveResponse>> {
     let batches = requests.ready_chunks(BATCH_RENEWALS).map(move |batch| {
         let mut ids = Vec::with_capacity(batch.len());
         let error = batch.into_iter().try_for_each(|it| it.map(|it| ids.push(it.id))).err();
@@ -65,7 +66,7 @@ async fn renew(
     call: Call,
     mut ids: Vec<i64>,
     malformed: Option<Error>,
-) -> impl Iterator<Item = Result<LeaseKeepAliveResponse, Error>> {
+) -> impl Iterator<Item = Result<LeaseKeepAliveResponse>> {
     let denied = call.authorize_renewals(&mut ids).await.err();
     let (ttls, failed) = call.v3().renew(ids.clone()).await;
     clients::note_leases(ids.iter().copied().zip(ttls.iter().copied()));
@@ -77,7 +78,7 @@ async fn renew(
 pub async fn time_to_live(
     call: Call,
     LeaseTimeToLiveRequest { id, keys: with_keys }: LeaseTimeToLiveRequest,
-) -> Result<WithMemory<LeaseTimeToLiveResponse>, Error> {
+) -> Result<WithMemory<LeaseTimeToLiveResponse>> {
     let read = move |v3: &V3, reader: &Reader| {
         let mut keys = Vec::new();
         if with_keys {
@@ -100,10 +101,7 @@ pub async fn time_to_live(
     Ok(WithMemory(Reserved { value, memory }))
 }
 
-pub async fn leases(
-    call: Call,
-    _: LeaseLeasesRequest,
-) -> Result<WithMemory<LeaseLeasesResponse>, Error> {
+pub async fn leases(call: Call, _: LeaseLeasesRequest) -> Result<WithMemory<LeaseLeasesResponse>> {
     /// The bytes budgeted per lease: half of its size during sorting. The memory reserved for
     /// encoding covers the other half.
     const LISTED_LEASE_BYTES: usize = 20;
@@ -123,6 +121,6 @@ pub async fn leases(
     Ok(WithMemory(Reserved { value, memory }))
 }
 
-fn check_keys(rights: Rights, keys: &[Bytes]) -> Result<(), Error> {
+fn check_keys(rights: Rights, keys: &[Bytes]) -> Result<()> {
     keys.iter().try_for_each(|key| rights.check_read(key, &[]))
 }

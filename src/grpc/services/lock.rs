@@ -2,21 +2,22 @@
 
 use bytes::Bytes;
 use etcd_proto::{
-    DeleteRangeRequest, Error, LockRequest, LockResponse, ResponseHeader, TxnRequest,
-    UnlockRequest, UnlockResponse,
+    DeleteRangeRequest, LockRequest, LockResponse, ResponseHeader, TxnRequest, UnlockRequest,
+    UnlockResponse,
 };
 use requests::v3::queue;
 
+use super::Result;
 use super::kv;
 use crate::config::Role;
 use crate::grpc::call::Call;
 
-pub async fn lock(call: Call, request: LockRequest) -> Result<LockResponse, Error> {
+pub async fn lock(call: Call, request: LockRequest) -> Result<LockResponse> {
     let (entry, header) = acquire(call, &request.name, request.lease, Bytes::new()).await?;
     Ok(LockResponse { header: Some(header), key: entry.key })
 }
 
-pub async fn unlock(call: Call, request: UnlockRequest) -> Result<UnlockResponse, Error> {
+pub async fn unlock(call: Call, request: UnlockRequest) -> Result<UnlockResponse> {
     let delete = DeleteRangeRequest { key: request.key, ..DeleteRangeRequest::default() };
     Ok(UnlockResponse { header: kv::delete_range(call, delete).await?.header })
 }
@@ -27,7 +28,7 @@ pub async fn acquire(
     name: &[u8],
     lease: i64,
     value: Bytes,
-) -> Result<(queue::Entry, ResponseHeader), Error> {
+) -> Result<(queue::Entry, ResponseHeader)> {
     let keys = queue::first(name);
     call.authorize(Role::Write, &keys.key, &keys.range_end)?;
     call.authorize_lease(lease).await?;

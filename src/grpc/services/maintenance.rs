@@ -17,6 +17,7 @@ use requests::context::context;
 use requests::distances::unexplained;
 use requests::raft_loop::Task;
 
+use super::Result;
 use crate::config::Role;
 use crate::grpc::call::Call;
 use crate::grpc::codec::malformed;
@@ -24,7 +25,7 @@ use crate::grpc::error::api_error;
 use crate::kv::SILENT;
 use crate::raft::AUTH_LEVEL;
 
-pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusResponse, Error> {
+pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusResponse> {
     let replica = call.v3().replica();
     let (metrics, leader) =
         (replica.metrics(), replica.leader().filter(|_| replica.hears_leader()));
@@ -58,7 +59,7 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusRespon
 
 /// Besides the replicated alarms, NOSPACE is reported for exactly as long as writes through this
 /// member fail for lack of room. `etcdctl endpoint health` fails on any alarm that a member lists.
-pub async fn alarm(call: Call, request: AlarmRequest) -> Result<AlarmResponse, Error> {
+pub async fn alarm(call: Call, request: AlarmRequest) -> Result<AlarmResponse> {
     let action = AlarmAction::try_from(request.action).map_err(malformed)?;
     let kind = AlarmType::try_from(request.alarm).map_err(malformed)?;
     let (v3, named) =
@@ -122,17 +123,17 @@ async fn active_alarms(call: &Call) -> Vec<AlarmMember> {
     alarms
 }
 
-pub async fn hash(call: Call, _: HashRequest) -> Result<HashResponse, Error> {
+pub async fn hash(call: Call, _: HashRequest) -> Result<HashResponse> {
     let HashKvResponse { header, hash, .. } = call.v3().hash_kv(0).await?;
     Ok(HashResponse { header, hash })
 }
 
-pub async fn hash_kv(call: Call, request: HashKvRequest) -> Result<HashKvResponse, Error> {
+pub async fn hash_kv(call: Call, request: HashKvRequest) -> Result<HashKvResponse> {
     call.v3().hash_kv(request.revision).await
 }
 
 /// Waits until compacted versions are removed, and briefly for their space to be returned.
-pub async fn defragment(call: Call, _: DefragmentRequest) -> Result<DefragmentResponse, Error> {
+pub async fn defragment(call: Call, _: DefragmentRequest) -> Result<DefragmentResponse> {
     /// etcdctl gives up after five seconds.
     const MAX_WAIT: Duration = Duration::from_secs(4);
     let v3 = call.v3();
@@ -149,7 +150,7 @@ pub async fn defragment(call: Call, _: DefragmentRequest) -> Result<DefragmentRe
 
 /// Frees the names of the keys that the current revision deleted, which are most of their memory. A
 /// compaction at that revision keeps them, so this writes one more revision and compacts there.
-async fn free_deleted_names(v3: &V3) -> Result<(), Error> {
+async fn free_deleted_names(v3: &V3) -> Result<()> {
     v3.try_catch_up().await?;
     let status = v3.status();
     // The write below leaves two versions, so it pays only if there are more to free.
@@ -183,7 +184,7 @@ async fn free_deleted_names(v3: &V3) -> Result<(), Error> {
 pub async fn move_leader(
     call: Call,
     MoveLeaderRequest { target_id }: MoveLeaderRequest,
-) -> Result<MoveLeaderResponse, Error> {
+) -> Result<MoveLeaderResponse> {
     let replica = call.v3().replica();
     if replica.leader() != Some(call.v3().member_id()) {
         return Err(Error::NotLeader);

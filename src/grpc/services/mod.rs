@@ -13,3 +13,5 @@ pub mod range_stream;
 pub mod snapshot;
 pub mod watch;
 mod watchers;
+
+use super::Result;

@@ -1,17 +1,18 @@
 //! RangeStream: a range of any size, one part at a time.
 
-use etcd_proto::{Error, RangeRequest, RangeStreamResponse};
+use etcd_proto::{RangeRequest, RangeStreamResponse};
 use futures::{StreamExt, stream};
 use mvcc::RangeCursor;
 use requests::memory::Reserved;
 
+use super::Result;
 use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
 
 pub async fn range_stream(
     call: Call,
     request: RangeRequest,
-) -> Result<Messages<RangeStreamResponse>, Error> {
+) -> Result<Messages<RangeStreamResponse>> {
     call.authorize(Role::Read, &request.key, &request.range_end)?;
     let first = Some(RangeCursor::new(request)?);
     let parts = stream::try_unfold((call, first, None), |(call, cursor, previous)| async move {

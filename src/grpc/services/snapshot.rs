@@ -13,6 +13,7 @@ use etcd_proto::{Code, Error, SnapshotRequest, SnapshotResponse};
 use futures::{StreamExt, TryStreamExt, stream};
 use sha2::{Digest, Sha256};
 
+use super::Result;
 use crate::grpc::call::{Call, Messages};
 use crate::serving::backup::{Local, stream as stream_backup, stream_etcd};
 
@@ -22,7 +23,7 @@ const FRAME_HEADER_BYTES: usize = 8;
 /// Zstandard's fastest regular level.
 const COMPRESSION: i32 = 1;
 
-pub async fn snapshot(call: Call, _: SnapshotRequest) -> Result<Messages<SnapshotResponse>, Error> {
+pub async fn snapshot(call: Call, _: SnapshotRequest) -> Result<Messages<SnapshotResponse>> {
     let local = Local::of(call.state(), true).await.map_err(unavailable)?;
     if call.state().etcd().is_etcd {
         of_etcd(call, local).await
@@ -31,7 +32,7 @@ pub async fn snapshot(call: Call, _: SnapshotRequest) -> Result<Messages<Snapsho
     }
 }
 
-async fn of_etcd(call: Call, local: Local) -> Result<Messages<SnapshotResponse>, Error> {
+async fn of_etcd(call: Call, local: Local) -> Result<Messages<SnapshotResponse>> {
     let (heading, parts) = stream_etcd(local).await.map_err(unavailable)?;
     let (mut header, mut remaining_bytes) = (call.header(), heading.size_bytes);
     header.revision = heading.revision;
@@ -42,7 +43,7 @@ async fn of_etcd(call: Call, local: Local) -> Result<Messages<SnapshotResponse>,
     Ok(responses.map_err(unavailable).boxed_local())
 }
 
-async fn of_backup(call: Call, local: Local) -> Result<Messages<SnapshotResponse>, Error> {
+async fn of_backup(call: Call, local: Local) -> Result<Messages<SnapshotResponse>> {
     let lines = stream_backup(call.state().clone(), Some(local)).await.map_err(unavailable)?;
     let start = Some((lines, Packer::new().map_err(unavailable)?));
     let header = Some(call.header());

@@ -8,6 +8,7 @@ use requests::clients;
 use requests::v3::WatchStream;
 use tokio::sync::watch::Receiver;
 
+use super::Result;
 use super::watchers::Watchers;
 use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
@@ -16,10 +17,7 @@ use crate::grpc::codec::{Output, Response};
 /// A revision with more events is copied into its response off the event loop.
 const MAX_INLINE_EVENTS: usize = 8192;
 
-pub async fn watch(
-    call: Call,
-    requests: Messages<WatchRequest>,
-) -> Result<Messages<Encoded>, Error> {
+pub async fn watch(call: Call, requests: Messages<WatchRequest>) -> Result<Messages<Encoded>> {
     // Catch up first: a member that has just started would take an old revision as the current one.
     if !call.v3().replica().has_caught_up() {
         call.v3().catch_up().await?;
@@ -48,7 +46,7 @@ impl Session {
     ///
     /// An event becomes visible together with all earlier changes of permissions. So checking them
     /// before each response withholds every event that follows a revocation.
-    async fn next(&mut self) -> Result<Encoded, Error> {
+    async fn next(&mut self) -> Result<Encoded> {
         loop {
             let mut response = tokio::select! {
                 biased;
@@ -78,7 +76,7 @@ impl Session {
         }
     }
 
-    async fn submit(&mut self, request: WatchRequest) -> Result<(), Error> {
+    async fn submit(&mut self, request: WatchRequest) -> Result<()> {
         let Some(request) = request.request_union else {
             let message =
                 "a watch request needs create_request, cancel_request or progress_request";
@@ -94,7 +92,7 @@ impl Session {
         self.stream.request(request).await
     }
 
-    async fn authorize(&self, key: &[u8], range_end: &[u8]) -> Result<(), Error> {
+    async fn authorize(&self, key: &[u8], range_end: &[u8]) -> Result<()> {
         self.call.authorize(Role::Read, key, range_end)?;
         Box::pin(self.call.v3().confirm(|v3| v3.check_read(key, range_end))).await
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use super::Result;
 use bytes::Bytes;
 use etcd_proto::{Error, WatchCreateRequest, WatchResponse};
 use mvcc::{Auth, KeyRange, Principal};
@@ -33,7 +34,7 @@ pub struct Watchers {
 
 impl Watchers {
     /// Records a create request, or the error that denies it. Fails with the reason for rejecting it.
-    pub fn request(&mut self, create: Result<&WatchCreateRequest, Error>) -> Result<(), String> {
+    pub fn request(&mut self, create: Result<&WatchCreateRequest>) -> Result<(), String> {
         // Keys are copied, so that they do not keep a connection buffer alive.
         let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
         let range = create.map_err(|error| reason(&error)).and_then(|it| {
@@ -48,7 +49,7 @@ impl Watchers {
     }
 
     /// Applies the current permissions. It fails if there are watchers and the login has ended.
-    pub fn check(&mut self, auth: Arc<Auth>, principal: &Principal) -> Result<(), Error> {
+    pub fn check(&mut self, auth: Arc<Auth>, principal: &Principal) -> Result<()> {
         if Arc::ptr_eq(&auth, &self.checked) {
             return Ok(());
         }
@@ -59,7 +60,7 @@ impl Watchers {
         Ok(())
     }
 
-    fn check_watcher(&mut self, id: i64, principal: &Principal) -> Result<(), Error> {
+    fn check_watcher(&mut self, id: i64, principal: &Principal) -> Result<()> {
         if let Some(Some(range)) = self.active.get(&id)
             && self.checked.rights(principal)?.check_read(&range.key, &range.end).is_err()
         {
@@ -86,11 +87,7 @@ impl Watchers {
     }
 
     /// Updates the state for a response from the hub, and returns whether the client may see it.
-    pub fn admit(
-        &mut self,
-        head: &mut WatchResponse,
-        principal: &Principal,
-    ) -> Result<bool, Error> {
+    pub fn admit(&mut self, head: &mut WatchResponse, principal: &Principal) -> Result<bool> {
         let id = head.watch_id;
         let was_split = std::mem::take(&mut self.is_split);
         if head.created {
