@@ -1,6 +1,5 @@
 //! The URLs that a member listens at and advertises.
 
-use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use gryadka::config::HttpUrl;
@@ -11,7 +10,8 @@ use crate::given::{Given, invalid};
 const DASHBOARD: &str = "listen-dashboard-urls";
 
 /// A URL that other members do not connect to, so it may have port 0 or be a Unix socket's path.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("{text}")]
 pub struct Url {
     text: String,
     pub is_tls: bool,
@@ -50,12 +50,6 @@ impl Url {
         let (address, path) = (SocketAddr::new(ip.map_err(why)?, self.port), self.path.clone());
         let (path, is_tls) = (path.map(Into::into), self.is_tls);
         Ok(Endpoint { serves, address, path, is_tls, is_also_plain: false })
-    }
-}
-
-impl fmt::Display for Url {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
     }
 }
 

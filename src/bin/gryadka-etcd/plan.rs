@@ -15,7 +15,7 @@ use mvcc::RequestLimits;
 use crate::addresses::{self, urls};
 use crate::bootstrap::{self, Bootstrap};
 use crate::certificates::{self, Certificates, Side};
-use crate::gates::Gates;
+use crate::gates::compact_hash_check;
 use crate::given::{Given, Note, invalid};
 use crate::layout::Layout;
 use crate::logging::Logging;
@@ -295,8 +295,8 @@ fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
     api.watch_progress_interval = given.duration("watch-progress-notify-interval");
     api.scrub_interval = given.duration("corrupt-check-time").filter(|it| !it.is_zero());
     let interval = given.duration("compact-hash-check-time").or(Some(Duration::from_secs(60)));
-    let gates = Gates::plan(given, notes)?;
-    let is_enabled = given.is_on("compact-hash-check-enabled") || gates.compact_hash_check;
+    let is_gate_on = compact_hash_check(given, notes)?;
+    let is_enabled = given.is_on("compact-hash-check-enabled") || is_gate_on;
     api.compaction_check_interval = interval.filter(|_| is_enabled);
     api.extensive_metrics = given.text("metrics") == "extensive";
     if let Err(why) = given.choice("metrics", &[("basic", ()), ("extensive", ())]) {

@@ -95,8 +95,9 @@ fn convert(layout: &Layout, bcrypt_cost: u32) -> Result<Candidate, String> {
     discard(layout)?;
     let converted = source.convert(&staged.join(STORE), bcrypt_cost).and_then(|origin| {
         let candidate = Candidate::new(source.history.id, Nonce(rand::random()), origin);
-        write_record(&staged, &candidate, None, &[])?;
-        rename(&staged, &own).map(|()| candidate)
+        let record = Record { candidate, charter: None, member_urls: Vec::new() };
+        write_record(&staged, &record)?;
+        rename(&staged, &own).map(|()| record.candidate)
     });
     match &converted {
         Ok(_) => log::info!("converted etcd's data in {:.1?}", began.elapsed()),
@@ -137,7 +138,9 @@ fn bootstrap(
         },
         awaits_restore: plan.node.await_restore && !gryadka::process::is_on(RESTORE_NEEDS_ALL),
         member_urls,
-        save: &|candidate, member_urls| bind(layout, candidate, None, member_urls),
+        save: &|me, urls| {
+            bind(layout, &Record { candidate: me.clone(), charter: None, member_urls: urls.into() })
+        },
     };
     let (candidate, charter) = if is_alone {
         let mut candidate = prepare()?;
@@ -152,44 +155,26 @@ fn bootstrap(
     };
     let (cluster, founders, all) = (charter.cluster, charter.founders.len(), charter.urls.len());
     log::info!("cluster {cluster} has been founded by {founders} of {all} members");
-    bind(layout, &candidate, Some(&charter), &[])
+    bind(layout, &Record { candidate, charter: Some(charter), member_urls: Vec::new() })
 }
 
 /// Persists the bootstrap state. Once this member has promised a ballot or knows the cluster's
 /// initial state, others may rely on its data, so etcd is first locked out of the directory.
-fn bind(
-    layout: &Layout,
-    candidate: &Candidate,
-    charter: Option<&Charter>,
-    member_urls: &[HttpUrl],
-) -> Result<(), String> {
+fn bind(layout: &Layout, record: &Record) -> Result<(), String> {
     create_private(&layout.own())?;
-    if charter.is_some() || candidate.promise != (0, 0) {
+    if record.charter.is_some() || record.candidate.promise != (0, 0) {
         layout.guard()?;
     }
-    write_record(&layout.own(), candidate, charter, member_urls)
+    write_record(&layout.own(), record)
 }
 
-fn write_record(
-    own: &Path,
-    candidate: &Candidate,
-    charter: Option<&Charter>,
-    member_urls: &[HttpUrl],
-) -> Result<(), String> {
-    let record = Record {
-        candidate: candidate.clone(),
-        charter: charter.cloned(),
-        member_urls: member_urls.into(),
-    };
-    replace_json(&own.join(RECORD), &record).map_err(failed(own))
+fn write_record(own: &Path, record: &Record) -> Result<(), String> {
+    replace_json(&own.join(RECORD), record).map_err(failed(own))
 }
 
 /// Prepares an initial member's store for the initial cluster state that the members agreed on.
-fn seed(
-    own: &Path,
-    Record { candidate, charter, .. }: Record,
-    keeps_state: bool,
-) -> Result<(), String> {
+fn seed(own: &Path, record: Record, keeps_state: bool) -> Result<(), String> {
+    let Record { candidate, charter, .. } = record;
     let Charter { cluster, origin, urls, founders } = charter.expect("it is chosen");
     let disk = open_store(&own.join(STORE), candidate.id)?;
     if keeps_state {

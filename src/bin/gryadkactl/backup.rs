@@ -251,9 +251,6 @@ pub fn run_abort(AbortRestore { nodes, etcd }: AbortRestore) -> ! {
     let nodes = nodes.or_only("--etcd", etcd);
     nodes.require_named();
     let settings = nodes.settings(Prefer::ClusterFile);
-    runtime::run(
-        async { boxed::abort_restore(&settings.open_destructive().await?).await },
-        ControlError::exit_status,
-        "interrupted; run it again",
-    )
+    let done = async { boxed::abort_restore(&settings.open_destructive().await?).await };
+    runtime::run(done, ControlError::exit_status, "interrupted; run it again")
 }

@@ -46,11 +46,8 @@ pub fn run(settings: &Settings, path: &Path, options: Options) -> ! {
         }
         boxed::follow(&settings.open().await?, path, Retention { keep, full_every }, &health).await
     };
-    runtime::run(
-        follow,
-        ControlError::exit_status,
-        "stopped; run the command again to continue the archive",
-    )
+    let interrupted = "stopped; run the command again to continue the archive";
+    runtime::run(follow, ControlError::exit_status, interrupted)
 }
 
 fn serve(address: SocketAddr, health: ArchiveHealth) -> std::io::Result<()> {

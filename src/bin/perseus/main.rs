@@ -241,13 +241,9 @@ async fn run_plan(plan: LoadPlan, plot: Option<Plot>) -> ExitCode {
 fn exit_code(report: &LoadReport) -> ExitCode {
     match report.output_error {
         Some(io::ErrorKind::BrokenPipe) => ExitCode::SUCCESS,
-        Some(error) => {
-            eprintln!("error: the output cannot be written: {error}");
-            ExitCode::FAILURE
-        }
+        Some(error) => failed(&format!("the output cannot be written: {error}")),
         None if report.iterations() == 0 => {
-            eprintln!("error: no iteration succeeded; see the last error of each node above");
-            ExitCode::FAILURE
+            failed("no iteration succeeded; see the last error of each node above")
         }
         None => ExitCode::SUCCESS,
     }

@@ -69,9 +69,7 @@ async fn play(arguments: &Arguments, directory: &Path) -> Result<ExitCode, LabEr
     command.envs(path.map(|path| ("PATH", path)));
     let mut child = match tokio::process::Command::from(command).kill_on_drop(true).spawn() {
         Ok(child) => child,
-        Err(error) => {
-            return Ok(failed(&format!("{}: {error}", words[0])));
-        }
+        Err(error) => return Ok(failed(&format!("{}: {error}", words[0]))),
     };
     tokio::select! {
         ended = child.wait() => {

@@ -160,8 +160,7 @@ async fn perform(
 ) -> ExitCode {
     let signals = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()));
     let (Ok(mut interrupt), Ok(mut terminate)) = signals else {
-        eprintln!("error: the handlers for SIGINT and SIGTERM could not be installed");
-        return ExitCode::FAILURE;
+        return failed("the handlers for SIGINT and SIGTERM could not be installed");
     };
     let title = plan.to_string();
     // JSON output is a single object that includes the rounds, so no lines are printed for them.

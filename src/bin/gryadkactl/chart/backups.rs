@@ -52,10 +52,8 @@ pub async fn run(release: &Release, command: Command) -> Result {
             };
             write(CLUSTER_ID, cluster)?;
             write(STATUS, String::new())?;
-            match (
-                status["awaited"] == true || !status["unfinished"].is_null(),
-                status["mark"] == 0,
-            ) {
+            let is_wanted = status["awaited"] == true || !status["unfinished"].is_null();
+            match (is_wanted, status["mark"] == 0) {
                 (true, _) => write(WANTED, String::new()),
                 (false, false) => write(RESTORED, String::new()),
                 (false, true) => Ok(()),
@@ -96,10 +94,8 @@ async fn restore_status(release: &Release) -> Result<(Value, String)> {
         let node = release.as_root(&release.url(n)).await?;
         let get = async |path| node.get(path, TIMEOUT).await.map_err(|error| error.to_string());
         let (status, version) = (get("/v2/admin/restore").await?, get("/version").await?);
-        Result::Ok((
-            status,
-            version["clusterId"].as_str().ok_or("it has no cluster yet")?.to_owned(),
-        ))
+        let cluster = version["clusterId"].as_str().ok_or("it has no cluster yet")?;
+        Result::Ok((status, cluster.to_owned()))
     };
     Ok(futures::future::select_ok((0..release.replicas).map(|n| Box::pin(ask(n)))).await?.0)
 }

@@ -56,7 +56,7 @@ fn is_own_spec(fields: &Value) -> bool {
     fields["manager"] == FIELD_MANAGER && fields["fieldsV1"]["f:spec"].is_object()
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
+pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::attempts::Result;
 use super::caspaxos_files;
+use super::kubernetes::items;
 use super::release::{MAX_REPLICAS, Release, TIMEOUT, is_ready};
 
 /// The cluster's membership according to one node.
@@ -71,7 +72,7 @@ pub async fn read(release: &Release, n: Ordinal, are_confirmed: bool) -> Result<
     if release.is_raft() {
         let request = json!({ "linearizable": are_confirmed });
         let list = call(&Operator::new(&url), "cluster/member/list", request).await?;
-        for member in list["members"].as_array().into_iter().flatten() {
+        for member in items(&list["members"]) {
             let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
             let (name, peer_url) = (text(&member["name"]), text(&member["peerURLs"][0]));
             // Only a member that has never run has to be recognized by its URL.
@@ -89,24 +90,14 @@ pub async fn read(release: &Release, n: Ordinal, are_confirmed: bool) -> Result<
     if !release.is_raft() {
         let configuration = get("/configuration").await?;
         let ordinal = |node: &Value| node["id"].as_str()?.strip_prefix('a')?.parse().ok();
-        let [accept, prepare]: [BTreeSet<Ordinal>; 2] = ["accept", "prepare"].map(|list| {
-            configuration[list]["nodes"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .filter_map(ordinal)
-                .collect()
-        });
+        let [accept, prepare]: [BTreeSet<Ordinal>; 2] = ["accept", "prepare"]
+            .map(|list| items(&configuration[list]["nodes"]).filter_map(ordinal).collect());
         (members.all, members.unsettled) = (&accept | &prepare, &accept ^ &prepare);
         members.needs_rescan = configuration["rescanNeeded"] == true;
     }
     let cluster = get("/version").await?["clusterId"].as_str().and_then(|id| id.parse().ok());
-    Ok(View {
-        cluster: cluster.ok_or(format!("{url} has no cluster yet"))?,
-        url,
-        members,
-        replicas,
-    })
+    let cluster = cluster.ok_or(format!("{url} has no cluster yet"))?;
+    Ok(View { cluster, url, members, replicas })
 }
 
 /// Calls etcd's JSON gateway.

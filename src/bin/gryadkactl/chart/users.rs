@@ -9,6 +9,7 @@ use gryadka::config::Role;
 use serde_json::{Value, json};
 
 use super::attempts::Result;
+use super::kubernetes::items;
 use super::members::call;
 use super::release::{Release, User, rejects_login, requires_login};
 
@@ -43,10 +44,6 @@ pub async fn apply(release: &Release, url: &str) -> Result {
         call(&root, "auth/enable", json!({})).await?;
     }
     Ok(())
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 /// Ignores an error that contains `sign`, which shows that the call has succeeded before.
