@@ -44,6 +44,7 @@ use util::spawn_background;
 pub use self::peer_survey::probe_peer;
 #[doc(hidden)]
 pub use data_directory::{REPAIR_RECORD, read_facts};
+#[doc(hidden)]
 pub use directories::{check_directories, is_volume, snapshot_dir};
 pub use error::StartError;
 #[doc(hidden)]

@@ -13,7 +13,6 @@ use crate::config::{Deployment, RaftActor};
 /// This is the configured directory, with one exception. The default `DATA_DIR-snap` is replaced by
 /// `DATA_DIR/snapshots` if it is unwritable, or if it does not exist and `DATA_DIR` is a mount
 /// point. Snapshot files do not outlive the process, so the choice may differ between starts.
-#[doc(hidden)]
 pub fn snapshot_dir(deployment: &Deployment, actor: &RaftActor) -> PathBuf {
     let (data, configured) = (&deployment.data_dir, &actor.snapshot_dir);
     let mut default = data.file_name().unwrap_or_default().to_owned();
@@ -27,7 +26,6 @@ pub fn snapshot_dir(deployment: &Deployment, actor: &RaftActor) -> PathBuf {
 }
 
 /// Whether a directory is on a different file system than its parent.
-#[doc(hidden)]
 pub fn is_volume(directory: &Path) -> bool {
     let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
     let parent = directory.with_file_name(".");
@@ -35,7 +33,6 @@ pub fn is_volume(directory: &Path) -> bool {
 }
 
 /// Checks that the node could write to or create its directories. Creates nothing.
-#[doc(hidden)]
 pub fn check_directories(deployment: &Deployment) -> Result<(), String> {
     let data = &deployment.data_dir;
     let snapshots = deployment.actors.raft.as_ref().map(|actor| snapshot_dir(deployment, actor));

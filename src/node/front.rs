@@ -27,7 +27,6 @@ pub struct EtcdFront {
     /// Instructions for replacing this member, for error messages.
     pub replacement: String,
     /// One peer URL for each member that `--initial-cluster` is known to list.
-    #[doc(hidden)]
     pub initial_urls: Vec<HttpUrl>,
 }
 

@@ -20,10 +20,8 @@ mod http1;
 mod relay;
 mod sockets;
 
-use std::cell::RefCell;
 use std::io;
 use std::net::SocketAddr;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use actix_web::web;
@@ -37,7 +35,7 @@ use self::sockets::Socket;
 use super::error::StartError;
 use super::security::Security;
 use super::threads::{PerThread, Pool};
-use crate::config::{Deployment, Listen, NodeOptions, RedisOrder, Users};
+use crate::config::{Deployment, Listen, NodeOptions, RedisOrder};
 use crate::http::{self, ClientState, PeerState};
 use crate::operations::AcceptorAdmin;
 use crate::store::Disk;
@@ -151,31 +149,16 @@ impl<'a> Clients<'a> {
         let identity = redis::Identity { cluster, node, host, address, tls: self.tls.clone() };
         let api = redis::Api::start(&self.state, identity, order);
         let shared = api.clone();
-        let mut listener = self.listen_for_streams("redis", address, move |users| {
-            let server = redis::Server::new(shared.clone(), users);
-            Box::new(move |Client { stream, connection, caller }| {
+        let (socket, apis) = (bind_named("redis", address)?, self.apis.clone());
+        let task = accept::start(socket, self.entrance("redis"), self.pool, move || {
+            let server = redis::Server::new(shared.clone(), apis.get().users.clone());
+            let handler: Handler = Box::new(move |Client { stream, connection, caller }| {
                 Box::pin(redis::serve(server.clone(), stream, connection, caller))
-            })
-        })?;
-        listener.redis = Some(api);
-        log::info!("{}: Redis clients at {scheme}://{address}", self.deployment.node);
-        Ok(listener)
-    }
-
-    /// Listens to clients of a protocol other than HTTP, under the cap, the TLS rules and the
-    /// injected faults of the client listener. Each connection thread calls `handler` once, with
-    /// its copy of the users.
-    fn listen_for_streams(
-        &self,
-        name: &'static str,
-        address: SocketAddr,
-        handler: impl Fn(Option<Rc<RefCell<Users>>>) -> Handler + Send + Sync + 'static,
-    ) -> Result<Listener, StartError> {
-        let (socket, apis) = (bind_named(name, address)?, self.apis.clone());
-        let task = accept::start(socket, self.entrance(name), self.pool, move || {
-            Box::pin(std::future::ready(Server::Streams(handler(apis.get().users.clone()))))
+            });
+            Box::pin(std::future::ready(Server::Streams(handler)))
         });
-        Ok(Listener { task, grpc: None, redis: None })
+        log::info!("{}: Redis clients at {scheme}://{address}", self.deployment.node);
+        Ok(Listener { task, grpc: None, redis: Some(api) })
     }
 
     fn tls(&self) -> Option<(Tls, Callers)> {

@@ -95,11 +95,8 @@ impl MemoryWatch {
             Voter::External => None,
             Voter::Peer(url) => {
                 let peer = known.remove(&url).unwrap_or_else(|| {
-                    let client = InquiryClient::new(
-                        &self.voters.deployment.cluster,
-                        &url,
-                        self.chaos.clone(),
-                    );
+                    let cluster = &self.voters.deployment.cluster;
+                    let client = InquiryClient::new(cluster, &url, self.chaos.clone());
                     Peer { client: client.into(), request: None, report: None }
                 });
                 peers.entry(url).or_insert(peer).refresh()

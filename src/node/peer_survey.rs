@@ -8,7 +8,6 @@ use health::{PeerState, Start};
 use resolver::ConnectError;
 use tokio::time::timeout;
 
-use super::voters::location;
 use crate::caspaxos::AcceptorId;
 use crate::config::HttpUrl;
 use crate::identity::ClusterId;
@@ -49,7 +48,7 @@ pub async fn survey_acceptors(
     let mut holders = statuses.iter().filter(|(id, _)| !is_member || Some(*id) == own);
     let cluster = holders.find_map(|(_, status)| Some(status.as_ref()?.cluster?.to_string()));
     let peers = statuses.iter().filter(|(id, _)| Some(*id) != own).map(async |(id, status)| {
-        let location = location(admin, &configuration, id);
+        let location = admin.location(&configuration, id);
         let state = match (status, &location) {
             (Some(status), _) => responding(status.cluster),
             (None, Some(Location::Peer(url))) => probe_peer(inquirer, url, None).await,

@@ -2,7 +2,6 @@
 
 use requests::Service;
 
-use crate::caspaxos::{AcceptorId, Configuration};
 use crate::config::Deployment;
 use crate::operations::{AcceptorAdmin, Location};
 
@@ -33,21 +32,11 @@ impl Voters {
         let Some(admin) = &self.acceptors else { return Vec::new() };
         let configuration = admin.configuration();
         let own = self.deployment.actors.acceptor.as_ref().map(|acceptor| &acceptor.id);
-        let voters =
-            configuration.acceptors().map(|id| match location(admin, &configuration, id) {
-                _ if Some(id) == own => Voter::Own,
-                Some(Location::Peer(url)) => Voter::Peer(url.to_string()),
-                Some(Location::Redis { .. }) | None => Voter::External,
-            });
+        let voters = configuration.acceptors().map(|id| match admin.location(&configuration, id) {
+            _ if Some(id) == own => Voter::Own,
+            Some(Location::Peer(url)) => Voter::Peer(url.to_string()),
+            Some(Location::Redis { .. }) | None => Voter::External,
+        });
         voters.collect()
     }
-}
-
-/// Where an acceptor runs. The deployment file overrides the cluster's configuration.
-pub fn location(
-    admin: &AcceptorAdmin,
-    configuration: &Configuration,
-    id: &AcceptorId,
-) -> Option<Location> {
-    admin.deployed_address(id).or(configuration.addresses.get(id))?.0.parse().ok()
 }

@@ -24,6 +24,7 @@ use requests::context::context;
 use serde::Serialize;
 use tokio::sync::oneshot;
 
+use super::Location;
 use crate::actors::admin::{
     Collect, Describe, FindObstacles, Inquire, IsTransferring, MAX_TRANSFER_TIME, Obstacles,
     ProposerView, Reconfigure,
@@ -155,6 +156,11 @@ impl AcceptorAdmin {
 
     pub(crate) fn deployed_address(&self, id: &AcceptorId) -> Option<&AcceptorAddress> {
         self.initial.get(id)
+    }
+
+    /// Where an acceptor is. The deployment file overrides the configuration.
+    pub(crate) fn location(&self, now: &Configuration, id: &AcceptorId) -> Option<Location> {
+        self.deployed_address(id).or(now.addresses.get(id))?.0.parse().ok()
     }
 
     /// Returns a service that uses only the first shard, whose state `configuration` reports.
@@ -394,10 +400,7 @@ impl AcceptorAdmin {
             responded.push(id);
             keys.extend(page.entries.into_iter().map(|entry| entry.key));
             // The union is complete only up to the earliest end of a page.
-            end = match (end, page.more_after) {
-                (Some(one), Some(other)) => Some(one.min(other)),
-                (one, other) => one.or(other),
-            };
+            end = end.into_iter().chain(page.more_after).min();
         }
         keys.retain(|key| end.as_ref().is_none_or(|end| key <= end));
         keys.sort_unstable();

@@ -132,8 +132,7 @@ impl Upgrader<'_> {
         };
         let configuration = acceptors.configuration();
         let peers = configuration.acceptors().filter_map(|id| {
-            let address = acceptors.deployed_address(id).or(configuration.addresses.get(id))?;
-            let Ok(Location::Peer(url)) = address.0.parse() else { return None };
+            let Location::Peer(url) = acceptors.location(&configuration, id)? else { return None };
             let probe = BatchCalls::Acceptor { to: id.clone(), calls: Vec::new() };
             Some(Peer { name: format!("acceptor {id}"), url: url.to_string(), probe })
         });

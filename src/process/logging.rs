@@ -20,7 +20,6 @@ use crate::output::Output;
 
 /// Quiets the libraries. openraft logs an error when a membership change must be finished by
 /// another leader, which then does so. Its warning that a follower has lost entries stays.
-#[doc(hidden)]
 pub const LIBRARY_LOG_FILTER: &str = "actix_server=warn,openraft=error,\
     openraft::progress::entry::update=warn,openraft::raft::api::management=off,tracing=warn";
 
@@ -88,20 +87,17 @@ fn now() -> humantime::Rfc3339Timestamp {
 }
 
 /// The message that replaces `count` lines that could not be written.
-#[doc(hidden)]
 pub fn lost(count: u64) -> String {
     format!("lines that were lost here, because the log did not take them: {count}")
 }
 
 /// A file or a standard stream.
-#[doc(hidden)]
 pub trait LogWriter: Write + AsFd + Send {}
 
 impl<Writer: Write + AsFd + Send> LogWriter for Writer {}
 
 /// Writes to each of `writers` from its own thread, so that a blocked writer stalls nothing.
 /// `marker` formats the line that replaces a given number of lost lines.
-#[doc(hidden)]
 pub fn log_target(
     writers: Vec<Box<dyn LogWriter>>,
     marker: impl Fn(u64) -> String + Clone + Send + 'static,
@@ -155,7 +151,6 @@ impl Write for Outputs {
 
 /// Starts the audit log if the flag, or else `GRYADKA_AUDIT_LOG`, names a file or `-`. Exits if the
 /// file cannot be opened.
-#[doc(hidden)]
 pub fn start_audit_log(flag: Option<&Path>) {
     let variable = env::var_os("GRYADKA_AUDIT_LOG").filter(|path| !path.is_empty());
     if let Some(path) = flag.or(variable.as_deref().map(Path::new))

@@ -72,12 +72,7 @@ impl Subject {
                 }
             });
         }
-        clients::end_request(Ended {
-            api: "redis",
-            operation: self.name,
-            outcome: outcome.label(),
-            took,
-        });
+        end_command(self.name, outcome, took);
     }
 }
 
@@ -131,11 +126,10 @@ impl Accounting {
             entry.login_failed = true;
             user.iter().for_each(|name| entry.set_target(format!("user {name}")));
         });
-        clients::end_request(Ended {
-            api: "redis",
-            operation: "auth",
-            outcome: Outcome::Refused.label(),
-            took: Duration::ZERO,
-        });
+        end_command("auth", Outcome::Refused, Duration::ZERO);
     }
+}
+
+pub(super) fn end_command(operation: &'static str, outcome: Outcome, took: Duration) {
+    clients::end_request(Ended { api: "redis", operation, outcome: outcome.label(), took });
 }

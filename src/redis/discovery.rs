@@ -46,13 +46,8 @@ pub(super) struct Discovery {
 
 impl Discovery {
     pub fn new(identity: Identity, peers: Arc<Peers>, service: Service) -> Discovery {
-        Discovery {
-            identity,
-            peers,
-            service,
-            asked: Mutex::default(),
-            refused_at: Mutex::default(),
-        }
+        let (asked, refused_at) = Default::default();
+        Discovery { identity, peers, service, asked, refused_at }
     }
 
     pub async fn sentinel(&self, query: Sentinel, via: &Stream) -> Reply {

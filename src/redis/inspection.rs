@@ -5,10 +5,13 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use requests::clients::slow_log::SlowCommand;
-use requests::clients::{self, Ended, RedisState, Session};
+use requests::clients::{self, RedisState, Session};
 use requests::context::context;
 use resp::{ClientFilter, Inspection, Reply};
 use util::lock;
+
+use super::accounting::end_command;
+use crate::serving::outcome::Outcome;
 
 /// Redis's user name for a client that has not logged in.
 const DEFAULT_USER: &str = "default";
@@ -49,12 +52,7 @@ fn kill(mut sessions: Vec<Arc<Session>>) -> i64 {
         let peers = Vec::from_iter(sessions.iter().map(|it| it.peer.to_string()));
         entry.set_target(format!("connections from [{}]", peers.join(", ")));
     });
-    clients::end_request(Ended {
-        api: "redis",
-        operation: "client kill",
-        outcome: "done",
-        took: Duration::ZERO,
-    });
+    end_command("client kill", Outcome::Done, Duration::ZERO);
     sessions.len() as i64
 }
 

@@ -41,13 +41,10 @@ impl Api {
         let mut others = state.machines.clone();
         others.remove(&state.node);
         let queues = RedisQueues::new(state.service.registers(), Arc::default());
+        let peers = Peers::start(others, &state.service);
         Arc::new(Api {
             service: state.service.clone(),
-            discovery: Discovery::new(
-                identity,
-                Peers::start(others, &state.service),
-                state.service.clone(),
-            ),
+            discovery: Discovery::new(identity, peers, state.service.clone()),
             scans: Scans::new(state.service.clone()),
             metrics: state.metrics.clone(),
             sessions: AtomicU64::new(0),

@@ -27,6 +27,7 @@ pub const FOUNDING_PATH: &str = "/peer/v1/founding";
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 type Members = BTreeMap<ReplicaId, HttpUrl>;
+type Reply = (StatusCode, Bytes);
 
 enum Failure {
     /// Another member, or another attempt, may succeed.
@@ -109,23 +110,12 @@ impl Default for Inquirer {
 
 impl Inquirer {
     /// The response to a GET. One of etcd's routes takes a `body`.
-    pub async fn get(
-        &self,
-        peer: &HttpUrl,
-        path: &str,
-        body: &str,
-    ) -> Result<(StatusCode, Bytes), String> {
+    pub async fn get(&self, peer: &HttpUrl, path: &str, body: &str) -> Result<Reply, String> {
         self.call(peer, path, body).await.map_err(|error| error.text)
     }
 
     /// Like [`Self::get`], with the cause of a failure.
-    #[doc(hidden)]
-    pub async fn call(
-        &self,
-        peer: &HttpUrl,
-        path: &str,
-        body: &str,
-    ) -> Result<(StatusCode, Bytes), CallError> {
+    pub async fn call(&self, peer: &HttpUrl, path: &str, body: &str) -> Result<Reply, CallError> {
         // A member without a cluster cannot tell who responds, so it follows DNS by reconnecting.
         if self.connected.get().elapsed() >= timeouts::election() {
             self.connected.set(Instant::now());
@@ -139,7 +129,7 @@ impl Inquirer {
             Ok((response.status, response.body))
         };
         let exchange = async {
-            let first: Result<(StatusCode, Bytes), CallError> = attempt().await;
+            let first: Result<Reply, CallError> = attempt().await;
             let failure = match &first {
                 Ok((StatusCode::BAD_REQUEST, body)) => {
                     &CallError::from(String::from_utf8_lossy(body).into_owned())

@@ -153,26 +153,23 @@ impl<D: Destination> Link<D> {
     /// Creates a link to `destination`, whose messages `chaos` may delay and drop. With a `name`,
     /// its failures are logged.
     pub fn new(name: Option<String>, destination: D, chaos: Chaos) -> Self {
+        let url = destination.url();
+        let window =
+            if destination.awaits_syncs() { Window::awaiting_syncs() } else { Window::default() };
         let state = RefCell::new(State {
             queue: VecDeque::new(),
             due: None,
             delayed: 0,
             calls_in_flight: 0,
-            window: if destination.awaits_syncs() {
-                Window::awaiting_syncs()
-            } else {
-                Window::default()
-            },
+            window,
             awaits_window: false,
             sends_soon: false,
             round_trip: Duration::ZERO,
-            meter: destination
-                .url()
-                .map(|url| context().distances.meter(url, D::EXTENDS_DEADLINES)),
+            meter: url.map(|url| context().distances.meter(url, D::EXTENDS_DEADLINES)),
             silent_since: None,
             warning: RepeatedWarning::default(),
         });
-        let round_trips = destination.url().map(|url| ROUND_TRIPS.with_label_values(&[url]));
+        let round_trips = url.map(|url| ROUND_TRIPS.with_label_values(&[url]));
         Link(Rc::new(Shared { name, destination, chaos, round_trips, state }))
     }
 

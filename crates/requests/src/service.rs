@@ -6,7 +6,6 @@ mod importing;
 mod nodes;
 mod probing;
 
-#[doc(hidden)]
 pub use self::importing::ImportMode;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -141,11 +140,8 @@ impl Service {
     /// Creates a service for one or more protocol actors that shard the keys. The `list` actor
     /// lists the keys of all shards.
     pub fn new(submit: Vec<Recipient<Submit>>, list: Recipient<List>) -> Self {
-        Service::with_route(
-            Route::Mailboxes(submit.into()),
-            Some(list),
-            Admitter::new(context::context()),
-        )
+        let admitter = Admitter::new(context::context());
+        Service::with_route(Route::Mailboxes(submit.into()), Some(list), admitter)
     }
 
     fn with_route(route: Route, list: Option<Recipient<List>>, admitter: Arc<Admitter>) -> Self {

@@ -171,10 +171,8 @@ impl V3 {
             rejected_bytes: AtomicU64::default(),
             etcd,
         };
-        (
-            V3 { member: Arc::new(member), caller: Caller::Member, encoding: Encoding::Protobuf },
-            inbox,
-        )
+        let member = Arc::new(member);
+        (V3 { member, caller: Caller::Member, encoding: Encoding::Protobuf }, inbox)
     }
 
     /// Returns this handle for a caller that sends its responses in `encoding`.
@@ -191,7 +189,6 @@ impl V3 {
     }
 
     /// The etcd version that this member reports to its clients.
-    #[doc(hidden)]
     pub fn reported_version(&self) -> ReportedVersion {
         let from_variable = self.context().settings.reported_version.get().copied();
         self.member.etcd.reported_version.or(from_variable).unwrap_or_default()

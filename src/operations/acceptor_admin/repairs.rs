@@ -52,7 +52,7 @@ impl AcceptorAdmin {
             let now = self.configuration();
             let statuses = self.survey(&now).await;
             let keys = statuses.values().map(|it| it.registers).max().unwrap_or(0);
-            let fetched = now.repairing().and_then(|it| Some(statuses.get(&it.id)?.registers));
+            let fetched = fetched_keys(&now, &statuses);
             let missing = keys - fetched.unwrap_or(0);
             if now.epoch != seen.0 || missing < fewest_missing {
                 (seen, fewest_missing) = ((now.epoch, Instant::now()), missing);
@@ -111,12 +111,8 @@ impl AcceptorAdmin {
     /// miss it get it again after the next poll.
     async fn resume(&self, acceptors: &[AcceptorId], fence: Fence) {
         let raise = Request::Membership(MembershipRequest::RaiseFence { fence });
-        join_all(
-            acceptors
-                .iter()
-                .map(|id| self.ask_once(id.clone(), None, raise.clone(), Self::TIMEOUT)),
-        )
-        .await;
+        let ask = |id: &AcceptorId| self.ask_once(id.clone(), None, raise.clone(), Self::TIMEOUT);
+        join_all(acceptors.iter().map(ask)).await;
     }
 
     /// Whether a corrupt acceptor may start its repair now. If the other acceptors can do without
@@ -172,15 +168,9 @@ impl AcceptorAdmin {
             let show_progress = async {
                 loop {
                     sleep(POLL).await;
-                    let statuses = self.survey(now).await;
-                    let fetched =
-                        now.repairing().and_then(|it| Some(statuses.get(&it.id)?.registers));
-                    self.view.store_problems.set_repair(describe(
-                        now,
-                        &Next::Nothing,
-                        fetched,
-                        keys,
-                    ));
+                    let fetched = fetched_keys(now, &self.survey(now).await);
+                    let described = describe(now, &Next::Nothing, fetched, keys);
+                    self.view.store_problems.set_repair(described);
                 }
             };
             tokio::select! {
@@ -223,4 +213,8 @@ fn describe(now: &Configuration, next: &Next, fetched: Option<u64>, keys: u64) -
         total_keys: if target.is_some() { keys } else { 0 },
         ..Repair::default()
     })
+}
+
+fn fetched_keys(now: &Configuration, statuses: &Statuses) -> Option<u64> {
+    Some(statuses.get(&now.repairing()?.id)?.registers)
 }

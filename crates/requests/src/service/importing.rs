@@ -83,12 +83,8 @@ impl Service {
         let proposal = v3.signed(&proposal(&Command::Txn(txn.clone()))?);
         let admission = self.admitter.admit(proposal.size_bytes()).await?;
         amend_audit(|entry| entry.plan_writes(kvs.iter().map(|kv| &kv.key)));
-        let output = match v3
-            .raft()
-            .restore(run, RestoreBatch::V3(proposal), admission)
-            .await?
-            .value
-        {
+        let restored = v3.raft().restore(run, RestoreBatch::V3(proposal), admission).await?;
+        let output = match restored.value {
             MachineOutput::V3(output) => output.map_err(|it| Refusal::Failed(it.to_string()))?,
             other => return Err(Refusal::Unknown(format!("unexpected output: {other:?}")).into()),
         };

@@ -121,13 +121,8 @@ pub struct Subscriptions {
 
 impl Subscriptions {
     pub fn new(context: Arc<Context>) -> Arc<Self> {
-        Arc::new(Self {
-            context,
-            queues: Mutex::default(),
-            next_id: 0.into(),
-            events: 0.into(),
-            dropped: 0.into(),
-        })
+        let (queues, next_id, events, dropped) = Default::default();
+        Arc::new(Self { context, queues, next_id, events, dropped })
     }
 
     /// Adds a watcher, which ends after one event unless `is_stream`.
