@@ -3,11 +3,13 @@
 use std::fmt;
 use std::str::FromStr;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 /// The name of a proposer inside a ballot: 1 to 16 ASCII letters, digits,
 /// `.`, `_` or `-`, held inline so that a ballot is `Copy`.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display)]
+#[display("{}", self.as_str())]
 pub struct ProposerId([u8; ProposerId::MAX_BYTES]);
 
 impl ProposerId {
@@ -37,12 +39,6 @@ impl FromStr for ProposerId {
         let mut name = [0; Self::MAX_BYTES];
         name[..text.len()].copy_from_slice(text.as_bytes());
         Ok(ProposerId(name))
-    }
-}
-
-impl fmt::Display for ProposerId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.as_str())
     }
 }
 
@@ -96,7 +92,10 @@ pub struct Incarnation(pub u64);
 /// assert!(ballot(1, "p2") > ballot(1, "p1"));
 /// assert!(ballot(2, "p1") > ballot(1, "p2"));
 /// ```
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Display, Serialize, Deserialize,
+)]
+#[display("{counter}.{proposer}")]
 pub struct Ballot {
     /// Grows with each ballot of a proposer.
     pub counter: u64,
@@ -146,12 +145,6 @@ impl Ballot {
             },
             incarnation: Incarnation(u64::from_str_radix(incarnation, 16).ok()?),
         })
-    }
-}
-
-impl fmt::Display for Ballot {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.counter, self.proposer)
     }
 }
 

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use derive_more::{Display, From};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
@@ -16,20 +17,9 @@ pub use error::UnsafeConfiguration;
 pub use step::ConfigurationStep;
 
 /// The name of an acceptor in the deployment.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, From, Serialize, Deserialize)]
+#[from(&str)]
 pub struct AcceptorId(pub SmolStr);
-
-impl From<&str> for AcceptorId {
-    fn from(name: &str) -> Self {
-        AcceptorId(name.into())
-    }
-}
-
-impl fmt::Display for AcceptorId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&self.0)
-    }
-}
 
 impl fmt::Debug for AcceptorId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -190,6 +180,10 @@ impl Configuration {
         let only_accept =
             self.accept.acceptors.iter().filter(|id| !self.prepare.acceptors.contains(id));
         self.prepare.acceptors.iter().chain(only_accept)
+    }
+
+    pub(crate) fn has(&self, acceptor: &AcceptorId) -> bool {
+        self.acceptors().any(|id| id == acceptor)
     }
 }
 

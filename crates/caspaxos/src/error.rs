@@ -1,7 +1,5 @@
 //! A proposer's errors, with messages for clients and operators.
 
-use std::fmt;
-
 use super::{AcceptorId, Epoch, UnsafeConfiguration};
 use identity::ClusterId;
 use kv::Refusal;
@@ -16,7 +14,7 @@ pub enum Failure {
     #[error("no quorum of acceptors confirmed the change in time; it may have been made")]
     Unknown,
     /// Every quorum needs one of these acceptors, whose disks are full. Nothing was changed.
-    #[error("no space is left on the disk of {}", Names(.0))]
+    #[error("no space is left on the disk of {}", names(.0))]
     Full(Vec<AcceptorId>),
 }
 
@@ -66,7 +64,7 @@ pub enum ReconfigurationError {
     #[error(
         "version {} of the configuration was decided earlier and must take effect first, but too \
          few of its acceptors are available (missing: {}); start them",
-        .epoch.0, Names(.silent)
+        .epoch.0, names(.silent)
     )]
     Unfinished {
         /// The configuration version that the earlier step decided.
@@ -80,7 +78,7 @@ pub enum ReconfigurationError {
     /// The available acceptors are not a quorum of the current or of the next configuration.
     #[error(
         "no quorum of acceptors is available (missing: {}); nothing was changed: start them",
-        Names(.0)
+        names(.0)
     )]
     NoQuorum(Vec<AcceptorId>),
     /// The proposer does not know its cluster yet.
@@ -101,7 +99,7 @@ pub enum Unidentified {
     #[error(
         "bootstrapping a cluster needs all of its acceptors, and there is no answer from {}; \
          start them",
-        Names(.0)
+        names(.0)
     )]
     Silent(Vec<AcceptorId>),
     /// Two acceptors belong to different clusters.
@@ -146,7 +144,7 @@ pub enum Unidentified {
         "acceptor {holder} belongs to the existing cluster {cluster}, which has no quorum because \
          the data of {} is missing or damaged; restore that data, or go on from what is left with \
          `gryadkactl recover`. Removing the data of all acceptors starts an empty cluster",
-        Names(.empty)
+        names(.empty)
     )]
     Lost {
         /// An acceptor that belongs to the cluster.
@@ -161,7 +159,7 @@ pub enum Unidentified {
         "this node belongs to cluster {cluster}, according to configuration.json in its data \
          directory, but the data of {} is missing; restore that data, or remove the data of all \
          nodes to bootstrap a new cluster",
-        Names(.empty)
+        names(.empty)
     )]
     AllLost {
         /// The cluster that the proposer has recorded.
@@ -181,11 +179,7 @@ pub enum Unidentified {
 }
 
 /// Formats a list of acceptors for a message.
-struct Names<'a>(pub &'a [AcceptorId]);
-
-impl fmt::Display for Names<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names: Vec<String> = self.0.iter().map(|id| format!("acceptor {id}")).collect();
-        f.write_str(&names.join(", "))
-    }
+fn names(acceptors: &[AcceptorId]) -> String {
+    let names: Vec<String> = acceptors.iter().map(|id| format!("acceptor {id}")).collect();
+    names.join(", ")
 }

@@ -1,8 +1,8 @@
 //! Records and checks which acceptor or replica owns a store.
 
-use std::fmt;
 use std::path::Path;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use super::disk::{Disk, Durability};
@@ -22,7 +22,8 @@ pub struct ReplicaIdentity {
 }
 
 /// The identity of an acceptor or a replica, as it is stored and shown.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Display, Serialize, Deserialize)]
+#[display("{role} {id} of cluster {cluster:?}")]
 pub struct Owner {
     cluster: String,
     /// The member's role, such as `acceptor`.
@@ -41,12 +42,6 @@ impl From<ReplicaIdentity> for Owner {
     fn from(identity: ReplicaIdentity) -> Self {
         let ReplicaIdentity { cluster, id } = identity;
         Owner { cluster, role: "replica".into(), id: id.to_string() }
-    }
-}
-
-impl fmt::Display for Owner {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} of cluster {:?}", self.role, self.id, self.cluster)
     }
 }
 

@@ -12,12 +12,11 @@
 //! A release behaves like its predecessor until the level is raised, so a node can be rolled
 //! back until then. Anything that the predecessor cannot read needs a new level.
 
-use std::fmt;
-
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 /// The feature level of a cluster. It only rises.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Display, Serialize, Deserialize)]
 pub struct FeatureLevel(u8);
 
 /// A feature needs a higher level than the cluster has.
@@ -78,11 +77,5 @@ impl FeatureLevel {
 impl Default for FeatureLevel {
     fn default() -> Self {
         FeatureLevel::BASE
-    }
-}
-
-impl fmt::Display for FeatureLevel {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }

@@ -1,21 +1,23 @@
 //! `Raise`: a request to increase a cluster's feature level, index floor or restore mark.
 
-use std::fmt;
-
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use super::{FeatureLevel, RestoreMark};
 
 /// Raises a cluster-wide number. A value that is not higher changes nothing, so it is safe to
 /// repeat.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Display, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Raise {
     /// The feature level. Every member must support it.
+    #[display("feature level {_0}")]
     FeatureLevel(FeatureLevel),
     /// The index floor: every later change gets a higher modified index.
+    #[display("index floor {_0}")]
     IndexFloor(u64),
     /// The start or end of a restore.
+    #[display("restore mark {:x}", u64::from(*_0))]
     Restore(RestoreMark),
 }
 
@@ -55,16 +57,6 @@ impl Raise {
         match self.index_floor() <= max_index_floor {
             true => Ok(()),
             false => Err(format!("{self} is too high; the limit is {max_index_floor}")),
-        }
-    }
-}
-
-impl fmt::Display for Raise {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Raise::FeatureLevel(level) => write!(f, "feature level {level}"),
-            Raise::IndexFloor(index) => write!(f, "index floor {index}"),
-            Raise::Restore(mark) => write!(f, "restore mark {:x}", u64::from(*mark)),
         }
     }
 }

@@ -5,6 +5,7 @@
 
 use std::num::NonZeroU32;
 
+use derive_more::From;
 use serde::{Deserialize, Serialize};
 
 /// The restore state of a cluster. The high 32 bits are a count that rises when a restore ends. The
@@ -12,7 +13,9 @@ use serde::{Deserialize, Serialize};
 /// start a restore cannot undo its end.
 ///
 /// The mark that a run sets also serves as that run's ID ([`RestoreStep`](super::RestoreStep)).
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug, From, Serialize, Deserialize,
+)]
 pub struct RestoreMark(u64);
 
 impl RestoreMark {
@@ -63,12 +66,6 @@ impl RestoreMark {
     /// The mark that ends the unfinished restore, or the same mark if there is none.
     pub fn end(self) -> RestoreMark {
         RestoreMark(self.0.checked_next_multiple_of(1 << 32).unwrap_or(self.0))
-    }
-}
-
-impl From<u64> for RestoreMark {
-    fn from(number: u64) -> Self {
-        RestoreMark(number)
     }
 }
 

@@ -12,8 +12,9 @@
 //! A restore or a recovery replaces the existing cluster on purpose, and ignores all signs.
 
 use std::collections::BTreeMap;
-use std::fmt::{self, Display};
 use std::time::Duration;
+
+use derive_more::Display;
 
 /// How long a member listens for calls if its flags list only itself.
 pub const LISTEN_TIME: Duration = Duration::from_secs(1);
@@ -34,15 +35,22 @@ pub enum Observation {
 }
 
 /// Why a member does not bootstrap.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Display)]
 pub enum Obstacle<Peer> {
     /// The member has not listened for long enough.
+    #[display("listening for calls from an existing cluster")]
     Listening,
     /// This peer belongs to a cluster.
+    #[display(
+        "peer {_0} belongs to an existing cluster; to bootstrap a new one instead, stop that \
+         cluster, and start this member again on an empty data directory"
+    )]
     Member(Peer),
     /// This peer is unresponsive, and may belong to a cluster.
+    #[display("peer {_0} accepts connections but has not responded, and may have a cluster's data")]
     Unresponsive(Peer),
     /// Some peers, but not a majority, know a cluster that does not include this member's store.
+    #[display("a peer knows a cluster without this member's data")]
     Disputed,
 }
 
@@ -79,24 +87,6 @@ impl<Peer: Ord> Signs<Peer> {
         let member = self.members().next().map(Obstacle::Member);
         let listening = (is_alone && listened < LISTEN_TIME).then_some(Obstacle::Listening);
         member.or(self.0.keys().next().map(Obstacle::Unresponsive)).or(listening)
-    }
-}
-
-impl<Peer: Display> Display for Obstacle<Peer> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Obstacle::Listening => write!(f, "listening for calls from an existing cluster"),
-            Obstacle::Disputed => write!(f, "a peer knows a cluster without this member's data"),
-            Obstacle::Member(peer) => write!(
-                f,
-                "peer {peer} belongs to an existing cluster; to bootstrap a new one instead, stop \
-                 that cluster, and start this member again on an empty data directory"
-            ),
-            Obstacle::Unresponsive(peer) => write!(
-                f,
-                "peer {peer} accepts connections but has not responded, and may have a cluster's data"
-            ),
-        }
     }
 }
 

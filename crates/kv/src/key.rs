@@ -2,12 +2,13 @@
 
 use std::fmt;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 /// The name of a record. Slashes inside it make the implicit directories of
 /// the v2 API; there is none at the front.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
 #[serde(try_from = "SmolStr")]
 pub struct Key(SmolStr);
 
@@ -62,12 +63,6 @@ impl TryFrom<&str> for Key {
             return Err(BadKey::TooLong);
         }
         Key::try_from(SmolStr::new(text))
-    }
-}
-
-impl fmt::Display for Key {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&self.0)
     }
 }
 

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use super::Command;
@@ -54,7 +55,7 @@ impl From<Command> for Submission {
 /// An ID of the form `NAME:NUMBER`, with decimal digits after the last colon, is a numbered request
 /// of the client NAME. A client uses increasing numbers, and its later request replaces its earlier
 /// one in a key's [`RequestTable`](super::RequestTable). Any other ID is unrelated to all others.
-#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Display, Serialize, Deserialize)]
 #[serde(try_from = "Arc<str>", into = "Arc<str>")]
 pub struct RequestId(Arc<str>);
 
@@ -115,12 +116,6 @@ impl TryFrom<&str> for RequestId {
 impl From<RequestId> for Arc<str> {
     fn from(id: RequestId) -> Self {
         id.0
-    }
-}
-
-impl fmt::Display for RequestId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&self.0)
     }
 }
 

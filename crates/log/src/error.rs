@@ -5,12 +5,13 @@ use std::io;
 use std::path::PathBuf;
 
 /// Why an operation on the log failed.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, derive_more::Display)]
 pub enum Error {
     /// The stored data is corrupt or missing. Nothing was changed on the disk.
     Damaged(Damage),
     /// An I/O operation failed. After a failed write or sync, the disk's contents are unknown, so
     /// all later operations fail.
+    #[display("{}: {what} failed: {why}", path.display())]
     Failed {
         /// The file or directory on which the operation failed.
         path: PathBuf,
@@ -23,6 +24,7 @@ pub enum Error {
     },
     /// There is no space for another segment. Nothing was written, and it may be tried
     /// again.
+    #[display("there is no space for {}: {why}", path.display())]
     Full {
         /// The file that could not be created or extended.
         path: PathBuf,
@@ -42,20 +44,6 @@ pub struct Damage {
     pub sequence: Option<u64>,
     /// A description of the corruption.
     pub why: String,
-}
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Error::Damaged(damage) => write!(f, "{damage}"),
-            Error::Failed { path, what, why, .. } => {
-                write!(f, "{}: {what} failed: {why}", path.display())
-            }
-            Error::Full { path, why } => {
-                write!(f, "there is no space for {}: {why}", path.display())
-            }
-        }
-    }
 }
 
 impl fmt::Display for Damage {

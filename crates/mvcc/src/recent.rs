@@ -129,15 +129,11 @@ impl Reader {
 }
 
 /// Why a search ends before its oldest revision.
+#[derive(derive_more::From)]
 enum Stop {
     Full,
+    #[from]
     Failed(Error),
-}
-
-impl From<Error> for Stop {
-    fn from(error: Error) -> Self {
-        Stop::Failed(error)
-    }
 }
 
 /// Keys, each with the revision of its newest unread change.

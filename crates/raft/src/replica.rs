@@ -34,21 +34,9 @@ use kv::Refusal;
 use util::{Throttle, lock};
 
 /// A replica. Clones are handles to the same one.
+#[derive(Clone, derive_more::Deref)]
+#[deref(forward)]
 pub struct Replica(pub(super) Arc<Inner>);
-
-impl Clone for Replica {
-    fn clone(&self) -> Self {
-        Replica(self.0.clone())
-    }
-}
-
-impl std::ops::Deref for Replica {
-    type Target = Inner;
-
-    fn deref(&self) -> &Inner {
-        &self.0
-    }
-}
 
 /// The state that all handles of a replica share.
 ///

@@ -1,9 +1,9 @@
 //! The types of the Raft log, and this crate's aliases for openraft's types.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::time::Duration;
 
+use derive_more::Display;
 use openraft::async_runtime::Instant as _;
 use openraft::type_config::alias;
 use serde::{Deserialize, Serialize};
@@ -93,7 +93,8 @@ pub fn position_of(id: LogId) -> Position {
 }
 
 /// A member of the cluster as the log knows it.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Display, Serialize, Deserialize)]
+#[display("{peer_url}")]
 pub struct Member {
     /// The base URL of its peer listener, such as `http://10.0.0.1:12379`.
     pub peer_url: String,
@@ -127,22 +128,19 @@ impl Member {
     }
 }
 
-impl fmt::Display for Member {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.peer_url)
-    }
-}
-
 /// The contents of a log entry, other than a membership change.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Display, Serialize, Deserialize)]
 pub enum Request {
     /// Clients' commands on single keys, in order.
+    #[display("{} commands", _0.len())]
     Submit(Vec<(Key, Submission)>),
     /// A starting member's nonce, name and client URLs.
+    #[display("the profile of {}", _0.id)]
     Publish(Publication),
     /// Raises the feature level, the floor of v2 indices, or the restore status.
     Raise(Raise),
     /// Commands of any state machine, in order.
+    #[display("{} commands", _0.len())]
     Execute(Vec<Command>),
 }
 
@@ -188,17 +186,6 @@ pub fn level_of(entry: &Entry) -> FeatureLevel {
         Request::Raise(raise) => raise.level(),
         Request::Execute(commands) => {
             commands.iter().map(Command::feature_level).fold(TREE_LEVEL, Ord::max)
-        }
-    }
-}
-
-impl fmt::Display for Request {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Request::Submit(commands) => write!(f, "{} commands", commands.len()),
-            Request::Publish(Publication { id, .. }) => write!(f, "the profile of {id}"),
-            Request::Raise(raise) => raise.fmt(f),
-            Request::Execute(commands) => write!(f, "{} commands", commands.len()),
         }
     }
 }

@@ -85,22 +85,10 @@ impl Error {
 }
 
 /// Why a v2 request has no result.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, derive_more::From, Serialize, Deserialize)]
 pub enum Failure {
     /// The state of the keys does not permit the request.
     Rejected(Error),
     /// The cluster could not serve the request.
     Refused(Refusal),
-}
-
-impl From<Error> for Failure {
-    fn from(error: Error) -> Self {
-        Failure::Rejected(error)
-    }
-}
-
-impl From<Refusal> for Failure {
-    fn from(refusal: Refusal) -> Self {
-        Failure::Refused(refusal)
-    }
 }

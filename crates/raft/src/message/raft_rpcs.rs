@@ -1,14 +1,17 @@
 //! The two messages of the Raft algorithm whose public form differs from openraft's.
 
-use std::fmt;
-
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::format;
 use crate::types::{LogId, StreamAppendError, StreamAppendResult, Vote};
 
 /// A candidate's request for a vote or a pre-vote (§5.2).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Display, Serialize, Deserialize)]
+#[display(
+    "{{vote:{vote}, last_log:{}, leadership_transfer:{leadership_transfer}}}",
+    shown(*last_log_id)
+)]
 pub struct VoteRequest {
     /// The candidate and its term.
     #[serde(with = "format")]
@@ -35,24 +38,18 @@ impl VoteRequest {
     }
 }
 
-impl fmt::Display for VoteRequest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let VoteRequest { vote, last_log_id, leadership_transfer } = self;
-        let last = shown(*last_log_id);
-        write!(f, "{{vote:{vote}, last_log:{last}, leadership_transfer:{leadership_transfer}}}")
-    }
-}
-
 /// A follower's response to entries or to a heartbeat (§5.3).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Display, Serialize, Deserialize)]
 pub enum AppendResponse {
     /// The follower has durably stored all of the entries.
     Success,
     /// The follower has the entries up to this one. No release sends this.
+    #[display("PartialSuccess({})", shown(*_0))]
     PartialSuccess(#[serde(with = "format")] Option<LogId>),
     /// The follower's log lacks the entry that precedes the new entries.
     Conflict,
     /// The follower has voted in a later term, so the sender no longer leads.
+    #[display("Higher vote, {_0}")]
     HigherVote(#[serde(with = "format")] Vote),
 }
 
@@ -94,17 +91,6 @@ impl From<StreamAppendResult> for AppendResponse {
             Ok(_) => AppendResponse::Success,
             Err(StreamAppendError::Conflict(_)) => AppendResponse::Conflict,
             Err(StreamAppendError::HigherVote(vote)) => AppendResponse::HigherVote(vote),
-        }
-    }
-}
-
-impl fmt::Display for AppendResponse {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            AppendResponse::Success => f.write_str("Success"),
-            AppendResponse::PartialSuccess(last) => write!(f, "PartialSuccess({})", shown(*last)),
-            AppendResponse::Conflict => f.write_str("Conflict"),
-            AppendResponse::HigherVote(vote) => write!(f, "Higher vote, {vote}"),
         }
     }
 }

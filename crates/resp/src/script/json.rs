@@ -20,22 +20,12 @@ const BYTES_PER_INSTRUCTION: usize = 8;
 const ESCAPED: &[u8] = b"\"\\/\x08\x0c\n\r\t";
 const ESCAPES: &[u8] = b"\"\\/bfnrt";
 
+#[derive(derive_more::From)]
 enum Stop {
     /// Invalid input, for which Redis also raises an error.
     Invalid(String),
+    #[from(mlua::Error, Abort)]
     Aborted(mlua::Error),
-}
-
-impl From<mlua::Error> for Stop {
-    fn from(error: mlua::Error) -> Stop {
-        Stop::Aborted(error)
-    }
-}
-
-impl From<Abort> for Stop {
-    fn from(abort: Abort) -> Stop {
-        Stop::Aborted(abort.into())
-    }
 }
 
 /// Adds both functions to `host`. They return their result and an error message, one of them nil.
