@@ -14,10 +14,10 @@ use super::writes::{STATES, Space};
 /// The bytes copied per commit. Even the small segments of simulations hold this much.
 const PAGE_BYTES: usize = 4 << 10;
 
+#[doc(hidden)]
 impl Disk {
     /// Creates a store in a new directory, with the present contents of this one. Fails early if
     /// the copy would use up this store's reserved disk space.
-    #[doc(hidden)]
     pub fn copy_to_directory(&self, path: &Path) -> Result<(), Box<dyn std::error::Error>> {
         create_directory(path)?;
         let copy_bytes = self.size_bytes().next_multiple_of(SEGMENT_BYTES.into());
@@ -28,7 +28,6 @@ impl Disk {
 
     /// Durably writes the present contents into an empty store, which must be reopened before any
     /// other use.
-    #[doc(hidden)]
     pub fn copy_to(&self, target: &Disk) -> Result<(), StoreError> {
         self.copy_to_log(target.log().clone()).map_err(broken)
     }

@@ -198,7 +198,6 @@ pub fn is_read_only(txn: &TxnRequest) -> bool {
 }
 
 /// The highest revision that any of its ranges names, or zero.
-#[doc(hidden)]
 pub fn highest_revision(txn: &TxnRequest) -> i64 {
     let revision = |request: &Request| match request {
         Request::RequestRange(range) => range.revision,

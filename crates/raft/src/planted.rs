@@ -134,17 +134,13 @@ pub enum ShortcutBug {
     /// A stale member resumes from copies although that overwrites entries which only it holds.
     ResumesOverOwnEntries,
     /// No room is set aside for deletes, and none is ever held back.
-    #[doc(hidden)]
     DeletesAreFree,
     /// A response is charged to its share of memory, but not to the pool.
-    #[doc(hidden)]
     SkipsPool,
     /// The mode `fit` discards history for a shortage that other programs cause on one host.
-    #[doc(hidden)]
     FitsAlone,
     /// A leader that keeps losing its quorum stays silent for eight election timeouts, whether or
     /// not another member can be elected.
-    #[doc(hidden)]
     FallsSilentForNobody,
 }
 

@@ -54,117 +54,6 @@ impl Proposer {
         });
     }
 
-    /// Submits a command that `function` computes from the key's value. The caller must collect its
-    /// leases afterwards, as for [`Proposer::handle_with`].
-    #[doc(hidden)]
-    pub fn submit_function(
-        &mut self,
-        now: Instant,
-        id: CommandId,
-        key: Key,
-        function: ChangeFunction,
-        deadline: Instant,
-        effects: &mut Vec<Effect>,
-    ) {
-        // The command is never applied. It only makes the round a write.
-        let pending = Pending::new(Asker::Client(id), Command::Delete.into(), deadline);
-        let pending = pending.with_intent(Intent::Computed(function));
-        self.step(now, effects, |proposer| proposer.submit(key, pending));
-    }
-
-    /// Fails a command whose client has gone, so that it is not applied to any value that is found
-    /// from now on. An accept that was sent already may still be chosen.
-    #[doc(hidden)]
-    pub fn withdraw(&mut self, now: Instant, id: CommandId, key: &Key, effects: &mut Vec<Effect>) {
-        self.step(now, effects, |proposer| {
-            proposer.at_work(key, |round| round.work.waiting.withdraw(id, round.context));
-        });
-    }
-
-    /// Starts timing a lease that another proposer of this node found chosen, without waiting for
-    /// the feeds to report it.
-    #[doc(hidden)]
-    pub fn time_lease(&mut self, now: Instant, key: &Key, lease: Lease, effects: &mut Vec<Effect>) {
-        self.step(now, effects, |Proposer { observer, context, .. }| {
-            observer.iter_mut().for_each(|it| it.on_lease(key, lease, context));
-        });
-    }
-
-    /// For how long the oldest expiry has waited to start; `None` if no key is about to be overdue.
-    #[doc(hidden)]
-    pub fn expiry_lag(&self) -> Option<Duration> {
-        let (expiry, now) = (&self.observer.as_ref()?.expiry, self.context.now);
-        expiry.expires_soon(now).then(|| now.saturating_sub(expiry.first_due().unwrap_or(now)))
-    }
-
-    /// The leases of a key that have run out, for [`Proposer::expire`].
-    #[doc(hidden)]
-    pub fn overdue(&mut self, now: Instant, key: &Key) -> Vec<Lease> {
-        self.context.now = self.context.now.max(now);
-        self.observer.as_ref().map_or(Vec::new(), |it| it.expiry.overdue(key, &self.context))
-    }
-
-    /// Deletes the key, ahead of later commands, if it still has a lease that another proposer of
-    /// this node found overdue.
-    #[doc(hidden)]
-    pub fn expire(
-        &mut self,
-        now: Instant,
-        key: Key,
-        lease: Lease,
-        deadline: Instant,
-        effects: &mut Vec<Effect>,
-    ) {
-        if self.context.expires_on_access() {
-            let pending = Pending::new(Asker::Nobody, crate::repair::rewrite().into(), deadline);
-            let pending = pending.with_intent(Intent::Expire(Box::new(lease)));
-            self.step(now, effects, |proposer| proposer.submit(key, pending));
-        }
-    }
-
-    /// Returns a page of the keys' remaining TTLs, and the key after which the next page starts.
-    #[doc(hidden)]
-    pub fn countdowns(&self, now: Instant, after: Option<&Key>) -> (Vec<Countdown>, Option<Key>) {
-        self.observer.as_ref().map(|it| it.expiry.countdowns(after, now)).unwrap_or_default()
-    }
-
-    /// Adopts the remaining TTLs that another proposer reported. A late report is safe to adopt.
-    #[doc(hidden)]
-    pub fn learn_countdowns(
-        &mut self,
-        now: Instant,
-        page: Vec<Countdown>,
-        effects: &mut Vec<Effect>,
-    ) {
-        self.step(now, effects, |Proposer { observer, context, .. }| {
-            let Some(observer) = observer else { return };
-            page.into_iter().for_each(|it| observer.expiry.on_countdown(it, context));
-            observer.has_news = true;
-        });
-    }
-
-    /// Takes a lower bound on each acceptor's wall clock as a Unix time, if it is known. Returns
-    /// the time that a majority has reached, which decides when absolute deadlines pass.
-    #[doc(hidden)]
-    pub fn read_clocks(
-        &mut self,
-        now: Instant,
-        clock_of: impl Fn(&AcceptorId) -> Option<Duration>,
-        effects: &mut Vec<Effect>,
-    ) -> Option<Duration> {
-        let mut clocks = Vec::from_iter(self.context.configuration.acceptors().map(clock_of));
-        clocks.sort_unstable();
-        let last = clocks.len().checked_sub(1)?;
-        let trusts_one = crate::planted::is_planted!(self.context.planted, TrustsOneClock);
-        let time = clocks[if trusts_one { last } else { last / 2 }]?;
-        self.step(now, effects, |Proposer { observer, .. }| {
-            if let Some(observer) = observer {
-                observer.has_news |= observer.expiry.on_majority_time(now, time);
-            }
-        });
-        Some(time)
-    }
-
     /// Removes and returns the key's leases from before and after an answered command.
     pub fn take_leases(&mut self, id: CommandId) -> Leases {
         self.context.leases.remove(&id).unwrap_or_default()
@@ -259,5 +148,110 @@ impl Proposer {
                 self.submit(key, pending);
             }
         }
+    }
+}
+
+#[doc(hidden)]
+impl Proposer {
+    /// Submits a command that `function` computes from the key's value. The caller must collect its
+    /// leases afterwards, as for [`Proposer::handle_with`].
+    pub fn submit_function(
+        &mut self,
+        now: Instant,
+        id: CommandId,
+        key: Key,
+        function: ChangeFunction,
+        deadline: Instant,
+        effects: &mut Vec<Effect>,
+    ) {
+        // The command is never applied. It only makes the round a write.
+        let pending = Pending::new(Asker::Client(id), Command::Delete.into(), deadline);
+        let pending = pending.with_intent(Intent::Computed(function));
+        self.step(now, effects, |proposer| proposer.submit(key, pending));
+    }
+
+    /// Fails a command whose client has gone, so that it is not applied to any value that is found
+    /// from now on. An accept that was sent already may still be chosen.
+    pub fn withdraw(&mut self, now: Instant, id: CommandId, key: &Key, effects: &mut Vec<Effect>) {
+        self.step(now, effects, |proposer| {
+            proposer.at_work(key, |round| round.work.waiting.withdraw(id, round.context));
+        });
+    }
+
+    /// Starts timing a lease that another proposer of this node found chosen, without waiting for
+    /// the feeds to report it.
+    pub fn time_lease(&mut self, now: Instant, key: &Key, lease: Lease, effects: &mut Vec<Effect>) {
+        self.step(now, effects, |Proposer { observer, context, .. }| {
+            observer.iter_mut().for_each(|it| it.on_lease(key, lease, context));
+        });
+    }
+
+    /// For how long the oldest expiry has waited to start; `None` if no key is about to be overdue.
+    pub fn expiry_lag(&self) -> Option<Duration> {
+        let (expiry, now) = (&self.observer.as_ref()?.expiry, self.context.now);
+        expiry.expires_soon(now).then(|| now.saturating_sub(expiry.first_due().unwrap_or(now)))
+    }
+
+    /// The leases of a key that have run out, for [`Proposer::expire`].
+    pub fn overdue(&mut self, now: Instant, key: &Key) -> Vec<Lease> {
+        self.context.now = self.context.now.max(now);
+        self.observer.as_ref().map_or(Vec::new(), |it| it.expiry.overdue(key, &self.context))
+    }
+
+    /// Deletes the key, ahead of later commands, if it still has a lease that another proposer of
+    /// this node found overdue.
+    pub fn expire(
+        &mut self,
+        now: Instant,
+        key: Key,
+        lease: Lease,
+        deadline: Instant,
+        effects: &mut Vec<Effect>,
+    ) {
+        if self.context.expires_on_access() {
+            let pending = Pending::new(Asker::Nobody, crate::repair::rewrite().into(), deadline);
+            let pending = pending.with_intent(Intent::Expire(Box::new(lease)));
+            self.step(now, effects, |proposer| proposer.submit(key, pending));
+        }
+    }
+
+    /// Returns a page of the keys' remaining TTLs, and the key after which the next page starts.
+    pub fn countdowns(&self, now: Instant, after: Option<&Key>) -> (Vec<Countdown>, Option<Key>) {
+        self.observer.as_ref().map(|it| it.expiry.countdowns(after, now)).unwrap_or_default()
+    }
+
+    /// Adopts the remaining TTLs that another proposer reported. A late report is safe to adopt.
+    pub fn learn_countdowns(
+        &mut self,
+        now: Instant,
+        page: Vec<Countdown>,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.step(now, effects, |Proposer { observer, context, .. }| {
+            let Some(observer) = observer else { return };
+            page.into_iter().for_each(|it| observer.expiry.on_countdown(it, context));
+            observer.has_news = true;
+        });
+    }
+
+    /// Takes a lower bound on each acceptor's wall clock as a Unix time, if it is known. Returns
+    /// the time that a majority has reached, which decides when absolute deadlines pass.
+    pub fn read_clocks(
+        &mut self,
+        now: Instant,
+        clock_of: impl Fn(&AcceptorId) -> Option<Duration>,
+        effects: &mut Vec<Effect>,
+    ) -> Option<Duration> {
+        let mut clocks = Vec::from_iter(self.context.configuration.acceptors().map(clock_of));
+        clocks.sort_unstable();
+        let last = clocks.len().checked_sub(1)?;
+        let trusts_one = crate::planted::is_planted!(self.context.planted, TrustsOneClock);
+        let time = clocks[if trusts_one { last } else { last / 2 }]?;
+        self.step(now, effects, |Proposer { observer, .. }| {
+            if let Some(observer) = observer {
+                observer.has_news |= observer.expiry.on_majority_time(now, time);
+            }
+        });
+        Some(time)
     }
 }

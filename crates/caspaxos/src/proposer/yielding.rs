@@ -26,16 +26,15 @@ const RIVAL_PHASES: u32 = 3;
 /// Each lost round adds one phase to `RIVAL_PHASES`, up to this many.
 const MAX_ADDED_PHASES: u32 = 3;
 
+#[doc(hidden)]
 impl Proposer {
     /// Whether the key is known to have a large value.
-    #[doc(hidden)]
     pub fn is_large(&self, key: &Key) -> bool {
         self.context.large_keys.contains(key)
     }
 
     /// Reports that a round's timer is about to fire while a quorum is responsive. Commands that
     /// are waiting for a rival then get more time.
-    #[doc(hidden)]
     pub fn prolong_wait(&mut self, now: Instant, token: &Token) {
         self.context.now = self.context.now.max(now);
         self.in_round(token, |round| {
@@ -48,7 +47,6 @@ impl Proposer {
     /// Reports that another proposer has sent this node's acceptor a prepare or an accept that
     /// promises the ballot `by`. `value_bytes` is the size of an accept's value, and `None` for a
     /// prepare. This also handles an [`Event::Preempted`], so the caller need not send one.
-    #[doc(hidden)]
     pub fn overhear(
         &mut self,
         now: Instant,

@@ -14,22 +14,20 @@ use super::reports::{RepairCall, Reports, Roster};
 use crate::replica::Replica;
 use identity::ReplicaId;
 
+#[doc(hidden)]
 impl Replica {
     /// Records the status of the store's scrub, which is reported to the other members.
-    #[doc(hidden)]
     pub fn note_scrub(&self, is_running: bool, has_found_damage: bool) {
         self.repair.note_scrub(is_running, has_found_damage);
     }
 
     /// Resolves when another member waits for a scrub of this one's store.
-    #[doc(hidden)]
     pub async fn scrub_wanted(&self) {
         self.repair.scrub_wanted().await;
     }
 
     /// Returns whether this corrupt member may leave for its repair now. If not, it takes the next
     /// step: it hands over leadership, or asks the leader for a scrub.
-    #[doc(hidden)]
     pub fn can_be_spared(&self) -> LocalBoxFuture<'_, bool> {
         Box::pin(async move { self.try_to_be_spared().await.unwrap_or(false) })
     }

@@ -25,9 +25,9 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(1800);
 /// Hashing pauses for a millisecond after this many bytes, which leaves the disk to clients.
 const BYTES_PER_MS: usize = 128 << 10;
 
+#[doc(hidden)]
 impl Replica {
     /// Makes all members compare their states. Returns the log index at which they compare.
-    #[doc(hidden)]
     pub fn start_comparison(&self, deadline: Instant) -> LocalBoxFuture<'_, Result<u64, Refusal>> {
         Box::pin(async move {
             let level = self.state.feature_level().require(REPAIR_LEVEL);
@@ -44,7 +44,6 @@ impl Replica {
     }
 
     /// The index of the latest comparison that had a result here, and that result.
-    #[doc(hidden)]
     pub fn comparison(&self) -> Option<(u64, Comparison)> {
         self.repair.comparison()
     }

@@ -39,10 +39,10 @@ const NOBODY: ReplicaId = ReplicaId::MAX;
 const OWN_ENTRIES: &str = "it may hold writes that the most complete copy lacks; see \
                            docs/run/disasters.md for how to choose between them";
 
+#[doc(hidden)]
 impl Replica {
     /// Returns why this replica's store is distrusted, if it is. While the replica is fenced, the
     /// string says what it is waiting for.
-    #[doc(hidden)]
     pub fn doubt(&self) -> Option<(Doubt, Option<String>)> {
         let condition = self.repair.condition();
         let waits = !condition.may_take_part();
@@ -50,13 +50,11 @@ impl Replica {
     }
 
     /// Whether a new store has been admitted since the last call.
-    #[doc(hidden)]
     pub fn take_admission(&self) -> bool {
         self.repair.take_admission()
     }
 
     /// Why the replica has [ended](Replica::ended) with a rejection, and what the process must do.
-    #[doc(hidden)]
     pub fn refusal(&self) -> Option<(Cause, Option<Remedy>)> {
         let Condition::Stopped { cause, remedy } = self.repair.condition() else { return None };
         Some((cause, remedy))

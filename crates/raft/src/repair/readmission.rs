@@ -19,15 +19,14 @@ use util::lock;
 
 type Served = Result<(RepairReply, Option<LogPosition>), Refusal>;
 
+#[doc(hidden)]
 impl Replica {
     /// Whether its cluster has the feature level for repairs and comparisons.
-    #[doc(hidden)]
     pub fn has_repair_level(&self) -> bool {
         self.repair.has_level()
     }
 
     /// The voters that respond but cannot help a quorum, as during a repair.
-    #[doc(hidden)]
     pub fn unfit_members(&self) -> BTreeSet<ReplicaId> {
         let members = self.state.members();
         let mut unfit =

@@ -15,6 +15,7 @@ use crate::types::Metrics;
 const TRIM_TIME: Duration = Duration::from_millis(400);
 const POLL: Duration = Duration::from_millis(20);
 
+#[doc(hidden)]
 impl Replica {
     /// Makes a snapshot when one is due, and purges the entries that need not be kept.
     pub(crate) async fn compact(&self, metrics: &Metrics) {
@@ -43,7 +44,6 @@ impl Replica {
 
     /// Trims the Raft log and compacts the store. That continues in the background after the
     /// deadline.
-    #[doc(hidden)]
     pub fn defragment(&self, deadline: Instant) -> LocalBoxFuture<'_, ()> {
         Box::pin(async move {
             if self.retention.trim_until(Instant::now() + TRIM_TIME) {
@@ -59,7 +59,6 @@ impl Replica {
 
     /// The size of the state on disk, with and without garbage. As in etcd, neither includes the
     /// Raft log.
-    #[doc(hidden)]
     pub fn state_sizes(&self) -> (u64, u64) {
         let (log, log_bytes) = (self.state.disk().log(), lock(&self.log).sizes.bytes());
         let used_bytes =

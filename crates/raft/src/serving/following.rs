@@ -15,10 +15,10 @@ use crate::types::{AppendRequest, LogId, Member};
 use kv::LogPosition;
 use util::lock;
 
+#[doc(hidden)]
 impl Replica {
     /// Asks the leader to delay no entries for this replica, because watchers wait for them.
     /// The request expires, so this resolves when it is time to repeat it.
-    #[doc(hidden)]
     pub fn expedite(&self) -> LocalBoxFuture<'_, ()> {
         Box::pin(async move {
             let leader = self.leader().filter(|id| *id != self.settings.id);
@@ -33,7 +33,6 @@ impl Replica {
 
     /// Periodically calls each member on the lanes that requests use, so that no connection
     /// becomes idle. Runs forever.
-    #[doc(hidden)]
     pub fn keep_connections(self, interval: Duration) -> LocalBoxFuture<'static, ()> {
         Box::pin(async move {
             let keep = async |(id, member): (&u64, &Member)| {

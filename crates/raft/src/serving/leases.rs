@@ -42,7 +42,6 @@ impl LeaseTimers {
     }
 
     /// As `reset`, but takes the leases from an iterator.
-    #[doc(hidden)]
     pub fn reset_from(&self, leases: impl Iterator<Item = Lease>) {
         self.with(|lessor, now| lessor.reset_from(leases, now));
     }
@@ -53,13 +52,11 @@ impl LeaseTimers {
     }
 
     /// The memory that the countdowns have allocated.
-    #[doc(hidden)]
     pub fn memory_bytes(&self) -> u64 {
         self.with(|lessor, _| lessor.memory_bytes())
     }
 
     /// Sorts stored leases by the time that they have left.
-    #[doc(hidden)]
     pub fn sort_by_expiry(&self, leases: &mut [Lease]) {
         // Expiries need the lock too, so it is not held while sorting.
         let now = self.with(|_, now| now);

@@ -106,6 +106,7 @@ impl LeaderRoom {
     }
 }
 
+#[doc(hidden)]
 impl Replica {
     /// Returns the resource state and the shortage, if this replica leads and rejects new data.
     pub(super) fn shortage_as_leader(&self) -> Option<(LeaderRoom, Shortage)> {
@@ -221,7 +222,6 @@ impl Replica {
 
     /// Whether this put must be accepted so that memory can be freed. Keys deleted at the compacted
     /// revision stay until a later revision is compacted, and only a write creates that revision.
-    #[doc(hidden)]
     pub fn unblocks_compaction(&self, proposal: &mvcc::Proposal) -> bool {
         let status = self.state.v3_status();
         status.compacted == status.revision
@@ -253,13 +253,11 @@ impl Replica {
     }
 
     /// Whether this replica is too full to accept entries that add data, and so may fall behind.
-    #[doc(hidden)]
     pub fn rejects_entries(&self) -> bool {
         rejects_entries(&self.state.disk().account())
     }
 
     /// Whether new data is rejected, because the leader is full or no quorum has room.
-    #[doc(hidden)]
     pub fn is_cluster_full(&self) -> bool {
         let full = self.full_members();
         self.leader().is_some_and(|leader| full.contains(&leader))

@@ -21,7 +21,6 @@ pub const LEARNER_LEVEL: FeatureLevel = LEVEL_3;
 pub const LEVEL_4: FeatureLevel = FeatureLevel::new(4);
 
 /// From this level on, a v3 command may exceed etcd's default limits.
-#[doc(hidden)]
 pub const OVERSIZE_LEVEL: FeatureLevel = LEVEL_4;
 
 /// From this level on, members repair themselves and compare their states.

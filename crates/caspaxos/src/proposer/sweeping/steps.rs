@@ -15,11 +15,11 @@ use kv::Key;
 /// A sweep rewrites no key on which acceptors disagree while this many keys have pending commands.
 const MAX_WORKS: usize = 4096;
 
+#[doc(hidden)]
 impl Proposer {
     /// Makes all acceptors raise a watermark (a lower bound on ballots) to at least `floor`. The
     /// tombstones below earlier watermarks may become removable, if those are at least `retain`
     /// old. It ends with an [`Effect::Collected`], whose `left` is 0 if it succeeded.
-    #[doc(hidden)]
     pub fn raise_watermark(
         &mut self,
         now: Instant,
@@ -59,14 +59,12 @@ impl Proposer {
     }
 
     /// The highest ballot counter and index of the tombstones that a sweep would remove now.
-    #[doc(hidden)]
     pub fn due_floor(&self) -> Option<TombstoneFloor> {
         self.sweeping.due
     }
 
     /// Removes these keys' registers from all acceptors, if they are deleted and below `due_floor`.
     /// It ends with an [`Effect::Collected`]. Several sweeps may run concurrently.
-    #[doc(hidden)]
     pub fn sweep(
         &mut self,
         now: Instant,

@@ -21,7 +21,6 @@ const COUNTDOWN_BYTES: usize = 128;
 
 /// The remaining time of one key's TTL, as one proposer reports it to another.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Countdown {
     key: Key,
     lease: Lease,
