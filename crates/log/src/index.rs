@@ -21,8 +21,8 @@ use packed::Interner;
 
 pub use self::builder::Builder;
 pub use self::place::Place;
-pub use self::places::SearchPosition;
-use self::places::{Bounds, Entry, Places, highest, merge};
+pub use self::places::{Bounds, SearchPosition};
+use self::places::{Entry, Places, highest, merge};
 use crate::key::IndexKey;
 use crate::record::{Change, RECORD_BYTES};
 

@@ -77,25 +77,16 @@ impl Log {
         let state = State {
             offset,
             sizes: segments.iter().map(|(number, found)| (*number, found.sizes)).collect(),
-            cleaning: None,
-            idle_marks: 0,
-            quiet_marks: 0,
-            committed_bytes: 0,
-            cleans_upto: None,
             throttle: Throttle::new(manifest.segment_bytes),
             segments: segments.into_iter().map(|(number, found)| (number, found.file)).collect(),
             unindexed,
-            frames: VecDeque::new(),
             segment: last,
             room: (last, offset),
             link,
             durable: link.sequence,
             // The last segment's first frame may have been torn.
             durable_segment: if offset > 0 { last } else { last - 1 },
-            mean_frame_bytes: 0,
-            is_writing: false,
-            waiting: 0,
-            buffer: Vec::new(),
+            ..State::default()
         };
         let files = state.segments.clone();
         let shared = Shared {
@@ -123,34 +114,6 @@ impl Log {
         let maintenance = Maintenance::new(shared.clone(), manifest, manifest_file, found.deletes);
         let maintenance = Arc::new(Mutex::new(maintenance));
         Ok((Log { shared, maintenance, worker: None, was_torn }, torn))
-    }
-
-    /// Arms a record on disk for the next torn tail (an incomplete last write) that opening
-    /// removes. [`Log::was_torn`] is then true after every opening, until this call clears the
-    /// record. If the disk has no space to arm it, only the opening that removes the tail reports
-    /// it.
-    #[doc(hidden)]
-    pub fn guard_tail(&self) {
-        let _ = tail_guard::arm(&*self.shared.directory);
-    }
-
-    /// Whether opening the log removed an incomplete write, now or as recorded by `guard_tail`.
-    #[doc(hidden)]
-    pub fn was_torn(&self) -> bool {
-        self.was_torn
-    }
-
-    /// Whether the log has failed because a read found corruption.
-    #[doc(hidden)]
-    pub fn is_damaged(&self) -> bool {
-        matches!(self.shared.check(), Err(Error::Damaged(_)))
-    }
-
-    /// Reads and verifies all durable data, concurrently with other work. `pace` is called with the
-    /// bytes read, and may block. Corruption is returned as an error, but does not fail the log.
-    #[doc(hidden)]
-    pub fn scrub(&self, pace: &dyn Fn(u64)) -> Result<(), Error> {
-        scrub(&self.shared, &self.maintenance, pace)
     }
 
     /// Starts a thread for background maintenance, which runs while this handle or a clone exists.
@@ -259,12 +222,6 @@ impl Log {
         }
     }
 
-    /// The size of the changes that are only in memory.
-    #[doc(hidden)]
-    pub fn unwritten_bytes(&self) -> usize {
-        self.shared.lock().unwritten_bytes()
-    }
-
     /// The size of the records that would delete every key.
     pub fn deletion_bytes(&self) -> u64 {
         self.shared.readable().index.deletion_bytes()
@@ -286,51 +243,6 @@ impl Log {
     /// limited to deletes and to writes that cannot be rejected.
     pub fn is_full(&self) -> bool {
         self.shared.is_full.load(Ordering::Acquire)
-    }
-
-    /// For a disk that was just found [full](Log::is_full): whether cleaning will free enough space
-    /// without further deletes. Cleaning may have to wait for a view to end.
-    #[doc(hidden)]
-    pub fn frees_enough(&self) -> bool {
-        self.shared.frees_enough.load(Ordering::Acquire)
-    }
-
-    /// The space that is left on the disk.
-    #[doc(hidden)]
-    pub fn free_bytes(&self) -> u64 {
-        self.shared.directory.free_bytes().unwrap_or(u64::MAX)
-    }
-
-    /// The size of the file system, if it has one.
-    #[doc(hidden)]
-    pub fn capacity_bytes(&self) -> Option<u64> {
-        self.shared.directory.capacity_bytes()
-    }
-
-    /// Whether little was committed for some seconds. The log is then cleaned thoroughly.
-    #[doc(hidden)]
-    pub fn is_resting(&self) -> bool {
-        self.shared.lock().is_resting()
-    }
-
-    /// Requests thorough cleaning of everything written so far, however busy the writers are.
-    #[doc(hidden)]
-    pub fn defragment(&self) {
-        let mut state = self.shared.lock();
-        state.cleans_upto = Some(state.segment);
-        self.worker.iter().for_each(|worker| worker.wake());
-    }
-
-    /// Whether [`Log::defragment`] is still at work.
-    #[doc(hidden)]
-    pub fn is_defragmenting(&self) -> bool {
-        self.shared.lock().cleans_upto.is_some()
-    }
-
-    /// The size of the segments and their index files, excluding preallocated space.
-    #[doc(hidden)]
-    pub fn allocated_bytes(&self) -> u64 {
-        self.shared.lock().sizes.values().map(|it| it.used_bytes + it.index_bytes).sum()
     }
 
     /// Whether another directory is on the same file system.
@@ -392,12 +304,6 @@ impl Log {
         self.shared.readable().index.key_count(space)
     }
 
-    /// The memory that the index has allocated, with the details of one space.
-    #[doc(hidden)]
-    pub fn index_memory(&self, space: u32) -> crate::index::IndexMemory {
-        self.shared.readable().index.memory(space)
-    }
-
     /// The size of the live records, in bytes.
     pub fn live_bytes(&self) -> u64 {
         self.shared.readable().index.live_bytes()
@@ -435,6 +341,81 @@ impl Log {
     }
 }
 
+#[doc(hidden)]
+impl Log {
+    /// Arms a record on disk for the next torn tail (an incomplete last write) that opening
+    /// removes. [`Log::was_torn`] is then true after every opening, until this call clears the
+    /// record. If the disk has no space to arm it, only the opening that removes the tail reports
+    /// it.
+    pub fn guard_tail(&self) {
+        let _ = tail_guard::arm(&*self.shared.directory);
+    }
+
+    /// Whether opening the log removed an incomplete write, now or as recorded by `guard_tail`.
+    pub fn was_torn(&self) -> bool {
+        self.was_torn
+    }
+
+    /// Whether the log has failed because a read found corruption.
+    pub fn is_damaged(&self) -> bool {
+        matches!(self.shared.check(), Err(Error::Damaged(_)))
+    }
+
+    /// Reads and verifies all durable data, concurrently with other work. `pace` is called with the
+    /// bytes read, and may block. Corruption is returned as an error, but does not fail the log.
+    pub fn scrub(&self, pace: &dyn Fn(u64)) -> Result<(), Error> {
+        scrub(&self.shared, &self.maintenance, pace)
+    }
+
+    /// The size of the changes that are only in memory.
+    pub fn unwritten_bytes(&self) -> usize {
+        self.shared.lock().unwritten_bytes()
+    }
+
+    /// For a disk that was just found [full](Log::is_full): whether cleaning will free enough space
+    /// without further deletes. Cleaning may have to wait for a view to end.
+    pub fn frees_enough(&self) -> bool {
+        self.shared.frees_enough.load(Ordering::Acquire)
+    }
+
+    /// The space that is left on the disk.
+    pub fn free_bytes(&self) -> u64 {
+        self.shared.directory.free_bytes().unwrap_or(u64::MAX)
+    }
+
+    /// The size of the file system, if it has one.
+    pub fn capacity_bytes(&self) -> Option<u64> {
+        self.shared.directory.capacity_bytes()
+    }
+
+    /// Whether little was committed for some seconds. The log is then cleaned thoroughly.
+    pub fn is_resting(&self) -> bool {
+        self.shared.lock().is_resting()
+    }
+
+    /// Requests thorough cleaning of everything written so far, however busy the writers are.
+    pub fn defragment(&self) {
+        let mut state = self.shared.lock();
+        state.cleans_upto = Some(state.segment);
+        self.worker.iter().for_each(|worker| worker.wake());
+    }
+
+    /// Whether [`Log::defragment`] is still at work.
+    pub fn is_defragmenting(&self) -> bool {
+        self.shared.lock().cleans_upto.is_some()
+    }
+
+    /// The size of the segments and their index files, excluding preallocated space.
+    pub fn allocated_bytes(&self) -> u64 {
+        self.shared.lock().sizes.values().map(|it| it.used_bytes + it.index_bytes).sum()
+    }
+
+    /// The memory that the index has allocated, with the details of one space.
+    pub fn index_memory(&self, space: u32) -> crate::index::IndexMemory {
+        self.shared.readable().index.memory(space)
+    }
+}
+
 /// A log's disk usage.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Usage {
@@ -449,15 +430,7 @@ pub struct Usage {
 /// Creates an empty log.
 fn create(directory: &dyn Directory, segment_bytes: u32, log_id: u64) -> Result<Recovered, Error> {
     create_segment(directory, 1, segment_bytes)?;
-    let manifest = Manifest {
-        segment_bytes,
-        log_id,
-        turn: 0,
-        first: 1,
-        last: 1,
-        durable: 0,
-        is_upgraded: false,
-    };
+    let manifest = Manifest { segment_bytes, log_id, first: 1, last: 1, ..Manifest::default() };
     let created = directory.create(manifest::FILE).and_then(|file| {
         manifest.create(&*file)?;
         directory.sync()

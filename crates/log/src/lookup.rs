@@ -2,14 +2,13 @@
 
 use std::borrow::Cow;
 use std::cell::Cell;
-use std::ops::Bound;
 use std::sync::RwLockReadGuard;
 
 use bytes::{Bytes, BytesMut};
 
 use crate::cold;
 use crate::error::Error;
-use crate::index::{Place, ViewId};
+use crate::index::{Bounds, Place, ViewId};
 use crate::readable::{Readable, Source};
 use crate::reading::{FIRST_READ_BYTES, SegmentReader};
 use crate::record::RECORD_BYTES;
@@ -72,7 +71,7 @@ impl Shared {
         &self,
         view: Option<ViewId>,
         space: u32,
-        bounds: (Bound<&[u8]>, Bound<&[u8]>),
+        bounds: Bounds<'_>,
         limit_bytes: usize,
     ) -> Result<Vec<Pair>, Error> {
         self.check()?;

@@ -29,7 +29,7 @@ pub const FILE: &str = "manifest";
 const MAGIC: &[u8; 4] = b"GLM1";
 
 /// The contents of a manifest slot.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Manifest {
     /// The size of each segment.
     pub segment_bytes: u32,

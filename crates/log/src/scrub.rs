@@ -32,10 +32,8 @@ fn scrub_segment(log: &Shared, segment: u32, pace: &dyn Fn(u64)) -> Result<(), E
         let file = log.directory.open_uncached(&name).map_err(failed)?;
         let size_bytes = file.size_bytes().map_err(failed)?;
         if size_bytes != u64::from(log.segment_bytes) {
-            return Err((
-                0,
-                format!("file size is {size_bytes} bytes, expected {}", log.segment_bytes),
-            ));
+            let why = format!("file size is {size_bytes} bytes, expected {}", log.segment_bytes);
+            return Err((0, why));
         }
         let mut expected = Expected { log_id: log.log_id, segment, before: None, bug: None };
         let mut reached = 0;

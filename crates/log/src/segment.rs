@@ -77,14 +77,11 @@ pub fn scan(
     let mut reader = Reader { file, size_bytes, begin: 0, bytes: Vec::new() };
     let link = &mut expected.before;
     let (mut at, mut last_begin) = (0, 0);
-    let (mut first, mut rest) = (before, Rest::None);
+    let mut first = before;
     while at < size_bytes {
         let (header, sum) = match FirstSector::read(reader.get(at, SECTOR)?) {
             FirstSector::Header(header, sum) => (header, sum),
-            FirstSector::Zero => {
-                rest = Rest::Zeros;
-                break;
-            }
+            FirstSector::Zero => break,
             FirstSector::Damaged => return Err((at as u32, "invalid frame header".into())),
         };
         let previous =
@@ -110,10 +107,7 @@ pub fn scan(
         };
         match content {
             Content::Whole => {}
-            Content::Torn => {
-                rest = Rest::Torn;
-                break;
-            }
+            Content::Torn => break,
             Content::Damaged => {
                 let why = format!("checksum mismatch in frame {}", header.sequence);
                 return Err((at as u32, why));
@@ -132,11 +126,8 @@ pub fn scan(
         last_begin = at as u32;
         at += header.frame_bytes();
     }
-    let torn_bytes = match rest {
-        Rest::None => 0,
-        // Later sectors of a torn frame may have been written even if its first is zero.
-        Rest::Zeros | Rest::Torn => reader.used_bytes(at, log_id)?,
-    };
+    // Later sectors of a torn frame may have been written even if its first is zero.
+    let torn_bytes = reader.used_bytes(at, log_id)?;
     let (before, last) = (first.unwrap_or_default(), link.unwrap_or_default());
     Ok(Scan { before, last, last_begin, end: at as u32, torn_bytes })
 }
@@ -153,16 +144,6 @@ pub fn is_used(file: &dyn File) -> io::Result<bool> {
         }
     }
     Ok(false)
-}
-
-/// What follows the last whole frame.
-enum Rest {
-    /// The end of the segment.
-    None,
-    /// A sector of zeros.
-    Zeros,
-    /// A frame that lacks sectors.
-    Torn,
 }
 
 /// Reads a segment through a bounded buffer.

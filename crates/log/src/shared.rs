@@ -91,6 +91,7 @@ pub enum Work {
 }
 
 /// The writers' state: the segments and the frames in flight. Readers do not need it.
+#[derive(Default)]
 pub struct State {
     pub segments: BTreeMap<u32, Arc<dyn File>>,
     /// The sizes of the segments that hold frames.

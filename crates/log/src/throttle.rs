@@ -12,6 +12,7 @@ const MAX_DELAY: Duration = Duration::from_millis(20);
 const BYTES_PER_MS: u64 = 8 << 10;
 
 /// How much writers may append without waiting.
+#[derive(Default)]
 pub struct Throttle {
     /// `None` while cleaning keeps up. Negative when writers are ahead of it.
     credit_bytes: Option<i64>,

@@ -26,12 +26,8 @@ impl Maintenance {
         let file =
             directory.open(manifest::FILE).map_err(|error| (0, format!("open failed: {error}")));
         file.and_then(|file| Manifest::read(&*file)).map(drop).map_err(|(offset, why)| {
-            Error::Damaged(Damage {
-                path: directory.path(manifest::FILE),
-                offset,
-                sequence: None,
-                why,
-            })
+            let path = directory.path(manifest::FILE);
+            Error::Damaged(Damage { path, offset, sequence: None, why })
         })
     }
 }
