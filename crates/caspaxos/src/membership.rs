@@ -259,7 +259,7 @@ impl Membership {
     /// Returns the rejection if another acceptor's store version must not be recorded.
     fn refuse_note(&self, epoch: Epoch, of: &AcceptorId, sent: &StoreClaim) -> Option<Reply> {
         let configuration = self.fence.configuration.as_ref();
-        let is_member = configuration.is_some_and(|it| it.acceptors().any(|id| id == of));
+        let is_member = configuration.is_some_and(|it| it.has(of));
         if epoch > self.fence.epoch || !is_member {
             return Some(Reply::Behind);
         }
@@ -303,7 +303,7 @@ impl Membership {
         let configuration = self.fence.configuration.as_ref();
         let is_member = self.id.as_ref().zip(configuration).is_none_or(|(own, known)| {
             // If it had been removed, its own configuration would show that.
-            known.acceptors().any(|member| member == own)
+            known.has(own)
         });
         is_member && epoch == self.fence.epoch.next()
     }
@@ -316,7 +316,7 @@ impl Membership {
             return;
         };
         let least = StoreVersion { epoch: known.epoch, ..StoreVersion::default() };
-        let is_new = |id: &&AcceptorId| !known.acceptors().any(|member| member == *id);
+        let is_new = |id: &&AcceptorId| !known.has(id);
         for id in sent.acceptors().filter(|_| sent.epoch > known.epoch).filter(is_new) {
             let noted = self.known.entry(id.clone()).or_default();
             if noted.epoch < least.epoch {

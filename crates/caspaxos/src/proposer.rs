@@ -203,7 +203,7 @@ impl Proposer {
     /// a member. If the acceptor joined in a step that this proposer has missed, it rejects the
     /// call because of its older epoch.
     pub fn call(&self, to: &AcceptorId, request: Request) -> Option<Call> {
-        let is_member = self.configuration().acceptors().any(|member| member == to);
+        let is_member = self.configuration().has(to);
         (!(request.is_wipe() && is_member)).then(|| self.caller().call(request))
     }
 

@@ -83,7 +83,7 @@ impl Repairer {
     pub fn next(&mut self, ours: ClusterId, now: &Configuration, statuses: Statuses) -> Next {
         let before = std::mem::replace(&mut self.previous, statuses);
         let mut copies = self.previous.clone();
-        copies.retain(|id, it| it.cluster == Some(ours) && now.acceptors().any(|it| it == id));
+        copies.retain(|id, it| it.cluster == Some(ours) && now.has(id));
         // An acceptor counts as stale only if the previous poll showed a later version of it too.
         // Within one poll, a peer may have been asked after the acceptor's generation advanced.
         let earlier = refuted_by(before.values().filter(|it| it.cluster == Some(ours)), &copies);
@@ -152,7 +152,7 @@ impl Repairer {
             }
             return Next::Wait(format!("acceptor {id} waits for a quorum of intact acceptors"));
         }
-        let is_member = now.acceptors().any(|member| member == id);
+        let is_member = now.has(id);
         let (prepare, accept) = (&now.prepare, &now.accept);
         // The first arm and the last three are steps 1 to 4 in the module's list.
         let (prepare, accept, is_rescanned) = match statuses.get(id) {
@@ -333,8 +333,7 @@ impl Configuration {
 /// names of all acceptors.
 pub fn whole_in(own: &Membership) -> Option<(ClusterId, BTreeMap<u64, String>)> {
     let (now, id) = (own.fence.configuration.as_ref()?, own.id.as_ref()?);
-    let is_whole =
-        own.generations.serves() && now.repairing().is_none() && now.acceptors().any(|it| it == id);
+    let is_whole = own.generations.serves() && now.repairing().is_none() && now.has(id);
     Some((
         own.cluster.filter(|_| is_whole)?,
         (0..).zip(now.acceptors().map(ToString::to_string)).collect(),

@@ -101,15 +101,12 @@ pub fn prepare_snapshots(directory: &Path) -> Result<(SnapshotLock, Vec<PathBuf>
 pub fn check_space(directory: &Path, bytes: u64) -> Result<(), SnapshotError> {
     let free = File::open(directory).and_then(|it| RealDirectory::new(directory, it).free_bytes());
     let free = free.map_err(failed(directory, "reading its free space"))?;
-    match free >= bytes.saturating_add(RESERVE_BYTES) {
-        true => Ok(()),
-        false => {
-            let why =
-                format!("it needs up to {} MiB, and {} MiB are free", bytes >> 20, free >> 20);
-            let error = io::Error::new(io::ErrorKind::StorageFull, why);
-            Err(failed(directory, "making room for a snapshot")(error))
-        }
+    if free >= bytes.saturating_add(RESERVE_BYTES) {
+        return Ok(());
     }
+    let why = format!("it needs up to {} MiB, and {} MiB are free", bytes >> 20, free >> 20);
+    let error = io::Error::new(io::ErrorKind::StorageFull, why);
+    Err(failed(directory, "making room for a snapshot")(error))
 }
 
 /// Deletes a snapshot file. An open `SnapshotFile` can still read it.
@@ -176,12 +173,8 @@ impl SnapshotFile {
     /// Opens a file without checking its content.
     pub fn open(path: &Path) -> Result<Self, SnapshotError> {
         let file = File::open(path).map_err(failed(path, "opening it"))?;
-        let metadata = file.metadata().map_err(failed(path, "reading its size"))?;
-        Ok(SnapshotFile {
-            path: path.into(),
-            size_bytes: metadata.len(),
-            content: Content::File(file).into(),
-        })
+        let size_bytes = file.metadata().map_err(failed(path, "reading its size"))?.len();
+        Ok(SnapshotFile { path: path.into(), size_bytes, content: Content::File(file).into() })
     }
 
     pub(super) fn of_staged(staged: Staged) -> Self {

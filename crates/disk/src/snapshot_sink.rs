@@ -2,13 +2,14 @@
 //! data in the store. The current copy stays in use meanwhile.
 
 use std::io;
+use std::path::Path;
 
 use bytes::BytesMut;
 
 use super::disk::{Disk, Durability, SEGMENT_BYTES};
 use super::error::StoreError;
 use super::snapshot_content::{Chain, HEAD_BYTES, check_magic, content_bytes, read_block};
-use super::snapshot_file::{MAGIC, SnapshotError, SnapshotFile};
+use super::snapshot_file::{MAGIC, SnapshotError, SnapshotFile, failed};
 use super::staged::Staged;
 use super::writes::{Space, Writes};
 
@@ -37,7 +38,7 @@ impl SnapshotSink {
     pub fn new(disk: &Disk, total_bytes: u64) -> Result<Self, SnapshotError> {
         check_space(disk, total_bytes)?;
         Ok(SnapshotSink {
-            staged: Staged::create(disk).map_err(failed)?,
+            staged: Staged::create(disk).map_err(write_failed)?,
             total_bytes,
             received_bytes: 0,
             stored_bytes: 0,
@@ -135,7 +136,7 @@ impl SnapshotSink {
     }
 
     fn commit(&self, writes: Writes, durability: Durability) -> Result<(), SnapshotError> {
-        self.staged.disk.commit(writes, durability).map_err(failed)
+        self.staged.disk.commit(writes, durability).map_err(write_failed)
     }
 }
 
@@ -146,18 +147,13 @@ fn check_space(disk: &Disk, bytes: u64) -> Result<(), SnapshotError> {
     let (needed, free) = (bytes.div_ceil(1 << 20), disk.log().free_bytes() >> 20);
     let why = format!("it needs {needed} MiB besides the reserve, and {free} MiB are free");
     let error = io::Error::new(io::ErrorKind::StorageFull, why);
-    Err(SnapshotError::Failed {
-        path: "the store".into(),
-        what: "making room for a snapshot",
-        error,
-    })
+    Err(failed(Path::new("the store"), "making room for a snapshot")(error))
 }
 
 fn refused(why: String) -> SnapshotError {
     SnapshotError::Refused { name: "from the leader".into(), why }
 }
 
-fn failed(error: StoreError) -> SnapshotError {
-    let (path, what) = ("the store".into(), "writing a snapshot");
-    SnapshotError::Failed { path, what, error: io::Error::other(error) }
+fn write_failed(error: StoreError) -> SnapshotError {
+    failed(Path::new("the store"), "writing a snapshot")(io::Error::other(error))
 }

@@ -34,7 +34,7 @@ pub struct History {
 }
 
 /// The changes of one page, without their values.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Found {
     /// The changes, in the order of their events.
     changes: Vec<(Key, Version)>,
@@ -78,12 +78,7 @@ impl Reader {
         let (query, span) = (self.query(), range.span());
         let (start, end) = (Position::start_of(from), Position::after(self.revision()));
         let new_page = || Collector {
-            found: Found {
-                changes: Vec::new(),
-                revisions: from..from.max(end.revision),
-                bytes: 0,
-                was_costly: false,
-            },
+            found: Found { revisions: from..from.max(end.revision), ..Found::default() },
             max_bytes,
             budget_bytes: query.budget_bytes,
         };

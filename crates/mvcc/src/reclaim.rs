@@ -24,6 +24,7 @@ const STEP_KEYS: usize = 8 * CHUNK_KEYS;
 const STEP_BYTES: usize = 256 << 10;
 
 /// One pass of physical compaction, which removes the obsolete rows before `revision`.
+#[derive(Default)]
 pub struct Pass {
     pub revision: i64,
     /// Whether the values of keys deleted at `revision` are left for a later pass to remove.
@@ -56,14 +57,7 @@ impl Pass {
     /// Creates a pass up to `revision`. The changes before `from` must need no further cleanup.
     pub fn new(from: Position, revision: i64, bug: Option<Bug>) -> Self {
         let from = Some(from.min(Position::start_of(revision)));
-        Pass {
-            revision,
-            keeps_values: false,
-            next_change: from,
-            changed: Changed::default(),
-            next_position: from,
-            bug,
-        }
+        Pass { revision, next_change: from, next_position: from, bug, ..Pass::default() }
     }
 
     pub fn is_done(&self) -> bool {

@@ -86,15 +86,8 @@ impl Replica {
         snapshots: Snapshots,
         peers: Arc<dyn Peers>,
     ) -> LocalBoxFuture<'static, Result<Self, StartError>> {
-        Self::start_with(
-            settings,
-            cluster,
-            (state, log),
-            jobs,
-            snapshots,
-            peers,
-            Options::default(),
-        )
+        let options = Options::default();
+        Self::start_with(settings, cluster, (state, log), jobs, snapshots, peers, options)
     }
 
     /// As [`Replica::start`], with options.
@@ -132,22 +125,13 @@ impl Replica {
             let (queues, receivers) = Queues::new();
             let leader_contact = Arc::new(LeaderContact::starting_now());
             let participation = Arc::new(Participation::new(id));
+            let repair =
+                Repair::new(id, options.self_repair, initial, &network, participation.clone());
+            let failover =
+                Failover::new(&settings, priority, &consensus, &network, &log, &leader_contact);
             let replica = Replica(Arc::new(Inner {
-                repair: Repair::new(
-                    id,
-                    options.self_repair,
-                    initial,
-                    &network,
-                    participation.clone(),
-                ),
-                failover: Failover::new(
-                    &settings,
-                    priority,
-                    &consensus,
-                    &network,
-                    &log,
-                    &leader_contact,
-                ),
+                repair,
+                failover,
                 placement: Placement::new(&settings, priority, &consensus, &network, &log),
                 incoming: Incoming::new(state.clone(), snapshots.blocking),
                 settings,

@@ -25,7 +25,7 @@ use crate::script::meter::Abort;
 #[derive(Clone, Debug)]
 pub struct Batch(Arc<Shared>);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Shared {
     requests: Vec<Request>,
     /// Each key state on which the proposer has tried this batch, with the cached evaluation.
@@ -65,13 +65,7 @@ pub struct TooLong;
 impl Batch {
     /// A batch of these requests, in the order of their arrival.
     pub fn new(requests: Vec<Request>) -> Batch {
-        Batch(Arc::new(Shared {
-            requests,
-            trials: Mutex::default(),
-            stored: Mutex::default(),
-            observed: Mutex::default(),
-            found_bytes: 0.into(),
-        }))
+        Batch(Arc::new(Shared { requests, ..Shared::default() }))
     }
 
     /// The batch's requests, in order of arrival.

@@ -156,18 +156,8 @@ impl Draft {
     pub fn new(state: &State) -> Draft {
         let kept_ms = state.ttl_ms.filter(|_| state.value.is_some());
         let expiry = if kept_ms.is_some() { Expiry::Keep } else { Expiry::Never };
-        Draft {
-            value: state.value.clone(),
-            expiry,
-            kept_ms,
-            version: Some(state.version()),
-            writes: 0,
-            deletions: 0,
-            replacements: 0,
-            has_expired: false,
-            origin: None,
-            writer: None,
-        }
+        let (value, version) = (state.value.clone(), Some(state.version()));
+        Draft { value, expiry, kept_ms, version, ..Draft::default() }
     }
 
     pub fn value(&self) -> Option<&Bytes> {

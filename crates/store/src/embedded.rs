@@ -51,9 +51,7 @@ impl EmbeddedStore {
     pub fn open(directory: &Path, identity: AcceptorIdentity) -> Result<Self, OpenError> {
         Self::new(Disk::open(directory)?, directory, identity, rand::random())
     }
-}
 
-impl EmbeddedStore {
     /// Opens the store on a shared disk, and fails if another acceptor owns the data. `directory`
     /// is only used in messages. `drawn` is a random number. It identifies a new store, and tags
     /// this run of the store so that an outdated copy can be detected later.

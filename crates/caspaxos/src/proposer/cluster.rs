@@ -63,7 +63,7 @@ impl Proposer {
     /// Acts on what a reply reveals about the acceptor or the cluster. Returns true if the proposer
     /// adopted a newer fence.
     pub(super) fn learn(&mut self, from: &AcceptorId, reply: &Reply) -> bool {
-        let is_member = matches!(reply, Reply::Fenced(_)) && self.is_member(from);
+        let is_member = matches!(reply, Reply::Fenced(_)) && self.context.configuration.has(from);
         let full = &mut self.context.full;
         match reply {
             Reply::Full if !full.contains(from) => full.push(from.clone()),
@@ -359,10 +359,6 @@ impl Proposer {
         }
     }
 
-    fn is_member(&self, acceptor: &AcceptorId) -> bool {
-        self.context.configuration.acceptors().any(|id| id == acceptor)
-    }
-
     /// Starts announcing an acceptor's store version to the others, and confirming it if necessary.
     fn make_sure_of(&mut self, acceptor: &AcceptorId, claim: StoreClaim, is_confirmed: bool) {
         let is_under_way = self.confirmations.get(acceptor).is_some_and(|known| {
@@ -370,7 +366,7 @@ impl Proposer {
             known.claim.store_version() == claim.store_version()
                 && (is_confirmed || !known.is_confirmed)
         });
-        if self.is_member(acceptor) && !is_under_way {
+        if self.context.configuration.has(acceptor) && !is_under_way {
             let id = acceptor.clone();
             let confirmation = Confirmation::start(id, claim, is_confirmed, &mut self.context);
             self.confirmations.insert(acceptor.clone(), confirmation);

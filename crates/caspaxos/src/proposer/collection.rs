@@ -36,7 +36,7 @@ enum Stage {
     Removing { floor: TombstoneFloor },
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Item {
     /// The modified index of the deletion that is to be forgotten.
     deleted: u64,
@@ -91,16 +91,8 @@ impl Collection {
     ) -> Self {
         let round = context.next_round();
         let item = |(key, deleted)| {
-            let item = Item {
-                deleted,
-                ballot: context.next_ballot(),
-                found: (Ballot::ZERO, context.floor.value()),
-                promised: Vec::new(),
-                accepted: Vec::new(),
-                removed: Vec::new(),
-                answers: 0,
-            };
-            (key, item)
+            let (ballot, found) = (context.next_ballot(), (Ballot::ZERO, context.floor.value()));
+            (key, Item { deleted, ballot, found, ..Item::default() })
         };
         let items = keys.into_iter().map(item).collect();
         let collection = Collection {

@@ -110,7 +110,7 @@ impl Confirmation {
             // The first attempt does not wait for the `Note` replies, which saves a round trip.
             let asked = if self.retries == 0 { &silent } else { &self.noted };
             for id in asked.iter().chain([&self.acceptor]) {
-                self.send(id, Request::Status, context);
+                context.send(id, &self.token, Request::Status);
             }
         }
         self.confirm(context);
@@ -138,11 +138,7 @@ impl Confirmation {
                     self.refuted = Some((from, known));
                     let round = context.next_round();
                     let token = self.recheck.insert(Token { round, ..self.token.clone() });
-                    context.effects.push(context.caller().send(
-                        &self.acceptor,
-                        token,
-                        Request::Status,
-                    ));
+                    context.send(&self.acceptor, token, Request::Status);
                 }
             }
             // The proposer has just sent it the configuration, so a retry can succeed.
@@ -206,9 +202,8 @@ impl Confirmation {
     }
 
     fn is_over(&self, configuration: &Configuration) -> bool {
-        let is_member = configuration.acceptors().any(|id| *id == self.acceptor);
         let has_all = self.others(configuration).iter().all(|id| self.noted.contains(id));
-        !is_member || (self.is_confirmed && has_all)
+        !configuration.has(&self.acceptor) || (self.is_confirmed && has_all)
     }
 
     /// Confirms the acceptor if enough others have recorded its store version. That takes a
@@ -237,7 +232,7 @@ impl Confirmation {
         if self.refuted.is_none() && !self.is_confirmed && is_enough {
             let (store_version, tag) = (self.claim.store_version(), self.tag);
             let confirm = MembershipRequest::Confirm { store_version, tag };
-            self.send(&self.acceptor, Request::Membership(confirm), context);
+            context.send(&self.acceptor, &self.token, Request::Membership(confirm));
         }
     }
 
@@ -245,11 +240,7 @@ impl Confirmation {
     fn note(&self, others: &[AcceptorId], context: &mut Context) {
         let (of, claim) = (self.acceptor.clone(), self.claim.clone());
         let note = Request::Membership(MembershipRequest::Note { of, claim });
-        others.iter().for_each(|id| self.send(id, note.clone(), context));
-    }
-
-    fn send(&self, to: &AcceptorId, request: Request, context: &mut Context) {
-        context.effects.push(context.caller().send(to, &self.token, request));
+        others.iter().for_each(|id| context.send(id, &self.token, note.clone()));
     }
 }
 
@@ -259,8 +250,7 @@ impl Context {
     pub(super) fn mark(&mut self) {
         // A sole acceptor has no peer that could record its generation.
         let is_alone = self.configuration.acceptors().count() == 1;
-        let configuration = &self.configuration;
-        self.full.retain(|id| configuration.acceptors().any(|acceptor| acceptor == id));
+        self.full.retain(|id| self.configuration.has(id));
         let has_written = std::mem::take(&mut self.has_written) && !is_alone;
         if has_written {
             self.publish_counter();

@@ -185,8 +185,11 @@ impl Context {
 
     /// Sends an acceptor a request whose reply no round waits for.
     pub fn tell(&mut self, to: &AcceptorId, request: Request) {
-        let token = Token { key: Key::configuration(), round: 0 };
-        self.effects.push(self.caller().send(to, &token, request));
+        self.send(to, &Token { key: Key::configuration(), round: 0 }, request);
+    }
+
+    pub fn send(&mut self, to: &AcceptorId, token: &Token, request: Request) {
+        self.effects.push(self.caller().send(to, token, request));
     }
 
     pub fn send_to_all(&mut self, request: Request) {

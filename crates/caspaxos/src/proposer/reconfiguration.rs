@@ -410,12 +410,12 @@ impl Reconfiguration {
     }
 
     fn newcomers(&self) -> impl Iterator<Item = &AcceptorId> {
-        self.wanted.acceptors().filter(|id| !self.old.acceptors().any(|old| old == *id))
+        self.wanted.acceptors().filter(|id| !self.old.has(id))
     }
 
     /// The acceptors of both configurations.
     fn remaining(&self) -> impl Iterator<Item = &AcceptorId> {
-        self.wanted.acceptors().filter(|id| self.old.acceptors().any(|old| old == *id))
+        self.wanted.acceptors().filter(|id| self.old.has(id))
     }
 
     /// Reports the result to the operator, at most once.

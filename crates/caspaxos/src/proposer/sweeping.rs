@@ -216,7 +216,7 @@ impl Sweeping {
             for (to, accepted) in &item.read {
                 let remove = RegisterRequest::Remove { accepted: *accepted, floor };
                 let request = Request::Register(token.key.clone(), remove);
-                context.effects.push(context.caller().send(to, token, request));
+                context.send(to, token, request);
             }
             return false;
         }

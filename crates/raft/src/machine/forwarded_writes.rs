@@ -34,6 +34,7 @@ pub struct ForwardedWrites {
     batches: BTreeMap<u64, Batch>,
 }
 
+#[derive(Default)]
 struct Batch {
     term: u64,
     may_be_in_snapshot: bool,
@@ -51,12 +52,7 @@ impl ForwardedWrites {
     pub fn open(&mut self, term: u64, count: usize) -> WriteId {
         let number = self.next_number;
         self.next_number += count.max(1) as u64;
-        let batch = Batch {
-            term,
-            may_be_in_snapshot: false,
-            is_revoked: false,
-            outputs: vec![None; count],
-        };
+        let batch = Batch { term, outputs: vec![None; count], ..Batch::default() };
         self.batches.insert(number, batch);
         WriteId { sender: self.sender, number, term }
     }

@@ -69,7 +69,7 @@ impl Row {
             Row::NextSlot => "the next slot of the ring of absent keys".into(),
             Row::Slot(slot) => format!("slot {slot} of the ring of absent keys"),
         };
-        StoreError::Broken { path: "the state".into(), why: format!("{what} is damaged: {why}") }
+        broken_state(format!("{what} is damaged: {why}"))
     }
 }
 
@@ -132,8 +132,11 @@ pub fn decode_row<T: DeserializeOwned>(row: &[u8], value: &[u8]) -> Result<T, St
 }
 
 fn corrupt(row: &[u8], why: &str) -> StoreError {
-    let why = format!("row \"{}\" is corrupt: {why}", row.escape_ascii());
-    StoreError::Broken { path: "the state".into(), why }
+    broken_state(format!("row \"{}\" is corrupt: {why}", row.escape_ascii()))
+}
+
+pub fn broken_state(why: impl ToString) -> StoreError {
+    StoreError::Broken { path: "the state".into(), why: why.to_string() }
 }
 
 #[cfg(test)]

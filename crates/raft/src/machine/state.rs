@@ -15,7 +15,7 @@ pub use super::applied::{Applied, Members, position};
 use super::catch_up_limits::CatchUpLimits;
 use super::forwarded_writes::ForwardedWrites;
 use super::hashing::{Capture, StateHash};
-use super::rows::{AFTER_RECORDS, decode_row};
+use super::rows::{AFTER_RECORDS, broken_state, decode_row, end_of};
 use super::v3_rows::Viewed;
 use crate::support::clock::Clock;
 use crate::support::watch;
@@ -404,9 +404,7 @@ impl State {
 
     /// Hashes all rows. Replicas with the same records and request tables get the same hash.
     pub fn hash(&self) -> Result<StateHash, StoreError> {
-        let failed =
-            |why: Refusal| StoreError::Broken { path: "the state".into(), why: why.to_string() };
-        self.capture().map_err(failed)?.hash(&|| true, |_| ())
+        self.capture().map_err(broken_state)?.hash(&|| true, |_| ())
     }
 
     pub(crate) fn capture(&self) -> Result<Capture, Refusal> {
@@ -448,7 +446,7 @@ pub fn records<'a>(
     // No byte of a key is 0xff.
     let to = match prefix {
         "" => AFTER_RECORDS.to_vec(),
-        prefix => [prefix.as_bytes(), b"\xff"].concat(),
+        prefix => end_of(prefix.as_bytes()),
     };
     let rows = Pairs::new(view, Space::State(state_number), prefix.into(), Some(to));
     rows.map(|row| row.and_then(|(key, value)| to_record(&key, &value)))
@@ -457,10 +455,8 @@ pub fn records<'a>(
 /// Decodes the row of a record.
 pub fn to_record(key: &[u8], value: &[u8]) -> Result<(Key, Record), StoreError> {
     let shown = String::from_utf8_lossy(key);
-    let damaged = |why: &str| {
-        let why = format!("the record of key {shown:?} is damaged: {why}");
-        StoreError::Broken { path: "the state".into(), why }
-    };
+    let damaged =
+        |why: &str| broken_state(format!("the record of key {shown:?} is damaged: {why}"));
     let key = Key::try_from(&*shown).map_err(|why| damaged(&why.to_string()))?;
     let record = decode(value).map_err(|why| damaged(&why))?;
     Ok((key, record))

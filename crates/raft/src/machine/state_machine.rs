@@ -37,12 +37,12 @@ impl RaftStateMachine<Types> for StateMachine {
     type SnapshotData = SnapshotRows;
     type SnapshotBuilder = SnapshotBuilder;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         let Summary { applied, members, .. } = self.state.summary();
         Ok((applied.last, members.membership.clone()))
     }
 
-    async fn apply<S>(&mut self, mut entries: S) -> Result<(), io::Error>
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
     where
         S: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
     {
@@ -72,7 +72,7 @@ impl RaftStateMachine<Types> for StateMachine {
         &mut self,
         meta: &SnapshotMeta,
         snapshot: SnapshotRows,
-    ) -> Result<(), io::Error> {
+    ) -> io::Result<()> {
         let (meta, file) = match snapshot {
             SnapshotRows::File(file) => (meta.clone(), file),
             SnapshotRows::State(builder) => builder.file(meta.last_log_id).await?,
@@ -84,7 +84,7 @@ impl RaftStateMachine<Types> for StateMachine {
 
     async fn get_current_snapshot(
         &mut self,
-    ) -> Result<Option<SnapshotOf<Types, SnapshotRows>>, io::Error> {
+    ) -> io::Result<Option<SnapshotOf<Types, SnapshotRows>>> {
         let Some(meta) = self.snapshots.newest() else { return Ok(None) };
         let snapshot = SnapshotRows::State(self.get_snapshot_builder().await);
         Ok(Some(Snapshot { meta, snapshot }))
@@ -132,7 +132,7 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
 
     /// Writes nothing. Writes become durable in order, so the applied state is durable before the
     /// entries that it covers are purged.
-    async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, SnapshotRows>, io::Error> {
+    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, SnapshotRows>> {
         let meta = self.state.summary().snapshot_meta();
         self.snapshots.note(meta.clone());
         Ok(Snapshot { meta, snapshot: SnapshotRows::State(self.clone()) })

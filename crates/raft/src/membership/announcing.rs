@@ -201,11 +201,8 @@ impl Replica {
                             continue;
                         }
                         let (known, own) = (of_this.count, self.generation().count);
-                        self.repair.handle(Event::Stale(Cause::OlderCopy {
-                            witness: id,
-                            known,
-                            own,
-                        }));
+                        let cause = Cause::OlderCopy { witness: id, known, own };
+                        self.repair.handle(Event::Stale(cause));
                         return None;
                     }
                     learned.extend(known.into_iter().filter(|(id, _)| *id != me));

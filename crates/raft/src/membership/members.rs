@@ -259,11 +259,8 @@ impl Replica {
             Some(url) => *id == self.settings.id || self.responds_at(*id, &url).await,
             None => false,
         };
-        futures::future::join_all(ids.iter().map(responds))
-            .await
-            .into_iter()
-            .filter(|it| *it)
-            .count()
+        let responses = futures::future::join_all(ids.iter().map(responds)).await;
+        responses.into_iter().filter(|it| *it).count()
     }
 
     /// Changes a member's address. The other voters must form a quorum until it has moved. Unless

@@ -9,7 +9,7 @@
 
 use std::sync::Once;
 
-use futures::future::LocalBoxFuture;
+use futures::future::{LocalBoxFuture, TryFutureExt};
 use tokio::time::{Instant, timeout_at};
 
 use super::serve::{to_answer, unexpected};
@@ -83,14 +83,8 @@ impl Replica {
         change: MemberChange,
         deadline: Instant,
     ) -> LocalBoxFuture<'_, Result<Changed, ChangeError>> {
-        Box::pin(async move {
-            self.wait_until_confirmed(deadline).await?;
-            let call = |timeout_ms| Call::Change { change: change.clone(), timeout_ms };
-            match self.at_leader(deadline, Lane::Members, call).await? {
-                Reply::Changed(result) => result,
-                other => Err(unexpected(&other).into()),
-            }
-        })
+        let call = move |timeout_ms| Call::Change { change: change.clone(), timeout_ms };
+        Box::pin(self.change_at_leader(call, deadline))
     }
 
     /// Like [`Replica::change`], but can also add a voter or a permanent learner, or promote one.
@@ -100,15 +94,9 @@ impl Replica {
         request: MemberRequest,
         deadline: Instant,
     ) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
-        Box::pin(async move {
-            self.wait_until_confirmed(deadline).await?;
-            let command = Command::Members(request);
-            let call = |timeout_ms| Call::Execute { command: command.clone(), timeout_ms };
-            match self.at_leader(deadline, Lane::Members, call).await? {
-                Reply::Changed(result) => result.map(drop),
-                other => Err(unexpected(&other).into()),
-            }
-        })
+        let command = Command::Members(request);
+        let call = move |timeout_ms| Call::Execute { command: command.clone(), timeout_ms };
+        Box::pin(self.change_at_leader(call, deadline).map_ok(drop))
     }
 
     /// Raises the cluster's feature level, v2 index floor or restore mark. The caller has checked
@@ -118,14 +106,20 @@ impl Replica {
         raise: Raise,
         deadline: Instant,
     ) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
-        Box::pin(async move {
-            self.wait_until_confirmed(deadline).await?;
-            let call = |timeout_ms| Call::Raise { raise, timeout_ms };
-            match self.at_leader(deadline, Lane::Members, call).await? {
-                Reply::Changed(result) => result.map(drop),
-                other => Err(unexpected(&other).into()),
-            }
-        })
+        let call = move |timeout_ms| Call::Raise { raise, timeout_ms };
+        Box::pin(self.change_at_leader(call, deadline).map_ok(drop))
+    }
+
+    async fn change_at_leader(
+        &self,
+        call: impl Fn(u32) -> Call,
+        deadline: Instant,
+    ) -> Result<Changed, ChangeError> {
+        self.wait_until_confirmed(deadline).await?;
+        match self.at_leader(deadline, Lane::Members, call).await? {
+            Reply::Changed(result) => result,
+            other => Err(unexpected(&other).into()),
+        }
     }
 
     /// Whether this replica is a member and has been up to date once since it started. Until then

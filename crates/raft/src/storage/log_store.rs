@@ -84,7 +84,7 @@ impl RaftLogReader<Types> for LogStore {
     async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: R,
-    ) -> Result<Vec<Entry>, io::Error> {
+    ) -> io::Result<Vec<Entry>> {
         let mut rest = bounds(&range);
         let mut all = Vec::new();
         loop {
@@ -95,16 +95,12 @@ impl RaftLogReader<Types> for LogStore {
         }
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
         Ok(lock(&self.log).vote)
     }
 
     /// One message's worth of entries.
-    async fn limited_get_log_entries(
-        &mut self,
-        start: u64,
-        end: u64,
-    ) -> Result<Vec<Entry>, io::Error> {
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let mut entries = self.read(start..end).await?;
         // If the first entry has been purged, a message with the rest would have a gap.
         if entries.first().is_some_and(|first| first.index() != start) {
@@ -135,7 +131,7 @@ impl RaftLogReader<Types> for LogStore {
 impl RaftLogStorage<Types> for LogStore {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> Result<LogState<Types>, io::Error> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
         let log = lock(&self.log);
         Ok(LogState { last_purged_log_id: log.purged, last_log_id: log.last })
     }
@@ -144,11 +140,11 @@ impl RaftLogStorage<Types> for LogStore {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.jobs.run(|done| Job::SaveVote(*vote, done)).await
     }
 
-    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> Result<(), io::Error>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -171,7 +167,7 @@ impl RaftLogStorage<Types> for LogStore {
         Ok(())
     }
 
-    async fn truncate_after(&mut self, after: Option<LogId>) -> Result<(), io::Error> {
+    async fn truncate_after(&mut self, after: Option<LogId>) -> io::Result<()> {
         {
             let mut log = lock(&self.log);
             let from = after.map_or(0, |id| id.index + 1);
@@ -182,7 +178,7 @@ impl RaftLogStorage<Types> for LogStore {
         self.jobs.run(|done| Job::Truncate(after, done)).await
     }
 
-    async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
+    async fn purge(&mut self, upto: LogId) -> io::Result<()> {
         {
             let mut log = lock(&self.log);
             log.tail.purge(upto.index);

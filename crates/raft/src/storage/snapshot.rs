@@ -19,7 +19,7 @@ use super::log::CHUNK_BYTES;
 use crate::format;
 use crate::machine::state::{Members, Summary, rows};
 use crate::message::SnapshotChunk;
-use crate::types::{LogId, SnapshotMeta};
+use crate::types::{LogId, SnapshotMeta, position_of};
 use disk::{
     DiskView, Received, SnapshotError, SnapshotFile, SnapshotLock, SnapshotReceiver,
     SnapshotWriter, check_space, decode, encode_at, encoded_level, prepare_snapshots,
@@ -252,8 +252,7 @@ fn is_snapshot(path: &Path) -> bool {
 
 /// The file name of a snapshot. Names sort in log order.
 fn name(meta: &SnapshotMeta) -> String {
-    let (term, index) =
-        meta.last_log_id.map_or((0, 0), |id| (**id.committed_leader_id(), id.index));
+    let (term, index) = meta.last_log_id.map_or((0, 0), position_of);
     format!("{term:016x}-{index:016x}.{EXTENSION}")
 }
 

@@ -75,28 +75,7 @@ pub fn parse(answer: RedisValue) -> Result<ScriptReply, String> {
         "not_empty" => Reply::NotEmpty,
         "removed" => Reply::Removed { is_gone: fields.text()? == "gone" },
         "wiped" => Reply::Wiped,
-        "status" => {
-            let fence = fields.fence()?;
-            let cluster = match fields.text()?.as_str() {
-                "" => None,
-                id => Some(id.parse().map_err(|bad: BadClusterId| bad.to_string())?),
-            };
-            let nonce = Nonce(fields.digits()?);
-            let claim = fields.claim()?;
-            let is_confirmed = fields.text()? == "yes";
-            let known = fields.known()?;
-            let (registers, dead) = (fields.integer()?, fields.integer()?);
-            Reply::Status(AcceptorStatus {
-                fence,
-                cluster,
-                nonce,
-                claim,
-                is_confirmed,
-                known,
-                registers,
-                dead,
-            })
-        }
+        "status" => Reply::Status(fields.status()?),
         kind => return Err(format!("a Lua script returned the unknown reply {kind:?}")),
     };
     Ok(ScriptReply { reply, is_alarm })
@@ -112,6 +91,22 @@ pub fn is_wiping(answer: &RedisValue) -> bool {
 struct Fields(std::vec::IntoIter<RedisValue>);
 
 impl Fields {
+    fn status(&mut self) -> Result<AcceptorStatus, String> {
+        Ok(AcceptorStatus {
+            fence: self.fence()?,
+            cluster: match self.text()?.as_str() {
+                "" => None,
+                id => Some(id.parse().map_err(|bad: BadClusterId| bad.to_string())?),
+            },
+            nonce: Nonce(self.digits()?),
+            claim: self.claim()?,
+            is_confirmed: self.text()? == "yes",
+            known: self.known()?,
+            registers: self.integer()?,
+            dead: self.integer()?,
+        })
+    }
+
     /// Takes the next field. `None` stands for Lua's `false`, which means that a field is missing.
     fn bytes(&mut self) -> Result<Option<Vec<u8>>, String> {
         match self.0.next() {

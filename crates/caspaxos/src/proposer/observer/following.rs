@@ -167,7 +167,7 @@ impl Following {
         let mut send = |request, scan| {
             let (round, deadline) = (context.next_round(), now + self.settings.timeout);
             let token = Token { key: Key::configuration(), round };
-            context.effects.push(context.caller().send(&follower.acceptor, &token, request));
+            context.send(&follower.acceptor, &token, request);
             self.calls.insert(round, Call { follower: at, scan, deadline });
             round
         };

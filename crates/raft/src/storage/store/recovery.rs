@@ -72,10 +72,8 @@ impl Store {
         for (index, payload) in
             (index..).zip([Payload::Membership(alone)].into_iter().chain(raises).chain(skip))
         {
-            self.put_entry(
-                &mut writes,
-                &Entry { log_id: LogId::new_term_index(term, index), payload },
-            )?;
+            let log_id = LogId::new_term_index(term, index);
+            self.put_entry(&mut writes, &Entry { log_id, payload })?;
         }
         put_fact(&mut writes, fact::CLUSTER, &Belonging { cluster, founders: BTreeMap::new() });
         writes.remove(disk::Space::Meta, fact::DOUBT);
