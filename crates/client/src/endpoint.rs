@@ -1,6 +1,5 @@
 //! The name and URL of a node.
 
-use std::fmt;
 use std::str::FromStr;
 
 use awc::http::Uri;
@@ -10,7 +9,8 @@ use super::security::usual_scheme;
 
 /// A node as its clients see it: a display name, and a base URL (`http://HOST:PORT` or
 /// `https://HOST:PORT`, without a path).
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[display("{name}={url}")]
 pub struct Endpoint {
     name: String,
     url: String,
@@ -87,12 +87,6 @@ impl FromStr for Endpoint {
         }
         let (_, authority) = parse_address(text)?;
         Endpoint::new(authority.as_str(), text)
-    }
-}
-
-impl fmt::Display for Endpoint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}={}", self.name, self.url)
     }
 }
 

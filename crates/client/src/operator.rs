@@ -81,10 +81,7 @@ impl Operator {
     /// The cluster ID of a gryadka or etcd node; `None` if it has none yet.
     pub async fn cluster_id(&self, timeout: Duration) -> Result<Option<String>, OperatorError> {
         let id = cluster::probe(&self.client, &self.url, self.authorization.as_deref(), timeout);
-        let id = id.await.map_err(|kind| OperatorError::Silent {
-            url: self.url.clone(),
-            why: kind.to_string(),
-        })?;
+        let id = id.await.map_err(|kind| self.silent(kind))?;
         self.check_cluster(id.as_deref())?;
         Ok(id)
     }
@@ -128,18 +125,12 @@ impl Operator {
     pub async fn etcd_index(&self, timeout: Duration) -> Result<Option<u64>, OperatorError> {
         let sent =
             self.request(Method::GET, "/v2/keys/_absent?quorum=true").timeout(timeout).send().await;
-        let silent = |kind: ErrorKind| OperatorError::Silent {
-            url: self.url.clone(),
-            why: kind.to_string(),
-        };
-        let response = sent.map_err(|error| silent(error.into()))?;
+        let response = sent.map_err(|error| self.silent(ErrorKind::from(error)))?;
         if response.status().is_server_error() {
             return Err(self.refused(response.status().as_u16(), b"the index could not be read"));
         }
-        Ok(response
-            .headers()
-            .get("x-etcd-index")
-            .and_then(|index| index.to_str().ok()?.parse().ok()))
+        let index = response.headers().get("x-etcd-index");
+        Ok(index.and_then(|index| index.to_str().ok()?.parse().ok()))
     }
 
     /// The node's time, rounded down to a second, or `None` if it sends no `Date` header.
@@ -208,11 +199,10 @@ impl Operator {
         timeout: Duration,
         mut take: impl FnMut(&[u8]) -> std::io::Result<()>,
     ) -> Result<(), OperatorError> {
-        let silent = |why: String| OperatorError::Silent { url: self.url.clone(), why };
-        let late = |_| silent(format!("no data received for {timeout:?}"));
+        let late = |_| self.silent(format!("no data received for {timeout:?}"));
         let sent = self.request(Method::GET, path).send();
         let sent = tokio::time::timeout(timeout, sent).await.map_err(late)?;
-        let mut response = sent.map_err(|error| silent(ErrorKind::from(error).to_string()))?;
+        let mut response = sent.map_err(|error| self.silent(ErrorKind::from(error)))?;
         if !response.status().is_success() {
             let body = response.body().limit(MAX_BYTES).await.unwrap_or_default();
             return Err(self.refused(response.status().as_u16(), &body));
@@ -220,8 +210,10 @@ impl Operator {
         while let Some(chunk) =
             tokio::time::timeout(timeout, response.next()).await.map_err(late)?
         {
-            let chunk = chunk.map_err(|error| silent(format!("download interrupted: {error}")))?;
-            take(&chunk).map_err(|error| silent(format!("cannot save the download: {error}")))?;
+            let chunk =
+                chunk.map_err(|error| self.silent(format!("download interrupted: {error}")))?;
+            take(&chunk)
+                .map_err(|error| self.silent(format!("cannot save the download: {error}")))?;
         }
         Ok(())
     }
@@ -231,26 +223,27 @@ impl Operator {
         sent: awc::SendClientRequest,
         timeout: Duration,
     ) -> Result<Value, OperatorError> {
-        let silent = |why: String| OperatorError::Silent { url: self.url.clone(), why };
         let answer = async {
-            let sent = sent.await.map_err(ErrorKind::from);
-            let mut response = sent.map_err(|kind| silent(kind.to_string()))?;
+            let mut response = sent.await.map_err(|error| self.silent(ErrorKind::from(error)))?;
             self.check_cluster(cluster::id_in(response.headers()))?;
             let body = response.body().limit(MAX_BYTES).await;
-            Ok((response.status(), body.map_err(|error| silent(error.to_string()))?))
+            Ok((response.status(), body.map_err(|error| self.silent(error))?))
         };
-        let (status, body) = match unless_stalled(timeout, answer).await {
-            Some(answer) => answer?,
-            None => return Err(silent(format!("no response within {timeout:?}"))),
-        };
+        let late = || self.silent(format!("no response within {timeout:?}"));
+        let (status, body) = unless_stalled(timeout, answer).await.ok_or_else(late)??;
         if body.is_empty() && status.is_success() {
             return Ok(Value::Null);
         }
         let parsed: Result<Value, _> = serde_json::from_slice(&body);
         if status.is_success() {
-            return parsed.map_err(|error| silent(format!("invalid response: {error}")));
+            return parsed.map_err(|error| self.silent(format!("invalid response: {error}")));
         }
         Err(self.refused(status.as_u16(), &body))
+    }
+
+    #[doc(hidden)]
+    pub fn silent(&self, why: impl ToString) -> OperatorError {
+        OperatorError::Silent { url: self.url.clone(), why: why.to_string() }
     }
 
     fn refused(&self, status: u16, body: &[u8]) -> OperatorError {

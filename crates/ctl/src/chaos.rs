@@ -86,10 +86,7 @@ impl ChaosControl {
     async fn matrix_of(admin: &Operator) -> Result<Option<ConnectionMatrix>, OperatorError> {
         let shown = admin.get("/chaos", Self::TIMEOUT).await?;
         let matrix = serde_json::from_value(shown["matrix"].clone());
-        matrix.map_err(|error| OperatorError::Silent {
-            url: admin.url().to_owned(),
-            why: format!("unexpected response to GET /chaos: {error}"),
-        })
+        matrix.map_err(|error| admin.silent(format!("unexpected response to GET /chaos: {error}")))
     }
 
     /// The newest matrix that any node has.
@@ -212,11 +209,12 @@ impl ChaosControl {
         };
         let groups: Vec<Vec<usize>> = groups.split('/').map(names).collect::<Result<_, _>>()?;
         for (place, node) in self.nodes.iter().enumerate() {
-            match groups.iter().flatten().filter(|each| **each == place).count() {
-                1 => {}
-                0 => return Err(arguments(format!("{} is in no group", node.name))),
-                _ => return Err(arguments(format!("{} is in two groups", node.name))),
-            }
+            let groups = match groups.iter().flatten().filter(|each| **each == place).count() {
+                1 => continue,
+                0 => "no group",
+                _ => "two groups",
+            };
+            return Err(ControlError::Arguments(format!("{} is in {groups}", node.name)));
         }
         self.change(|matrix| matrix.partition(&groups)).await
     }
@@ -244,14 +242,10 @@ impl ChaosControl {
     pub async fn get(&self, node: Option<&str>, is_delay: bool) -> Done {
         let matrix = match node {
             None => self.newest().await?,
-            Some(node) => match Self::matrix_of(&self.admins[self.place(node)?])
-                .await
-                .map_err(explain)
-                .map_err(refused)?
-            {
-                Some(matrix) => matrix,
-                None => self.healthy(0)?,
-            },
+            Some(node) => {
+                let shown = Self::matrix_of(&self.admins[self.place(node)?]).await;
+                shown.map_err(explain).map_err(refused)?.map_or_else(|| self.healthy(0), Ok)?
+            }
         };
         let text = if is_delay { matrix.delay.to_string() } else { matrix.drop.to_string() };
         Ok(text.trim_end().to_owned())
@@ -297,9 +291,5 @@ fn refused(error: OperatorError) -> ControlError {
 }
 
 fn bad(error: BadMatrix) -> ControlError {
-    arguments(error.to_string())
-}
-
-fn arguments(why: String) -> ControlError {
-    ControlError::Arguments(why)
+    ControlError::Arguments(error.to_string())
 }

@@ -147,9 +147,8 @@ fn table(merged: &Value, most: usize) -> Vec<String> {
             ["user", "address"].map(|field| client[field].as_str().unwrap_or("-").to_owned());
         let figures = FIGURES.map(|(name, _)| format!("{:.0}", figure(client, name).ceil()));
         let prefixes = client["prefixes"].as_array().into_iter().flatten().flat_map(Value::as_str);
-        table.push(
-            names.into_iter().chain(figures).chain([Vec::from_iter(prefixes).join(" ")]).collect(),
-        );
+        let prefixes = Vec::from_iter(prefixes).join(" ");
+        table.push(names.into_iter().chain(figures).chain([prefixes]).collect());
     }
     let more = clients.len().saturating_sub(most) as u64 + merged["omitted"].as_u64().unwrap_or(0);
     let mut lines = aligned(&table);

@@ -1,5 +1,6 @@
 //! Shows every proposer's configuration and every acceptor's status.
 
+use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use futures::future::join_all;
@@ -66,13 +67,11 @@ impl AcceptorControl {
         let Some((index, newest)) = survey.up().max_by_key(|(_, lists)| lists.epoch) else {
             return Vec::new();
         };
-        let mut ids: Vec<AcceptorId> = self.layout.acceptors().map(|(id, _)| id.clone()).collect();
+        let declared = self.layout.acceptors().map(|(id, _)| id);
         let members = newest.prepare.acceptors.iter().chain(&newest.accept.acceptors);
-        ids.extend(members.cloned());
-        ids.sort_unstable();
-        ids.dedup();
+        let ids: BTreeSet<&AcceptorId> = declared.chain(members).collect();
         let admin = &self.proposers()[index].admin;
-        let each = ids.iter().map(async |id| {
+        let each = ids.into_iter().map(async |id| {
             let place = self.layout.describe(id);
             let path = "/acceptors/status";
             let answer = admin.post(path, &place, Self::STATUS_TIMEOUT).await;

@@ -299,17 +299,13 @@ fn done(key: &str, written: Written) -> Result<KeyNode, KeyError> {
 }
 
 /// Why one attempt failed.
+#[derive(derive_more::From)]
 enum Trial {
     /// Nothing was changed, and a retry may succeed.
     Again(String),
     /// The error is final.
+    #[from]
     Over(KeyError),
-}
-
-impl From<KeyError> for Trial {
-    fn from(error: KeyError) -> Self {
-        Trial::Over(error)
-    }
 }
 
 impl From<ClientError> for Trial {

@@ -58,15 +58,16 @@ impl Layout {
     /// Looks up an acceptor by name. Returns its ID and its description for the admin API.
     pub fn acceptor(&self, name: &str) -> Result<(AcceptorId, Value), ControlError> {
         let id = AcceptorId::from(name);
-        match self.acceptors.get(&id) {
-            Some(place) => Ok((id, place.clone())),
-            None => Err(ControlError::Arguments(format!(
-                "{}: acceptors: there is no {name:?}; there are {}; add it, with its node or its \
-                 Redis server",
-                self.file.display(),
-                self.names()
-            ))),
+        if let Some(place) = self.acceptors.get(&id) {
+            return Ok((id, place.clone()));
         }
+        let names: Vec<String> = self.acceptors.keys().map(ToString::to_string).collect();
+        Err(ControlError::Arguments(format!(
+            "{}: acceptors: there is no {name:?}; there are {}; add it, with its node or its \
+             Redis server",
+            self.file.display(),
+            names.join(", ")
+        )))
     }
 
     /// Describes an acceptor for the admin API, with its address if the cluster file has one.
@@ -89,11 +90,6 @@ impl Layout {
                 known.join(", ")
             ))
         })
-    }
-
-    fn names(&self) -> String {
-        let names: Vec<String> = self.acceptors.keys().map(ToString::to_string).collect();
-        names.join(", ")
     }
 }
 

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};
 use std::sync::{LazyLock, OnceLock};
 
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use log::Level;
 
 use crate::journal::{is_journal, with_priority};
@@ -81,6 +82,19 @@ fn write_error_line(level: Level, line: &str) {
         line.into()
     };
     let _ = writeln!(io::stderr(), "{line}");
+}
+
+pub(super) fn spinner(template: &'static str) -> ProgressBar {
+    styled(ProgressBar::new_spinner(), template)
+}
+
+pub(super) fn key_bar(keys: u64) -> ProgressBar {
+    styled(ProgressBar::new(keys), "{bar:30} {pos}/{len} keys, {eta} left")
+}
+
+fn styled(bar: ProgressBar, template: &'static str) -> ProgressBar {
+    let style = ProgressStyle::with_template(template).expect("a constant");
+    bar.with_style(style).with_finish(ProgressFinish::AndClear)
 }
 
 /// Keeps a key or table cell on one line, without control characters.

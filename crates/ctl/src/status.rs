@@ -40,17 +40,9 @@ pub async fn show_status(
     watch: Option<Duration>,
     format: Format,
 ) -> Result<(), ControlError> {
-    show_status_of(
-        &Cluster::load(file)?,
-        StatusOptions {
-            within,
-            watch,
-            format,
-            has_summary: true,
-            timeout: Timeouts::default().dial,
-        },
-    )
-    .await
+    let timeout = Timeouts::default().dial;
+    let options = StatusOptions { within, watch, format, has_summary: true, timeout };
+    show_status_of(&Cluster::load(file)?, options).await
 }
 
 /// The arguments of [`show_status`].

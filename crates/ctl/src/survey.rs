@@ -71,10 +71,8 @@ impl Survey {
             }
             proposer.cluster_id(TIMEOUT).await?;
             let answer = proposer.get("/configuration", TIMEOUT).await?;
-            let lists = parse(&answer).ok_or_else(|| OperatorError::Silent {
-                url: proposer.url().to_owned(),
-                why: "unexpected response to GET /configuration; is this a CASPaxos node?".into(),
-            })?;
+            let why = "unexpected response to GET /configuration; is this a CASPaxos node?";
+            let lists = parse(&answer).ok_or_else(|| proposer.silent(why))?;
             Ok((lists, answer))
         });
         Survey { answers: answers.await }

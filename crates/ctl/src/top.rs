@@ -85,10 +85,8 @@ async fn show(
             }
         }));
         let mut lines = aligned(&table);
-        lines
-            .extend(now.iter().filter_map(|(node, data)| {
-                data.as_ref().err().map(|why| format!("{node}: {why}"))
-            }));
+        let failures = now.iter().filter_map(|(node, data)| Some((node, data.as_ref().err()?)));
+        lines.extend(failures.map(|(node, why)| format!("{node}: {why}")));
         redraw(&lines);
         (before, since) = (now, at);
         left -= 1;

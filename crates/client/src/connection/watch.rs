@@ -16,8 +16,9 @@ use crate::{ClientError, Entry, ErrorKind, Retries};
 const HISTORY_CLEARED: u16 = 401;
 
 /// What happened to a key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 #[non_exhaustive]
+#[display(rename_all = "lowercase")]
 pub enum ChangeKind {
     /// The key was created or updated.
     Set,
@@ -25,16 +26,6 @@ pub enum ChangeKind {
     Delete,
     /// Its TTL, or its directory's, ran out.
     Expire,
-}
-
-impl fmt::Display for ChangeKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            ChangeKind::Set => "set",
-            ChangeKind::Delete => "delete",
-            ChangeKind::Expire => "expire",
-        })
-    }
 }
 
 /// A change of one key.

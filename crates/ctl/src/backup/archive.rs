@@ -159,12 +159,8 @@ impl Archive {
             let part = parts.find(|part| part.last() >= revision);
             let change =
                 part.iter().flat_map(|it| &it.changes).find(|it| it.mod_revision == revision);
-            preview::show(
-                choice.revision,
-                revision,
-                part.as_ref().map(|it| Time(it.time_of(revision))),
-                change,
-            );
+            let time = part.as_ref().map(|it| Time(it.time_of(revision)));
+            preview::show(choice.revision, revision, time, change);
         }
     }
 

@@ -113,9 +113,8 @@ fn to_save(event: Event) -> KeyValue {
 /// Prints the files that earlier runs have saved, for a resumed restore.
 pub async fn announce_earlier(target: &ClusterHandle, digest: u64) {
     if let Some(cluster_id) = target.id().await {
-        saved_keys::list(&name(&cluster_id, digest))
-            .values()
-            .for_each(|path| announce(target, path));
+        let files = saved_keys::list(&name(&cluster_id, digest));
+        files.values().for_each(|path| announce(target, path));
     }
 }
 

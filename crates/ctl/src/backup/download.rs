@@ -4,12 +4,11 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-
 use super::output::Unfinished;
 use super::writes::TIMEOUT;
 use crate::ControlError;
 use crate::handle::{ClusterHandle, Node};
+use crate::output::spinner;
 use client::{Operator, OperatorError};
 
 /// The backup route on client and admin listeners.
@@ -56,7 +55,7 @@ async fn save(node: &Operator, path: &Path) -> Result<Result<u64, OperatorError>
     }
     // A truncated response may look complete, so the file is verified.
     let saved = backup.finish_in_background().await;
-    Ok(saved.map_err(|it| OperatorError::Silent { url: node.url().into(), why: it.to_string() }))
+    Ok(saved.map_err(|it| node.silent(it)))
 }
 
 /// Swaps the two error layers, so that only a node's error causes failover to the next node.
@@ -77,9 +76,7 @@ pub async fn download(
     route: &str,
     backup: &mut Unfinished,
 ) -> Result<Result<(), OperatorError>, ControlError> {
-    let style = ProgressStyle::with_template("{spinner} {bytes} {elapsed}").expect("a constant");
-    let progress =
-        ProgressBar::new_spinner().with_style(style).with_finish(ProgressFinish::AndClear);
+    let progress = spinner("{spinner} {bytes} {elapsed}");
     let mut written = Ok(());
     let take = |bytes: &[u8]| {
         progress.inc(bytes.len() as u64);

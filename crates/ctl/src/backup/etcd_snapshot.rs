@@ -72,8 +72,6 @@ pub async fn save(client: &Client, cluster_id: u64, path: &Path) -> Result<(), C
         backup.rewind()?;
         io::copy(&mut backup, &mut output).and_then(|_| output.sync_all())
     };
-    tokio::task::spawn_blocking(convert)
-        .await
-        .expect("converting does not panic")
-        .map_err(unwritten(path))
+    let converted = tokio::task::spawn_blocking(convert).await.expect("converting does not panic");
+    converted.map_err(unwritten(path))
 }

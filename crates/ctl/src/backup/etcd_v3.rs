@@ -167,16 +167,8 @@ impl EtcdSource {
             self.export(keys, &mut |lines| file.write_all(lines).map_err(&unwritten)).await?;
         let (name, file) = (self.name.as_str().into(), file.finish().map_err(&unwritten)?);
         let input = Input { name, file, are_lines: false };
-        let (revision, count) = (
-            copied.revision,
-            restore_input(
-                input,
-                target,
-                RestoreOptions::new(merge, Some(bump)),
-                Ceiling::default(),
-            )
-            .await?,
-        );
+        let (revision, options) = (copied.revision, RestoreOptions::new(merge, Some(bump)));
+        let count = restore_input(input, target, options, Ceiling::default()).await?;
         self.check_unchanged(copied).await.map(|()| count).map_err(|why| {
             ControlError::Refused(format!(
                 "the keys were imported as of revision {revision}, but {why}; do not switch \
@@ -194,10 +186,9 @@ impl EtcdSource {
         while let Some(request) = pager.request(revision) {
             let page = self.call(request).await?;
             pager.advance(&page);
-            page.kvs
-                .into_iter()
-                .try_for_each(|pair| sorter.push(pair))
-                .map_err(unwritten(&directory))?;
+            for pair in page.kvs {
+                sorter.push(pair).map_err(unwritten(&directory))?;
+            }
         }
         Ok(Keys { cluster_id, revision, sorter })
     }
@@ -237,17 +228,13 @@ impl EtcdSource {
             part.push(pair);
             if part.len() >= PART_KEYS || bytes >= PART_BYTES || keys.peek().is_none() {
                 bytes = 0;
-                write(
-                    &writer
-                        .entries(self.with_leases(std::mem::take(&mut part), &mut leases).await?),
-                )?;
+                let entries = self.with_leases(std::mem::take(&mut part), &mut leases).await?;
+                write(&writer.entries(entries))?;
             }
         }
         let all = self.call(LeaseLeasesRequest {}).await?.leases;
-        write(
-            &writer
-                .entries(self.new_leases(all.iter().map(|it| it.id).collect(), &mut leases).await?),
-        )?;
+        let entries = self.new_leases(all.iter().map(|it| it.id).collect(), &mut leases).await?;
+        write(&writer.entries(entries))?;
         write(&writer.end(None))?;
         Ok(Copied { revision, leases })
     }
@@ -257,10 +244,8 @@ impl EtcdSource {
         let check = async {
             let all = self.client.call(LeaseLeasesRequest {}).await?.leases;
             let has_new_lease = all.iter().any(|it| !leases.contains_key(&it.id));
-            Ok::<_, Status>(
-                has_new_lease
-                    || Keys { revision, ..Keys::default() }.catch_up(&self.client).await?,
-            )
+            let mut keys = Keys { revision, ..Keys::default() };
+            Ok::<_, Status>(has_new_lease || keys.catch_up(&self.client).await?)
         };
         match check.await {
             Ok(false) => Ok(()),
@@ -293,12 +278,10 @@ impl EtcdSource {
 
     async fn new_leases(
         &self,
-        mut ids: Vec<i64>,
+        mut ids: BTreeSet<i64>,
         leases: &mut Leases,
     ) -> Result<Vec<Entry>, ControlError> {
         ids.retain(|id| *id != 0 && !leases.contains_key(id));
-        ids.sort_unstable();
-        ids.dedup();
         let read = async |id| (id, self.call(LeaseTimeToLiveRequest { id, keys: false }).await);
         let mut responses = stream::iter(ids).map(read).buffered(CONCURRENT_LEASE_READS);
         let mut entries = Vec::new();

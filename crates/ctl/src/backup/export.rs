@@ -86,10 +86,7 @@ async fn download(
         (_, Some(it)) if it.size_bytes == size_bytes && matches!(verify_hash(&saved), Ok(true)) => {
             Ok(it)
         }
-        _ => Err(OperatorError::Silent {
-            url: url.into(),
-            why: "the snapshot is incomplete; nothing was saved".into(),
-        }),
+        _ => Err(node.silent("the snapshot is incomplete; nothing was saved")),
     })
 }
 

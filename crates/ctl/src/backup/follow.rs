@@ -198,12 +198,8 @@ impl Follower<'_> {
         let source =
             Source { url: nodes.url(), etcd: is_etcd.then(|| client.with_timeout(TIMEOUT)) };
         let fulls = self.take_fulls(&recording, &source);
-        let Err(stop) = try_join3(
-            recording.record(self.health.complete(self.clock.now())),
-            recording.check(self.health),
-            fulls,
-        )
-        .await;
+        let record = recording.record(self.health.complete(self.clock.now()));
+        let Err(stop) = try_join3(record, recording.check(self.health), fulls).await;
         recording.add_idle();
         if recording.has_advanced() {
             self.stuck.set(None);
@@ -240,12 +236,9 @@ impl Follower<'_> {
         if has_lost_full || chain.last() == 0 || chain.overlap().is_some() {
             return None;
         }
-        let position = Position::read(&self.directory, chain).await;
-        position
-            .inspect_err(|error| {
-                warn(format!("warning: {error}; starting a new period with a full backup"))
-            })
-            .ok()
+        let report =
+            |error| warn(format!("warning: {error}; starting a new period with a full backup"));
+        Position::read(&self.directory, chain).await.map_err(report).ok()
     }
 
     /// The earliest time that must remain restorable. No file expires until the cluster has

@@ -205,7 +205,7 @@ pub async fn abort_restore(endpoints: &[Endpoint]) -> Result<(), ControlError> {
 pub async fn abort_restore_in(target: &ClusterHandle) -> Result<(), ControlError> {
     let status = Status::parse(target.ask(ROUTE, None).await?)?;
     status.run(target).abort().await?;
-    say(match status.awaited || status.unfinished.is_some() {
+    say(match status.holds_clients() {
         true => "the restore is aborted; the cluster serves the keys that were written",
         false => "no restore is unfinished; a merge or import that was running has been ended",
     });

@@ -5,10 +5,11 @@ use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
 use etcd_files::is_snapshot;
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use indicatif::ProgressBar;
 
 use super::etcd_snapshot::to_backup;
 use crate::ControlError;
+use crate::output::spinner;
 use crate::v3_data::selection::Selection;
 use crate::v3_data::sorter::Sorter;
 use crate::v3_data::spool::explain;
@@ -98,8 +99,7 @@ impl Input {
 }
 
 pub(super) fn reading_progress() -> ProgressBar {
-    let style = ProgressStyle::with_template("{spinner} reading, {elapsed}").expect("a constant");
-    ProgressBar::new_spinner().with_style(style).with_finish(ProgressFinish::AndClear)
+    spinner("{spinner} reading, {elapsed}")
 }
 
 pub(super) fn unspooled(error: io::Error) -> ControlError {

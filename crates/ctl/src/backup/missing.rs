@@ -16,7 +16,7 @@ impl MissingKeys {
     /// Starts a run, which ends all earlier runs. `None` if this user cannot send batches.
     pub async fn start(target: &ClusterHandle) -> Result<Option<MissingKeys>, ControlError> {
         let Ok(status) = hold::status(target).await? else { return Ok(None) };
-        if status.awaited || status.unfinished.is_some() {
+        if status.holds_clients() {
             let why = "a restore holds clients off; complete it, or run `gryadkactl abort-restore`";
             return Err(ControlError::Refused(why.into()));
         }

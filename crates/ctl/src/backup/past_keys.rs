@@ -48,10 +48,6 @@ pub fn read_keys(
         return Err(invalid("it has no v3 data; use `gryadkactl restore --merge`".into()));
     }
     let keys = sorter.finish().map_err(unspooled)?;
-    Ok(PastKeys {
-        revision,
-        keys,
-        may_be_early,
-        cluster_id: Some(cluster_id).filter(|id| *id != 0),
-    })
+    let cluster_id = Some(cluster_id).filter(|id| *id != 0);
+    Ok(PastKeys { revision, keys, may_be_early, cluster_id })
 }

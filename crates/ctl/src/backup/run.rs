@@ -127,8 +127,7 @@ impl Run {
                 }
                 is_unknown = false;
                 if target.nodes()[target.current()].url() != node.url() {
-                    let why = "it has stopped responding".into();
-                    return Err(OperatorError::Silent { url: node.url().into(), why });
+                    return Err(node.silent("it has stopped responding"));
                 }
             }
             let sent =

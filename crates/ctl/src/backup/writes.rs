@@ -4,12 +4,12 @@ use std::cell::Cell;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use indicatif::ProgressBar;
 
 use crate::ControlError;
 use crate::denial::explain_v2;
 use crate::handle::ClusterHandle;
-use crate::output::say;
+use crate::output::{key_bar, say};
 use crate::v3_data::nodes::Nodes;
 use client::{ClientError, Connection, ErrorKind, Retries};
 
@@ -111,13 +111,7 @@ pub struct Progress {
 
 impl Progress {
     pub fn new(keys: u64) -> Progress {
-        let style = ProgressStyle::with_template("{bar:30} {pos}/{len} keys, {eta} left");
-        let bar = ProgressBar::new(keys).with_style(style.expect("a constant"));
-        Progress {
-            bar: bar.with_finish(ProgressFinish::AndClear),
-            written: 0.into(),
-            skipped: 0.into(),
-        }
+        Progress { bar: key_bar(keys), written: 0.into(), skipped: 0.into() }
     }
 
     pub fn advance(&self, keys: u64, written: u64) {

@@ -1,7 +1,6 @@
 //! Tracks one node of a `ClusterHandle`: whether it hangs, and when it last confirmed its cluster.
 
 use std::cell::{Cell, RefCell};
-use std::ops::Deref;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -17,9 +16,10 @@ const QUICK_FAILURE: Duration = Duration::from_secs(1);
 const CONFIRMED_FOR: Duration = Duration::from_secs(1);
 const RECHECK_TIMEOUT: Duration = Duration::from_secs(20);
 
-#[derive(Clone)]
+#[derive(Clone, derive_more::Deref)]
 pub struct Node {
     name: String,
+    #[deref]
     operator: Operator,
     /// When the node last responded as a member of the cluster; `None` if it has failed since.
     confirmed: Rc<Cell<Option<Instant>>>,
@@ -39,14 +39,6 @@ impl Drop for Contact {
         if let Contact::Hung(_, task) = self {
             task.abort();
         }
-    }
-}
-
-impl Deref for Node {
-    type Target = Operator;
-
-    fn deref(&self) -> &Operator {
-        &self.operator
     }
 }
 
@@ -90,7 +82,7 @@ impl Node {
 
     /// Marks the node as hung, and waits in the background for it to respond.
     pub fn suspect(&self, why: String) {
-        let error = OperatorError::Silent { url: self.url().to_owned(), why };
+        let error = self.silent(why);
         self.contact.replace(Contact::Hung(error, actix::spawn(wait_for(self.operator.clone()))));
     }
 

@@ -30,9 +30,11 @@ pub(super) fn prepare_watch(
 }
 
 /// Why a watch has ended.
+#[derive(derive_more::From)]
 pub enum WatchEnd {
     /// The history now starts at this revision.
     Compacted(i64),
+    #[from]
     Failed(Status),
 }
 
@@ -45,15 +47,7 @@ impl WatchEnd {
             _ => Status::failed_precondition(reason).into(),
         }
     }
-}
 
-impl From<Status> for WatchEnd {
-    fn from(status: Status) -> Self {
-        WatchEnd::Failed(status)
-    }
-}
-
-impl WatchEnd {
     pub fn stalled() -> WatchEnd {
         Status::unavailable("its watch has stalled").into()
     }

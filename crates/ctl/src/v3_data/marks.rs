@@ -70,11 +70,8 @@ impl Search {
         let revision_before = |at: usize| marks.get(at).map_or(last, |mark| mark.revision - 1);
         if low == high {
             let before = marks[..low].last().copied();
-            return Ok(Place {
-                revision: revision_before(low),
-                before,
-                after: marks.get(low).copied(),
-            });
+            let after = marks.get(low).copied();
+            return Ok(Place { revision: revision_before(low), before, after });
         }
         let is_crossing =
             |at: &usize| (marks[at - 1].time_ms..marks[*at].time_ms).contains(&time.0);

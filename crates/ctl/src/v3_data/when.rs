@@ -47,9 +47,8 @@ impl Time {
     }
 
     fn local(self) -> ZonedDateTime {
-        Timestamp::from_millisecond(self.0)
-            .unwrap_or_default()
-            .to_zoned_datetime(TimeZone::system())
+        let timestamp = Timestamp::from_millisecond(self.0).unwrap_or_default();
+        timestamp.to_zoned_datetime(TimeZone::system())
     }
 
     /// Rounds up to a whole second, which `Display` shows exactly.

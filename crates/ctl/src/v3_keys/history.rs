@@ -136,10 +136,8 @@ impl HistoryQuery {
         let range = RangeRequest { key, range_end, limit: 1, keys_only: true, ..<_>::default() };
         if nodes.read(&range).await.is_ok_and(|found| found.kvs.is_empty()) {
             let names = std::slice::from_ref(&self.key);
-            warn(format!(
-                "note: {}",
-                explain_no_match(nodes.cluster(), names, self.is_prefix).await
-            ));
+            let why = explain_no_match(nodes.cluster(), names, self.is_prefix).await;
+            warn(format!("note: {why}"));
         } else {
             warn("note: nothing changed in these revisions");
         }

@@ -13,13 +13,12 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use etcd_proto::{Error, KeyValue};
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use self::source::Source;
 use self::steps::{Counts, Plan};
 use crate::KeyError;
 use crate::other_keyspace::explain_no_match;
-use crate::output::{say, warn};
+use crate::output::{say, spinner, warn};
 use crate::room::{Members, history};
 use crate::v3_data::nodes::{Nodes, etcd_error};
 use crate::v3_data::pager::Pager;
@@ -163,9 +162,7 @@ impl Revert {
         advice: &str,
         take: &mut dyn FnMut(KeyValue) -> std::io::Result<()>,
     ) -> Result<(), KeyError> {
-        let style = ProgressStyle::with_template("{spinner} {pos} keys read").expect("a constant");
-        let progress =
-            ProgressBar::new_spinner().with_style(style).with_finish(ProgressFinish::AndClear);
+        let progress = spinner("{spinner} {pos} keys read");
         for mut pager in self.ranges().into_iter().map(Pager::new) {
             while let Some(request) = pager.request(revision) {
                 let page = match nodes.try_read(&request).await {

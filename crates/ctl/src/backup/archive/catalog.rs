@@ -41,10 +41,8 @@ impl Chain {
         for chain in &mut chains {
             chain.fulls.sort_by_key(|full| (full.link().fulls(), full.last, full.time));
             // A rollback reuses backup numbers. In that case, sort by revision and time instead.
-            if !chain
-                .fulls
-                .is_sorted_by(|a, b| a.link.is_none() || a.link().fulls() < b.link().fulls())
-            {
+            let is_before = |a: &FileName, b: &FileName| a.link().fulls() < b.link().fulls();
+            if !chain.fulls.is_sorted_by(|a, b| a.link.is_none() || is_before(a, b)) {
                 chain.fulls.sort_by_key(|full| (full.last, full.time));
             }
             let end = ends.entry(chain.history()).or_insert(Time(0));
@@ -141,10 +139,9 @@ impl Chain {
 
     /// The files that were written after the last full backup, in a safe order for deletion.
     pub fn after_last_full(&self) -> Vec<FileName> {
+        let full = self.fulls.last();
         let is_after = |it: &&FileName| {
-            self.fulls
-                .last()
-                .is_none_or(|full| it.last > full.last && it.link().fulls() >= full.link().fulls())
+            full.is_none_or(|full| it.last > full.last && it.link().fulls() >= full.link().fulls())
         };
         self.idle.iter().chain(self.segments.iter().rev()).filter(is_after).copied().collect()
     }
@@ -251,15 +248,9 @@ pub fn obsolete(chains: &[Chain], oldest: Time, now: Time) -> Vec<FileName> {
     let mut files = Vec::<&FileName>::new();
     for chain in own[..at].iter().rev() {
         files.extend(&chain.idle);
-        files.extend(
-            chain
-                .fulls
-                .iter()
-                .skip(1)
-                .rev()
-                .chain(chain.segments.iter().rev())
-                .chain(chain.start()),
-        );
+        files.extend(chain.fulls.iter().skip(1).rev());
+        files.extend(chain.segments.iter().rev());
+        files.extend(chain.start());
     }
     let mut excluded: HashSet<_> = own[at..].iter().flat_map(|it| it.files()).collect();
     files.retain(|file| excluded.insert(*file));

@@ -151,10 +151,8 @@ impl<'a> Chooser<'a, '_> {
         // another branch has a file between the chosen files and that time.
         let known = choice.ends().map(|file| file.time).fold(Time(0), Time::max);
         let is_newer = |file: &&FileName| known < file.time && file.time <= time;
-        let rivals = self
-            .chains
-            .iter()
-            .filter(|it| !is_chosen(it) && it.history() == choice.chain.history());
+        let is_rival = |it: &&Chain| !is_chosen(it) && it.history() == choice.chain.history();
+        let rivals = self.chains.iter().filter(is_rival);
         let mut newer = rivals.flat_map(|it| it.segments.iter().chain(&it.fulls)).filter(is_newer);
         match newer.all(|file| choice.chain.files().any(|own| own == file)) {
             true => Ok(choice),

@@ -142,10 +142,8 @@ impl Directory {
     }
 
     pub fn remove(&self, names: &[FileName]) -> Result<(), ControlError> {
-        names
-            .iter()
-            .try_for_each(|name| fs::remove_file(self.path(name)))
-            .map_err(unwritten(&self.0))
+        let removed = names.iter().try_for_each(|name| fs::remove_file(self.path(name)));
+        removed.map_err(unwritten(&self.0))
     }
 
     /// Removes the partial files that a crash has left behind.

@@ -34,12 +34,8 @@ pub struct Link {
 impl Link {
     /// Creates the link with which a new timeline starts. Its ID is taken from `random`.
     pub fn start(history: u64, random: u64) -> Link {
-        Link {
-            history: history & ID_MASK,
-            full: 0,
-            previous: random & ID_MASK,
-            id: random & ID_MASK,
-        }
+        let id = random & ID_MASK;
+        Link { history: history & ID_MASK, full: 0, previous: id, id }
     }
 
     /// Returns the link of the file that follows this one. Any new ID is taken from `random`.

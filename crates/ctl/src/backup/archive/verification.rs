@@ -19,11 +19,8 @@ use crate::v3_data::selection::Selection;
 
 /// Hashes a key. The XOR of all hashes identifies a keyspace, but only within one process.
 pub fn fingerprint(pair: &KeyValue) -> u64 {
-    BuildHasherDefault::<DefaultHasher>::default().hash_one((
-        &pair.key,
-        &pair.value,
-        pair.mod_revision,
-    ))
+    let hasher = BuildHasherDefault::<DefaultHasher>::default();
+    hasher.hash_one((&pair.key, &pair.value, pair.mod_revision))
 }
 
 /// Reads every file, and prints the periods that can be restored and the gaps between them.
@@ -86,13 +83,12 @@ pub fn verify_archive(path: &Path) -> Result<(), ControlError> {
             false => say(&chain.to_string()),
         }
     }
-    match is_sound {
-        true if chains.is_empty() => Err(archive.directory.invalid("it has no backup yet")),
-        true => Ok(()),
-        false => Err(archive
-            .directory
-            .invalid("the archive is damaged or incomplete, or has several histories")),
-    }
+    let why = match is_sound {
+        true if chains.is_empty() => "it has no backup yet",
+        true => return Ok(()),
+        false => "the archive is damaged or incomplete, or has several histories",
+    };
+    Err(archive.directory.invalid(why))
 }
 
 impl Archive {
@@ -116,10 +112,8 @@ impl Archive {
         let Some(at) = chain.fulls.iter().position(|it| it == base && it.link.is_none()) else {
             return Ok(());
         };
-        self.check_unlinked(
-            chain,
-            &chain.fulls[at.saturating_sub(1)..chain.fulls.len().min(at + 2)],
-        )
+        let neighbours = at.saturating_sub(1)..chain.fulls.len().min(at + 2);
+        self.check_unlinked(chain, &chain.fulls[neighbours])
     }
 
     fn check_unlinked(&self, chain: &Chain, fulls: &[FileName]) -> Result<(), ControlError> {

@@ -7,7 +7,7 @@
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant, SystemTime};
 
-use client::{Operator, OperatorError};
+use client::Operator;
 
 use super::cautious_clock::CautiousClock;
 use crate::handle::ClusterHandle;
@@ -58,8 +58,9 @@ impl Clock {
         if self.readings.borrow().iter().any(|it| it.instant.elapsed() < READ_INTERVAL) {
             return;
         }
-        let reads =
-            self.cluster.ask_all(async |node| read(node).await.ok_or_else(|| no_time(node)));
+        let reads = self.cluster.ask_all(async |node| {
+            read(node).await.ok_or_else(|| node.silent("it has not told its time"))
+        });
         let readings = Vec::from_iter(reads.await.into_iter().flatten());
         if readings.is_empty() {
             return;
@@ -114,10 +115,6 @@ impl Clock {
         };
         Some(self.cautious.at(Instant::now(), cluster.min(Time::now())))
     }
-}
-
-fn no_time(node: &Operator) -> OperatorError {
-    OperatorError::Silent { url: node.url().into(), why: "it has not told its time".into() }
 }
 
 async fn read(node: &Operator) -> Option<Reading> {

@@ -193,9 +193,8 @@ impl Follower<'_> {
             return Err(Stop::Broken("the cluster now has v3 data".into()));
         }
         let is_same = |chain: &&Chain| {
-            origin(&self.directory, chain.tip())
-                .ok()
-                .is_none_or(|it| parse_id(it.cluster_id) == cluster_id)
+            let origin = origin(&self.directory, chain.tip()).ok();
+            origin.is_none_or(|it| parse_id(it.cluster_id) == cluster_id)
         };
         let head = chain.filter(is_same).map_or_else(|| Head::after(newest.as_ref(), 0), Head::of);
         Ok(self.add_full(staged, head, self.clock.now())?)

@@ -39,14 +39,8 @@ impl Head {
     /// Returns the name of the next file of the timeline. Any new ID is taken from `random`.
     pub fn name(self, kind: Kind, last: i64, time: Time, random: u64) -> FileName {
         let after = if kind == Kind::Segment { self.revision } else { last };
-        FileName {
-            timeline: self.timeline,
-            after,
-            last,
-            time,
-            kind,
-            link: Some(self.link.next(kind, random)),
-        }
+        let link = Some(self.link.next(kind, random));
+        FileName { timeline: self.timeline, after, last, time, kind, link }
     }
 }
 
@@ -95,10 +89,8 @@ impl Position {
     pub async fn compare(&self, client: &Client) -> Result<(), Stop> {
         let revision = self.head.revision;
         if let Some(time) = self.time
-            && TimeCursor::default()
-                .mark_of(client, revision)
-                .await?
-                .is_some_and(|it| it.time_ms != time.0)
+            && let Some(mark) = TimeCursor::default().mark_of(client, revision).await?
+            && mark.time_ms != time.0
         {
             return Err(self.contradicted());
         }

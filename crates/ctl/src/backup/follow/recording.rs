@@ -143,13 +143,8 @@ impl<'a> Recording<'a> {
             let after = self.revision();
             let id = self.head.get().link.next(Kind::Segment, rand::random()).id;
             let late_since_ms = (after < missed).then_some(complete.0);
-            let template = Segment {
-                cluster_id: self.cluster_id(),
-                after,
-                id,
-                late_since_ms,
-                ..Segment::default()
-            };
+            let cluster_id = self.cluster_id();
+            let template = Segment { cluster_id, after, id, late_since_ms, ..Segment::default() };
             let mut draft = Draft::new(self.directory, &self.client, template);
             let mut deadline = None;
             // A revision may be split over several responses, and a segment must not end inside

@@ -4,20 +4,16 @@ use crate::ControlError;
 use crate::v3_data::changes::WatchEnd;
 use client::v3::Status;
 
+#[derive(derive_more::From)]
 pub enum Stop {
     /// The cluster's history does not continue the archive's, so a new full backup is needed.
     Broken(String),
     Denied(String),
     /// A segment cannot be written.
     Disk(ControlError),
+    #[from]
     Node(Status),
     Other(String),
-}
-
-impl From<Status> for Stop {
-    fn from(status: Status) -> Self {
-        Stop::Node(status)
-    }
 }
 
 impl From<ControlError> for Stop {

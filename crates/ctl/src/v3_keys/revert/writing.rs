@@ -14,11 +14,11 @@ use etcd_proto::{
     TxnResponse,
 };
 use futures::{StreamExt, future, stream};
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use indicatif::ProgressBar;
 use tokio::time::Instant;
 
 use crate::KeyError;
-use crate::output::say;
+use crate::output::{key_bar, say};
 use crate::v3_data::nodes::{Nodes, etcd_error, is_rejection};
 use crate::v3_data::sorter::Keys;
 use crate::v3_data::spool::{detached, explain, size_bytes};
@@ -37,9 +37,7 @@ struct Tally {
 }
 
 pub async fn write(nodes: &mut Nodes, steps: Keys, total: u64) -> Result<(), KeyError> {
-    let style = ProgressStyle::with_template("{bar:30} {pos}/{len} keys, {eta} left");
-    let bar = ProgressBar::new(total).with_style(style.expect("a constant"));
-    let bar = bar.with_finish(ProgressFinish::AndClear);
+    let bar = key_bar(total);
     let tally = Tally { bar, written: 0.into(), conflicts: 0.into(), too_large: 0.into() };
     let (mut page, mut bytes) = (Vec::new(), 0);
     for step in steps {
