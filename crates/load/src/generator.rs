@@ -92,13 +92,6 @@ impl LoadGenerator {
         }
     }
 
-    fn spawn_clients(&mut self) {
-        self.clients = match self.plan.format {
-            LoadFormat::Totals | LoadFormat::Perseus => self.spawn_increments(),
-            LoadFormat::Counters => self.spawn_counters(),
-        };
-    }
-
     fn spawn_increments(&self) -> Vec<JoinHandle<()>> {
         let per_node = self.plan.connections;
         let client = |index: usize| {
@@ -140,10 +133,8 @@ impl LoadGenerator {
             self.print_second();
         }
         let next_second = Duration::from_secs(self.second + 1);
-        let is_over = self
-            .plan
-            .duration
-            .is_some_and(|duration| self.started.elapsed() >= duration && next_second > duration);
+        let has_passed = |duration| self.started.elapsed() >= duration && next_second > duration;
+        let is_over = self.plan.duration.is_some_and(has_passed);
         if is_over || self.output_error.is_some() {
             ctx.stop();
         } else {
@@ -203,7 +194,10 @@ impl Actor for LoadGenerator {
             self.print(&header(&self.plan));
         }
         self.started = Instant::now();
-        self.spawn_clients();
+        self.clients = match self.plan.format {
+            LoadFormat::Totals | LoadFormat::Perseus => self.spawn_increments(),
+            LoadFormat::Counters => self.spawn_counters(),
+        };
         self.sleep(ctx);
     }
 

@@ -52,13 +52,10 @@ fn perseus_line(second: u64, rows: &[Counts], now: DateTime) -> String {
 }
 
 fn counters_line(second: u64, rows: &[Counts]) -> String {
-    tab_separated(
-        second,
-        rows.iter().map(|row| {
-            let Counts { attempts, reads, writes, network_errors } = row;
-            format!("[{attempts}-{reads}-{writes} {network_errors}]")
-        }),
-    )
+    let cell = |Counts { attempts, reads, writes, network_errors }: &Counts| {
+        format!("[{attempts}-{reads}-{writes} {network_errors}]")
+    };
+    tab_separated(second, rows.iter().map(cell))
 }
 
 fn tab_separated<T: std::fmt::Display>(second: u64, cells: impl Iterator<Item = T>) -> String {

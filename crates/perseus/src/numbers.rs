@@ -17,13 +17,8 @@ pub fn short(number: f64) -> String {
         medium if medium.abs() < 1000.0 => format!("{medium:.1}"),
         large => {
             let digits = format!("{large:.0}");
-            let groups: Vec<&str> = digits
-                .as_bytes()
-                .rchunks(3)
-                .rev()
-                .filter_map(|group| std::str::from_utf8(group).ok())
-                .collect();
-            groups.join(",")
+            let groups = digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy);
+            groups.collect::<Vec<_>>().join(",")
         }
     }
 }

@@ -4,11 +4,13 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
-/// A probability, from 0 to 1.
-#[derive(Clone, Copy, PartialEq, PartialOrd, Default, Debug, Serialize, Deserialize)]
+/// A probability, from 0 to 1. It is written with two decimal places.
+#[derive(Clone, Copy, PartialEq, PartialOrd, Default, Debug, Serialize, Deserialize, Display)]
 #[serde(try_from = "f64")]
+#[display("{_0:.2}")]
 pub struct Probability(f64);
 
 impl Probability {
@@ -39,13 +41,6 @@ impl FromStr for Probability {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         text.parse::<f64>().map_err(|_| "is not a number")?.try_into()
-    }
-}
-
-/// Writes two decimal places.
-impl fmt::Display for Probability {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:.2}", self.0)
     }
 }
 

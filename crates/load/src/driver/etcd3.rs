@@ -51,11 +51,11 @@ impl Etcd3 {
         command: &Command,
     ) -> Result<Observation, ClientError> {
         let name = STANDARD.encode(key.as_str());
-        let (compare, value) = match command {
+        let (mut compare, value) = match command {
             Command::Get => {
                 let read = json!({ "key": name, "serializable": self.reads_are_stale });
                 let answer = self.ask("/v3/kv/range", &read, false).await?;
-                let seen = self.seen(&answer["kvs"][0], false)?;
+                let seen = self.seen(&answer["kvs"][0])?;
                 let is_there = seen.modified_index.is_some();
                 let verdict = Some(if is_there { Verdict::Done } else { Verdict::NotFound });
                 return Ok(Observation { verdict, before: seen.clone(), after: seen });
@@ -69,7 +69,6 @@ impl Etcd3 {
             }
             other => panic!("{other:?} is no command of a counter"),
         };
-        let mut compare = compare;
         (compare["key"], compare["result"]) = (name.clone().into(), "EQUAL".into());
         let put = json!({ "request_put": { "key": name, "value": STANDARD.encode(value) } });
         let transaction = json!({ "compare": [compare], "success": [put] });
@@ -90,11 +89,11 @@ impl Etcd3 {
         Ok(Observation { verdict: Some(Verdict::Done), after, ..Observation::default() })
     }
 
-    fn seen(&self, shown: &Value, is_change: bool) -> Result<Seen, ClientError> {
+    fn seen(&self, shown: &Value) -> Result<Seen, ClientError> {
         if shown.is_null() {
             return Ok(Seen { value: Some(None), ..Seen::default() });
         }
-        let unusable = || self.unusable(shown, is_change);
+        let unusable = || self.unusable(shown, false);
         let there = KeyValue::deserialize(shown).map_err(|_| unusable())?;
         let value: Bytes = STANDARD.decode(there.value).map_err(|_| unusable())?.into();
         Ok(Seen {
@@ -121,10 +120,8 @@ impl Etcd3 {
                 }
             }
         };
-        match tokio::time::timeout(self.timeout, answer).await {
-            Ok(answer) => answer.map_err(failed),
-            Err(_) => Err(failed(ErrorKind::Timeout(self.timeout))),
-        }
+        let answer = tokio::time::timeout(self.timeout, answer).await;
+        answer.unwrap_or(Err(ErrorKind::Timeout(self.timeout))).map_err(failed)
     }
 
     fn unusable(&self, answer: &Value, mutation: bool) -> ClientError {

@@ -1,6 +1,5 @@
 //! The cluster under test: real processes on loopback, whose files are removed when it is dropped.
 
-use std::fmt;
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::fs::MetadataExt;
@@ -9,6 +8,7 @@ use std::process::Command;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -19,26 +19,35 @@ use crate::cluster::{
 };
 
 /// The system that a benchmark measures.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, Display)]
 #[serde(rename_all = "kebab-case")]
 pub enum Subject {
     /// gryadka with CASPaxos and embedded stores.
+    #[display("CASPaxos")]
     Caspaxos,
     /// gryadka with Raft.
+    #[display("Raft")]
     Raft,
     /// gryadka with CASPaxos and acceptors in Redis.
+    #[display("CASPaxos on Redis")]
     CaspaxosOnRedis,
     /// A real etcd, over its v2 API.
+    #[display("etcd v2")]
     EtcdV2,
     /// A real etcd, over its v3 API.
+    #[display("etcd v3")]
     EtcdV3,
     /// A no-op server on the same HTTP library, as an upper bound.
+    #[display("bare HTTP")]
     Limits,
     /// `Caspaxos` from an earlier build.
+    #[display("CASPaxos before")]
     CaspaxosBefore,
     /// `Raft` from an earlier build.
+    #[display("Raft before")]
     RaftBefore,
     /// `CaspaxosOnRedis` from an earlier build.
+    #[display("CASPaxos on Redis before")]
     CaspaxosOnRedisBefore,
 }
 
@@ -74,22 +83,6 @@ impl FromStr for Subject {
             true => Ok(subject),
             false => Err("--before DIR measures what is of an earlier build".into()),
         }
-    }
-}
-
-impl fmt::Display for Subject {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Subject::Caspaxos => "CASPaxos",
-            Subject::Raft => "Raft",
-            Subject::CaspaxosOnRedis => "CASPaxos on Redis",
-            Subject::EtcdV2 => "etcd v2",
-            Subject::EtcdV3 => "etcd v3",
-            Subject::Limits => "bare HTTP",
-            Subject::CaspaxosBefore => "CASPaxos before",
-            Subject::RaftBefore => "Raft before",
-            Subject::CaspaxosOnRedisBefore => "CASPaxos on Redis before",
-        })
     }
 }
 

@@ -5,7 +5,6 @@ mod accumulation;
 mod goals;
 mod workloads;
 
-use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -26,14 +25,16 @@ use crate::numbers::{median, short};
 const SETTLING: Duration = Duration::from_millis(250);
 
 /// A parameter that is varied.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
+#[display(rename_all = "lowercase")]
 pub enum Dimension {
     /// The number of writing connections, each with one request in flight.
     Connections,
     /// The number of keys, all of which are preloaded.
     Keys,
     /// The size of a value, in bytes.
+    #[display("bytes of a value")]
     ValueBytes,
     /// The number of nodes in the cluster.
     Nodes,
@@ -65,18 +66,6 @@ impl Dimension {
             Dimension::Nodes => &[3, 5, 7],
             Dimension::Shards => &[1, 2],
         }
-    }
-}
-
-impl fmt::Display for Dimension {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Dimension::Connections => "connections",
-            Dimension::Keys => "keys",
-            Dimension::ValueBytes => "bytes of a value",
-            Dimension::Nodes => "nodes",
-            Dimension::Shards => "shards",
-        })
     }
 }
 
@@ -273,19 +262,13 @@ impl Growth {
         figure: Figure,
         written: Option<f64>,
     ) {
-        let is_it = |point: &&mut Point| {
-            (point.dimension, point.at, point.subject) == (dimension, at, subject)
-        };
-        match self.points.iter_mut().find(is_it) {
-            Some(point) => {
-                point.figures.push(figure);
-                point.written.extend(written);
-            }
-            None => {
-                let (figures, written) = (vec![figure], Vec::from_iter(written));
-                self.points.push(Point { dimension, at, subject, figures, written });
-            }
+        let is_it = |it: &Point| (it.dimension, it.at, it.subject) == (dimension, at, subject);
+        let place = self.points.iter().position(is_it).unwrap_or(self.points.len());
+        if place == self.points.len() {
+            self.points.push(Point { dimension, at, subject, figures: vec![], written: vec![] });
         }
+        self.points[place].figures.push(figure);
+        self.points[place].written.extend(written);
     }
 
     fn point(&self, dimension: Dimension, at: u64, subject: Subject) -> Option<&Point> {

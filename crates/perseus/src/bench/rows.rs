@@ -189,10 +189,8 @@ impl Serialize for RowResults {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut all = serializer.serialize_seq(None)?;
         speed::json(&self.samples).iter().try_for_each(|it| all.serialize_element(it))?;
-        self.table
-            .iter()
-            .flat_map(Table::cells)
-            .try_for_each(|cell| all.serialize_element(cell))?;
+        let mut cells = self.table.iter().flat_map(Table::cells);
+        cells.try_for_each(|cell| all.serialize_element(cell))?;
         all.end()
     }
 }

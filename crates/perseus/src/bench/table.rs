@@ -170,9 +170,8 @@ impl Table {
                 self.note(Metric::PutP99, subject, put.p99_us as f64 / 1e3);
                 if subject != Subject::EtcdV2 {
                     // Measure gryadka with the v2 API requests that etcd gets, too.
-                    let v2 = load(Work::Put, one, options)
-                        .run(Subject::EtcdV2, &cluster.directory)
-                        .await?;
+                    let puts = load(Work::Put, one, options);
+                    let v2 = puts.run(Subject::EtcdV2, &cluster.directory).await?;
                     self.note(Metric::V2Put, subject, v2.per_second());
                 }
                 let spread = run(load(Work::Put, all, options)).await?;

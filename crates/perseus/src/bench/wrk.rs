@@ -102,15 +102,11 @@ impl Load<'_> {
     }
 
     fn script(&self, subject: Subject) -> String {
-        let addresses: Vec<String> = self
-            .urls
-            .iter()
-            .map(|url| {
-                let address = address::Address::parse(url).expect("a cluster's URLs are valid");
-                let (host, port) = (address.host, address.port);
-                format!("{{\"{host}\", \"{port}\"}}")
-            })
-            .collect();
+        let pair = |url: &String| {
+            let address = address::Address::parse(url).expect("a cluster's URLs are valid");
+            format!("{{\"{}\", \"{}\"}}", address.host, address.port)
+        };
+        let addresses: Vec<String> = self.urls.iter().map(pair).collect();
         format!(
             r#"
 local addresses = {{ {addresses} }}

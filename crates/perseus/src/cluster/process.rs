@@ -104,7 +104,10 @@ impl Process {
 
     /// The resident memory in bytes; 0 if the process is not running.
     pub fn memory_bytes(&self) -> u64 {
-        self.figure("status", "VmRSS:").unwrap_or(0) * 1024
+        let status = self.read("status").unwrap_or_default();
+        let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+        let kib = resident.and_then(|it| it.split_whitespace().next()?.parse::<u64>().ok());
+        kib.unwrap_or(0) * 1024
     }
 
     /// The user and system CPU time since the process was started.
@@ -115,16 +118,6 @@ impl Process {
         let rest = stat.rsplit(')').next().unwrap_or_default();
         let ticks = rest.split_whitespace().skip(11).take(2).map(|it| it.parse().unwrap_or(0));
         Duration::from_millis(10 * ticks.sum::<u64>())
-    }
-
-    fn figure(&self, file: &str, name: &str) -> Option<u64> {
-        let text = self.read(file)?;
-        text.lines()
-            .find_map(|line| line.strip_prefix(name))?
-            .split_whitespace()
-            .next()?
-            .parse()
-            .ok()
     }
 
     /// Reads one of the process's files in `/proc`.

@@ -116,11 +116,10 @@ impl Fault {
                 let filler = site.filler(victim);
                 let filled = File::create(&filler)
                     .and_then(|mut file| io::copy(&mut io::repeat(0), &mut file));
-                match filled {
-                    Err(error) if error.kind() != io::ErrorKind::StorageFull => {
-                        return Err(ClusterError::of_file(&filler)(error).into());
-                    }
-                    _ => {}
+                if let Err(error) = filled
+                    && error.kind() != io::ErrorKind::StorageFull
+                {
+                    return Err(ClusterError::of_file(&filler)(error).into());
                 }
             }
         }

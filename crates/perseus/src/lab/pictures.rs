@@ -36,10 +36,8 @@ impl Results {
         let rows = self.faults.len().div_ceil(2).max(1);
         let draw = |root: &Area<'_>| {
             let areas = root.split_evenly((rows, 2));
-            areas
-                .iter()
-                .zip(&self.faults)
-                .try_for_each(|(area, fault)| self.draw_spread(area, *fault))
+            let mut panels = areas.iter().zip(&self.faults);
+            panels.try_for_each(|(area, fault)| self.draw_spread(area, *fault))
         };
         pictures.push(("silences.svg".into(), drawn((2 * PANEL.0, PANEL.1 * rows as u32), draw)));
         pictures

@@ -46,7 +46,7 @@ fn default_api() -> Api {
 }
 
 /// `$PROGRAMS` in the `version`, `start` and `store` scripts: the directory of this program.
-fn programs() -> Result<PathBuf, ClusterError> {
+pub(super) fn programs() -> Result<PathBuf, ClusterError> {
     let own = std::env::current_exe().map_err(ClusterError::of_file("this program's path"))?;
     Ok(own.with_file_name(""))
 }

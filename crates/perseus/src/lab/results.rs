@@ -81,10 +81,8 @@ impl Results {
             None => self.targets.push(tried),
             Some(before) if *before == tried => {}
             Some(Tried { name, version }) => {
-                return Err(LabError::OtherVersion {
-                    target: name.clone(),
-                    before: version.clone(),
-                });
+                let (target, before) = (name.clone(), version.clone());
+                return Err(LabError::OtherVersion { target, before });
             }
         }
         Ok(())

@@ -10,8 +10,8 @@ use serde_json::json;
 
 use super::LabError;
 use super::hosts::Host;
-use super::product::Product;
-use crate::cluster::{Cluster, ClusterError, Process, Protocol, cluster_file, etcd};
+use super::product::{Product, programs};
+use crate::cluster::{Cluster, Process, Protocol, cluster_file, etcd};
 use crate::driver::Api;
 
 /// A system under test.
@@ -65,15 +65,16 @@ impl Target {
             let said = String::from_utf8_lossy(&asked.stdout);
             Ok(said.lines().next().unwrap_or_default().trim().to_owned())
         };
+        let ours = || ask(&programs()?.join("gryadka"), "cargo build --release --bins");
         match self {
             Target::Product(product) => match product.api.require_client() {
                 Ok(()) => product.version(),
                 Err(why) => Err(LabError::Missing { target: self.to_string(), why: why.into() }),
             },
             Target::Etcd2 | Target::Etcd3 => ask(Path::new("etcd"), "apt-get install etcd-server"),
-            Target::Caspaxos | Target::Raft => ask(&own_node()?, "cargo build --release --bins"),
+            Target::Caspaxos | Target::Raft => ours(),
             Target::CaspaxosRedis => {
-                let ours = ask(&own_node()?, "cargo build --release --bins")?;
+                let ours = ours()?;
                 let redis = ask(Path::new("redis-server"), "apt-get install redis-server")?;
                 let version = redis.split(' ').find(|it| it.starts_with("v=")).unwrap_or_default();
                 Ok(format!("{ours}, Redis {}", version.trim_start_matches("v=")))
@@ -108,7 +109,7 @@ impl Target {
                 file["acceptors"][format!("a{number}")] = json!({ "storage": storage });
             }
         }
-        let program = own_node()?;
+        let program = programs()?.join("gryadka");
         let in_directory = |mut command: Command| {
             command.current_dir(directory);
             command
@@ -124,12 +125,6 @@ impl Target {
         }
         Ok(cluster)
     }
-}
-
-/// The path of the `gryadka` binary, which is in the same directory as this one.
-fn own_node() -> Result<std::path::PathBuf, ClusterError> {
-    let own = std::env::current_exe().map_err(ClusterError::of_file("this program's path"))?;
-    Ok(own.with_file_name("gryadka"))
 }
 
 impl FromStr for Target {

@@ -1,7 +1,6 @@
 //! Kills and revives nodes, one at a time, and finds the leader.
 
 use std::cell::Cell;
-use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -17,21 +16,14 @@ use super::nodes::Nodes;
 use super::{Layout, SuiteError, SuiteNode};
 
 /// The fault action of a round.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum Disturbance {
     /// This node was killed.
+    #[display("killed {_0}")]
     Killed(String),
     /// This node was revived.
+    #[display("revived {_0}")]
     Revived(String),
-}
-
-impl fmt::Display for Disturbance {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Disturbance::Killed(node) => write!(f, "killed {node}"),
-            Disturbance::Revived(node) => write!(f, "revived {node}"),
-        }
-    }
 }
 
 /// Kills and revives the nodes of a cluster.

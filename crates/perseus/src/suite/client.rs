@@ -97,27 +97,18 @@ impl SuiteClient {
     /// Sends the requests of one round. Stops early if no node is reachable.
     pub(super) async fn run(&mut self, workload: Workload, requests: usize) {
         for _ in 0..requests {
+            let place = self.any_place();
             match workload {
-                Workload::PutsThenGets | Workload::Put => {
-                    let place = self.any_place();
-                    self.put(place).await;
-                }
-                Workload::Get => {
-                    let place = self.any_place();
-                    self.get(place).await;
-                }
+                Workload::PutsThenGets | Workload::Put => self.put(place).await,
+                Workload::Get => self.get(place).await,
                 Workload::PutThenGet => {
-                    let place = self.any_place();
                     self.put(place).await;
                     self.get(place).await;
                 }
-                Workload::Mix(ratio) => {
-                    let place = self.any_place();
-                    match ratio.is_put(&mut self.random) {
-                        true => self.put(place).await,
-                        false => self.get(place).await,
-                    }
-                }
+                Workload::Mix(ratio) => match ratio.is_put(&mut self.random) {
+                    true => self.put(place).await,
+                    false => self.get(place).await,
+                },
             }
             if self.is_alone() {
                 return;

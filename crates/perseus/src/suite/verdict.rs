@@ -1,7 +1,6 @@
 //! Checks that the results that the clients saw are correct.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use bytes::Bytes;
 use kv::{Command, Key};
@@ -9,7 +8,8 @@ use kv::{Command, Key};
 use linearizability::{CheckError, End, History, IndexOrder, Observation, check_numbered};
 
 /// Whether every history is linearizable.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 pub enum Linearizable {
     /// Every history is linearizable.
     Yes,
@@ -17,16 +17,6 @@ pub enum Linearizable {
     Unknown,
     /// A history is not linearizable.
     No,
-}
-
-impl fmt::Display for Linearizable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Linearizable::Yes => "yes",
-            Linearizable::Unknown => "unknown",
-            Linearizable::No => "no",
-        })
-    }
 }
 
 /// The result of checking the histories of a run.

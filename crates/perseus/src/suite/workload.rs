@@ -1,15 +1,16 @@
 //! The requests that a client sends, and their order.
 
-use std::fmt;
 use std::str::FromStr;
 
 use rand::Rng;
 use rand::rngs::SmallRng;
 
 /// A client's pattern of requests. N is the plan's `requests`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display(rename_all = "kebab-case")]
 pub enum Workload {
     /// First N puts of random keys, then N gets of random keys among those.
+    #[display("puts, then gets")]
     PutsThenGets,
     /// N puts of random keys.
     Put,
@@ -18,6 +19,7 @@ pub enum Workload {
     /// N pairs of a put and then a get of the same random key.
     PutThenGet,
     /// N requests, each randomly a put or a get of a random key. All keys are preloaded.
+    #[display("mix {}:{}", _0.puts, _0.gets)]
     Mix(Ratio),
 }
 
@@ -71,18 +73,6 @@ impl FromStr for Workload {
     }
 }
 
-impl fmt::Display for Workload {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Workload::PutsThenGets => f.write_str("puts, then gets"),
-            Workload::Put => f.write_str("put"),
-            Workload::Get => f.write_str("get"),
-            Workload::PutThenGet => f.write_str("put-then-get"),
-            Workload::Mix(Ratio { puts, gets }) => write!(f, "mix {puts}:{gets}"),
-        }
-    }
-}
-
 impl Ratio {
     const MAX: u32 = 1000;
 
@@ -104,10 +94,8 @@ impl FromStr for Ratio {
 
     fn from_str(text: &str) -> Result<Ratio, BadWorkload> {
         let number = |text: &str| text.parse().ok().filter(|number| *number <= Ratio::MAX);
-        let ratio = text
-            .split_once(':')
-            .and_then(|(puts, gets)| Some(Ratio { puts: number(puts)?, gets: number(gets)? }))
-            .filter(|ratio| ratio.puts + ratio.gets > 0);
+        let parse = |(puts, gets)| Some(Ratio { puts: number(puts)?, gets: number(gets)? });
+        let ratio = text.split_once(':').and_then(parse).filter(|it| it.puts + it.gets > 0);
         ratio.ok_or_else(|| BadWorkload::Ratio(text.to_owned()))
     }
 }

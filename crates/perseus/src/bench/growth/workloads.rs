@@ -1,6 +1,5 @@
 //! The workload of each [`Accumulation`]. Its setup and its measured work both scale with `count`.
 
-use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -26,9 +25,10 @@ const UNRELATED: usize = 20;
 const VERSIONED_KEYS: usize = 4;
 
 /// A workload that piles up one kind of v3 state, to check that its cost grows only linearly.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
+#[display(rename_all = "lowercase")]
 pub enum Accumulation {
     /// Revokes many leases whose keys are interleaved.
     Leases,
@@ -51,12 +51,6 @@ impl Accumulation {
             Self::Watchers | Self::Deletes => 500,
             Self::Versions => 5_000,
         }
-    }
-}
-
-impl fmt::Display for Accumulation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&format!("{self:?}").to_lowercase())
     }
 }
 

@@ -85,11 +85,8 @@ pub async fn drive(
         while let Some((_permit, count, sent_at)) = in_flight.recv().await {
             let mut is_done = true;
             for _ in 0..count {
-                is_done &= !replies
-                    .next_line()
-                    .await?
-                    .ok_or(io::ErrorKind::UnexpectedEof)?
-                    .starts_with('-');
+                let reply = replies.next_line().await?.ok_or(io::ErrorKind::UnexpectedEof)?;
+                is_done &= !reply.starts_with('-');
             }
             *if is_done { &mut succeeded } else { &mut failed } += 1;
             latencies.extend(sent_at.map(|at: Instant| at.elapsed()));

@@ -110,10 +110,7 @@ async fn increments(
     patterns.dedup();
     let sums = patterns.iter().zip(addresses).map(|(pattern, address)| sum(*address, pattern));
     let succeeded = try_join_all(sums).await?.iter().sum();
-    Ok((
-        Outcome { succeeded, failed: outputs.len() as u64, elapsed, median: None, p99: None },
-        usage,
-    ))
+    Ok((Outcome { succeeded, failed: outputs.len() as u64, elapsed, ..Outcome::default() }, usage))
 }
 
 async fn sum(address: SocketAddr, pattern: &str) -> io::Result<u64> {
@@ -145,13 +142,7 @@ fn outcome(output: &Output, requests: u64) -> Outcome {
     let figures = rate_and_p99(&String::from_utf8_lossy(&output.stdout));
     let Some((per_second, p99_ms)) = figures.filter(|_| output.status.success()) else {
         log_failure(output);
-        return Outcome {
-            succeeded: 0,
-            failed: 1,
-            elapsed: Duration::from_secs(1),
-            median: None,
-            p99: None,
-        };
+        return Outcome { failed: 1, elapsed: Duration::from_secs(1), ..Outcome::default() };
     };
     let elapsed = Duration::from_secs_f64(requests as f64 / per_second);
     let p99 = Some(Duration::from_secs_f64(p99_ms / 1e3));

@@ -43,14 +43,7 @@ const fn grpc(
     connections: usize,
     depth: usize,
 ) -> Row {
-    Row {
-        name,
-        requests: Requests::Grpc(call),
-        nodes,
-        connections,
-        depth,
-        arrivals_per_second: None,
-    }
+    Row { connections, depth, ..unpipelined(name, Requests::Grpc(call), nodes) }
 }
 
 const fn unpipelined(name: &'static str, requests: Requests, nodes: Nodes) -> Row {
@@ -62,14 +55,7 @@ const fn increments(name: &'static str, counters: Counters) -> Row {
 }
 
 const fn pipeline(name: &'static str, load: Load, depth: usize) -> Row {
-    Row {
-        name,
-        requests: Requests::Pipeline(load),
-        nodes: Nodes::Leader,
-        connections: 1,
-        depth,
-        arrivals_per_second: None,
-    }
+    Row { connections: 1, depth, ..unpipelined(name, Requests::Pipeline(load), Nodes::Leader) }
 }
 
 pub const ROWS: &[Row] = &[

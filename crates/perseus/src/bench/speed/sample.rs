@@ -41,6 +41,7 @@ impl Serialize for Server {
 }
 
 /// The results as observed by the clients.
+#[derive(Default)]
 pub struct Outcome {
     pub succeeded: u64,
     pub failed: u64,
