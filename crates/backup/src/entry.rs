@@ -1,7 +1,6 @@
 //! A line of data in a backup, from either keyspace.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use etcd_proto::{KeyValue, Role, User};
 use mvcc::AuthData;
@@ -15,25 +14,26 @@ use super::v3::{Count, LeaseId, SavedKey, SavedLease, SavedRevision};
 use kv::{Key, MAX_VALUE_BYTES};
 
 /// Any line but the header and the checksums.
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Clone, PartialEq, Debug, derive_more::Display)]
 #[doc(hidden)]
 pub enum Entry {
+    #[display("{:?}", _0.key)]
     Node(Item),
     /// The revision that the v3 keyspace had reached.
+    #[display("the v3 revision")]
     Revision(i64),
     /// A v3 lease with its granted TTL.
-    Lease {
-        id: i64,
-        ttl_seconds: i64,
-    },
+    #[display("lease {id:x}")]
+    Lease { id: i64, ttl_seconds: i64 },
+    #[display("v3 key \"{}\"", _0.key.escape_ascii())]
     KeyValue(KeyValue),
+    #[display("user \"{}\"", _0.name.escape_ascii())]
     User(User),
+    #[display("role \"{}\"", _0.name.escape_ascii())]
     Role(Role),
     /// Whether authentication is enabled, and its revision. This line follows the users and roles.
-    Auth {
-        enabled: bool,
-        revision: u64,
-    },
+    #[display("the state of authentication")]
+    Auth { enabled: bool, revision: u64 },
 }
 
 // JSON escaping may expand each byte of a v2 key and value to six bytes.
@@ -91,10 +91,11 @@ impl Entry {
         let written = match self {
             Entry::Node(item) => serde_json::to_writer(output, &Saved::new(item)),
             Entry::Revision(revision) => {
-                serde_json::to_writer(output, &SavedRevision::new(revision))
+                serde_json::to_writer(output, &SavedRevision { v3_revision: Count(revision) })
             }
             Entry::Lease { id, ttl_seconds } => {
-                serde_json::to_writer(output, &SavedLease::new(id, ttl_seconds))
+                let lease = SavedLease { v3_lease: LeaseId(id), ttl: Count(ttl_seconds) };
+                serde_json::to_writer(output, &lease)
             }
             Entry::KeyValue(pair) => serde_json::to_writer(output, &SavedKey::new(&pair)),
             Entry::User(user) => serde_json::to_writer(output, &SavedUser::from(user)),
@@ -158,20 +159,6 @@ fn kind_of(line: &str) -> serde_json::Result<Option<&'static str>> {
     }
     let fields: BTreeMap<String, IgnoredAny> = serde_json::from_str(line)?;
     Ok(KINDS.into_iter().find(|kind| fields.contains_key(*kind)))
-}
-
-impl fmt::Display for Entry {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Entry::Node(item) => write!(f, "{:?}", item.key),
-            Entry::Revision(_) => write!(f, "the v3 revision"),
-            Entry::Lease { id, .. } => write!(f, "lease {id:x}"),
-            Entry::KeyValue(pair) => write!(f, "v3 key \"{}\"", pair.key.escape_ascii()),
-            Entry::User(user) => write!(f, "user \"{}\"", user.name.escape_ascii()),
-            Entry::Role(role) => write!(f, "role \"{}\"", role.name.escape_ascii()),
-            Entry::Auth { .. } => write!(f, "the state of authentication"),
-        }
-    }
 }
 
 #[cfg(test)]

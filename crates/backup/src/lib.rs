@@ -106,7 +106,7 @@ impl Writer {
         let (cluster, protocol) = (cluster.to_owned(), protocol.to_owned());
         let heading = Heading { backup: format as u32, cluster, cluster_id, protocol, index };
         let mut writer = Writer { checksum: Xxh3::new(), keys: 0, format };
-        let line = writer.lines(&[heading]);
+        let line = writer.line(&heading);
         (writer, line)
     }
 
@@ -147,14 +147,14 @@ impl Writer {
         }
         self.checksum.update(&lines);
         let check = self.check(false, None);
-        lines.extend(self.lines(&[check]));
+        lines.extend(self.line(&check));
         lines
     }
 
     /// Returns the final checksum line, which marks the backup as complete.
     pub fn end(mut self, log_index: Option<u64>) -> Vec<u8> {
         let check = self.check(true, log_index);
-        self.lines(&[check])
+        self.line(&check)
     }
 
     fn check(&self, complete: bool, log_index: Option<u64>) -> Check {
@@ -162,14 +162,11 @@ impl Writer {
         Check { keys: self.keys, checksum, complete, log_index }
     }
 
-    fn lines(&mut self, all: &[impl Serialize]) -> Vec<u8> {
-        let mut lines = Vec::new();
-        for each in all {
-            serde_json::to_writer(&mut lines, each).expect("texts and numbers");
-            lines.push(b'\n');
-        }
-        self.checksum.update(&lines);
-        lines
+    fn line(&mut self, fields: &impl Serialize) -> Vec<u8> {
+        let mut line = serde_json::to_vec(fields).expect("texts and numbers");
+        line.push(b'\n');
+        self.checksum.update(&line);
+        line
     }
 }
 
@@ -240,18 +237,13 @@ impl<R: BufRead> Reader<R> {
         let mut reader = Reader { seen: None, ..Reader::of_lines(input) };
         let first = reader.line()?;
         let heading: Heading = serde_json::from_slice(&first).map_err(|_| BackupError::Foreign)?;
-        match heading.backup {
-            1..=NEWEST_FORMAT => {
-                reader.origin = Origin {
-                    cluster_id: Some(heading.cluster_id),
-                    highest_index: heading.index.unwrap_or(0),
-                    digest: 0,
-                };
-                reader.checksum.update(&first);
-                Ok(reader)
-            }
-            other => Err(BackupError::OtherFormat(other)),
+        if !(1..=NEWEST_FORMAT).contains(&heading.backup) {
+            return Err(BackupError::OtherFormat(heading.backup));
         }
+        reader.origin.cluster_id = Some(heading.cluster_id);
+        reader.origin.highest_index = heading.index.unwrap_or(0);
+        reader.checksum.update(&first);
+        Ok(reader)
     }
 
     /// Creates a reader for plain key lines, without a header or checksums.

@@ -51,23 +51,11 @@ pub struct SavedRevision {
     pub v3_revision: Count,
 }
 
-impl SavedRevision {
-    pub fn new(revision: i64) -> Self {
-        SavedRevision { v3_revision: Count(revision) }
-    }
-}
-
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SavedLease {
     pub v3_lease: LeaseId,
     pub ttl: Count<MAX_TTL_SECONDS>,
-}
-
-impl SavedLease {
-    pub fn new(id: i64, ttl_seconds: i64) -> Self {
-        SavedLease { v3_lease: LeaseId(id), ttl: Count(ttl_seconds) }
-    }
 }
 
 #[derive(Serialize, Deserialize)]

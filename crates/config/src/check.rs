@@ -38,15 +38,11 @@ impl Deployment {
         if let Some(raft) = &self.actors.raft {
             self.check_replica(raft)?;
         }
-        match &self.actors.load {
-            Some(load) => {
-                let mut endpoints = load.endpoints.iter();
-                let path = |node| format!("actors.load.endpoints.{node}");
-                endpoints.try_for_each(|(node, url)| self.check_url(&path(node), url))?;
-                check_load(load)
-            }
-            None => Ok(()),
+        let Some(load) = &self.actors.load else { return Ok(()) };
+        for (node, url) in &load.endpoints {
+            self.check_url(&format!("actors.load.endpoints.{node}"), url)?;
         }
+        check_load(load)
     }
 
     fn check_actors(&self) -> Result<(), Problem> {
@@ -110,10 +106,8 @@ impl Deployment {
         }
         let reached = self.actors.acceptor.is_some() && !self.peers.is_empty();
         if reached && self.listen.peer.is_none() {
-            return Err(Problem::at(
-                "listen.peer",
-                "is missing, and the peers reach the node's acceptor there; add IP:PORT",
-            ));
+            let message = "is missing, and the peers reach the node's acceptor there; add IP:PORT";
+            return Err(Problem::at("listen.peer", message));
         }
         Ok(())
     }
@@ -277,10 +271,7 @@ pub(super) fn check_quorum(
     configuration: &Configuration,
     QuorumSizes { read, write }: QuorumSizes,
 ) -> Result<(), Problem> {
-    let problem = match configuration.validate() {
-        Ok(()) => return Ok(()),
-        Err(problem) => problem,
-    };
+    let Err(problem) = configuration.validate() else { return Ok(()) };
     Err(match problem {
         UnsafeConfiguration::Size { size, count, .. } => {
             let field = if size == read { "read" } else { "write" };
@@ -318,10 +309,8 @@ pub(super) fn check_shards(path: &str, shards: NonZeroU32) -> Result<(), Problem
 fn check_load(load: &LoadActor) -> Result<(), Problem> {
     let path = "actors.load.endpoints";
     if load.endpoints.is_empty() {
-        return Err(Problem::at(
-            path,
-            "is empty; give at least one \"NODE\": \"http://HOST:PORT\"",
-        ));
+        let message = "is empty; give at least one \"NODE\": \"http://HOST:PORT\"";
+        return Err(Problem::at(path, message));
     }
     names::check_keys(path, load.endpoints.keys())
 }

@@ -28,10 +28,8 @@ impl Deployment {
         };
         let id = raft.id;
         let Some(own) = raft.members.get(&id) else {
-            return Err(Problem::at(
-                "actors.raft.members",
-                format!("does not list {id}, this replica's own id; add its peer URL"),
-            ));
+            let message = format!("does not list {id}, this replica's own id; add its peer URL");
+            return Err(Problem::at("actors.raft.members", message));
         };
         // Compare ports only for a direct address. A host name, or a listener on every interface,
         // may be behind a router that changes the port.

@@ -45,10 +45,9 @@ pub fn write_deployment(
     let mut written = Vec::new();
     for node in nodes {
         let path = out.join(format!("{node}.json"));
-        let text = cluster
-            .options(node)
-            .render(&cluster.deployments()[node])
-            .map_err(|error| DeployError::Write { path: path.clone(), error: error.into() })?;
+        let text = cluster.options(node).render(&cluster.deployments()[node]);
+        let text =
+            text.map_err(|it| DeployError::Write { path: path.clone(), error: it.into() })?;
         replace(&path, &format!("{text}\n"))?;
         written.push(path);
     }

@@ -46,10 +46,8 @@ pub(super) fn expand(file: ClusterFile) -> Result<(Deployments, RedisAcceptors),
     let mut paths = Paths::default();
     let listeners = nodes.iter().filter_map(|(name, it)| Some((name.clone(), it.listen.redis?)));
     let listeners: RedisListeners = listeners.collect();
-    let mut nodes: Deployments = nodes
-        .into_iter()
-        .map(|(name, fields)| (name.clone(), common.node(&name, fields)))
-        .collect();
+    let nodes = nodes.into_iter().map(|(name, fields)| (name.clone(), common.node(&name, fields)));
+    let mut nodes: Deployments = nodes.collect();
     imply_nodes(&common, &proposers, &loads, &mut nodes, &mut paths)?;
     if nodes.is_empty() {
         return Err(Problem::at("", "describes no node; add nodes or proposers"));
@@ -166,10 +164,8 @@ fn place_acceptors(
         let AcceptorPlace::Node { node } = place else { continue };
         let path = format!("acceptors.{name}.node");
         let deployment = known_node(nodes, path.clone(), node)?;
-        let actor = AcceptorActor {
-            id: AcceptorId::from(name.as_str()),
-            storage: LocalStorage::Embedded {},
-        };
+        let id = AcceptorId::from(name.as_str());
+        let actor = AcceptorActor { id, storage: LocalStorage::Embedded {} };
         if let Some(other) = deployment.actors.acceptor.replace(actor) {
             return Err(Problem::at(
                 path,
@@ -191,10 +187,8 @@ fn place_proposers(
     for (name, proposer) in proposers {
         let id = proposer_id(&name, &proposer)?;
         if let Some(other) = ids.insert(id, name.clone()) {
-            return Err(Problem::at(
-                format!("proposers.{name}.id"),
-                format!("{id} is also the id of proposers.{other}; give each its own"),
-            ));
+            let message = format!("{id} is also the id of proposers.{other}; give each its own");
+            return Err(Problem::at(format!("proposers.{name}.id"), message));
         }
         let node = match proposer.home {
             ProposerHome::Node(node) => node,
@@ -209,10 +203,8 @@ fn place_proposers(
         let deployment = known_node(nodes, path.clone(), &node)?;
         if deployment.actors.proposer.replace(actor).is_some() {
             let other = &paths.proposer[&node];
-            return Err(Problem::at(
-                path,
-                format!("{node} has proposer {other} already; a node has one proposer"),
-            ));
+            let message = format!("{node} has proposer {other} already; a node has one proposer");
+            return Err(Problem::at(path, message));
         }
         paths.proposer.insert(node, name);
     }
@@ -240,10 +232,8 @@ fn acceptor_refs(
     let resolve = |(index, id): (usize, &String)| {
         let Some(AcceptorFields(place)) = acceptors.get(id) else {
             let known = listed(acceptors.keys());
-            return Err(Problem::at(
-                format!("proposers.{proposer}.acceptors[{index}]"),
-                format!("there is no acceptor {id:?}; the acceptors are {known}"),
-            ));
+            let message = format!("there is no acceptor {id:?}; the acceptors are {known}");
+            return Err(Problem::at(format!("proposers.{proposer}.acceptors[{index}]"), message));
         };
         if let AcceptorPlace::Node { node } = place
             && node != home

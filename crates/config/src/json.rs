@@ -93,6 +93,7 @@ fn explain(path: String, error: &serde_json::Error) -> Problem {
 }
 
 /// Any JSON value without duplicate keys. It keeps only the top-level keys.
+#[derive(Default)]
 struct OuterKeys(BTreeSet<String>);
 
 impl<'de> Deserialize<'de> for OuterKeys {
@@ -103,12 +104,6 @@ impl<'de> Deserialize<'de> for OuterKeys {
 
 struct OuterKeysVisitor;
 
-impl OuterKeysVisitor {
-    fn leaf<E>() -> Result<OuterKeys, E> {
-        Ok(OuterKeys(BTreeSet::new()))
-    }
-}
-
 impl<'de> Visitor<'de> for OuterKeysVisitor {
     type Value = OuterKeys;
 
@@ -117,32 +112,32 @@ impl<'de> Visitor<'de> for OuterKeysVisitor {
     }
 
     fn visit_unit<E: de::Error>(self) -> Result<OuterKeys, E> {
-        Self::leaf()
+        Ok(OuterKeys::default())
     }
 
     fn visit_bool<E: de::Error>(self, _: bool) -> Result<OuterKeys, E> {
-        Self::leaf()
+        Ok(OuterKeys::default())
     }
 
     fn visit_i64<E: de::Error>(self, _: i64) -> Result<OuterKeys, E> {
-        Self::leaf()
+        Ok(OuterKeys::default())
     }
 
     fn visit_u64<E: de::Error>(self, _: u64) -> Result<OuterKeys, E> {
-        Self::leaf()
+        Ok(OuterKeys::default())
     }
 
     fn visit_f64<E: de::Error>(self, _: f64) -> Result<OuterKeys, E> {
-        Self::leaf()
+        Ok(OuterKeys::default())
     }
 
     fn visit_str<E: de::Error>(self, _: &str) -> Result<OuterKeys, E> {
-        Self::leaf()
+        Ok(OuterKeys::default())
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<OuterKeys, A::Error> {
         while items.next_element::<OuterKeys>()?.is_some() {}
-        Self::leaf()
+        Ok(OuterKeys::default())
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<OuterKeys, A::Error> {

@@ -54,10 +54,8 @@ impl Deployment {
             return original::read_proposer(text);
         }
         if keys.contains("proposers") || keys.contains("replicas") {
-            return Err(Problem::at(
-                "",
-                "is a cluster file; write its nodes' files with `gryadkactl deploy FILE`",
-            ));
+            let message = "is a cluster file; write its nodes' files with `gryadkactl deploy FILE`";
+            return Err(Problem::at("", message));
         }
         let mut deployment: Deployment = json::parse(text)?;
         deployment.fill_in();

@@ -54,11 +54,8 @@ pub(super) fn read_proposer(text: &[u8]) -> Result<Deployment, Problem> {
     let FlatProposer { id: given, host, port, quorum, acceptors } = json::parse(text)?;
     let node = if given.is_number { format!("p{}", given.id) } else { given.id.to_string() };
     names::check(&node).map_err(|message| Problem::at("id", message))?;
-    let acceptors = acceptors
-        .into_iter()
-        .enumerate()
-        .map(|(index, acceptor)| named(index, acceptor))
-        .collect::<Result<Vec<_>, Problem>>()?;
+    let acceptors = acceptors.into_iter().enumerate().map(|(index, it)| named(index, it));
+    let acceptors = acceptors.collect::<Result<Vec<_>, Problem>>()?;
     check_acceptors("acceptors", &acceptors)?;
     let proposer = ProposerActor {
         id: given.id,

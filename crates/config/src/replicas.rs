@@ -38,10 +38,8 @@ pub(super) fn place_replicas(
         let deployment = known_node(nodes, path.clone(), &node)?;
         if deployment.actors.raft.replace(actor).is_some() {
             let other = &paths.replica[&node];
-            return Err(Problem::at(
-                path,
-                format!("{node} has replica {other} already; a node has one replica"),
-            ));
+            let message = format!("{node} has replica {other} already; a node has one replica");
+            return Err(Problem::at(path, message));
         }
         paths.replica.insert(node, name);
     }
@@ -69,10 +67,8 @@ fn members(
         let id = replica_id(name, replica)?;
         let member = Member { name: name.clone(), url, joins: replica.join };
         if let Some(Member { name: other, .. }) = members.insert(id, member) {
-            return Err(Problem::at(
-                format!("replicas.{name}.id"),
-                format!("{id} is also the id of replicas.{other}; give each its own"),
-            ));
+            let message = format!("{id} is also the id of replicas.{other}; give each its own");
+            return Err(Problem::at(format!("replicas.{name}.id"), message));
         }
     }
     Ok(members)

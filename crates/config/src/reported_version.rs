@@ -1,6 +1,5 @@
 //! The etcd version that a server reports to its clients.
 
-use std::fmt;
 use std::str::FromStr;
 
 /// The minor releases that can be reported, oldest first, each with its default patch release.
@@ -13,7 +12,8 @@ const RELEASES: [ReportedVersion; 4] = [
 ];
 
 /// A release of etcd 3, by default the newest. It changes what a server says, not what it serves.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display("3.{minor}.{patch}")]
 pub struct ReportedVersion {
     minor: u16,
     patch: u16,
@@ -32,12 +32,6 @@ impl ReportedVersion {
 impl Default for ReportedVersion {
     fn default() -> Self {
         RELEASES[RELEASES.len() - 1]
-    }
-}
-
-impl fmt::Display for ReportedVersion {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "3.{}.{}", self.minor, self.patch)
     }
 }
 

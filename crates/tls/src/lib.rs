@@ -203,12 +203,8 @@ impl Tls {
     /// The earliest expiry of this process's certificates and their issuers. `None` if it has none.
     pub fn expires(&self) -> Option<SystemTime> {
         let loaded = self.0.loaded();
-        loaded
-            .own
-            .iter()
-            .chain(&loaded.outgoing)
-            .filter_map(|it| loaded.chain_of(it)?.expires())
-            .min()
+        let keys = loaded.own.iter().chain(&loaded.outgoing);
+        keys.filter_map(|it| loaded.chain_of(it)?.expires()).min()
     }
 }
 
