@@ -1,4 +1,5 @@
-//! How connection threads send requests to the consensus loop, and read local state without it.
+//! How connection threads send requests to the consensus loop (the thread that runs Raft or the
+//! CASPaxos proposer), and read local state without it. Read `raft_loop.rs` first.
 //!
 //! | module | job |
 //! |---|---|

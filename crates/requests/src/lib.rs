@@ -13,8 +13,8 @@
 //! | `limits` | client identity, admission control and memory budgets |
 //! | `node` | the `Context`, and what a node knows about itself and its peers |
 //!
-//! Other crates name the modules without their folders. Only the items that `gryadka` re-exports
-//! are a public API.
+//! Other crates import these modules from the crate's root, such as `handoff` for
+//! `consensus::handoff`. Only the items that `gryadka` re-exports are a public API.
 
 mod consensus;
 mod limits;

@@ -6,7 +6,7 @@
 //! | `admission`, `admission_limit`, `permit` | bound the commands and the bytes in flight |
 //! | `memory` | bounds the memory of requests, responses and events |
 //! | `held_open` | bounds the memory of connections, watch streams and lock waiters |
-//! | `survey` | updates the resource account, from which `room` decides whether more data fits |
+//! | `survey` | measures the node's memory, disk and quota into the `room::Account` |
 //! | `accountant` | checks each command against that account, and ranks clients by added data |
 
 #[doc(hidden)]

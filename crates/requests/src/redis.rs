@@ -44,7 +44,7 @@ impl Delivery {
         Delivery { ended: Err(unknown).into(), memory: None }
     }
 
-    /// Reserves memory for a large reply if `room_bytes` then remain, or drops the reply.
+    /// Reserves memory for a large reply. Drops the reply unless `room_bytes` would remain free.
     fn reserve(&mut self, context: &Context, room_bytes: usize) {
         let Some(Ok(reply)) = &self.ended.result else { return };
         // Replies to reads in the same batch share one value.
@@ -74,7 +74,7 @@ impl Waiter {
         let ended = Ended { result: Some(result), value_bytes };
         let mut delivery = Delivery { ended, memory: None };
         if self.is_concurrent {
-            // A write cannot be repeated if its reply is dropped, so it may use half the headroom.
+            // A write cannot be rerun if its reply is dropped, so it needs only half the room free.
             let room_bytes = if self.turn.is_some() { MAX_REPLY_BYTES } else { SENDING_ROOM_BYTES };
             delivery.reserve(context, room_bytes);
         }
@@ -236,10 +236,9 @@ impl Committer {
         next
     }
 
-    /// Commits one batch and responds.
     async fn commit(&self, mut requests: Vec<Request>, mut waiters: Vec<Waiter>) {
         if let Some(Waiter { turn: Some(turn), deadline, .. }) = waiters.first() {
-            // After a timeout here, the code below rejects the request as overdue.
+            // Wait for the connection's earlier writes. A timeout is handled below, as overdue.
             let _ = timeout_at(*deadline, turn.wait()).await;
         }
         let now = Instant::now();

@@ -44,7 +44,7 @@ use crate::v3::V3;
 pub struct Submit {
     /// The key that the command reads or changes.
     pub key: Key,
-    /// The command, and its request ID.
+    /// The command, and the request ID that deduplicates its retries, if it has one.
     pub submission: Submission,
     /// How long the client waits.
     pub timeout: Duration,
@@ -62,7 +62,7 @@ pub struct List {
     pub prefix: String,
     /// Whether to return every record, or only check that one exists.
     pub scope: Scope,
-    /// How long the client waits without progress.
+    /// How long the listing may go without progress before it fails.
     pub timeout: Duration,
     /// Receives the listed records, or the reason why the listing failed.
     pub answer: oneshot::Sender<Result<Listed, Refusal>>,
@@ -167,8 +167,8 @@ impl Service {
         Service { route: Route::Mailboxes([submit].into()), ..self.clone() }
     }
 
-    /// Serves stale reads from this node's replica, and lets clients see the members
-    /// and change them. Without it reads are linearizable and the members fixed.
+    /// Serves stale reads from this node's replica, and lets clients list and change the members.
+    /// Without this call, all reads are linearizable and the membership is fixed.
     pub fn with_replica(self, view: Arc<dyn LocalView>, change: Recipient<ChangeMembers>) -> Self {
         Service { replica: Some(Local { view, change }), ..self }
     }
@@ -388,7 +388,7 @@ impl Service {
             Ok(permit) => permit,
             Err(refusal) => return Some(Err(refusal)),
         };
-        // After a linearizable read of any key, all previously acknowledged writes are applied.
+        // Read an arbitrary key linearizably, which applies all acknowledged writes here first.
         let any = Key::try_from("any").expect("a name");
         if let Err(refusal) = self.submit(any, Command::Get).await {
             return Some(Err(refusal));

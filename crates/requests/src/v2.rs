@@ -1,4 +1,4 @@
-//! The etcd v2 keys and their watchers, on either protocol.
+//! The etcd v2 keys and their watchers, on either protocol. Read `keyspace.rs` first.
 //!
 //! | module | job |
 //! |---|---|

@@ -64,13 +64,13 @@ use crate::node::context::Context;
 /// A read that handles more bytes than this leaves the event loop, and restarts on another thread.
 const INLINE_BYTES: usize = 32 << 10;
 
-/// A write may be, or wait behind, a deletion of all keys. Its timeout grows with their number,
-/// up to etcd's 7 s.
+/// Each stored key, up to `MAX_TIMED_KEYS`, extends a write's timeout by this (to etcd's 7 s in
+/// all), because the write may delete all keys, or wait behind one that does.
 const TIME_PER_KEY: Duration = Duration::from_micros(4);
 const MAX_TIMED_KEYS: u64 = 1_000_000;
 
-/// Validates, admits and runs v3 requests. Callers check the users file and the feature level, and
-/// may poll its futures on any event loop. It has all permissions unless it acts for a client.
+/// Validates, admits and runs v3 requests, on any event loop. Callers check the users file and the
+/// feature level. A handle has all permissions, unless it comes from `acting_for`.
 #[derive(Clone)]
 pub struct V3 {
     member: Arc<Member>,
@@ -79,7 +79,6 @@ pub struct V3 {
     encoding: Encoding,
 }
 
-/// The party whose permissions apply to a request.
 #[derive(Clone)]
 enum Caller {
     /// The member itself, which may do everything.
@@ -109,7 +108,7 @@ struct Member {
     fits_history: AtomicBool,
     /// The size of the largest write that is waiting for room in the quota.
     awaited_bytes: AtomicU64,
-    /// The size of the latest write that needed room in the quota if it was rejected, or else 0.
+    /// The size of the latest write that the quota rejected. An admitted write resets it to 0.
     rejected_bytes: AtomicU64,
     /// The last revision without a stored time, and when this member first saw it.
     untimed: Mutex<Option<TimeMark>>,
@@ -236,6 +235,7 @@ impl V3 {
         &self,
         read: impl Fn(&V3, &Reader) -> Result<T, Error> + Send + Sync + 'static,
     ) -> Result<Reserved<T>, Error> {
+        // Catch up, then release the command permit: the memory budget bounds a large read.
         drop(self.prepare_read(false).await?);
         self.read_large(&self.context().memory().read_responses, Arc::new(read)).await
     }
@@ -275,8 +275,8 @@ impl V3 {
         self.propose_admitted(proposal).await
     }
 
-    /// Checks a proposal against the feature level and the quota. It may wait for a compaction, so
-    /// the caller must not hold a `Moment`, which keeps compacted history from being freed.
+    /// Checks a proposal against the feature level and the quota. This may wait for a compaction,
+    /// so the caller must not hold the view from `pin_v3`, which keeps history from being freed.
     async fn await_admission(&self, proposal: &Proposal) -> Result<(), Error> {
         // Checked here, since a leader on an earlier release could not explain its rejection.
         let level = || self.replica().state().feature_level().require(OVERSIZE_LEVEL);
@@ -295,7 +295,7 @@ impl V3 {
 
     async fn propose_admitted(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {
         match self.submit(self.signed(&proposal)).await {
-            // The proposal had no effect. This member may not have known that auth is enabled.
+            // Rejected for lack of a user: auth was enabled meanwhile. Catch up and sign it again.
             Err(Error::UserEmpty) => {
                 Box::pin(self.catch_up()).await?;
                 Box::pin(self.submit(self.signed(&proposal))).await
@@ -333,9 +333,9 @@ impl V3 {
         self.readmit_login().await.map(|()| permit)
     }
 
-    /// Like `prepare_read`, for a read at `revision`. The client may have that revision from another
-    /// member, so a serializable read catches up too. It must also work without a quorum, so it
-    /// spends only part of its time on that.
+    /// Like `prepare_read`, for a read at `revision`. If that revision is not applied here yet,
+    /// even a serializable read first tries to catch up, as the client may have it from another
+    /// member. It must work without a quorum, so it tries for only a quarter of the timeout.
     async fn prepare_read_at(&self, is_serializable: bool, revision: i64) -> Result<Permit, Error> {
         if is_serializable && revision > 0 && revision > self.status().revision {
             let catch_up = timeout(self.context().timeout() / 4, self.try_catch_up());

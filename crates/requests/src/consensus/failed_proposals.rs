@@ -1,4 +1,4 @@
-//! A counter that all APIs of a replica share.
+//! The counter of failed writes, which all client APIs of a Raft node share.
 
 use std::sync::LazyLock;
 

@@ -71,6 +71,7 @@ impl<T: Send + 'static> Handoff<T> {
         if !self.is_home() {
             with_turn(|turn| turn.outbox(&self.0).extend(item.take()));
         }
+        // `item` is still here on the inbox's own thread, and on a thread that does not batch.
         if item.is_some() {
             self.0.deliver(item, false);
         }
@@ -127,13 +128,14 @@ impl<T> Drop for Inbox<T> {
         let mut state = self.queue.lock();
         state.is_closed = true;
         let items = take(&mut state.items);
-        // Dropping an item may send another.
+        // Unlock first: dropping an item may send another one, which takes the lock.
         drop(state);
         drop(items);
     }
 }
 
 struct Queue<T> {
+    /// The thread that serves the inbox.
     home: ThreadId,
     in_flight: InFlight,
     state: Mutex<Queued<T>>,
@@ -152,7 +154,8 @@ impl<T> Queue<T> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues items and wakes the receiver, but with `may_wait` only once `wanted` are queued.
+    /// Queues `items` and wakes the receiver. With `may_wait`, the receiver is woken only once the
+    /// queue holds `wanted` items.
     fn deliver(&self, items: impl IntoIterator<Item = T>, may_wait: bool) {
         let mut state = self.lock();
         if state.is_closed {
@@ -237,7 +240,8 @@ impl Drop for Attachment {
     }
 }
 
-/// The future of [`Handoff::wait`].
+/// The future of [`Handoff::wait`]. Its wake-up reaches the waiting thread through the queue
+/// `home`, in a batch with others. Without `home`, the task is woken directly.
 pub struct Relayed<F> {
     reply: F,
     home: Option<Handoff<Waker>>,

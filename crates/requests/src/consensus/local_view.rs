@@ -28,7 +28,7 @@ pub trait LocalView: Send + Sync {
     /// The members of the cluster, in the order of their ids.
     fn members(&self) -> Vec<MemberView>;
 
-    /// Whether the member list shows this node with its name and its client URL.
+    /// Whether the member list already has this node's name and client URL.
     fn show_this_node(&self) -> bool;
 
     /// The protocol's state, for diagnostics. Must not block.
@@ -43,7 +43,7 @@ pub trait LocalView: Send + Sync {
         true
     }
 
-    /// The initial feature level of a new cluster, until this replica has applied it.
+    /// The feature level that the cluster was bootstrapped at, if this replica has yet to apply it.
     fn level_due(&self) -> Option<FeatureLevel> {
         None
     }

@@ -42,14 +42,15 @@ pub enum Request {
     Task(Box<Task>, Instant),
 }
 
-/// A request that shares no work with others. Each has a deadline.
+/// A request that is run on its own, unlike commands and reads, which are batched.
 pub enum Task {
     /// Like [`Request::CatchUp`], without a permit. It is canceled when its client leaves.
     CatchUp(oneshot::Sender<Result<(), Refusal>>),
     ChangeMembers(MemberRequest, oneshot::Sender<Result<(), ChangeError>>),
-    /// Starts a comparison of the members' states.
+    /// Makes the members compare their states. The reply is the log index at which they do so.
     Compare(oneshot::Sender<Result<u64, Refusal>>),
     Defragment(oneshot::Sender<()>),
+    /// Raises the feature level, the lowest index for new writes, or the state of a restore.
     Raise(Raise, oneshot::Sender<Result<(), ChangeError>>),
     /// Applies a batch of restored data. The `RestoreMark` identifies the restore that sent it.
     Restore(RestoreMark, RestoreBatch, Client<Indexed<MachineOutput>>),
@@ -107,6 +108,7 @@ pub fn serve(replica: &Replica, context: &Arc<Context>, requests: Vec<Request>) 
             let arrived = clock.now();
             let was_paused =
                 || clock.latest_pause(clock.now()).is_some_and(|it| it.resumed_at > arrived);
+            // A command is not sent again if its client has left, or the process was paused.
             let is_withdrawn = |at: usize| clients[at].reply.is_closed() || was_paused();
             let results = replica.execute_all(commands, deadline, &is_withdrawn).await;
             FAILED_PROPOSALS.inc_by(results.iter().filter(|it| it.is_err()).count() as u64);
@@ -156,7 +158,7 @@ pub struct Client<T> {
 }
 
 impl<T> Client<T> {
-    /// Returns a client and its reply's future. `stopped` builds the error if the node stops first.
+    /// Returns a `Client` and its reply's future. `stopped` builds the error if the node stops.
     fn new(
         permit: Permit,
         stopped: fn(String) -> Refusal,
@@ -179,7 +181,7 @@ impl RaftLoop {
         (RaftLoop { replica, requests, reads }, [inbox, read_inbox])
     }
 
-    /// The replica. Its futures must not be polled on another thread: see [`RaftLoop::ask`].
+    /// The replica. Only the actor's thread may poll its futures; others use [`RaftLoop::ask`].
     pub fn replica(&self) -> &Replica {
         &self.replica
     }

@@ -28,11 +28,11 @@ pub struct MemoryReport {
     top_bytes: u64,
 }
 
-/// A `MemoryReport` plus the fields that release 0.7.0 does not send.
+/// A `MemoryReport` plus newer fields, which peers that run release 0.7.0 do not send.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct RoomReport {
     pub memory: MemoryReport,
-    /// How much history the node has room for, given what other programs currently use.
+    /// How much history (old revisions) the node has room for, given other programs' memory use.
     budget: Option<Budget>,
     /// The [`Backpressure`] that the node asks for, as a number.
     restraint: u8,
@@ -65,8 +65,8 @@ struct Ranking {
     /// The address and user of the client that adds the most data, even after it disconnects.
     top_client: Option<(IpAddr, Option<String>)>,
     decayed_at: Option<Duration>,
-    /// Whether any write that adds data was admitted while the heaviest writers were rejected, in
-    /// the current and the previous [`DECAY_INTERVAL`]. It is `None` if no such write was tried.
+    /// Whether any write that adds data was admitted while heavy clients were being limited. The
+    /// two entries cover the current and the previous [`DECAY_INTERVAL`]; `None` means none tried.
     has_admitted: [Option<bool>; 2],
 }
 
@@ -168,7 +168,6 @@ impl Accountant {
         }
     }
 
-    /// Updates the ranking of the clients that add the most data.
     pub(crate) fn rank(&self, now: Duration, registry: &Registry) {
         let mut ranking = lock(&self.ranking);
         if ranking.decayed_at.is_none_or(|at| now >= at + DECAY_INTERVAL) {
@@ -196,9 +195,9 @@ impl Accountant {
         }
     }
 
-    /// Whether the peers' memory reports could change a decision. A quiet Raft member with room
-    /// needs none. CASPaxos nodes always do: a full acceptor accepts every delete, so the node that
-    /// receives a client's delete must throttle it.
+    /// Whether the peers' memory reports could change a decision. A Raft member with free memory
+    /// and no heavy writer needs none. CASPaxos nodes always do: an acceptor accepts every delete
+    /// even when its memory is full, so the node that receives a client's delete must throttle it.
     pub fn needs_reports(&self) -> bool {
         let account = self.account();
         let has_flood = self.has_additions.swap(false, Relaxed)
@@ -256,7 +255,7 @@ impl Accountant {
         let account = self.account();
         let is_low = account.stage >= Stage::Low || account.endangers_undo(Resource::Memory);
         let cause = account.cause();
-        // A light client must not be blamed for data that arrives through another node.
+        // Name this node's top client only if it adds much, compared with those of other nodes.
         let is_top = self.top_bytes.load(Relaxed)
             >= (self.allowance(&account).top_bytes / 2).max(clients::MODEST_BYTES);
         let ranking = lock(&self.ranking);

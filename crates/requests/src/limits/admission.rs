@@ -18,8 +18,8 @@ use crate::node::context::{Context, MAX_TIMEOUT};
 /// How many commands a node runs at a time.
 pub const MAX_COMMANDS: usize = 4096;
 pub(crate) const MAX_LISTINGS: usize = 4;
-/// A queued command is rejected once only this much of its timeout is left, or half of it if that
-/// is less. A command that started later might time out, which leaves its outcome unknown.
+/// A queued command is rejected once only `MIN_RUN_TIME` of its timeout is left, or half the
+/// timeout if that is less. A command that started later might time out with an unknown outcome.
 const MIN_RUN_TIME: Duration = Duration::from_millis(1500);
 
 /// The timeout and the permit of an admitted request.
@@ -43,7 +43,7 @@ impl Admission {
 pub struct Admitter {
     pub context: Arc<Context>,
     pub(crate) commands: Limit,
-    /// A separate limit for refreshes, so that overload does not make TTLs and locks expire.
+    /// A separate limit for TTL refreshes, so that overload does not make TTLs and locks expire.
     refreshes: Limit,
     pub(crate) values: AdmissionLimit,
     pub(crate) listings: Limit,
@@ -65,7 +65,7 @@ impl Admitter {
         })
     }
 
-    /// Admits a command with a value of this size.
+    /// Admits a command whose value is `bytes` long.
     pub fn admit(&self, bytes: usize) -> impl Future<Output = Result<Admission, Refusal>> {
         self.admit_within(bytes, self.context.timeout_for(bytes))
     }
@@ -107,7 +107,7 @@ impl Admitter {
         Ok(Admission { timeout: timeout.saturating_sub(arrived.elapsed()), permit, connection: 0 })
     }
 
-    /// Admits a refresh. It competes only with other refreshes, also while it waits.
+    /// Admits a TTL refresh. Refreshes compete only with each other, both for slots and in waiting.
     pub(crate) async fn admit_refresh(&self) -> Result<Admission, Refusal> {
         let deadline = Instant::now() + self.context.timeout();
         let turn = match self.refreshes.try_take(1) {
@@ -121,7 +121,7 @@ impl Admitter {
         Ok(Admission { timeout: deadline - Instant::now(), permit, connection: 0 })
     }
 
-    /// Admits a scan of many keys that holds up to this many bytes.
+    /// Admits a scan of many keys, and reserves `bytes` of memory for its result.
     pub(crate) async fn scan_permit(&self, bytes: usize) -> Result<Permit, Refusal> {
         let deadline = Instant::now() + self.context.timeout();
         let largest_bytes = self.context.accountant.ledger.largest_listing_bytes();

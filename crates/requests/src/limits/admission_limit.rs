@@ -38,7 +38,6 @@ impl Default for Shared {
     }
 }
 
-/// A guard that counts one value as waiting in a queue, until the guard is dropped.
 struct Waiting<'a>(&'a AtomicUsize);
 
 impl Drop for Waiting<'_> {
@@ -59,15 +58,15 @@ struct State {
     under_way_bytes: usize,
     /// The bytes in flight that belong to small values.
     small_bytes: usize,
-    /// The peak demand since the limit was last halved.
+    /// The peak of bytes in flight since the limit was last halved, with any value that waited.
     most_bytes: usize,
     /// When the limit was last halved. A late value that began earlier does not halve it again.
     halved_at: Option<Instant>,
 }
 
 impl AdmissionLimit {
-    /// The initial limit. A disk that writes 50 MB/s stores this much in time, even with the
-    /// other writes.
+    /// The initial limit. A disk that writes 50 MB/s stores this much within `IN_TIME`, even
+    /// alongside its other writes.
     const FIRST_BYTES: usize = 4 << 20;
     /// The limit is never halved below this. Small values may always use this much.
     const MIN_BYTES: usize = 1 << 20;
@@ -96,7 +95,7 @@ impl AdmissionLimit {
         }
     }
 
-    /// Creates a limit whose waiting values count toward the memory of the calls in progress.
+    /// Creates a limit whose waiting values are counted by `calls` as memory in use.
     pub(crate) fn tracked_by(calls: &Calls) -> Self {
         let lines = [1, 1].map(|capacity| calls.track(Limit::new(capacity)));
         AdmissionLimit(Arc::new(Shared { lines, ..Shared::default() }))

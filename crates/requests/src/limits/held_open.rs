@@ -1,8 +1,8 @@
 //! The memory of what clients hold open: connections with their socket buffers, watch streams, and
 //! calls that wait for a lock.
 //!
-//! As the memory fills, the client that holds the most can open no more streams. If the member
-//! is about to become full all the same, that client loses its heaviest connections.
+//! As the memory fills, the client that holds the most can open no more streams. If the node is
+//! still about to run out of memory, that client's heaviest connections are closed.
 
 use std::collections::{BinaryHeap, HashMap};
 use std::net::{IpAddr, SocketAddr};
@@ -24,8 +24,8 @@ fn held_bytes(connections: usize, waiters: usize, socket_bytes: u64) -> u64 {
     connections as u64 * CONNECTION_BYTES + further_waiters * WAITER_BYTES + socket_bytes
 }
 
-/// The limit on watch streams and lock waiters while `used` of them are open. Lighter connections
-/// may exceed it, and that reserve must fit the memory too.
+/// The limit on watch streams and lock waiters, given that `used` are open. Clients that hold few
+/// may exceed the limit (see `Scheduler::claim`), so the memory must have room for that too.
 fn waiter_capacity(used: u64, memory: &room::Memory) -> usize {
     let openable = used + memory.openable_bytes() / WAITER_BYTES;
     let fitting = used + memory.room_until_full_bytes() / WAITER_BYTES;
@@ -41,7 +41,7 @@ impl Context {
     /// Fits the limit on waiters to the free memory, and closes connections that exceed it.
     pub(super) fn limit_open(&self, memory: &room::Memory) {
         self.waiters.set_capacity(waiter_capacity(self.waiters.used() as u64, memory));
-        // Reading the sockets' queues is costly, and can only lower the excess.
+        // `close_heaviest` reads the socket queues, which is costly and can only lower the excess.
         if excess_bytes(memory) > 0 {
             self.close_heaviest(memory);
         }
@@ -89,12 +89,12 @@ impl Context {
     }
 }
 
-/// The most that the kernel charges for so many bytes in a socket's queue.
+/// The most memory that the kernel charges for `queued_bytes` in a socket's queue.
 fn charged_bytes(queued_bytes: u64) -> u64 {
     2 * queued_bytes
 }
 
-/// The bytes of connections to close. Clients always keep enough for the fewest waiters.
+/// How many bytes to free by closing connections. Room for `MIN_CALLS` waiters is always left.
 fn excess_bytes(memory: &room::Memory) -> u64 {
     let closable_bytes = memory.traffic.connection_bytes.saturating_sub(MIN_CALLS * WAITER_BYTES);
     memory.excess_open_bytes().min(closable_bytes)

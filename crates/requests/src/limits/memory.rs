@@ -1,17 +1,18 @@
-//! The memory that requests, responses and events in transit may hold.
+//! The memory that requests, responses and events in transit may hold. Read `Memory` below first,
+//! then `memory/budget.rs`.
 //!
 //! Work reserves its bytes before it allocates them, and waits for its client's turn if they are
 //! not free.
 //!
-//! All responses, listings and pages of history take from one *pool*, which is what the stored data
-//! leaves of the memory. The `room::Account` sets its size. Requests only make the pool smaller.
-//! They never wait for it, because they wait for their responses.
+//! All responses, listings and pages of history take from one *pool*: the memory that the stored
+//! data leaves free, as computed by `room::Account`. Requests shrink the pool but never wait for
+//! it, because a request is held until its response, which needs the pool, has been built.
 //!
-//! All messages also share one *budget*: the configured one, or what the data leaves if that is
-//! less. Each kind of message has a *share* with its own queue, which may take a part of what the
-//! other kinds leave. So no kind starves another. Nothing waits for a share while holding part of
-//! it or of the pool, and work that needs several takes them in the order requests, responses,
-//! listings, pool. So waiting cannot deadlock.
+//! All messages also share one *budget*: the configured size, or the free memory if that is less.
+//! Each kind of message has a *share* of it with its own queue, and may take only a fraction of
+//! what the other kinds leave, so no kind starves another. Nothing waits for a share while holding
+//! part of that share or of the pool, and work that needs several takes them in the order requests,
+//! responses, listings, pool. So waiting cannot deadlock.
 
 mod budget;
 pub(crate) mod calls;
@@ -154,7 +155,6 @@ impl Memory {
         self.sure_bytes.store(memory.sure_response_bytes() as usize, Relaxed);
     }
 
-    /// The largest reservation that the pool can grant while nothing else is in transit.
     pub(crate) fn largest_bytes(&self) -> usize {
         self.largest_bytes.load(Relaxed)
     }
@@ -177,8 +177,8 @@ impl Memory {
         json!({ "totalBytes": self.total_bytes, "shares": Map::from_iter(shares) })
     }
 
-    /// Adjusts a reservation to a response that has been built. If that means waiting, the response
-    /// counts against the backlog meanwhile.
+    /// Resizes `memory` to a built response of `bytes`. If it must wait for that, the response is
+    /// charged to `backlog` meanwhile.
     pub async fn fit(
         &self,
         mut memory: Reservation,

@@ -75,8 +75,8 @@ impl Context {
         meter::interval(&self.accountant.account().memory.measurement)
     }
 
-    /// Measures the memory now, and then on a thread that no busy event loop can delay, until the
-    /// node is gone.
+    /// Measures the memory now, and then periodically until the context is dropped. That runs on a
+    /// dedicated thread, so a busy event loop cannot delay it.
     pub fn start_measuring(self: &Arc<Self>) -> io::Result<()> {
         self.measure_memory();
         let context = Arc::downgrade(self);
@@ -92,7 +92,7 @@ impl Context {
         }
     }
 
-    /// Keeps releasing the freed memory of the thread that polls it.
+    /// Periodically returns the calling thread's freed memory to the system.
     pub async fn keep_releasing(self: Arc<Self>) {
         loop {
             tokio::time::sleep(self.release_interval()).await;

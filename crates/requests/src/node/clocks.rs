@@ -13,7 +13,7 @@ use util::lock;
 
 use crate::node::environment::Environment;
 
-/// The header for the sender's Unix time in milliseconds. A response has it if its request did.
+/// The header with the sender's Unix time in milliseconds. Responses have it if the request did.
 pub const HEADER: &str = "gryadka-clock";
 /// A link sends the header at most this often.
 pub const INTERVAL: Duration = Duration::from_secs(1);
@@ -23,8 +23,8 @@ const TOLERANCE_MS: i64 = 1000;
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 /// A difference is reported for this long after it was measured.
 const REPORTED_FOR: Duration = Duration::from_secs(60);
-/// An acceptor's clock counts toward a majority for this long after it was read. Otherwise clocks
-/// that were ahead at different times could form one. Proposers read them every second or two.
+/// A reading of an acceptor's clock counts toward a majority only for this long. Otherwise clocks
+/// that were ahead at different times could form a majority. Proposers read them every 1 to 2 s.
 const COUNTS_FOR: Duration = Duration::from_secs(5);
 /// A clock is forgotten after this long, as its member may have left.
 const KEPT_FOR: Duration = Duration::from_secs(3600);
@@ -111,7 +111,8 @@ impl Clocks {
         Clocks { environment, others: Mutex::default() }
     }
 
-    /// The time since 1970 that an acceptor's clock has reached, unless it was set back just now.
+    /// A Unix time that an acceptor's clock has certainly reached, unless the clock was just set
+    /// back. Returns `None` without a recent reading.
     pub fn of_acceptor(&self, id: &AcceptorId) -> Option<Duration> {
         lock(&self.others).get(&acceptor_name(id))?.readings[1].reached(Instant::now())
     }

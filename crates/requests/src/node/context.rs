@@ -24,8 +24,8 @@ pub const TIMEOUT: Duration = Duration::from_secs(3);
 pub const MAX_TIMEOUT: Duration = Duration::from_secs(60);
 /// Each byte of a value extends the timeout by this, because large writes are slow on a busy disk.
 const TIME_PER_BYTE: Duration = Duration::from_micros(3);
-/// A value of this size or more gets this much time per byte if a link is slow or distant. That is
-/// enough to reach the leader and then a follower at 1 Mbit/s.
+/// If a link is slow or distant, a value of at least `LARGE_BYTES` gets `SLOW_TIME_PER_BYTE`
+/// instead. That is enough to reach the leader and then a follower at 1 Mbit/s.
 const LARGE_BYTES: usize = 32 << 10;
 const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(24);
 /// The maximum number of gRPC streams of one kind.
@@ -35,8 +35,8 @@ thread_local! {
     static CURRENT: RefCell<Arc<Context>> = Context::new(Arc::new(System)).into();
 }
 
-/// The context of the node that this thread works for. A thread has a new one until it
-/// [enters](Context::enter) another.
+/// The context of the node that this thread works for. A thread that has not called
+/// [`Context::enter`] gets a fresh context of its own.
 pub fn context() -> Arc<Context> {
     CURRENT.with_borrow(Arc::clone)
 }
@@ -51,7 +51,7 @@ pub struct Context {
     memory: OnceLock<Memory>,
     pub accountant: Accountant,
     pub calls: Calls,
-    /// Lease renewals forwarded by other members, which may have far more memory than this one.
+    /// Limits lease renewals forwarded by other members, which may have far more memory than this.
     pub forwarded_renewals: Limit,
     /// The watchers of all APIs.
     pub watchers: Limit,

@@ -1,6 +1,6 @@
 //! Measures the round-trip time ("distance") to each other node, and detects slow links.
 //!
-//! Timeouts that are short on a local network grow with the distance, so it needs no setting.
+//! Timeouts that are short on a local network grow with the distance, so a WAN needs no tuning.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,7 +17,7 @@ const SAMPLES: usize = 8;
 const MIN_SAMPLES: usize = 3;
 /// Longer round trips come from a busy node, not from its distance.
 const MAX_DISTANCE: Duration = Duration::from_secs(1);
-/// A link is slow if a batch of this size or more took this long per byte: below 3 Mbit/s.
+/// A link is slow if a batch of at least `LARGE_BYTES` took over `SLOW_TIME_PER_BYTE` (3 Mbit/s).
 const LARGE_BYTES: usize = 256 << 10;
 const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(3);
 
@@ -75,7 +75,7 @@ impl Distances {
         lock(&self.0).iter().filter_map(Weak::upgrade).collect()
     }
 
-    /// The distance to each peer URL. Some links wait for disks, so the quickest one counts.
+    /// The distance to each peer URL. A peer's quickest link is used, as others may wait for disks.
     fn distances(&self) -> BTreeMap<String, Duration> {
         let mut all = BTreeMap::<String, Duration>::new();
         for link in self.links() {
@@ -107,8 +107,8 @@ impl Distances {
     }
 }
 
-/// Returns `silence`, the time that a response is outstanding, or zero while the distance explains
-/// the delay. A call may need three round trips, because it may have to connect first.
+/// Returns `silence`, the time that a response has been outstanding, or zero if it is less than
+/// three round trips of `distance`. A call may need three, because it may have to connect first.
 pub fn unexplained(silence: Duration, distance: Duration) -> Duration {
     if silence < 3 * distance.min(MAX_DISTANCE) { Duration::ZERO } else { silence }
 }

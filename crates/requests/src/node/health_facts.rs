@@ -1,5 +1,5 @@
-//! Collects the facts from which a node's [health](health::Health) follows. The server and the
-//! simulators add the result of a read, and assess them.
+//! Collects the facts from which a node's [health](health::Health) is derived. The server and the
+//! simulators add the result of a trial read to these facts, and then assess them.
 
 use std::sync::atomic::Ordering::Relaxed;
 

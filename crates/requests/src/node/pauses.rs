@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 const TICK: Duration = Duration::from_millis(250);
 /// The shortest gap between ticks that counts as a pause.
 const PAUSE_MS: u64 = 1000;
-/// How long the system may take to deliver what was sent during a pause.
+/// How long after a pause the kernel may take to deliver the data that was sent during it.
 const BACKLOG: Duration = TICK;
 
 static TICKED_MS: AtomicU64 = AtomicU64::new(0);
@@ -59,7 +59,7 @@ pub fn latest(now: Duration) -> Option<Pause> {
     (!resumed_at.is_zero()).then_some(Pause { resumed_at, settled_at: resumed_at + BACKLOG })
 }
 
-/// Resolves when the system has delivered what was sent during a pause.
+/// Resolves one tick after the next pause ends, when the data sent during it has been delivered.
 pub async fn settled() {
     SETTLED.notified().await;
 }

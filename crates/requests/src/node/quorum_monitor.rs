@@ -19,13 +19,13 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The interval with Sentinel clients, or with Redis clients and no quorum.
+/// The probe interval while Redis clients are connected, if probes fail or Sentinel is in use.
 const SHORT_INTERVAL: Duration = Duration::from_millis(50);
 /// A probe is overdue after four times the recent peak latency, within these bounds. So a slow
 /// network or a busy machine does not look like a partition.
 const MIN_TIMEOUT: Duration = Duration::from_millis(200);
 const MAX_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long probes may fail before an outage begins, so that clients outlast an election.
+/// How long probes may fail before an outage begins, so that an election disconnects no client.
 const GRACE: Duration = Duration::from_secs(3);
 
 /// The node that the monitor probes.
@@ -50,9 +50,9 @@ struct Outages {
 
 #[derive(Default)]
 pub struct QuorumMonitor {
-    /// Whether the latest probe is overdue or has failed. Sent after every probe.
+    /// Whether the latest probe is overdue or has failed. Subscribers are woken after every probe.
     is_late: watch::Sender<bool>,
-    /// Every Redis connection subscribes, so it is sent only when an outage begins or ends.
+    /// Wakes its subscribers only when an outage begins or ends, as every Redis connection is one.
     outages: watch::Sender<Outages>,
     /// When a quorum last responded; `None` while the monitor is idle.
     passed_at: Mutex<Option<Instant>>,
@@ -208,7 +208,7 @@ impl OutageWatch {
     pub async fn must_leave(&mut self) {
         let (known, has_failed) = (self.known, self.has_failed);
         let affects = |it: &Outages| it.cause.is_some() && (has_failed || it.count != known);
-        // An error means that the node is gone.
+        // Resolve on an error too, which means that the monitor has been dropped.
         let _ = self.outages.wait_for(affects).await;
     }
 }

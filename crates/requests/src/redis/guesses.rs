@@ -1,7 +1,8 @@
 //! A cache of the recent states of keys, called guesses.
 //!
-//! A guess predicts that a `SET NX` will fail, so that a read suffices and the lock's holder keeps
-//! its ballot. It also saves a script its first read. No reply depends on an unvalidated guess.
+//! A guess can predict that a `SET NX` will fail. Then a read suffices, which does not preempt the
+//! ballot of the lock holder's proposer. A guess also saves a script its first read. No reply
+//! depends on a guess that has not been validated.
 
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;

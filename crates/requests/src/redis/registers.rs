@@ -24,7 +24,7 @@ const DEADLINE_LEVEL: FeatureLevel = FeatureLevel::new(6);
 
 /// An operation that a proposer runs on a key.
 pub enum Operation {
-    /// A command, with the restore that it belongs to, if any.
+    /// A command, the key's expiry, and the restore that sent the command, if any.
     Command(Submission, Lifetime, Option<RestoreMark>),
     Function(ChangeFunction),
 }
@@ -70,8 +70,8 @@ pub struct Registers {
 impl Registers {
     /// The time in milliseconds since 1970 by which absolute deadlines are judged.
     ///
-    /// Just after its start, the node knows only its own clock, which may be wrong. If deadlines
-    /// are stored, it then returns 0: none counts as passed until a majority's clocks are known.
+    /// Just after its start, the node knows only its own clock, which may be wrong. If the cluster
+    /// stores deadlines, this then returns 0, so none expires until a majority's clocks are known.
     pub fn unix_ms(&self) -> i64 {
         match self.proposers.as_ref().and_then(|it| it.unix_ms()) {
             Some(unix_ms) => unix_ms,
@@ -113,9 +113,9 @@ impl Registers {
         Ok(if is_done { Swap::Done(after) } else { Swap::Conflict(after) })
     }
 
-    /// Applies the write that `change` chooses, given the current state with its full TTL and the
-    /// index of the change that started the countdown. Returns the states before and after.
-    /// `size_bytes` estimates the value that it may write.
+    /// Applies the write that `change` returns, if any, and returns the states before and after.
+    /// `change` gets the current state, whose TTL is the full and not the remaining one, and the
+    /// index of the write that started that TTL. `size_bytes` estimates the value to be written.
     ///
     /// `change` runs on the proposer's loop, so it must be quick and must not panic. It may be
     /// called several times, but only its result for the returned state takes effect.
@@ -137,7 +137,7 @@ impl Registers {
             Ok(cost_of(&key, &state, &write))
         };
         let cost = accountant.admit_write(Cost::default(), exact).await?;
-        // Skips the write: even a no-op would create a register, or delay its garbage collection.
+        // The key is absent and stays so. Even a no-op would create a register or delay its GC.
         if let Some(state) = absent {
             return Ok((state.clone(), state));
         }
@@ -174,7 +174,7 @@ impl Registers {
         self.check()
     }
 
-    /// Rejects requests below the feature level and during a restore, as far as this node knows.
+    /// Fails if the feature level is too low or a restore is running, as far as this node knows.
     pub(crate) fn check(&self) -> Result<(), Refusal> {
         let (level, mut mark) = self.proposers()?.level_and_mark();
         level.require(NEEDED_LEVEL).map_err(|too_low| Refusal::Failed(too_low.to_string()))?;
@@ -235,8 +235,8 @@ fn to_state(record: Record, ttl: Option<Ttl>) -> State {
     State { value: record.value, index: record.modified_index, ttl_ms }
 }
 
-/// A write's memory cost. It is zero for a key with a TTL: no write makes such a key need more
-/// memory, and deleting it frees more than the delete takes.
+/// A write's memory cost. It is zero for a key that already has a TTL: no write makes such a key
+/// need more memory, and deleting it frees more than its tombstone takes.
 fn cost_of(key: &Key, state: &State, write: &Write) -> Cost {
     let name_bytes = key.as_str().len();
     let exists = state.value.is_some();
@@ -262,7 +262,7 @@ fn cost_between(name_bytes: usize, before: &State, after: &State) -> Cost {
     }
 }
 
-/// The size of the value that a write stores, unless that is too large.
+/// The size of the value that a write stores. Fails if that exceeds `MAX_VALUE_BYTES`.
 fn value_bytes(write: &Write) -> Result<usize, Refusal> {
     match write {
         Write::Set(value, _) if value.len() > MAX_VALUE_BYTES => {

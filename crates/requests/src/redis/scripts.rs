@@ -19,7 +19,7 @@ const MAX_WAITING_JOBS: usize = 128;
 const STACK_BYTES: usize = 8 << 20;
 
 thread_local! {
-    /// This thread's interpreter, with the cache that it fills: a process can run several nodes.
+    /// This thread's interpreter and its script cache. Each node of a process has its own cache.
     static QUICK: RefCell<Option<(Arc<ScriptCache>, Interpreter)>> = const { RefCell::new(None) };
 }
 
@@ -107,7 +107,7 @@ fn run_jobs(jobs: Receiver<Job>, cache: Arc<ScriptCache>) {
     for Job { batch, state, result, turn } in jobs.iter().filter(|job| !job.result.is_closed()) {
         let evaluation = batch.evaluate(&state, &mut lua).expect("the full budget is final");
         drop(turn);
-        // The deadline may have passed meanwhile.
+        // Ignore the error if the caller has timed out meanwhile.
         let _ = result.send(evaluation);
     }
 }

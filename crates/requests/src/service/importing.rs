@@ -14,7 +14,7 @@ use super::Service;
 use crate::V3;
 use crate::limits::clients::amend_audit;
 
-/// Each key is a nested transaction, which shares the default limit on operations with its parent.
+/// Each key is written by a nested transaction, and its parent takes one of the allowed operations.
 const KEYS_PER_TXN: usize = RequestLimits::DEFAULT.ops - 1;
 
 /// Options that limit what a restore may overwrite or discard.
@@ -22,14 +22,14 @@ const KEYS_PER_TXN: usize = RequestLimits::DEFAULT.ops - 1;
 pub struct ImportMode {
     /// Whether keys that currently have a TTL or a lease are left unchanged.
     pub keeps_expiring: bool,
-    /// Whether v3 keys are ordinary writes even while the cluster rejects clients for a restore.
+    /// Whether v3 keys are written as ordinary puts, which keeps the history, in every case.
     pub keeps_history: bool,
 }
 
 impl Service {
-    /// Imports keys, and returns how many were written. While the cluster rejects clients, keys
-    /// normally retain their revisions, which compacts the history. Otherwise they are ordinary
-    /// writes. The caller has checked that the feature level supports v3.
+    /// Imports keys, and returns how many were written. If the restore `run` locks clients out,
+    /// keys retain their revisions, which compacts the history. Otherwise, or with `keeps_history`,
+    /// they are ordinary puts. The caller has checked that the feature level supports v3.
     #[doc(hidden)]
     pub async fn import(
         &self,
@@ -51,7 +51,7 @@ impl Service {
         if revision_floor > 0 && state.feature_level() >= LEVEL_6 {
             self.restore_v3(run, proposal(&Command::Floor(revision_floor))?).await?;
         }
-        // No lease expires while the cluster rejects clients.
+        // Skip keys whose lease has expired. That cannot happen while clients are locked out.
         if run.admits(None) {
             let reader = state.try_v3()?;
             kvs.retain(|kv| kv.lease == 0 || reader.lease(kv.lease).is_some());

@@ -24,8 +24,8 @@ impl Service {
         self.enabled_keyspace().is_some()
     }
 
-    /// Applies a write. Unless it is plain, the caller has checked the feature level. A TTL renewal
-    /// may take as long as its client will `wait`, because one that times out extends no lock.
+    /// Applies a write. Unless it is plain, the caller has checked the feature level. A TTL
+    /// renewal's timeout is extended to `wait`, the client's own, as a timeout could cost a lock.
     pub async fn write(
         &self,
         write: Write,
@@ -53,7 +53,7 @@ impl Service {
 
     /// Checks a command on the named v2 node against the resource account, and returns its cost.
     pub(super) async fn admit_write(&self, name: &str, cost: Cost) -> Result<Cost, Refusal> {
-        // A delete leaves a dead register on CASPaxos, but nothing on Raft.
+        // A delete costs memory only on CASPaxos, where it leaves a tombstone.
         let is_raft = self.v3.is_some() || matches!(self.route, super::Route::Replica(_));
         if !cost.adds_data() && (cost.history_bytes == 0 || is_raft) {
             return Ok(Cost::default());
@@ -91,7 +91,7 @@ impl Service {
         self.keyspace.as_ref().map(|keyspace| keyspace.restore_mark()).unwrap_or_default()
     }
 
-    /// Reads the key of this name, or else the stored directory.
+    /// Reads the key `key`, or the stored directory of that name if there is no such key.
     pub async fn get_node(
         &self,
         key: Key,
@@ -141,7 +141,8 @@ impl Service {
         Ok(self.context().blocking(permit, move || page.map(render)).await?)
     }
 
-    /// Like [`Service::list_nodes`], but only what is listed counts towards the size limit.
+    /// Like [`Service::list_nodes`], but reads page by page and joins the pages. Only the nodes
+    /// that the pages return count toward the size limit.
     pub async fn join_pages<T: Send + 'static>(
         &self,
         mut request: PageRequest,

@@ -13,7 +13,7 @@ use crate::node::quorum_monitor::Monitored;
 /// The timeout of the read with which a request checks whether an outage is over.
 const RECOVERY_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// A probe waits this much longer than its read's timeout, so that the read's own error is shown.
+/// A probe waits this much longer than its read's timeout, so that it gets the read's own error.
 const PROBE_MARGIN: Duration = Duration::from_millis(250);
 
 #[doc(hidden)]
@@ -37,12 +37,12 @@ impl Service {
         self.quorum.confirm().await && self.serves_registers().await
     }
 
-    /// Checks the quorum with a linearizable read. It skips admission, which overload would fail.
+    /// Checks the quorum with a linearizable read. It skips admission, so overload cannot fail it.
     pub async fn check_quorum(&self, timeout: Duration) -> Result<(), Refusal> {
         self.admitter.check_open()?;
         let permit = self.admitter.exempt();
         let absent = Key::try_from("\0absent").expect("a constant");
-        // A slow link may prolong the read, but a probe must end in time.
+        // Enforce the timeout here too, because the read extends its own on a slow link.
         let read =
             self.send(absent, Command::Get.into(), Admission { timeout, permit, connection: 0 });
         let late = |_| Refusal::Failed("no quorum responded in time over a slow link".into());

@@ -23,15 +23,15 @@ pub struct TtlCounts {
 /// The keys of a cluster, with TTLs, directories and watches.
 pub trait Keyspace: Send + Sync {
     /// Whether this node knows that the cluster's feature level permits this interface. Until then,
-    /// plain requests run as commands on single keys. Called for every request.
+    /// only requests that one `kv::Command` can express are served. Called for every request.
     fn is_enabled(&self) -> bool;
 
     /// Applies a write, and returns the v2 event that describes the change.
     fn write(&self, write: Write, admission: Admission) -> Reply<'_, Event>;
 
-    /// Applies a restore's writes to distinct keys, and returns the errors of the rejected ones. If
-    /// it fails with an unknown outcome, any of them may have been applied. `run` identifies the
-    /// restore, and no write is applied once the cluster's restore state has moved past it.
+    /// Applies a restore's writes to distinct keys, and returns the errors of the rejected writes.
+    /// After an unknown outcome, any of them may have been applied. `run` identifies the restore;
+    /// writes are applied only while it is still the current restore state of the cluster.
     fn load(
         &self,
         run: RestoreMark,
@@ -50,7 +50,7 @@ pub trait Keyspace: Send + Sync {
     /// The cluster's restore state as this node knows it. Called for every request.
     fn restore_mark(&self) -> RestoreMark;
 
-    /// Reads the key of this name, or else the stored directory.
+    /// Reads the key `key`, or the stored directory of that name if there is no such key.
     fn get(
         &self,
         key: Key,

@@ -21,7 +21,7 @@ use crate::v2::keyspace::{Keyspace, Reply, TtlCounts};
 use crate::v2::subscription::Sink;
 use crate::v2::watch_hub::WatchHub;
 
-/// How long events keep their previous node after the last watcher has left, because a
+/// How long after the last watcher has left events still include their `prevNode`, because a
 /// long-polling client returns for the events that it missed.
 const WATCHED_FOR: Duration = Duration::from_secs(60);
 
@@ -125,7 +125,6 @@ impl ReplicaKeyspace {
         })
     }
 
-    /// Runs a large read on a thread that may block.
     async fn scan<T: Send + 'static>(
         &self,
         consistency: Consistency,

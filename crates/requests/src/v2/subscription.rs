@@ -21,9 +21,7 @@ use crate::node::context::Context;
 
 /// The maximum number of watchers on a node.
 pub const MAX_WATCHERS: usize = 65_536;
-/// How many events a watcher may be behind.
 const MAX_QUEUED_EVENTS: usize = 4096;
-/// How many bytes a watcher may be behind.
 const MAX_QUEUED_BYTES: usize = 8 << 20;
 /// A queue up to this size is never discarded to free memory.
 const SMALL_QUEUE_BYTES: usize = 4 << 10;
@@ -152,7 +150,7 @@ impl Subscriptions {
         let mut large: Vec<_> =
             queues.values().filter(|queue| lock(queue).bytes > SMALL_QUEUE_BYTES).collect();
         large.sort_by_cached_key(|queue| lock(queue).behind_since);
-        // Frees a quarter, so that the next event does not scan again.
+        // Evict until a quarter of the budget is free, so that the next event does not scan again.
         for queue in large.iter().take_while(|_| budget.used_bytes() > budget.limit_bytes() / 4 * 3)
         {
             let mut queue = lock(queue);
@@ -263,8 +261,8 @@ impl Subscription {
         lock(&self.queue).sent_bytes == 0
     }
 
-    /// The next part of the rendered events, or `None` when the watch has ended. An evicted
-    /// watcher can end inside an event.
+    /// The next chunk of the rendered events, or `None` when the watch has ended. If the queue was
+    /// discarded to free memory, the stream may end in the middle of an event.
     pub fn poll_chunk(
         &self,
         context: &task::Context<'_>,

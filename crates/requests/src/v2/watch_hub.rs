@@ -22,8 +22,8 @@ use util::lock;
 use crate::node::context::Context;
 use crate::v2::subscription::{Notification, Sink};
 
-/// How far a thread's actor may be behind the publisher, which never waits for it. Beyond that,
-/// its watchers end.
+/// The most bytes of events that may wait in an actor's mailbox. The publisher never waits for an
+/// actor, so beyond this limit the actor's watchers are ended.
 const MAX_BACKLOG_BYTES: usize = 64 << 20;
 
 /// A handle on the hub, for any thread.

@@ -6,7 +6,7 @@ use room::{Account, Cost, Role, Shortage, Usage};
 
 use super::{V3, v3_error};
 
-/// The most keys looked up to price a command on the event loop. Further keys get the highest cost.
+/// The most keys that are looked up to find the cost of a command. Others get the highest cost.
 const MAX_LOOKUPS: usize = 256;
 
 impl V3 {
@@ -18,7 +18,7 @@ impl V3 {
         let (_, data_bytes) = self.replica().state_sizes();
         let disk = state.disk().occupancy(data_bytes, status.history_bytes);
         let mut holdings = state.holdings();
-        // The metrics keep another copy of each lease's ID and stamp.
+        // Add a quarter, because the metrics keep another copy of each lease's ID and last renewal.
         holdings.lease_bytes += self.leases().timers.memory_bytes() / 4 * 5;
         self.context().count_data(holdings, |account| {
             account.disk = disk;

@@ -1,7 +1,7 @@
 //! Acting for a client while the Auth service is enabled.
 //!
-//! The state machine checks writes, and reads are checked against the state that they read. This
-//! member's own state only rejects unauthorized clients early, after it has tried to catch up.
+//! The state machine checks the permissions of writes, and reads are checked against the state that
+//! they read. The checks here only reject unauthorized clients early, after trying to catch up.
 
 use std::sync::Arc;
 
@@ -29,7 +29,6 @@ impl V3 {
         V3 { member: self.member.clone(), caller, encoding: self.encoding }
     }
 
-    /// A handle with all permissions.
     pub(super) fn as_member(&self) -> V3 {
         V3 { member: self.member.clone(), caller: Caller::Member, encoding: self.encoding }
     }
@@ -70,7 +69,7 @@ impl V3 {
         auth.rights(self.principal())
     }
 
-    /// Whether the client still meets the requirement of its call, as far as this member knows.
+    /// Whether the client's identity still meets its call's `Requirement`, as far as is known here.
     pub fn check_login(&self) -> Result<(), Error> {
         match &self.caller {
             Caller::Client(login) if self.awaits_users() => {
@@ -86,13 +85,13 @@ impl V3 {
         self.rights(&self.auth())?.check_read(key, range_end)
     }
 
-    /// Verifies the client's credentials, and requires a check to pass.
+    /// Verifies the client's credentials and runs `check`. On a failure, catches up and retries.
     pub async fn confirm(&self, check: impl Fn(&V3) -> Result<(), Error>) -> Result<(), Error> {
         let attempt = async || self.prove().await.and_then(|()| check(self));
         if attempt().await.is_ok() {
             return Ok(());
         }
-        // The user or its permission may be newer than this member's state.
+        // Catch up if possible: the user or its permission may be newer than this member's state.
         let _ = Box::pin(self.as_member().catch_up()).await;
         attempt().await
     }

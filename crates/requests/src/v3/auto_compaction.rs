@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use super::V3;
 use super::retention::{believed_start_ms, revision_at};
 
-/// How often a member that has restarted looks for expired history from before its start.
+/// How often `resume_schedule` looks for expired history from before this member's start.
 const RESUME_INTERVAL: Duration = Duration::from_millis(500);
 
 #[doc(hidden)]

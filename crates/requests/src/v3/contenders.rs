@@ -65,7 +65,7 @@ impl Contenders {
         Registration { contenders: self.clone(), place, key, tag, applied }
     }
 
-    /// Reports the tags and revisions of applied puts, whichever member proposed them.
+    /// Passes the revision of each applied put to the call that awaits its tag, if there is one.
     pub(super) fn applied(&self, tags: &[(u64, i64)]) {
         let mut state = lock(&self.state);
         for (tag, revision) in tags {

@@ -63,7 +63,7 @@ pub struct Counters {
     ttls: Histogram,
 }
 
-/// Counts lease events, using the stamps of existing leases to distinguish grants from renewals.
+/// Counts lease events. It keeps each lease's `stamp`, which changes with every renewal.
 #[derive(Clone, Default)]
 pub(super) struct LeaseCounter(packed::Table<1, 2>);
 

@@ -1,4 +1,4 @@
-//! Passes the v3 changes of a store to the watch hubs, the lessor and contenders for locks.
+//! Passes a store's v3 changes to the watchers, the lease timers and the calls that wait for locks.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -17,7 +17,7 @@ use super::watches::Watches;
 use super::watches::fan_out::Shared;
 use crate::node::context::Context;
 
-/// How long clients have to reconnect after an election. etcd's Go client retries every 500 ms.
+/// Extra time for leases after an election, for clients to reconnect (Go's retries every 500 ms).
 const GRACE: Duration = Duration::from_secs(2);
 /// The default interval of progress notifications. kubeadm configures etcd likewise.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);

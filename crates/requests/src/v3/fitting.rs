@@ -33,7 +33,6 @@ impl V3 {
         self.member.fits_history.load(Relaxed)
     }
 
-    /// Discards the oldest history whenever it exceeds its budget.
     pub(super) async fn keep_what_fits(&self) {
         self.member.fits_history.store(true, Relaxed);
         loop {
@@ -54,7 +53,7 @@ impl V3 {
     /// How much history to discard, given the voters' budgets and any write awaiting the quota.
     fn excess(&self, budgets: &[Option<Budget>]) -> Option<Excess> {
         let status = self.status();
-        // Until reclamation finishes, the counts include history that is already discarded.
+        // Wait until the last compaction's versions are removed, as the counts still include them.
         if status.reclaimed < status.compacted || status.versions <= status.keys {
             return None;
         }
@@ -93,8 +92,8 @@ impl V3 {
         is_done
     }
 
-    /// Waits until compaction makes room in the quota. It raises no alarm, which only an operator
-    /// could clear.
+    /// Waits until compaction makes room in the quota. On failure it raises no NOSPACE alarm,
+    /// because only an operator could clear that.
     pub(super) async fn await_quota(&self, proposal: &Proposal) -> Result<(), Error> {
         let deadline = Instant::now() + QUOTA_TIMEOUT;
         let bytes = proposal.size_bytes() as u64;

@@ -33,7 +33,7 @@ pub struct Login {
     requirement: Requirement,
     credentials: Option<Vec<u8>>,
     proved: OnceLock<Principal>,
-    /// The version (epoch) of the stored password that did not match, which saves hashing twice.
+    /// The version (epoch) of the stored password that failed to match, so a retry skips the hash.
     failed_epoch: AtomicU64,
 }
 
@@ -83,7 +83,7 @@ impl Login {
         if expected.contains(&Token::of(&given)) { Ok(()) } else { Err(Error::AuthFailed) }
     }
 
-    /// Verifies a token, `NAME:PASSWORD`, or either of them behind an HTTP scheme.
+    /// Verifies the credentials: a token or `NAME:PASSWORD`, optionally after `Bearer` or `Basic`.
     pub(super) async fn prove(
         &self,
         auth: &Auth,
@@ -105,7 +105,7 @@ impl Login {
                 let account = account.ok_or(Error::AuthFailed)?;
                 let mut verified =
                     Box::pin(passwords.verify(password, &account.user.password)).await;
-                // A tool may have been given the raw contents of the password file.
+                // Retry without a BOM and line ends, in case a tool sent the raw password file.
                 let cleaned = config::secret_text(password);
                 if verified == Err(Error::AuthFailed) && cleaned != password {
                     verified = Box::pin(passwords.verify(cleaned, &account.user.password)).await;

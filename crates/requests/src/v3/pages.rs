@@ -28,8 +28,8 @@ fn pooled_bytes(page_bytes: usize) -> usize {
     Encoding::Protobuf.pooled_bytes(page_bytes)
 }
 
-/// The memory of a page, until its last event has been sent. If others wait for the memory, a
-/// connection that takes its pages slowly is closed.
+/// Holds a page's memory until its last event has been sent. If others wait for that memory, a
+/// connection that reads its pages slowly is closed.
 struct Unsent {
     _memory: Reservation,
     transfer: Transfer,
@@ -79,8 +79,8 @@ impl Pages {
         }
     }
 
-    /// Only the read can tell how large a page is. So a page that does not fit is dropped, and read
-    /// again once its memory is reserved. Waiting watchers therefore hold nothing.
+    /// Reads a page of up to `SMALL_BYTES`. Its size is known only afterwards, so if that much
+    /// memory is not free, the page is dropped and read again once it is. Waiters hold no memory.
     async fn read_small(&self, fetch: &Fetch) -> Result<Page, Error> {
         let budget = &self.context.memory().v3_watchers;
         let mut memory = budget.nothing();

@@ -32,7 +32,7 @@ impl PasswordFile {
         config::secret_text(&self.0)
     }
 
-    /// The password, and its form in release 0.6.0, which kept a carriage return and the BOM.
+    /// The password, and the same as release 0.6.0 read it, with a carriage return and the BOM.
     pub fn readings(&self) -> [&str; 2] {
         [self.password(), self.0.trim_end_matches('\n')]
     }

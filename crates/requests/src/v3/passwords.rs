@@ -117,7 +117,7 @@ impl Passwords {
     }
 
     /// Waits for a hashing thread. No client is authenticated yet, so the threads are shared fairly
-    /// among the attempted users, identified by salted hash, and then among each user's addresses.
+    /// among users, each identified by its stored `hash`, and then among each user's addresses.
     async fn thread(&self, hash: &[u8]) -> Result<Grant, Error> {
         let address = clients::current_session().map(|session| session.peer.ip());
         let (client, connection) = (self.hasher.hash_one(hash), self.hasher.hash_one(address));

@@ -57,7 +57,7 @@ pub fn delete(key: Bytes) -> Request {
     Request::RequestDeleteRange(DeleteRangeRequest { key, ..DeleteRangeRequest::default() })
 }
 
-/// Joins a queue and waits to be first. The returned header has a revision at which it was first.
+/// Joins a queue and waits to be first. The header has a revision at which the entry was first.
 ///
 /// `authorize` checks each later transaction against the users file, which may change meanwhile.
 pub async fn acquire(
@@ -78,7 +78,7 @@ pub async fn acquire(
     let v3 = v3.clone();
     let put = PutRequest { key, value, lease, ..PutRequest::default() };
     let ((mut sender, result), (confirm, confirmed)) = (oneshot::channel(), oneshot::channel());
-    // A task, so that the entry of a client that leaves is withdrawn and does not block the queue.
+    // Run in a task, which outlives a client that leaves and then removes its key from the queue.
     actix::spawn(async move {
         let mut second = None;
         let acquired = async {
@@ -101,7 +101,7 @@ pub async fn acquire(
             Ok::<_, Error>((Entry { key, create_revision, lease }, header))
         };
         let acquired = acquired.await;
-        // The call may end before it takes the result.
+        // The caller may be dropped before it takes the result, so withdraw unless it confirms.
         let _ = sender.send(acquired);
         if confirmed.await.is_err() {
             join_all([contender].into_iter().chain(second).map(|it| it.withdraw(&queue))).await;

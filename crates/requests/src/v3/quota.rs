@@ -43,7 +43,7 @@ impl V3 {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let status = self.status();
-            // A member that replays its log passes through sizes that the cluster has left behind.
+            // Confirm after catching up: a member that replays its log passes through old sizes.
             let is_new = std::mem::replace(&mut puts, status.puts) != status.puts;
             if is_new
                 && !self.fits_history()

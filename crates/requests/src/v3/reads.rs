@@ -24,7 +24,7 @@ impl V3 {
         read: impl Fn(&V3, &Reader) -> Result<T, Error> + Send + Sync + 'static,
     ) -> Result<Reserved<T>, Error> {
         let mut memory = budget.nothing();
-        // The first attempt is small enough to need no reservation, for which threads contend.
+        // The first attempt is small enough to skip the reservation, which takes a shared lock.
         for limit_bytes in [SMALL_BYTES, INLINE_BYTES] {
             if limit_bytes > SMALL_BYTES && !memory.try_resize(limit_bytes) {
                 break;
@@ -37,7 +37,7 @@ impl V3 {
                 Some(result) => return result.map(|value| Reserved { value, memory }),
             }
         }
-        // The budget bounds large reads from here on, so that they cannot keep out small requests.
+        // Release the command permit, so that large reads, which `budget` bounds, block no others.
         drop((permit, memory));
         Box::pin(self.read_large(budget, Arc::new(read))).await
     }

@@ -16,7 +16,7 @@ use crate::limits::clients::{self, Holder};
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout multiplier for the second attempt, while the member is in contact with a leader.
 const RETRY_FACTOR: u32 = 3;
-/// How often a batch checks for a leader, and how long without one until its attempt is dropped.
+/// A batch checks for a leader every `LEADER_POLL`, and drops its attempt after `LEADERLESS`.
 const LEADER_POLL: Duration = Duration::from_millis(100);
 const LEADERLESS: Duration = Duration::from_millis(300);
 
@@ -25,8 +25,8 @@ const LEADERLESS: Duration = Duration::from_millis(300);
 type Renewed = (Vec<i64>, Option<Error>);
 
 impl Renew {
-    /// Renews the leases on the consensus loop. The permit is held only until they are renewed, so
-    /// a client that reads no responses holds none.
+    /// Renews the leases on the consensus loop. The admission permit is released once they are
+    /// renewed, so a client that does not read its responses holds no permits.
     pub async fn run(self) {
         let Renew { v3, holder, ids, mut reply } = self;
         let _permit = tokio::select! {
@@ -65,8 +65,8 @@ impl V3 {
         caught_up.map_err(|refusal| explain(self.replica(), refusal))
     }
 
-    /// Without a leader, a batch waits as a whole and then starts over. Thousands of renewals that
-    /// each looked for a leader would starve the election.
+    /// Renews a batch of leases. While there is no leader, the batch waits as a whole and then
+    /// starts over, as thousands of renewals that each looked for one would starve the election.
     async fn renew_with_leader(
         &self,
         holder: Holder,

@@ -1,7 +1,7 @@
 //! The sizes in Status and in etcd's metrics.
 //!
-//! etcd's quota limits the total size, so alerts and tools compare the two. Here, garbage never
-//! causes a rejection. It therefore counts only while the total is far from the quota.
+//! In etcd the quota limits the total size, so alerts and tools compare the two. Here, garbage
+//! (space not yet reclaimed) never causes a rejection, so it is reported only far from the quota.
 
 use super::V3;
 

@@ -158,12 +158,13 @@ impl V3 {
     ) -> Result<Reserved<Response>, Error> {
         let proposal = self.prepare(&command(request.clone()))?;
         self.await_admission(&proposal).await?;
+        // Keep compaction from freeing the history that the response is rendered from.
         let _history = self.replica().state().pin_v3();
         let (output, permit) = self.propose_admitted(proposal).await?;
         let revision = output.revision;
         let render = move |_: &V3, reader: &Reader| render(reader, &request, &output);
         let response = self.read(permit, &self.context().memory().write_responses, render).await;
-        // The original code and text would tell clients that the write had failed.
+        // The write was applied, so replace the error, which clients would take for a failed write.
         response.map_err(|error| {
             let message =
                 format!("applied at revision {revision}, but the response is unavailable: {error}");

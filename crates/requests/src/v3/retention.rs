@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use etcd_proto::times::TimesResponse;
 
-/// The clock is trusted if it is at most this, or two retention periods, past the newest revision.
+/// The clock is trusted if it is ahead of the newest revision by at most this or two retentions.
 const PLAUSIBLE_GAP: Duration = Duration::from_secs(600);
 
-/// The time of a member's start, for judging the age of revisions. A clock that is far ahead of
-/// the newest revision may be wrong, or the data may be an old copy that was started for its
-/// history. The gap does not count then.
+/// Returns the time to assume for this member's start: `clock_ms`, or `newest_revision_ms` if the
+/// clock is far ahead of it. In that case the clock may be wrong, or the data may be an old copy
+/// that was started to read its history, so the gap must not make that history expire.
 pub fn believed_start_ms(clock_ms: i64, newest_revision_ms: i64, retention: Duration) -> i64 {
     let gap = Duration::from_millis(clock_ms.saturating_sub(newest_revision_ms).max(0) as u64);
     if gap <= PLAUSIBLE_GAP.max(retention.saturating_mul(2)) {
@@ -19,7 +19,7 @@ pub fn believed_start_ms(clock_ms: i64, newest_revision_ms: i64, retention: Dura
     }
 }
 
-/// Returns the revision that was current at `time_ms`, given the stored times from then on.
+/// Returns the revision that was current at `time_ms`. `times` is the result of a search for it.
 pub fn revision_at(time_ms: i64, times: &TimesResponse) -> Option<i64> {
     times.marks.first().filter(|mark| mark.time_ms <= time_ms)?;
     Some(times.marks.get(1).map_or(times.revision, |next| next.revision - 1))

@@ -1,7 +1,7 @@
-//! The times of revisions, including the last one before a conversion or an upgrade.
+//! The times of revisions. Those from before a conversion or an upgrade have no stored time.
 //!
-//! That revision has no stored time. Each member remembers when it first saw the revision, so that
-//! the first write after it can be undone by time too.
+//! Each member remembers when it first saw the last such *untimed* revision, so that the first
+//! write after it can also be undone by time.
 
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ use super::{V3, v3_error};
 const INTERVAL: Duration = Duration::from_millis(500);
 
 impl V3 {
-    /// Returns the times of revisions. Only a search by time includes the time at which this member
-    /// first saw the last untimed revision, because that is not the time of a write.
+    /// Returns the times of revisions. The last untimed revision is included only if `request`
+    /// searches by time, because its time is when this member first saw it, not that of a write.
     pub fn times(&self, request: TimesRequest) -> Result<TimesResponse, Error> {
         let mut times = self.replica().state().try_v3().map_err(v3_error)?.times(request);
         let last_untimed = times.marks.first().map_or(times.revision, |first| first.revision - 1);

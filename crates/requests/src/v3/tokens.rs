@@ -4,8 +4,8 @@
 //! its TTL on that member: many clients never log in a second time.
 //!
 //! Clocks may differ, so a token is dated by the leader's clock, which all members track, and its
-//! age is measured on the same clock. The date's lowest byte identifies that clock. Earlier
-//! releases read the byte as milliseconds.
+//! age is measured on the same clock. The date's lowest byte says which member's clock that is.
+//! Earlier releases read that byte as part of the time, which is then off by at most 255 ms.
 
 use std::collections::HashMap;
 use std::sync::Mutex;
@@ -18,7 +18,7 @@ use raft::ReplicaId;
 use ring::hmac::{self, HMAC_SHA256, Key};
 use tokio::time::Instant;
 
-/// How many tokens' last uses are remembered. Further ones expire a TTL after their login.
+/// The most tokens whose last use is remembered. Any others expire one TTL after their login.
 const MAX_USES: usize = 1 << 17;
 /// A full table is searched for expired tokens at most this often.
 const PRUNE_INTERVAL: Duration = Duration::from_secs(1);

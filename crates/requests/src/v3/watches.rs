@@ -1,8 +1,8 @@
 //! The v3 watch hubs of a member. A *hub* is an actor that serves one thread's watch streams.
 //!
-//! A hub that has streams gets one message for each applied batch. It is sent before any client
-//! has a response to that batch, so a later request follows it in the mailbox of every hub. The
-//! store never waits for a hub: one that is far behind gets only the revision.
+//! A hub that has streams gets one message per applied batch. That is sent before any client has a
+//! response to the batch, so every hub sees it before that client's next request. The store never
+//! waits for a hub: one that is far behind gets only the new revision, without the events.
 
 pub(super) mod fan_out;
 
@@ -22,7 +22,7 @@ use util::lock;
 use self::fan_out::{Batch, FanOut, Hints, Input, Shared};
 use crate::limits::clients::Requester;
 
-/// The size of the events that may wait for a hub. Beyond that, its watchers read the store.
+/// The most bytes of events that may wait for a hub. Beyond that, its watchers read the store.
 const MAX_BACKLOG_BYTES: usize = 32 << 20;
 
 /// A handle on the hubs, for any thread.
@@ -131,7 +131,8 @@ pub struct WatchStream {
     batches: mpsc::UnboundedReceiver<Batch>,
     batch: std::vec::IntoIter<Response>,
     has_demand: bool,
-    /// Keeps the memory of a page of history reserved while the transport holds a copy of it.
+    /// The last event of the response that was returned last. If it comes from a page of history,
+    /// holding it keeps that page's memory reserved while the transport sends a copy.
     last_event: Option<Bytes>,
 }
 
@@ -157,6 +158,7 @@ impl WatchStream {
             if !std::mem::replace(&mut self.has_demand, true) {
                 self.actor.do_send(Input::Demand(self.id));
             }
+            // Fails if the hub has stopped, or if it could not read a page of history.
             self.batch = self.batches.recv().await.ok_or(Error::Stopped)??.into_iter();
             self.has_demand = false;
         }

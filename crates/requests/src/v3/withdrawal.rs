@@ -49,7 +49,7 @@ enum Put {
 impl V3 {
     /// Registers a Lock or Campaign call that is about to put `key`. Fails if there are too many.
     pub(crate) fn contend(&self, key: Bytes) -> Result<Contender, Error> {
-        // Rejects a key that is too long for the transaction that would delete it after a failure.
+        // Fail now if the key is too long for the transaction that would withdraw it.
         Proposal::new(&delete_if(&key, i64::MAX, i64::MAX))?;
         let tag = u64::from_le_bytes(self.context().random());
         let registration = self.member.feed.contenders.register(key, tag)?;

@@ -18,7 +18,8 @@ const MAX_SIZE: usize = 64;
 /// With each batch, the remembered peak of requests in flight falls by `peak / DECAY_DIVISOR`.
 const DECAY_DIVISOR: usize = 16;
 
-/// Counts the requests that await a reply, in the lower 32 bits. The upper bits count the restarts.
+/// The lower 32 bits count the requests that await a reply. The upper bits count the calls of
+/// `restart`, so that a request from before a restart is not subtracted from the new count.
 #[derive(Clone, Default)]
 pub(super) struct InFlight(Arc<AtomicU64>);
 
@@ -36,7 +37,6 @@ impl InFlight {
     }
 }
 
-/// A guard that counts one request in an [`InFlight`] until it is dropped.
 pub(super) struct Counted {
     in_flight: InFlight,
     period: u64,
@@ -50,7 +50,6 @@ impl Drop for Counted {
     }
 }
 
-/// Chooses the size of an inbox's batches.
 pub(super) struct Pace {
     in_flight: InFlight,
     peak: usize,

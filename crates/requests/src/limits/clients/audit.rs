@@ -18,7 +18,7 @@ use super::repeats::{Kind, Repeats};
 
 /// Operators select these lines by this name in `RUST_LOG`.
 const LOG_TARGET: &str = "gryadka::clients::audit";
-/// A line lists this many keys at most, each with this many bytes at most.
+/// A line lists at most `MAX_KEYS` keys, each truncated to `MAX_KEY_BYTES`.
 pub const MAX_KEYS: usize = 1024;
 const MAX_KEY_BYTES: usize = 4096;
 const MAX_TARGET_BYTES: usize = 512;
@@ -62,7 +62,7 @@ pub fn start(path: PathBuf, output: Output) -> io::Result<()> {
     std::thread::Builder::new().name("audit-counts".into()).spawn(count).map(drop)
 }
 
-/// Writes a line for each kind of rejection that was counted instead of listed.
+/// Writes a line with the count of each kind of rejection that was too frequent to log singly.
 pub fn write_counts() {
     let counts = LOG.get().map(|log| log.repeats().end_period());
     for (kind, repeated) in counts.into_iter().flatten() {
@@ -160,7 +160,7 @@ pub struct Entry {
     /// The user, role, member or lease that the request is about.
     #[serde(skip_serializing_if = "Option::is_none")]
     target: Option<String>,
-    /// A name that is logged as the target only on success, which proves that it is a user name.
+    /// A login name that becomes `target` only on success, which proves that it is a user's name.
     #[serde(skip)]
     pub target_if_done: Option<String>,
     keys: Vec<Change>,

@@ -44,7 +44,6 @@ impl Traits {
     }
 }
 
-/// The hashes of a key's prefix, and of the key.
 pub(super) fn hash_key(key: &[u8]) -> [u64; 2] {
     [prefix_of(key), key].map(|it| FixedState::default().hash_one(it))
 }
@@ -57,6 +56,7 @@ pub struct Crowd {
     /// Connections that share fewer than this many of the crowd's traits stay open.
     spared_below: usize,
     /// Whether the crowd is at least twice as large as the set that the new connection would join.
+    /// If so, even its busy members may be closed.
     must_yield: bool,
 }
 

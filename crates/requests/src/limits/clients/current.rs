@@ -24,7 +24,6 @@ tokio::task_local! {
     static CURRENT: Option<RefCell<Current>>;
 }
 
-/// The state of the one request that a task is serving.
 struct Current {
     session: Arc<Session>,
     account: Arc<Account>,
@@ -91,8 +90,8 @@ pub fn holder() -> Holder {
     holder.unwrap_or_default()
 }
 
-/// Associates the connection with the current request's key, and returns the hashes (`Traits`) by
-/// which similar connections are recognized when some must be closed.
+/// Associates the connection with the current request's key, and returns the connection's `Traits`:
+/// the hashes that identify similar connections when some must be closed.
 pub fn current_traits() -> Traits {
     let traits = with(|Current { session, account, key, .. }| {
         if !key.is_empty() {

@@ -11,8 +11,8 @@ use std::time::Duration;
 pub const DECAY_INTERVAL: Duration = Duration::from_secs(30);
 /// A client that has recently added less than this is never rejected as a heavy writer.
 pub const MODEST_BYTES: u64 = 256 << 10;
-/// A connection is quiet if it has added less than this for each second since it opened, and less
-/// than an eighth as much as its client's busiest connection.
+/// A connection is *quiet* if it has added less than this per second since it opened, and less than
+/// an eighth as much as its client's busiest connection. It may write even if its client is heavy.
 const QUIET_BYTES_PER_SECOND: u64 = 8 << 10;
 
 pub fn decayed(bytes: u64) -> u64 {
@@ -70,8 +70,8 @@ impl Growth {
         [&self.total, connection].into_iter().for_each(|added| added.subtract(bytes));
     }
 
-    /// Whether a connection of this age may add `bytes`. Programs on one host may count as one
-    /// client, so a connection that adds far less than another is spared.
+    /// Whether a connection that has been open for `age` may add `bytes`. Several programs on one
+    /// host may count as one client, so a heavy client's quiet connections may still write.
     pub fn admits(
         &self,
         allowance: Allowance,

@@ -99,14 +99,14 @@ impl Limit {
     /// Like `take`, but charges the amount to `holder` instead of the current request's client.
     pub async fn take_for(&self, holder: Holder, amount: usize) -> Result<Grant, Rejected> {
         let (waiter, granted) = oneshot::channel();
-        // Dropping a rejected waiter notifies its request.
+        // If the queue overflows, dropping the returned waiter fails its request with `Rejected`.
         let (ticket, _) = self.change(|scheduler| scheduler.enqueue(holder, amount, waiter));
         let _place = Place(self, ticket);
         granted.await.map_err(|_| Rejected)
     }
 
-    /// Closes the connections whose slow transfers keep the next request waiting. With
-    /// `spares_own`, it closes none of that request's own client.
+    /// Closes the connections whose slow transfers keep the first queued request waiting. With
+    /// `spares_own`, the connections of that request's own client stay open.
     pub fn evict_slow_holders(
         &self,
         clients: &Registry,
@@ -140,7 +140,6 @@ impl Limit {
     }
 }
 
-/// A guard that removes a request from the queue if its future is dropped.
 struct Place<'a>(&'a Limit, Ticket);
 
 impl Drop for Place<'_> {
@@ -181,8 +180,8 @@ impl Grant {
         }
     }
 
-    /// Grows by one unit of a long-held resource, such as a watcher: see [`Scheduler::claim`].
-    /// `resource` is its name in the log.
+    /// Adds one unit of a long-held resource, such as a watcher, or returns false. This may close
+    /// the connection that holds the most: see [`Scheduler::claim`]. `resource` is for the log.
     #[must_use]
     pub fn claim(&mut self, clients: &Registry, resource: &str) -> bool {
         let claim = lock(&self.limit.0).claim(self.holder);

@@ -1,15 +1,15 @@
 //! Client identity, per-client usage, and the limits that all clients share fairly.
 //!
-//! A client is a user, if it has one, at an address. Every API runs its requests in a [`scope`], so
-//! the code below it finds the client without passing it along.
+//! A client is an IP address plus the user name, if any. Every API runs its requests in a
+//! [`scope`], from which the code that it calls gets the client. Read `current.rs` first.
 //!
 //! | file | job |
 //! |---|---|
 //! | `scheduler` | decides who is served, who waits and who is rejected; no I/O |
 //! | `limit` | a shared limit, built on the scheduler |
-//! | `crowd` | which connections fill a limit on connections; no I/O |
+//! | `crowd` | chooses the connections to close when too many are open; no I/O |
 //! | `registry` | the clients and connections of a node |
-//! | `report` | the figures that the operator sees |
+//! | `report` | each client's usage as JSON, for the operator |
 //! | `usage` | one client's rates, leases and busiest prefixes; no I/O |
 //! | `growth` | how much data a client has added lately; no I/O |
 //! | `transfer` | whether a connection sends or reads its large messages slowly |

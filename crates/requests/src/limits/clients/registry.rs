@@ -49,7 +49,7 @@ struct Accounts {
     all: HashMap<(Option<String>, IpAddr), Arc<Account>>,
     /// The table size at which disconnected clients are next removed.
     sweep_at: usize,
-    /// Numbers both clients and connections. 0 is the member itself.
+    /// The last ID given out. Clients and connections share one sequence, and 0 is the node.
     last_id: u64,
 }
 
@@ -177,7 +177,8 @@ impl Session {
         pace.is_slow(Instant::now()) && 2 * pace.pinned_bytes >= held_bytes as u64
     }
 
-    /// Whether this connection opened soon after its client was evicted, and so may be a retry.
+    /// Whether this connection may be a retry: it opened soon after another connection of the same
+    /// client was closed to make room.
     pub(super) fn follows_eviction(&self) -> bool {
         let evicted_at = lock(&self.account().usage).evicted_at;
         evicted_at.is_some_and(|at| (at..at + KEPT_FOR).contains(&self.opened_at))
@@ -229,7 +230,6 @@ impl Registry {
         }
     }
 
-    /// The client that has added the most data lately.
     pub(crate) fn top_adder(&self) -> Option<Arc<Account>> {
         lock(&self.accounts).all.values().max_by_key(|it| it.growth.total.bytes()).cloned()
     }

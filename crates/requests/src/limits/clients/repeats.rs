@@ -9,7 +9,8 @@ use serde::Serialize;
 const MAX_LISTED: u64 = 20;
 const MAX_KINDS: usize = 256;
 
-/// The fields that repeated rejections share. The default stands for all kinds beyond `MAX_KINDS`.
+/// The fields that repeated rejections share. Once `MAX_KINDS` kinds are tracked, all further kinds
+/// are counted together as `Kind::default()`.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Kind {
@@ -36,7 +37,8 @@ impl Repeats {
         *count <= MAX_LISTED
     }
 
-    /// Returns the number of unlisted rejections per kind. Those kinds stay unlisted next period.
+    /// Returns how many rejections of each kind got no line of their own. In the next period, those
+    /// kinds are only counted, from their first rejection on.
     pub fn end_period(&mut self) -> Vec<(Kind, u64)> {
         self.0.retain(|_, count| *count > MAX_LISTED);
         let unlisted = |count: &mut u64| std::mem::replace(count, MAX_LISTED) - MAX_LISTED;

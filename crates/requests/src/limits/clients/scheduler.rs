@@ -38,7 +38,7 @@ pub enum Claim {
 }
 
 impl Claim {
-    /// The largest capacity under which claims take at most `total` units, including both reserves.
+    /// The largest capacity that stays within `total` units when `claim` adds its two 10% reserves.
     pub fn capacity_within(total: u64) -> u64 {
         total / 12 * 10
     }
@@ -146,8 +146,8 @@ impl<W> Scheduler<W> {
     /// lightest clients. A client that holds over half of all use is judged per connection, and may
     /// use only half of the reserve.
     ///
-    /// Under a throttle, the reserve begins at the throttle's threshold. Borrowers could keep the
-    /// use above it forever and starve the queue, so there they may not overtake a waiting request.
+    /// Under a throttle, the reserve begins at `threshold`. While more than that is in use, nobody
+    /// may borrow ahead of a waiting request, or borrowers could starve the queue forever.
     pub fn try_borrow(&mut self, holder: Holder, amount: usize, reserve: usize) -> bool {
         if self.threshold < self.used.min(self.capacity) && self.first().is_some() {
             return false;
@@ -170,8 +170,8 @@ impl<W> Scheduler<W> {
         self.update(holder, |share| share.held -= amount);
     }
 
-    /// Queues a request. If the queue overflows, returns a rejected request, possibly this one: the
-    /// newest on the connection with the most waiting, within the client with the most waiting.
+    /// Queues a request. If the queue overflows, returns a rejected waiter, possibly this one: the
+    /// newest on the connection with the most waiters, within the client with the most.
     pub fn enqueue(&mut self, holder: Holder, amount: usize, waiter: W) -> (Ticket, Option<W>) {
         self.clock += 1;
         let now = self.clock;
@@ -211,8 +211,8 @@ impl<W> Scheduler<W> {
     }
 
     /// Takes one unit without waiting. When none is free, a holder with at most half as much as the
-    /// heaviest may use a 10% reserve. Beyond that, the heaviest connection must be closed, and
-    /// another 10% covers the time until it has released its units.
+    /// heaviest holder may use a reserve of 10% of the capacity. After that, each claim displaces
+    /// the heaviest connection, and a second 10% covers the time until its units are released.
     pub fn claim(&mut self, holder: Holder) -> Claim {
         let (reserve, mut claim) = (self.capacity / 10, Claim::Granted);
         if self.used >= self.capacity {
@@ -228,10 +228,11 @@ impl<W> Scheduler<W> {
         claim
     }
 
-    /// The slow connections to close so that the next request fits, the heaviest first. Each holds
-    /// at least twice what the request's holder would have or, if `may_preempt` is true for that
-    /// holder, over a quarter of the total. With `spares_own`, the connections of that holder's
-    /// own client stay open.
+    /// Returns the slow connections to close so that the first queued request fits, heaviest first,
+    /// or none if closing them would not be enough. A connection qualifies if it holds at least
+    /// twice what the request's holder would then have. If `may_preempt` accepts that holder,
+    /// holding more than it and over a quarter of the limit also qualifies. `spares_own` exempts
+    /// the request's own client.
     pub fn obstacles(
         &self,
         is_slow: impl Fn(Holder) -> bool,
@@ -271,7 +272,7 @@ impl<W> Scheduler<W> {
         self.waiting.range((Holder { client, connection }, 0)..).next().map(|(ticket, _)| *ticket)
     }
 
-    /// Whether `one`, with a unit more, would hold at most a `factor`th of what `other` does.
+    /// Whether `one`, with one more unit, would hold at most `1 / factor` of what `other` holds.
     fn holds_less(&self, one: Holder, other: Holder, factor: usize) -> bool {
         let (own, held) = self.holdings(one, other);
         (own + 1) * factor <= held
@@ -306,7 +307,7 @@ impl<W> Scheduler<W> {
     }
 }
 
-/// Changes a share, keeps its place in `order` current, and forgets it once it is empty.
+/// Changes a share, re-sorts it in `order`, and removes it once it neither holds nor awaits any.
 fn update<Id: Hash + Eq + Copy, Place: Ord>(
     shares: &mut HashMap<Id, Share>,
     id: Id,

@@ -9,12 +9,12 @@ use util::lock;
 
 use super::current::current_session;
 
-/// The latency from which a command is logged. It and `MAX_ENTRIES` are Redis's defaults.
+/// Commands this slow or slower are logged. This and `MAX_ENTRIES` are Redis's defaults.
 pub const THRESHOLD: Duration = Duration::from_millis(10);
 const MAX_ENTRIES: usize = 128;
 const MAX_KEY_BYTES: usize = 128;
 
-/// The next ID, and the entries.
+/// The ID for the next entry, and the entries, newest first.
 #[derive(Default)]
 pub struct SlowLog(Mutex<(u64, VecDeque<SlowCommand>)>);
 

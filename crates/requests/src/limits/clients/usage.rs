@@ -163,7 +163,8 @@ impl Pace {
     }
 }
 
-/// A key's prefix, through its second `/` or `:`, or else its first. A leading one does not count.
+/// A key's prefix: up to and including its second `/` or `:`, or the first if there is only one. A
+/// separator in the first byte does not count. Only the first `MAX_PREFIX_BYTES` are considered.
 pub(super) fn prefix_of(key: &[u8]) -> &[u8] {
     let key = &key[..key.len().min(MAX_PREFIX_BYTES)];
     let separators = (1..key.len()).filter(|at| matches!(key[*at], b'/' | b':'));

@@ -1,4 +1,4 @@
-//! Log lines about clients that meet a limit, at a bounded rate.
+//! Logs rate-limited warnings about clients that reach a limit.
 
 use std::fmt::Arguments;
 use std::sync::{LazyLock, Mutex};

@@ -25,9 +25,10 @@ use crate::limits::clients::{Grant, Holder, Limit, Registry, Rejected};
 const UNIT_BYTES: usize = 1 << 10;
 /// Messages above this size count as large, and together may use only part of a budget.
 pub(crate) const LARGE_BYTES: usize = 2 << 20;
-/// How long a request waits before slow connections are closed for it, and the time between checks.
+/// How long a request waits before slow connections are closed to make room, and between checks.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a waiting request spares its own client's slow connections. `etcdctl` waits only 5 s.
+/// How long a request waits before even its own client's slow connections are closed to make room.
+/// This is short because `etcdctl` waits only 5 s.
 const OWN_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 /// The total memory budget for messages, and the shares into which it is divided by message kind.
@@ -39,8 +40,8 @@ pub(super) struct Total {
 
 /// An amount of memory that any thread may reserve parts of. Clients share it fairly.
 ///
-/// Large reservations first wait for one another, and together take only a part, by default three
-/// quarters. Otherwise one that waits for a slow client's response would hold up all smaller ones.
+/// Large reservations (over `LARGE_BYTES`) first queue for a limit of their own, by default three
+/// quarters of the budget. Otherwise a large one that waits would hold up all smaller ones.
 pub struct Budget {
     name: &'static str,
     clients: Arc<Registry>,
@@ -49,7 +50,7 @@ pub struct Budget {
     large_units: AtomicUsize,
     /// The pool that each reservation also takes from, after it has got its part of this budget.
     pool: Option<Arc<Budget>>,
-    /// The shared total, and a divisor: this budget's size is what the other shares leave, divided.
+    /// The shared total and a divisor. This budget's size is `(total - others' use) / divisor`.
     total: Option<(Arc<Total>, usize)>,
     /// Whether a sixteenth of the budget is kept for small messages of clients that hold little.
     has_room_for_small: bool,
@@ -57,7 +58,7 @@ pub struct Budget {
     all: Limit,
     /// Grants the units of a large reservation, before that takes them from `all` too.
     large: Limit,
-    /// Counts the reserved units whose holders are never evicted.
+    /// Counts the units of `try_keep`, whose connections are not closed for holding them.
     lasting: Limit,
     /// When a waiter last looked for slow connections of any client.
     evicted_any_at: Mutex<Option<Instant>>,
@@ -150,7 +151,8 @@ impl Budget {
         self.all.used() * UNIT_BYTES + self.charged_bytes.load(Relaxed)
     }
 
-    /// Makes reservations wait while more than this is reserved. The room for small messages stays.
+    /// Makes reservations wait while more than `bytes` are reserved, except in the part that
+    /// `with_room_for_small` keeps.
     pub(super) fn throttle(&self, bytes: usize) {
         self.all.throttle(to_units(bytes).max(self.kept_units(self.units())));
     }
@@ -270,7 +272,7 @@ impl Budget {
         let units = self.units_for(bytes);
         let reserve = async {
             let large = take(&self.large, large_units(units)).await?;
-            // The first grant is smaller than requested if the budget has shrunk meanwhile.
+            // Take only what `large` granted, which is less if the budget has shrunk meanwhile.
             let units = large.as_ref().map_or(units, Grant::amount);
             let all = take(&self.all, units).await?;
             self.record_peak();
@@ -312,7 +314,7 @@ impl Budget {
         self.charged_bytes.fetch_sub(bytes, Relaxed);
     }
 
-    /// Counts a request that is rejected because this budget is used up.
+    /// Counts a request as rejected because this budget is used up, and returns its error.
     pub fn reject(&self) -> Refusal {
         self.queue.reject()
     }

@@ -1,5 +1,5 @@
-//! Bounds the memory of small calls. Their messages need no reservation, but each has futures, a
-//! stream and part of a connection to the leader. So their number follows the response pool's size.
+//! Bounds the memory of calls with small messages. These need no reservation, but each call still
+//! has futures, a stream and buffers. So their number is limited by the response pool's size.
 
 use std::sync::Mutex;
 
@@ -17,13 +17,12 @@ pub(crate) const MIN_CALLS: u64 = 512;
 pub struct Calls(Mutex<Vec<Limit>>);
 
 impl Calls {
-    /// Makes a limit shrink with the pool, and counts its calls as traffic.
+    /// Registers `limit`, so that `fit` caps it and `bytes` includes its calls.
     pub(crate) fn track(&self, limit: Limit) -> Limit {
         lock(&self.0).push(limit.clone());
         limit
     }
 
-    /// The memory of the running and the waiting calls.
     pub(crate) fn bytes(&self) -> u64 {
         lock(&self.0).iter().map(|limit| limit.demand() as u64 * CALL_BYTES).sum()
     }

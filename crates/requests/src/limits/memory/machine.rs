@@ -19,14 +19,14 @@ pub fn lowest_limit(root: &Path, groups: &[PathBuf]) -> Option<u64> {
     let physical = field(&read("proc/meminfo"), "MemTotal:").map(|kib| kib.saturating_mul(1024));
     let of_groups = groups.iter().filter_map(|directory| group_limit(directory));
     let visible = of_groups.chain(physical).min();
-    // A cgroup's limit can be raised while the process runs, so it overrides the declared one.
+    // Use the declared limit only if no cgroup limit applies: that one can be raised at runtime.
     let declared = DECLARED_LIMIT_BYTES.get().copied().filter(|_| visible == physical);
     visible.into_iter().chain(declared).min()
 }
 
-/// Returns this process's unreclaimable memory, and the part of it in socket buffers. That is its
-/// anonymous memory, in RAM or in swap, plus the [`kernel_bytes`] of its cgroup, unless other
-/// processes hold most of that cgroup's memory.
+/// Returns this process's unreclaimable memory, and the part of it in socket buffers. The former is
+/// its anonymous memory, in RAM or in swap, plus the [`kernel_bytes`] of its cgroup. Those are left
+/// out if other processes hold most of that cgroup's memory.
 pub fn used_bytes(root: &Path, groups: &[PathBuf]) -> Option<(u64, u64)> {
     let status = read_to_string(root.join("proc/self/status")).ok()?;
     let own_bytes = (field(&status, "RssAnon:")? + field(&status, "VmSwap:").unwrap_or(0)) << 10;
@@ -54,7 +54,7 @@ pub fn available_bytes(root: &Path, groups: &[PathBuf], used_bytes: u64) -> Opti
         let either = |v1, v2| field(&stat, v1).or_else(|| field(&stat, v2)).unwrap_or(0);
         let all =
             either("total_rss ", "anon ") + either("total_shmem ", "shmem ") + kernel_bytes(&stat);
-        // Memory that this process has allocated meanwhile must not count as another process's.
+        // Measure again, so that what this process allocated meanwhile is not counted as others'.
         let own_bytes = used_bytes.max(self::used_bytes(root, groups).unwrap_or_default().0);
         Some(limit.saturating_sub(all.saturating_sub(own_bytes)))
     });

@@ -10,10 +10,10 @@ use super::machine;
 
 /// A node's memory without data, clients and caches: threads, buffers and spare allocator pages.
 const PROCESS_BYTES: u64 = 8 << 20;
-/// A node has two caches of up to this size: for records or registers, and for the Raft log or
-/// cached promises.
+/// The maximum size of each of a node's two caches. One holds records or registers, and the other
+/// the Raft log or promises.
 const CACHE_BYTES: usize = 32 << 20;
-/// The next measurement is taken before growth at this rate could use up the memory.
+/// The assumed fastest growth of memory use. Measurements are frequent enough to keep up with it.
 const FASTEST_BYTES_PER_MS: u64 = 1 << 20;
 const MIN_INTERVAL: Duration = Duration::from_millis(20);
 pub(crate) const MAX_INTERVAL: Duration = Duration::from_secs(1);
@@ -46,7 +46,7 @@ impl Meter {
         if measurement.used_bytes < available_bytes / 100 * Stage::Low.percent() {
             return Some(measurement);
         }
-        // Memory that has been freed must not make a node look full.
+        // Return freed memory to the system and measure again, so that the node does not look full.
         system::release_freed_memory();
         self.read()
     }

@@ -23,7 +23,8 @@ const WINDOW_BYTES: usize = 192 << 10;
 /// Spooling a smaller response would free nothing, because HTTP/2 queues 1 MiB at once.
 const MIN_SPOOLED_BYTES: usize = (1 << 20) + WINDOW_BYTES;
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// A response is spooled after this time, or earlier if others wait and it would take longer.
+/// A response is spooled if it is still being sent after this time. If others wait for memory, it
+/// is spooled as soon as its speed shows that it would take longer.
 const QUICK: Duration = Duration::from_secs(2);
 /// If spooling fails, a response that will take longer than this may have its connection closed.
 const TOLERABLE: Duration = Duration::from_secs(25);
@@ -56,7 +57,6 @@ enum Source {
 }
 
 impl Progress {
-    /// Frees the memory that a spooled response no longer needs.
     fn shrink(&mut self) {
         if let Source::Spool(_) = self.source {
             self.memory.shrink_to(self.queued_bytes.max(WINDOW_BYTES));
@@ -150,7 +150,7 @@ async fn supervise(response: Weak<Response>, budget: Arc<Budget>, holder: Holder
     while response.strong_count() > 0 {
         sleep(CHECK_INTERVAL).await;
     }
-    // Closing a large file would hold up the event loop.
+    // Drop the spool file on a blocking thread: closing a large file would stall the event loop.
     let _ = context.blocking(held, || ()).await;
 }
 

@@ -37,7 +37,7 @@ impl Queue {
         Place(self)
     }
 
-    /// Counts a request that is rejected for lack of the resource.
+    /// Counts and logs a rejection for lack of the resource, and returns the request's error.
     pub fn reject(&self) -> Refusal {
         self.rejected.fetch_add(1, Relaxed);
         clients::note_rejection(&self.resource);

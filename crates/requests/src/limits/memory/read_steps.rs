@@ -1,7 +1,7 @@
 //! Chooses the memory limit for each attempt at a read whose size is unknown in advance.
 //!
-//! Each attempt reserves memory for its limit, which doubles until the response fits or the pool
-//! has no more. A read that exceeds its share runs alone in that share.
+//! Each attempt reserves memory for its limit, which at least doubles until the response fits or
+//! the pool has no more. A read larger than its share (see `memory.rs`) runs alone in that share.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -39,7 +39,6 @@ impl Encoding {
         bytes.div_ceil(3).saturating_mul(self.thirds())
     }
 
-    /// The size of the largest response that this much of the pool holds.
     fn response_bytes(self, pooled_bytes: usize) -> usize {
         pooled_bytes / self.thirds() * 3
     }
@@ -68,7 +67,7 @@ impl<'a> ReadSteps<'a> {
         ReadSteps { memory, share, encoding, wanted_bytes, limit_bytes: 0 }
     }
 
-    /// Whether the reserved attempt takes most of its share, or all that the pool has.
+    /// Whether this attempt wants over half of its share, or more than the pool granted.
     pub fn is_huge(&self) -> bool {
         self.wanted_bytes > self.share.limit_bytes() / 2 || self.limit_bytes < self.wanted_bytes
     }
@@ -97,7 +96,7 @@ impl<'a> ReadSteps<'a> {
             self.wanted_bytes = (2 * self.wanted_bytes).max(stride_bytes);
             return Ok(());
         }
-        // Requests in transit, or memory that is measured but not counted, have shrunk the pool.
+        // Retry later if the pool is only temporarily smaller than it is on an idle node.
         let largest_bytes = self.memory.largest_bytes();
         let is_shrunk = self.limit_bytes < self.encoding.response_bytes(largest_bytes) / 32 * 31;
         if is_shrunk && Instant::now() + RETRY_INTERVAL < deadline {

@@ -16,7 +16,7 @@ use util::lock;
 use crate::limits::clients::{Grant, Limit};
 
 const BLOCK_BYTES: usize = 256 << 10;
-/// The spool takes at most half of the free space beyond this, because the store needs the rest.
+/// The store needs the disk, so the spool takes at most half of the free space beyond this amount.
 const KEPT_FREE_BYTES: u64 = 256 << 20;
 const MAX_BYTES: u64 = 8 << 30;
 
@@ -58,7 +58,8 @@ impl Spool {
         let _ = self.directory.set(directory.into());
     }
 
-    /// Writes bytes to disk, blocking. They are charged to `space`, an empty grant, if it can grow.
+    /// Writes `bytes` to disk, and blocks meanwhile. The blocks are charged to `space`, which must
+    /// be an empty grant. Fails with `StorageFull` if the client may take no more.
     pub(super) fn write(&self, bytes: &[u8], mut space: Grant) -> io::Result<Spooled> {
         let directory = self.directory.get().ok_or(io::ErrorKind::NotFound)?;
         let disk = rustix::fs::statvfs(directory)?;
@@ -112,7 +113,7 @@ impl Spooled {
 
 impl Drop for Spooled {
     fn drop(&mut self) {
-        // Where the file system has no holes, the space returns only with the whole file.
+        // Free the blocks by punching holes. If that fails, closing the file frees them later.
         let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
         for offset in &self.offsets {
             let _ = fallocate(&self.blocks.file, hole, *offset, BLOCK_BYTES as u64);

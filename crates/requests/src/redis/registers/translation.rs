@@ -16,7 +16,7 @@ use resp::{Bug, Write};
 pub(super) struct Translation {
     /// The time in milliseconds since 1970, from which an absolute deadline is counted down.
     pub now_ms: u64,
-    /// Whether all nodes can read a lease that has a deadline.
+    /// Whether all nodes can read a stored TTL that has an absolute deadline.
     pub stores_deadlines: bool,
 }
 

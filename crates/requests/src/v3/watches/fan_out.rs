@@ -45,8 +45,8 @@ pub(crate) struct Shared {
     pub is_stale: AtomicBool,
 }
 
-/// Tells the publisher what a hub needs in the next changes. If they lack it, the hub's watchers
-/// read the store.
+/// Tells the publisher what a hub needs: events at all, and their previous values. If a batch lacks
+/// what is needed, the hub's watchers read the store instead.
 #[derive(Default)]
 pub(super) struct Hints {
     pub has_watchers: AtomicBool,
@@ -59,14 +59,18 @@ pub(super) struct Hints {
 #[rtype(result = "()")]
 pub(super) enum Input {
     Publish { changes: Arc<Changes>, bytes: usize },
+    /// Advances to a revision without its events.
     SkipTo { revision: i64, compacted: i64 },
     Open(StreamId, mpsc::UnboundedSender<Batch>, Requester),
     Request(StreamId, RequestUnion),
     Reject(StreamId, String),
+    /// The stream is ready for one more batch of responses.
     Demand(StreamId),
+    /// A page of history that was read for a lagging watcher of the stream.
     Fetched(StreamId, Result<Page, Error>),
     Close(StreamId),
     NotifyProgress,
+    /// Resumes delivery after the actor has yielded at `TURN_BYTES`.
     NextTurn,
 }
 
@@ -147,7 +151,7 @@ impl FanOut {
         (actor.start(), hints)
     }
 
-    /// Processes a batch, and pauses the mailbox for one event loop turn after `TURN_TIME`.
+    /// Runs `take` on the hub. Once such runs add up to `TURN_TIME`, yields to other tasks.
     fn advance(&mut self, context: &mut Context<Self>, take: impl FnOnce(&mut Hub)) {
         let began = Instant::now();
         take(&mut self.hub);
@@ -182,7 +186,7 @@ impl FanOut {
 
     fn send(&self, id: StreamId, batch: Batch) {
         if let Some((stream, _)) = self.streams.get(&id) {
-            // A dropped stream is about to be closed.
+            // Ignore a dropped stream, whose `Input::Close` follows.
             let _ = stream.send(batch);
         }
     }

@@ -27,7 +27,8 @@ fn try_grow(grant: &mut Option<Grant>, limit: &Limit, units: usize) -> bool {
     units == 0 || grant.get_or_insert_with(|| limit.nothing()).try_grow_to(units)
 }
 
-/// Shrinks a grant, and drops it if empty: the connection's next request may be another user's.
+/// Shrinks a grant. An empty one is dropped, because a grant is tied to one client, and the
+/// connection's next request may come from another user.
 fn shrink(grant: &mut Option<Grant>, units: usize) {
     grant.take_if(|_| units == 0);
     grant.iter_mut().for_each(|grant| grant.shrink_to(units));
@@ -64,12 +65,10 @@ impl Reservation {
         fits
     }
 
-    /// The bytes reserved from the budget.
     pub(crate) fn bytes(&self) -> usize {
         self.all.as_ref().map_or(0, Grant::amount) * UNIT_BYTES
     }
 
-    /// The bytes reserved from the pool, if any.
     pub(crate) fn pooled_bytes(&self) -> Option<usize> {
         self.pooled.as_ref().map(|pooled| pooled.bytes())
     }
@@ -152,9 +151,9 @@ impl Reservation {
         shrink(&mut self.large, large_units(units));
     }
 
-    /// Converts the reservation to `gryadka::rpc::Held`, a public type that is a semaphore permit.
-    /// It returns a spare semaphore's permit, and a task holds the reservation until that is
-    /// dropped.
+    /// Wraps the reservation in a semaphore permit, because the public `gryadka::rpc::Held` has
+    /// that type. The permit comes from a spare semaphore. A task waits for that semaphore, and so
+    /// releases the reservation when the permit is dropped. Returns `None` if nothing is reserved.
     pub fn into_permit(mut self) -> Option<SemaphorePermit<'static>> {
         static SPARE: Mutex<Vec<&Semaphore>> = Mutex::new(Vec::new());
         self.all.as_ref()?;
