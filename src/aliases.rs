@@ -1,9 +1,9 @@
-//! Deprecated names from release 900dea8, each forwarding to its successor, and the released
-//! paths of items that now live in a higher layer.
+//! Deprecated names from the release at commit 900dea8, each forwarding to its successor, and the
+//! released paths of items that have since moved to other modules.
 //!
-//! A crate that lost names is exported as a module holding the whole crate plus the
-//! aliases. `#[deprecated]` has no effect on `pub use`, so re-exports are used only where a
-//! type alias does not work: modules, traits, and tuple structs with a public constructor.
+//! A crate in which items were renamed is exported as a module with the whole crate plus the
+//! aliases. `#[deprecated]` has no effect on `pub use`, so re-exports are used only where a type
+//! alias does not work: modules, traits, and tuple structs with a public constructor.
 
 macro_rules! types {
     ($($old:ident $(<$parameter:tt>)? = $($new:ident)::+;)*) => {$(

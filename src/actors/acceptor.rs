@@ -45,7 +45,6 @@ impl Acceptor {
         Ok((acceptor, arbiter))
     }
 
-    /// Passes the collected calls to the store as one group, and sends the replies.
     fn serve_group(&mut self) {
         if self.group.is_empty() {
             return;
@@ -68,7 +67,7 @@ impl Acceptor {
                 }
                 let mut replies = replies.into_iter();
                 for (count, answer, _held) in waiting {
-                    // A closed channel means that the caller has abandoned the round.
+                    // Ignore a closed channel: the caller has abandoned the round.
                     let _ = answer.send(replies.by_ref().take(count).collect());
                 }
             }
@@ -92,7 +91,7 @@ impl Handler<ServeAcceptor> for Acceptor {
     type Result = ();
 
     fn handle(&mut self, message: ServeAcceptor, ctx: &mut Context<Self>) {
-        // Serving a batch that its sender has abandoned would delay all later batches.
+        // Skip a batch that its sender has abandoned, as it would delay all later batches.
         if message.answer.is_closed() {
             return;
         }

@@ -211,7 +211,7 @@ impl ConfigurationKeeper {
         self.then(move || {
             match write_configuration(&path, &kept) {
                 Ok(()) => {}
-                // The previous file is intact, and the acceptors report the newest configuration.
+                // Not fatal: the previous file is intact, and acceptors know the new configuration.
                 Err(error) if error.kind() == ErrorKind::StorageFull => {
                     log::error!("{}: cannot save the configuration: {error}", path.display());
                 }
@@ -225,7 +225,7 @@ impl ConfigurationKeeper {
 
     /// Runs `what` after all pending saves have finished.
     pub fn then(&self, what: impl FnOnce() + Send + 'static) {
-        // The thread outlives the keeper unless the process exits.
+        // Sending can fail only while the process exits, as the thread outlives the keeper.
         let _ = self.jobs.send(Box::new(what));
     }
 }

@@ -41,8 +41,8 @@ use crate::kv::{Answer, Key, Outcome, Refusal};
 use crate::raft::Clock;
 use crate::rpc::{AcceptorLink, CallId, LargeValueLink, RepeatedWarning, Replies};
 
-/// How often the acceptors that were written to are asked to advance their store's generation. A
-/// copy of a store that is older than this interval can then be detected as stale.
+/// How often the acceptors that were written to are asked to advance their store's *generation*, a
+/// counter by which a store that was restored from an older copy is detected.
 const MARK_EVERY: Duration = Duration::from_secs(1);
 
 enum Responder {
@@ -113,7 +113,8 @@ pub struct Proposer {
     /// Reads the acceptors' wall clocks. Only the shard that expires keys has it.
     clock_reader: Option<ClockReader>,
     timers: Timers<CallId>,
-    /// The timers of long-lived tasks. In `timers`, they would block the cleanup of later timers.
+    /// The timers of long-lived background tasks. Obsolete timers are dropped only from the front
+    /// of a queue, so in `timers` these would hold up the removal of all later ones.
     task_timers: Timers<Token>,
     /// The acceptors that reject this proposer's calls.
     refusing: HashMap<AcceptorId, admin::Refusals>,
@@ -199,7 +200,6 @@ impl Proposer {
         })
     }
 
-    /// Creates or updates the links to a configuration's acceptors.
     fn link(&mut self, configuration: &Configuration, ctx: &Context<Self>) {
         for acceptor in configuration.acceptors() {
             self.link_one(acceptor, configuration.addresses.get(acceptor), ctx);
@@ -235,7 +235,6 @@ impl Proposer {
         self.serial
     }
 
-    /// Feeds events to the core and runs the effects of all of them.
     fn handle_events(&mut self, events: impl IntoIterator<Item = Event>, ctx: &mut Context<Self>) {
         let now = self.now();
         self.withdraw_abandoned(now);
@@ -287,7 +286,6 @@ impl Proposer {
         );
     }
 
-    /// Sends a client its result, unless it has gone.
     fn respond(&mut self, id: CommandId, result: Result<Outcome, Failure>) {
         let (result, leases) = (self.answer(result), self.core.take_leases(id));
         match self.clients.remove(&id).map(|client| client.answer) {
@@ -418,7 +416,7 @@ impl Handler<Preempted> for Proposer {
     }
 }
 
-/// The event that the core should learn from a rejection, if any.
+/// The event for the core, if the reply to a listing or an inquiry is a rejection to act on.
 fn lesson_of(by: &AcceptorId, reply: &Option<Reply>) -> Option<Event> {
     Event::lesson_of(by, reply.as_ref()?)
 }

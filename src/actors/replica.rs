@@ -1,6 +1,6 @@
 //! The replica actor, which receives the requests of clients and of other replicas.
 //!
-//! An actor context polls all its futures when one is woken, so requests run as separate tasks.
+//! Each request runs as its own task, because an actor polls all its futures when one is woken.
 
 pub(super) mod storage;
 
@@ -77,7 +77,7 @@ impl Handler<Submit> for Replica {
         actix::spawn(async move {
             let (request, answered) = Request::submit(&actor.0, key, submission, timeout, permit);
             raft_loop::serve(&actor.0, &context(), vec![request]);
-            // The client may have gone.
+            // Ignore the error if the client has gone.
             let _ = answer.send(answered.await);
         });
     }

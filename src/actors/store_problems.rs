@@ -1,4 +1,4 @@
-//! Why the stores that this node drives are not serving.
+//! Records why this node's acceptor stores, embedded or in Redis, are not serving.
 //!
 //! The protocol sees only a missing reply or [`Reply::Full`]. Clients and operators need the
 //! store's own reason, such as Redis's `OOM`.

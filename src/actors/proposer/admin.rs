@@ -203,7 +203,7 @@ impl Handler<Inquire> for Proposer {
 
     fn handle(&mut self, message: Inquire, ctx: &mut Context<Self>) {
         let Inquire { to, address, request, answer } = message;
-        // Dropping `answer` tells the caller that no reply will come.
+        // Without a call, return: dropping `answer` tells the caller that no reply will come.
         let Some(call) = self.core.call(&to, request) else { return };
         let id = self.next_serial();
         // For a member, the configuration's address takes precedence.
@@ -273,7 +273,7 @@ impl Handler<Describe> for Proposer {
             }),
             ..ProposerStatus::default()
         };
-        // The caller may have gone.
+        // Ignore the error if the caller has gone.
         let _ = answer.send(json!(status));
     }
 }

@@ -36,7 +36,7 @@ impl ClientCommand for SubmitTimed {
     fn submit_to(self, proposer: &mut Proposer, now: Duration) {
         let SubmitTimed { key, operation, timeout, answer, permit, overdue } = self;
         let (id, deadline) = (proposer.next_serial(), now + timeout);
-        // A change function may serve many clients, and skips disconnected ones itself.
+        // Never withdraw a change function: it may serve many clients, and skips those that left.
         let is_write = matches!(&operation, Operation::Command(it, ..) if !it.is_read());
         let write = is_write.then(|| (key.clone(), Moment::now()));
         let client = Client { answer: Responder::Timed(answer), _permit: permit, write };

@@ -35,7 +35,7 @@ impl Countdowns {
             match peer.page(after.clone()).await {
                 Ok((countdowns, more_after)) => {
                     let is_taken = self.0[0].send(LearnCountdowns(countdowns)).await.is_ok();
-                    // This also detects the last page, because `None` sorts before every key.
+                    // Stop after the last page too: there `more_after` is `None`, the lowest value.
                     if !is_taken || more_after <= after {
                         return;
                     }

@@ -18,7 +18,7 @@ impl Proposer {
         match (&failure, &self.unidentified) {
             (Failure::Failed, Some((why, _))) => Refusal::Failed(self.explain_unidentified(why)),
             (Failure::Full(full), _) => {
-                // An acceptor's reply does not say whether its disk or its memory is full.
+                // Name both causes, as a reply does not say whether the disk or the memory is full.
                 let generic = |rest| format!("{}, or in memory", Failure::Full(rest));
                 Refusal::Full(self.with_reasons(full, generic))
             }

@@ -38,8 +38,8 @@ impl Proposer {
         self.listings.insert(id, ListingUnderWay { retries_at: None, ..under_way });
     }
 
-    /// Restarts the listing if the proposer has learned a newer configuration or garbage collection
-    /// number since it began. Returns false if it has not.
+    /// Restarts the listing if the proposer has learned of a newer configuration or garbage
+    /// collection since it began. Returns false if there is none to restart with.
     pub(super) fn restart_listing(&mut self, id: u64, ctx: &mut Context<Self>) -> bool {
         let Some(under_way) = self.listings.get(&id) else { return true };
         let (caller, configuration) = (self.core.caller(), self.core.configuration());

@@ -27,8 +27,8 @@ pub(crate) struct SubmitTimed {
     pub answer: oneshot::Sender<Result<(Answer, Leases), Refusal>>,
     /// Counts the command as in flight. `None` for a backup, which limits its own concurrency.
     pub permit: Option<Permit>,
-    /// The key's expired leases, as found by the first shard, which times all TTLs. The receiver
-    /// deletes the key first if it still has one. Empty if the receiver is the first shard.
+    /// The key's expired TTLs (*leases*), as found by the first shard, which times all of them. The
+    /// receiver first deletes the key if it still has one of these. Empty for the first shard.
     pub overdue: Vec<Lease>,
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct Published {
     pub is_enabled: AtomicBool,
     pub tracked: AtomicU64,
     pub expired: AtomicU64,
-    /// Whether a key is overdue, or about to be.
+    /// Whether a key's TTL has run out, or is about to.
     pub expires_soon: AtomicBool,
     /// How long the most overdue key has waited for its deletion to start, in milliseconds.
     pub expiry_lag_ms: AtomicU64,

@@ -1,4 +1,5 @@
-//! Notifies a node's proposers of the calls that other nodes make to its acceptor.
+//! Notifies a node's proposers of the calls that other nodes make to its acceptor, so that they
+//! learn early when a rival's ballot has preempted theirs.
 
 use actix::{Addr, Context, Handler, Message};
 use requests::shard_of;

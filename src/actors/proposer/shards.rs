@@ -24,7 +24,7 @@ pub(crate) const STOPPED: &str = identity::reasons::STOPPED_BEFORE_END;
 
 /// While expiry lags by more than this, the response to a write that adds a TTL is delayed.
 const TOLERATED_LAG_MS: u64 = 1000;
-/// A write is delayed by the lag beyond `TOLERATED_LAG_MS` divided by this, up to `MAX_DELAY_MS`.
+/// The delay is `(lag - TOLERATED_LAG_MS) / LAG_PER_DELAY`, up to `MAX_DELAY_MS`.
 const LAG_PER_DELAY: u64 = 50;
 const MAX_DELAY_MS: u64 = 100;
 
@@ -57,8 +57,8 @@ impl<'a> Shards<'a> {
     }
 
     /// Runs an operation on the key's shard, and returns the key's *leases* (TTLs) before and
-    /// after. Only the first shard times leases. So for a key of another shard, this first asks it
-    /// which leases have run out, if any may have, and afterwards has it time the command's leases.
+    /// after. Only the first shard times leases. So for a key of another shard, this asks the first
+    /// shard which leases have run out (if any is due), and afterwards tells it of the new lease.
     pub(crate) async fn submit(
         self,
         key: Key,

@@ -26,9 +26,8 @@ impl Proposer {
         self.links[to].send(CallId::Round(token), call, may_wait);
     }
 
-    /// The acceptors with a large transfer that is advancing. The result is empty unless a quorum
-    /// can be expected once those transfers finish. The links for large values count only for a key
-    /// that `is_large`.
+    /// The acceptors with a large transfer that is advancing. The result is empty unless they and
+    /// the responsive acceptors form a quorum. The links for large values count only if `is_large`.
     pub(super) fn transferring_acceptors(&self, is_large: bool) -> Vec<AcceptorId> {
         let (mut working, mut transferring) = (Vec::new(), Vec::new());
         for (id, link) in &self.links {

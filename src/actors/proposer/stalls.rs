@@ -22,9 +22,9 @@ struct Unanswered {
     first: Duration,
     latest: Duration,
     calls: u32,
-    /// Whether the acceptor has answered a read since the stall began. `is_selective` adds that a
-    /// write was sent after that read, so the stall is not left over from an outage that has ended.
+    /// Whether the acceptor has answered a read since the stall began.
     has_read: bool,
+    /// Whether a write was sent after that read, so the stall is not left over from an outage.
     is_selective: bool,
 }
 

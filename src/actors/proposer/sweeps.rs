@@ -9,8 +9,8 @@ use super::{Operator, Proposer};
 use crate::caspaxos::{Collected, TombstoneFloor};
 use crate::kv::Key;
 
-/// Raises a watermark: a lower bound on the ballots that acceptors serve. Tombstones below it can
-/// later be removed. If that fails, `answer` is dropped.
+/// Raises the *watermark*, the lowest ballot that acceptors serve, to at least `floor`. Tombstones
+/// below it can be removed once it is `retain` old. On a failure, `answer` is dropped.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct RaiseWatermark {
@@ -22,7 +22,7 @@ pub struct RaiseWatermark {
 
 /// The response to `RaiseWatermark`, sent once all acceptors have raised the watermark.
 pub struct Raised {
-    /// The upper bound of the tombstones that may be removed now, if there are any.
+    /// The highest ballot counter and index of the tombstones that may be removed now, if any.
     pub due: Option<TombstoneFloor>,
 }
 

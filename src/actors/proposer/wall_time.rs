@@ -61,7 +61,7 @@ impl ClockReader {
             return;
         }
         self.next_at = now + INTERVAL;
-        // The proposer's time is taken after each reading, so that no clock seems to be ahead.
+        // Read the acceptors' clocks before `clock.now()` below, so that none seems to be ahead.
         let read = |id: &AcceptorId| match self.own_acceptor.as_ref() == Some(id) {
             true => std::time::UNIX_EPOCH.elapsed().ok(),
             false => context().clocks.of_acceptor(id),

@@ -34,6 +34,7 @@ fn run(mut store: Store, mut jobs: Receiver<Job>) {
             {
                 group.push(job);
             }
+            // `Ok(true)` means that the staged writes still need a sync.
             match store.stage_jobs(group) {
                 Ok(false) => {}
                 Ok(true) if has_thread.is_ok() && store.should_overlap_sync() => {
