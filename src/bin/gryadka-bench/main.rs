@@ -1,4 +1,5 @@
-//! `gryadka-bench`: benchmarks the server against a real etcd.
+//! `gryadka-bench`: benchmarks the server against a real etcd. This file parses the arguments and
+//! writes the results; start at `main`. The benchmarks are in `crates/perseus/src/bench/mod.rs`.
 
 use std::future::Future;
 use std::io::{Write, stderr, stdout};
@@ -246,8 +247,8 @@ impl FromStr for Varied {
 }
 
 impl Varied {
-    /// Splits `--dimensions` into throughput and CPU time benchmarks. An empty list selects all
-    /// that apply to the subjects.
+    /// Splits `--dimensions` into throughput benchmarks and CPU time benchmarks (`Accumulation`).
+    /// An empty list selects all that apply to the benchmarked systems.
     fn split(selected: Vec<Varied>, subjects: &[Subject]) -> (Vec<Dimension>, Vec<Accumulation>) {
         let has_raft = subjects.contains(&Subject::Raft);
         if selected.is_empty() {
@@ -279,8 +280,8 @@ fn parse_filled(text: &str) -> Result<Subject, String> {
 }
 
 impl Files {
-    /// Creates the working directory, and returns absolute paths. Exits if the results could not be
-    /// saved later.
+    /// Creates the working directory, and returns it and `before` as absolute paths. Exits now if
+    /// the `--json` file could not be written later.
     fn place(&self, Compared { before }: Compared) -> Result<Place, BenchError> {
         if let Some(path) = &self.json {
             FileKind::Results.check(path).unwrap_or_else(|error| fail(2, error));

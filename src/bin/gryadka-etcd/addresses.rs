@@ -110,7 +110,7 @@ pub fn listeners(given: &Given) -> Result<Listeners, String> {
     Ok(listeners)
 }
 
-/// A dashboard shows keys, so it must not be more exposed than the client listeners.
+/// Rejects a dashboard listener that is more exposed than every client listener, as it shows keys.
 fn check_dashboards(endpoints: &[Endpoint]) -> Result<(), String> {
     for dashboard in endpoints.iter().filter(|it| it.serves == Serves::Dashboard) {
         let ip = dashboard.address.ip();

@@ -60,7 +60,7 @@ pub fn plan(given: &Given, name: &str, advertised: &[HttpUrl]) -> Result<Bootstr
     }
     if joins {
         let mut own = advertised.to_vec();
-        // The member list may spell the host as `--initial-cluster` does.
+        // Also use the URLs in `--initial-cluster`, as the member list may spell the host that way.
         let listed = members.get(name).into_iter().flatten();
         own.extend(
             listed.filter(|url| is_among(url, advertised) && !advertised.contains(url)).cloned(),

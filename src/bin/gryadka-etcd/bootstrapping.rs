@@ -1,6 +1,6 @@
-//! The network side of the [bootstrap](etcd_bootstrap) of a cluster: polls the peers, and takes the
-//! steps that the protocol allows. A *candidate* is a member that has no cluster yet, and the
-//! *charter* is the initial state on which a majority of candidates agrees.
+//! The network side of the [bootstrap](etcd_bootstrap) of a cluster; start at `agree`. A
+//! *candidate* is a member that has no cluster yet, and the *charter* is the initial state on which
+//! a majority of candidates agrees. A `Lookout` collects the peers' reports and chooses each step.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -36,8 +36,8 @@ pub struct Bootstrapping<'a> {
     pub election_timeout: Duration,
     /// The members from `--initial-cluster`. Empty unless the flags describe a new cluster.
     pub initial: InitialCluster,
-    /// The peers to ask if the member's own data does not list it, because it had only begun to
-    /// join the etcd cluster.
+    /// The peers to ask if this member's etcd data does not list the member itself, which happens
+    /// if it had only begun to join the etcd cluster.
     pub initial_urls: Vec<HttpUrl>,
     pub flags: Flags,
     /// Whether an operator has asked for a restore. `flags.replaces_cluster` cannot show that: it
@@ -163,13 +163,14 @@ impl Bootstrapping<'_> {
         self.election_timeout.max(MIN_WAIT)
     }
 
-    /// Whether evidence of an existing cluster matters: this member is empty and replaces none.
+    /// Whether to watch for signs of an existing cluster: this member has no data, and was not told
+    /// to replace a cluster.
     fn heeds_signs(&self, me: &Candidate) -> bool {
         me.origin.data.is_none() && !self.flags.replaces_cluster
     }
 
-    /// Finds a wiped member's identity in the running cluster. The ID from its flags is wrong after
-    /// a change of its URL, or a restore with another token.
+    /// Looks up the identity of a member that has lost its data in the running cluster. The ID
+    /// derived from its flags would be wrong after a URL change, or a restore with another token.
     async fn find_itself(&self, me: &Candidate, lookout: &RefCell<Lookout>) -> Option<Identity> {
         // Ask only the peers that have responded, because the rest may belong to another cluster.
         let mut peers = lookout.borrow().member_urls();
@@ -180,7 +181,7 @@ impl Bootstrapping<'_> {
         let found = discover(me.origin.members.get(&me.id)?, &peers, Duration::ZERO).await;
         let (id, members) = match found {
             Ok(found) => found,
-            // The lookup fails if the cluster has no leader, or spells the URL differently.
+            // Use the flags: the lookup fails without a leader, or on another spelling of the URL.
             Err(_)
                 if me.origin.members.len() > 1 && me.has_lost_its_data(&lookout.borrow().heard) =>
             {
@@ -214,7 +215,6 @@ impl Bootstrapping<'_> {
     }
 }
 
-/// The status of a member that is waiting for its cluster.
 #[derive(Clone)]
 struct Wait {
     me: Candidate,
@@ -252,7 +252,7 @@ async fn keep_asking(
         while resolve().await.is_err_and(|error| error.is_pending()) {
             observe(Observation::Unresponsive);
         }
-        // A timeout does not distinguish a hung process from a host that is down.
+        // If the request is slow, try a bare connection, to tell a hung process from a dead host.
         let probe = async {
             sleep(SILENCE_PAUSE).await;
             let accepts = resolver::connect(url.host(), url.port(), max_wait).await.is_ok();

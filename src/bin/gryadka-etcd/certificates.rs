@@ -143,7 +143,7 @@ fn policy(given: &Given, side: Side, is_required: bool) -> Result<Policy, String
 /// Checks `--cipher-suites`. Unsupported suites are safe to omit, as long as one suite remains.
 pub fn check_cipher_suites(given: &Given, notes: &mut Vec<Note>) -> Result<(), String> {
     let mut suites = given.list("cipher-suites");
-    // As in Go, the suites of TLS 1.3 are always offered.
+    // Skip the suites of TLS 1.3. As in Go, they are always offered.
     suites.retain(|name| !name.starts_with("TLS_AES_") && !name.starts_with("TLS_CHACHA20_"));
     let (offered, lacking): (Vec<_>, Vec<_>) =
         suites.iter().partition(|name| Policy::has_cipher_suite(name));

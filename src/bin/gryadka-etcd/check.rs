@@ -24,7 +24,7 @@ const RECORD_BYTES: u64 = 100;
 /// The space for the store's open segment, its next segment and its reserve.
 const FIXED_BYTES: u64 = 160 << 20;
 const MAX_LISTED_KEYS: usize = 20;
-/// Reading is retried, because a running etcd may compact or rotate its WAL meanwhile.
+/// How often etcd's files are read at most. A running etcd may compact or rotate its WAL meanwhile.
 const ATTEMPTS: usize = 3;
 
 /// Returns the text to print, and whether the switch will work.
@@ -154,7 +154,7 @@ impl Report {
         }
     }
 
-    /// Checks all of etcd's files. Also returns the files and their revision if they are readable.
+    /// Checks all of etcd's files. Also returns the opened files and their revision, if readable.
     fn of_data(plan: &Plan) -> (Report, Option<(Source, i64)>) {
         let mut report = Report::default();
         let source = report.read(plan).map_err(|why| report.problems.push(why)).ok();
@@ -186,7 +186,7 @@ impl Report {
         if plan.api.quota_bytes.is_some_and(|quota| bytes > quota) {
             self.notes.push(format!("about {} MiB of data may exceed the quota", bytes >> 20));
         }
-        // A snapshot for a lagging member is written to a file on both sender and receiver.
+        // Double the space in a cluster: a snapshot is a file on both its sender and its receiver.
         let copies = if source.history.members.current.len() > 1 { 2 } else { 1 };
         self.space(&plan.member.layout.member(), copies * bytes + FIXED_BYTES);
         Ok((source, revision))

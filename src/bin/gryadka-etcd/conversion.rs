@@ -1,6 +1,5 @@
-//! Builds a replica's store from etcd's database and log. etcd's files are only read. `Source`
-//! opens them, and `Source::convert` copies the database and then replays the later requests of the
-//! log.
+//! Builds a replica's store from etcd's database and WAL, without changing them. `Source` opens
+//! them, and `Source::convert` copies the database and then replays the WAL's later requests.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -124,7 +123,7 @@ impl Source {
             };
             let mut digests = seed.finish(&leases, &mut rows).map_err(rejected)?;
             write(&mut rows)?;
-            // In etcd 3.4, each member salts passwords itself. The auth revision shows changes.
+            // Keep passwords out of the digest, because each etcd 3.4 member salts them itself.
             auth.users.iter_mut().for_each(|user| user.password.clear());
             digests.all = xxh3_64_with_seed(&auth.encode_to_vec(), digests.all);
             Ok((digests, revision))
@@ -173,8 +172,8 @@ impl Source {
     /// Returns etcd's membership in the form used for bootstrapping, without a data summary.
     pub fn members(&self) -> Origin {
         let History { id, members, committed_members, .. } = &self.history;
-        // If the log removes this member, use the committed list. The others may lack that removal,
-        // and then need this member's longer log.
+        // If an uncommitted entry removes this member, use the committed list. The others may lack
+        // that entry, and then need this member's longer log.
         let members = if members.removed.contains(id) { committed_members } else { members };
         let all = urls(committed_members).into_iter().chain(urls(members)).collect();
         let voters = |members: &Members| {

@@ -13,8 +13,8 @@ const COMPACT_HASH_CHECK: &str = "CompactHashCheck";
 /// The gate whose value is the default for every alpha gate that `--feature-gates` does not name.
 const ALL_ALPHA: &str = "AllAlpha";
 
-/// Whether `CompactHashCheck`, the only gate that has an effect here, is on.
-/// Rejects an unknown gate, because one of a later etcd might affect security or durability.
+/// Whether `CompactHashCheck`, the only gate that has an effect here, is on. An unknown gate is an
+/// error, because a gate of a later etcd release might affect security or durability.
 pub fn compact_hash_check(given: &Given, notes: &mut Vec<Note>) -> Result<bool, String> {
     let list = given.list(FLAG);
     let mut gates = BTreeMap::new();

@@ -45,7 +45,7 @@ impl Given {
     }
 
     /// Adds a value from another source, and warns if the two differ. The earlier value wins unless
-    /// `overrides` is set. A boolean that etcd lacks is true if either source sets it.
+    /// `overrides` is set. For a boolean flag that etcd does not have, `true` always wins.
     pub fn merge(
         &mut self,
         setting: &Setting,
@@ -91,7 +91,7 @@ impl Given {
         self.values.get(name).map(String::as_str).filter(|value| !["", "false"].contains(value))
     }
 
-    /// Returns a setting's value, or its default if unset or empty. Panics if it is not `Honoured`.
+    /// A setting's value, or its default if unset or empty. Panics if the setting is unsupported.
     pub fn text(&self, name: &str) -> &str {
         let setting = setting(name);
         let Treatment::Honoured { default, .. } = setting.treatment else {

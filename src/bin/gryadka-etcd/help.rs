@@ -80,7 +80,6 @@ pub fn help() -> String {
     )
 }
 
-/// Wraps text into indented lines of at most 80 columns.
 fn wrapped(text: &str) -> String {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split(' ') {

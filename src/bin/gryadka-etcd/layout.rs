@@ -1,4 +1,4 @@
-//! The data directory, and the guard that keeps etcd from using it.
+//! The data directory, and the *guard*: a directory at etcd's database path, so etcd cannot start.
 //!
 //! | path below `member/` | contents |
 //! |---|---|
@@ -177,7 +177,7 @@ impl Layout {
         moves.iter().try_for_each(|(from, to)| rename(from, to))?;
         remove(&database)?;
         rename(&of_snap.join("db"), &database)?;
-        // An empty directory that stays does no harm.
+        // Remove the emptied directories. A failure does no harm.
         let _ = [of_snap, of_wal].map(fs::remove_dir);
         Ok(())
     }

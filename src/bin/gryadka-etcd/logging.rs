@@ -101,8 +101,8 @@ fn caller(record: &Record<'_>) -> String {
     format!("{}:{}", &file[start..], record.line().unwrap_or(0))
 }
 
-/// Turns `replica 255` into `member ff`, which is what `etcdctl` shows. All three server binaries
-/// share these messages. Only the `raft` crate's messages also write `member` with a decimal ID.
+/// Turns `replica 255` into `member ff`, as `etcdctl` shows it. The messages are shared with the
+/// other binaries, which use decimal IDs. With `is_from_raft`, `member 255` is converted too.
 fn with_etcds_ids(message: String, is_from_raft: bool) -> String {
     let mut words = Vec::from_iter(message.split(' ').map(str::to_owned));
     for at in 1..words.len() {

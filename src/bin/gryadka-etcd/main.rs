@@ -158,7 +158,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     let began_empty = charter.filter(|charter| charter.origin.data.is_none());
     front.empty_cluster = began_empty.map(|charter| charter.cluster);
     front.replacement = bootstrapping::replacement(id);
-    // The directory may be another member's, so the replica needs the URL from the flags.
+    // Use the URL from the flags, because the directory may come from another member.
     identity.members.insert(id, member.peer_url.clone());
     let mut deployment = member.deployment(identity);
     match (plan.forces_new_cluster, has_data) {
@@ -167,7 +167,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
         (true, false) => log::warn!("--force-new-cluster has no effect: this member has no data"),
         (false, _) => {}
     }
-    // Disable self-repair, which restarts the process and so would force a new cluster again.
+    // With `--force-new-cluster`, disable self-repair: its restart would force a new cluster again.
     let mut node = plan.node;
     node.self_repair &= !plan.forces_new_cluster;
     let ended = process::run_as_etcd(deployment, node, front, stop);

@@ -83,7 +83,7 @@ impl Plan {
             all.sort();
             all.dedup();
             if side == Side::Client {
-                // Metrics are commonly plain HTTP beside a TLS client listener.
+                // Add only https metrics URLs. Plain ones are common, and need no TLS warning.
                 let metrics = urls(given, "listen-metrics-urls")?;
                 if metrics.iter().any(|it| it.is_tls)
                     && !given.has("cert-file")
@@ -168,7 +168,7 @@ impl Member {
         Duration::from_millis(self.raft.election_ms.max)
     }
 
-    /// Builds the deployment. It is not validated like a file, as etcd permits more names and URLs.
+    /// Builds the `Deployment`. It skips a file's validation, as etcd permits more names and URLs.
     pub fn deployment(&self, Identity { id, members, join }: Identity) -> Deployment {
         let snapshot_dir = self.layout.own().join("snapshots");
         let raft = RaftActor { id, members, join, snapshot_dir, settings: self.raft };
@@ -237,7 +237,7 @@ fn auto_compaction(given: &Given, notes: &mut Vec<Note>) -> Result<AutoCompactio
     let modes = [("periodic", "periodic"), ("revision", "revision"), ("fit", "fit")];
     let mode = given.choice("auto-compaction-mode", &modes)?;
     let retention = given.text("auto-compaction-retention");
-    // Go's durations include fractions such as 0.5h.
+    // Rewrite a Go duration, which may be a fraction such as 0.5h, for `AutoCompaction::parse`.
     let plain = match values::duration(retention) {
         None => retention.to_owned(),
         Some(Duration::ZERO) => "0".into(),

@@ -26,7 +26,7 @@ pub enum Treatment {
         off: &'static str,
         why: &'static str,
     },
-    /// A discovery setting. It is rejected only without data, as etcd ignores it afterwards.
+    /// A discovery setting. It is an error only for a member without data or `--initial-cluster`.
     Discovery,
 }
 
@@ -97,8 +97,8 @@ pub const NEEDLESS_GATES: [(Str, Str); 9] = [
     ("TxnModeWriteWithSharedBuffer", NO_BOLT),
 ];
 
-/// The settings that etcd lacks and that are only variables. `node::variables` returns them.
-/// The node validates each text itself. An invalid boolean is ignored with a warning.
+/// The extra settings that have only an environment variable, no flag. `node::variables` returns
+/// them. The node validates each `Text` itself. An invalid `Bool` is ignored with a warning.
 pub const WITHOUT_FLAG: [(Str, Kind); 6] = [
     ("DASHBOARD_WRITES", Text),
     ("MEMORY_LIMIT_BYTES", Text),

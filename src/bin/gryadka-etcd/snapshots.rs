@@ -104,7 +104,7 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
         let current = Held::current(member)?;
         let is_own = current.is_some();
         let etcd = if is_own { None } else { etcd_that_ran(layout)? };
-        // A member that was down during the switch from etcd has no data that the others lack.
+        // A member that was down during the switch from etcd has no name in the snapshot's list.
         let was_down = |id| {
             saved.iter().flat_map(|it| &it.members).any(|it| it.id == id && it.name.is_empty())
         };
@@ -124,8 +124,8 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
             false => 0,
         };
         let cluster = cluster_id(&opened, members, skipped_revisions).map_err(failed(file))?;
-        // Find this member by the ID in our data, else by the ID in etcd's data (only if it missed
-        // the switch, as that data is otherwise newer), else by its peer URL.
+        // Find this member by the ID in our data, else by the ID in etcd's data, else by its peer
+        // URL. etcd's data counts only if the member missed the switch; otherwise it is an error.
         let listed = match (&held, etcd) {
             (Some(held), _) => members.iter().find(|it| it.id == held.id),
             (None, Some((id, of, false))) if was_down(id) && of != cluster => {
@@ -231,7 +231,7 @@ fn install(layout: &Layout, new: &NewMember, data: &Database, is_own: bool) -> R
     layout.guard()?;
     [&snap, &wal].into_iter().try_for_each(|it| remove(it).and_then(|()| create_private(it)))?;
     if let Err(error) = new.write(data, &snap, &wal) {
-        // The partial files may have filled the disk.
+        // Remove the partial database, which may have filled the disk.
         return remove(&snap).and(Err(error.to_string()));
     }
     give_back(layout)?;

@@ -16,7 +16,7 @@ use crate::settings::{Setting, WITHOUT_FLAG};
 use crate::values::{Kind, boolean};
 use crate::yaml;
 
-/// The tools' `GRYADKA_` variables. A member ignores them silently, as it may share their shell.
+/// The `GRYADKA_` variables of the command-line tools. A member ignores them without a warning.
 const OF_TOOLS: [&str; 10] = [
     "BIN",
     "CACERT",
@@ -80,7 +80,7 @@ fn complete_file(mut file: Given, flags: &Given, variables: &[Variable]) -> Resu
     let mut replaced = Vec::new();
     for (setting, value) in flags.iter().filter(|(_, value)| !value.is_empty()) {
         let flag = format!("--{}", setting.name);
-        // The file alone decides which ports are open.
+        // Extra flags override the file, except `--listen-*`: the file alone decides on ports.
         if setting.is_added && !setting.name.starts_with("listen-") {
             file.merge(setting, &flag, value, true)?;
         } else if setting.name != "config-file" {

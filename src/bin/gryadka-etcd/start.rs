@@ -1,7 +1,6 @@
 //! Executes the [plans](etcd_bootstrap::directory) that make a data directory ready for a replica.
 //! `prepare` alternates between reading the directory and executing the actions planned for it,
-//! such as converting etcd's data, bootstrapping a cluster or looking up this member in a running
-//! one.
+//! such as converting etcd's data, bootstrapping a cluster or joining a running one.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -101,7 +100,7 @@ fn convert(layout: &Layout, bcrypt_cost: u32) -> Result<Candidate, String> {
     });
     match &converted {
         Ok(_) => log::info!("converted etcd's data in {:.1?}", began.elapsed()),
-        // The files may have filled the disk that etcd needs. The next start removes any remainder.
+        // Remove the partial store, as etcd may need the disk. The next start removes any rest.
         Err(_) => drop(remove(&staged)),
     }
     converted

@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 /// Describes data of the member (`held`) that the snapshot lacks, or returns `None` if it has all.
 /// `own` has the member's cluster and the position at which its Raft log ends.
 pub fn lacking(held: &Reader, own: &Provenance, snapshot: &Database) -> io::Result<Option<String>> {
-    // As in a Raft election, a more complete log has every committed entry of the other.
+    // Nothing is lacking if the snapshot's log is as up to date, by Raft's election rule.
     let saved = snapshot.provenance()?;
     if saved.is_some_and(|it| it.cluster == own.cluster && it.position >= own.position) {
         return Ok(None);
