@@ -60,9 +60,8 @@ impl DemoError {
 }
 
 const NODES: usize = 3;
-/// Leaves room for the peer and admin listeners, which are 100 and 200 ports above the client ones.
+/// The largest base port that leaves room for the peer (+100) and admin (+200) listeners.
 pub const HIGHEST_BASE_PORT: u16 = u16::MAX - 200 - NODES as u16;
-/// The Redis listeners are this many ports above those of clients.
 const REDIS_OFFSET: u16 = 50;
 /// Where the nodes keep their data, logs and deployment files.
 const ROOT: &str = "data/demo";
@@ -138,7 +137,7 @@ fn print_guide(options: &Options, nodes: &[Node], is_first: bool) {
         options.base_port + REDIS_OFFSET + 1,
         format_args!("http://127.0.0.1:{}", options.base_port + 201),
     );
-    // If stdout is closed, the load stops too, which ends the demo.
+    // Ignore a write error. If stdout is closed, the load stops too, which ends the demo.
     let _ = io::stdout().write_all(guide.as_bytes());
 }
 
@@ -180,7 +179,6 @@ async fn put_load(
     }
 }
 
-/// Prints a notice, only once, if the node has exited.
 fn report_exit(node: &mut Node, is_reported: &mut bool) {
     if let Some(status) = node.process.ended()
         && !std::mem::replace(is_reported, true)

@@ -18,7 +18,7 @@ use crate::plan::Member;
 
 pub const RECORD: &str = "founding.json";
 pub const CONVERTED: &str = "converted.json";
-/// How long copying a few small files may take. File times this close together may be a copy's.
+/// How long copying a few small files may take. Times within this span may come from one copy.
 const COPY_TIME: Duration = Duration::from_millis(500);
 
 /// Inspects the data directory without changing it.
@@ -42,7 +42,7 @@ pub fn read_facts(Member { layout, peer_url, .. }: &Member) -> Result<Facts, Str
     })
 }
 
-/// Performs a check that the decision has asked for, and records the result in `responses`. Opening
+/// Runs a check that `owner` needs for its decision, and records the result in `responses`. Opening
 /// a store may write to it, so with `is_dry` an existing store is assumed to have served, and any
 /// change to etcd's database counts as newer data.
 pub fn inspect(
@@ -63,7 +63,8 @@ pub fn inspect(
     Ok(())
 }
 
-/// Whether the store has been part of a cluster.
+/// Whether the store in `own`, this server's subdirectory, has ever been part of a cluster. If so,
+/// this also records that fact in the directory.
 pub fn has_served(own: &Path) -> Result<bool, String> {
     let disk = Disk::open(&own.join(STORE)).map_err(|error| error.to_string())?;
     let has_served = Seeding::has_served(&disk).map_err(|error| error.to_string())?;
@@ -155,8 +156,8 @@ fn file_times(own: &Path) -> Vec<FileTimes> {
 
 /// Whether the timestamps of this server's files show that it has not run since `moment`.
 ///
-/// A copy without the original timestamps proves nothing. Its files were written one after another,
-/// whereas a store that has served has created files while others were in use.
+/// Copied files with new timestamps prove nothing, so one file must look original. A copy writes
+/// files one after another, whereas a running store creates files while it still writes to others.
 fn is_after_last_use(moment: SystemTime, files: &[FileTimes]) -> bool {
     let is_original = |&(created, modified): &FileTimes| {
         let overlaps = |(other, _): &FileTimes| created < *other && *other < Some(modified);

@@ -49,8 +49,8 @@ pub fn read(text: &str) -> Result<Given, String> {
     Ok(given)
 }
 
-/// Warns of a top-level TLS key, which etcd ignores and release 0.3.0 honoured. The two admit
-/// different clients, unless the key's TLS section has the same value.
+/// Returns a warning for a top-level key in `ADMISSION`, which etcd ignores and gryadka 0.3.0
+/// honoured. The two servers then admit different clients, unless the TLS section has that value.
 fn hazard(key: &str, node: &Node, in_sections: &Given) -> Option<String> {
     let name = Setting::find(key).map(|it| it.name).filter(|name| ADMISSION.contains(name))?;
     let mut at_top = Given::default();

@@ -114,7 +114,6 @@ pub enum Acceptors {
     },
 }
 
-/// The default for how long an unresponsive node is retried.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(StructOpt)]

@@ -77,8 +77,8 @@ fn authority(url: &str) -> &str {
     url.split_once("://").map_or(url, |(_, authority)| authority)
 }
 
-/// Whether the first of these addresses that responds does so only over TLS. `None` if none
-/// responds. No login is sent.
+/// Probes the addresses that have no scheme, and returns whether the first to respond requires TLS.
+/// Returns `None` if none responds. No login is sent.
 pub async fn needs_tls(addresses: &[Address], tls: &Tls, timeout: Duration) -> Option<bool> {
     let security = Security { tls: Some(tls.clone()), token: None };
     let responds = async |address: &Address, has_tls| {

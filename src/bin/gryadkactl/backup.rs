@@ -188,7 +188,7 @@ pub fn run(Backup { nodes, etcd, verify, follow, following, file }: Backup) -> !
     runtime::run(done, ControlError::exit_status, "interrupted; nothing was saved")
 }
 
-/// The listeners that may provide a backup, admin listeners first.
+/// Connects to the listeners that may provide a backup. A cluster file's admin listeners go first.
 async fn sources(settings: &Settings) -> Result<ClusterHandle, ControlError> {
     match &settings.nodes {
         Chosen::Addresses(_) => settings.open().await,

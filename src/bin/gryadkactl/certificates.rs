@@ -109,7 +109,6 @@ fn make(
     Ok(())
 }
 
-/// The host names and IP addresses at which a node is reached.
 fn hosts(node: &Deployment, redis: Option<SocketAddr>) -> Vec<String> {
     let urls = [node.peer_url(), node.client_url(), node.admin_url()];
     let mut hosts: Vec<String> =

@@ -1,4 +1,4 @@
-//! `gryadkactl check`: validates files as a start would, without starting a node.
+//! `gryadkactl check`: runs a node's startup checks on configuration files, without starting it.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

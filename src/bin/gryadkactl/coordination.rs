@@ -162,7 +162,6 @@ pub fn watch(Watch { target, key, recursive, initial, count, write }: Watch) -> 
     runtime::run(shown, KeyError::exit_status, "interrupted")
 }
 
-/// A connection that fails over between the nodes.
 async fn connect(settings: &Settings) -> Result<Connection, KeyError> {
     Keys::of(&settings.handle().await, KeyFormat::Simple).into_connection().await
 }

@@ -1,8 +1,8 @@
-//! The certificates and the login of a command: from its options, else from the `GRYADKA_`
-//! variables ("ours"), else from the `ETCDCTL_` variables.
+//! The certificates and the login of a command. They come from its options, else from the
+//! `GRYADKA_` variables (both are called "ours" below), else from the `ETCDCTL_` variables.
 //!
-//! etcdctl's variables may be set for another cluster. So they never change a connection that
-//! works without them.
+//! etcdctl's variables may be set for another cluster. So they never change a connection that works
+//! without them.
 
 use std::env;
 use std::io::{IsTerminal, stdin};
@@ -159,8 +159,8 @@ impl Credentials {
         })
     }
 
-    /// Returns the login token. With `falls_back`, etcdctl's variables fill the gaps. If they give
-    /// only a name, `may_ask` allows a prompt for the password.
+    /// Returns the login token. With `falls_back`, `ETCDCTL_USER` and `ETCDCTL_PASSWORD` supply
+    /// what the options omit. If no password is found, `may_ask` or a login option allows a prompt.
     pub fn token(&self, falls_back: bool, may_ask: bool) -> Result<Option<String>, Error> {
         let has_option = self.user.is_some() || self.password.is_some();
         let ours = self.auth_jwt_token.clone().or_else(|| variable(TOKEN_VARIABLE));

@@ -19,8 +19,9 @@ impl Settings {
     }
 }
 
-/// Checks the cluster and prints its ID. If a `GRYADKA_` variable has chosen it while
-/// `ETCDCTL_ENDPOINTS` names another, asks for confirmation when run at a terminal.
+/// Checks that the nodes form one cluster, and prints its ID. `source` is the option or variable
+/// that named them. If it is a `GRYADKA_` variable and `ETCDCTL_ENDPOINTS` may name another
+/// cluster, warns, and at a terminal asks for confirmation.
 pub async fn announce(cluster: &ClusterHandle, source: &str) -> Result<(), ControlError> {
     let theirs = Address::list_in(ETCDCTL_ENDPOINTS);
     let may_differ = source.starts_with("GRYADKA_")

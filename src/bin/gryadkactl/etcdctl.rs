@@ -1,4 +1,4 @@
-//! Supports etcdctl's habits: options before the command, and advice for commands that only it has.
+//! Accepts global options before the command, as etcdctl does, and explains its missing commands.
 
 use std::ffi::OsString;
 

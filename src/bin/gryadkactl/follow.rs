@@ -13,7 +13,7 @@ use super::runtime;
 use super::settings::Settings;
 
 const KEEP: Duration = Duration::from_hours(24);
-/// By default, an archive has this many full backups in the period that it keeps.
+/// Unless `--full-every` is given, this many full backups are taken per `--keep` period.
 const FULLS: u32 = 4;
 
 #[derive(StructOpt)]

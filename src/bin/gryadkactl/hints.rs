@@ -8,8 +8,8 @@ use gryadka::ctl::{ClusterHandle, boxed};
 use super::credentials::path_variable;
 
 thread_local! {
-    /// The command's nodes, and the kind of listener that it needs.
-    /// The handle is never dropped, because its connections may outlive their runtime.
+    /// The command's nodes, and the kind of listener ("client" or "admin") that it needs there. The
+    /// handle is leaked, because its connections may outlive their runtime.
     static EXPECTED: Cell<Option<(&'static ClusterHandle, &'static str)>> = const { Cell::new(None) };
 }
 

@@ -97,7 +97,7 @@ pub fn value(name: &str, given: &str) -> Bytes {
     value_up_to(MAX_VALUE_BYTES, name, given)
 }
 
-/// Reads a text, `@FILE` or `-` argument. A file or input is read only to `max_bytes` plus one.
+/// Like `value`, but reads at most `max_bytes + 1` bytes from a file or from standard input.
 pub fn value_up_to(max_bytes: usize, name: &str, given: &str) -> Bytes {
     read_value(given, max_bytes).unwrap_or_else(|why| {
         fail(EXIT_BAD_CONFIG, format!("error: Invalid value for '<{name}>': {why}"))
@@ -117,7 +117,6 @@ fn read_value(given: &str, max_bytes: usize) -> Result<Bytes, String> {
     Ok(value.into())
 }
 
-/// The default total timeout of a key command.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs a key command and exits.
@@ -136,7 +135,8 @@ pub fn perform_with_ttl(options: &KeyOptions, command: KeyCommand, ttl: Option<D
     run_with_hint(&options.target, is_destructive, perform, hint, WRITING)
 }
 
-/// Runs a key command and exits. If the key is missing, `hint` may name the keyspace that has it.
+/// Runs a key command and exits. If the key is missing, `hint` may report that the other keyspace
+/// (v2 or v3) has it. `interrupted` is the message for Ctrl-C.
 pub fn run_with_hint(
     target: &Target,
     is_destructive: bool,
@@ -219,7 +219,6 @@ pub fn debug(options: &DebugOptions, variable: &str) -> ! {
     runtime::run(shown, KeyError::exit_status, "interrupted")
 }
 
-/// `HOST:PORT`, with an IPv6 address in brackets.
 fn authority(host: &str, port: NonZeroU16) -> String {
     match host.parse::<std::net::Ipv6Addr>() {
         Ok(address) => format!("[{address}]:{port}"),

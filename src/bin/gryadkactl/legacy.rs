@@ -33,7 +33,7 @@ fn rewrite(words: &[&str]) -> Option<Vec<String>> {
     let (first, count) = (*positions.first()?, positions.len());
     let cluster_first = || cluster_to_option(arguments, first);
     let arguments = match (&command[1..], count) {
-        // Each count is one more than the current syntax takes, so the first is the cluster file.
+        // There is one more positional argument than today's syntax takes: the cluster file.
         (["status"] | ["acceptors", "dump" | "rescan"] | ["chaos", "heal"], 1)
         | (["acceptors", "grow" | "shrink" | "ls" | "wipe"], 2)
         | (["acceptors", "replace"], 3)
@@ -81,7 +81,7 @@ fn is_option_named(word: &str, name: &str) -> bool {
     word.split('=').next() == Some(name)
 }
 
-/// Distinguishes a cluster file from a node name where the argument count cannot.
+/// Whether `word` is a cluster file and not a node name, for commands that may start with either.
 fn is_cluster_file(word: &str) -> bool {
     let path = Path::new(word);
     match env::var_os("GRYADKA_CLUSTER") {

@@ -62,8 +62,8 @@ pub struct Nodes {
     option: Option<&'static str>,
 }
 
-/// Whether a command uses the endpoints variable or the cluster file variable if both are set.
-/// Commands that took only a cluster file in earlier releases prefer it, to reach the same cluster.
+/// Whether `GRYADKA_ENDPOINTS` or `GRYADKA_CLUSTER` wins if both are set. Commands that once took
+/// only a cluster file prefer the file, so that they still reach the same cluster.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Prefer {
     Endpoints,
@@ -93,8 +93,8 @@ impl Nodes {
             && [OUR_CLUSTER, OUR_ENDPOINTS].iter().all(|name| path_variable(name).is_none())
     }
 
-    /// Exits unless the nodes are named. Whatever runs at the default endpoint must not lose data
-    /// because an option was forgotten.
+    /// Exits unless an option or a variable names the nodes. Destructive commands call this, so
+    /// that a forgotten option cannot destroy the data of whatever runs at the default endpoint.
     pub fn require_named(&self) {
         let why = match path_variable(ETCDCTL_ENDPOINTS) {
             _ if !self.follows_etcdctl() => return,
@@ -174,9 +174,12 @@ impl Nodes {
         }
     }
 
-    /// Chooses the credentials. For nodes that are not named through etcdctl's variables, its
-    /// certificates are used only if the nodes need TLS and GRYADKA_CACERT is not set. Its login is
-    /// used only if ETCDCTL_ENDPOINTS names no other nodes, or its CA verifies all https addresses.
+    /// Chooses the credentials. If an option or a `GRYADKA_` variable names the nodes, the
+    /// `ETCDCTL_` variables may describe another cluster, so their use is restricted:
+    /// - Their certificates apply only if the nodes need TLS, and not if `GRYADKA_CACERT` is set
+    ///   without a TLS option.
+    /// - Their login applies only if `may_be_etcdctls`, or if all URLs are https and
+    ///   `ETCDCTL_CACERT` verifies them.
     fn security(&self, urls: &[String]) -> Result<(Security, BareScheme), credentials::Error> {
         let (credentials, follows) = (&self.credentials, self.follows_etcdctl());
         let is_etcdctls = !self.ignores_etcdctl && (follows || may_be_etcdctls(urls));
@@ -191,11 +194,10 @@ impl Nodes {
         let https = urls.iter().filter(|url| url.starts_with("https:")).count();
         let wants_tls = credentials.has_tls_option() || has_our_ca || follows && has_their_ca;
         let tls = if wants_tls || https > 0 { certificates.load()? } else { None };
-        // The scheme for addresses that have none.
         let bare_scheme = if wants_tls {
             BareScheme::Https
         } else if borrowed.is_some() || certificates.skips_verification {
-            // The files may be meant for another cluster, and need not even exist.
+            // Ignore a load error: etcdctl's files may be for another cluster, and need not exist.
             certificates.load().ok().flatten().map_or(BareScheme::Http, BareScheme::Either)
         } else {
             BareScheme::Http

@@ -9,10 +9,9 @@ use gryadka::process::{self, fail};
 
 use super::hints;
 
-/// The conventional exit code after Ctrl-C.
 const INTERRUPTED: i32 = 130;
 
-/// Runs a command until it finishes or is interrupted, and exits.
+/// Runs a command, and exits. After Ctrl-C or a stop signal, it prints `interrupted` instead.
 pub fn run<E: Display>(
     command: impl Future<Output = Result<(), E>>,
     exit_status: fn(&E) -> i32,
@@ -22,7 +21,7 @@ pub fn run<E: Display>(
     run_boxed(command.boxed_local(), interrupted)
 }
 
-/// Runs work that blocks, so that Ctrl-C is still noticed.
+/// Runs blocking work on another thread, so that this one still notices Ctrl-C.
 pub async fn in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     tokio::task::spawn_blocking(work).await.expect("a panic ends the process")
 }

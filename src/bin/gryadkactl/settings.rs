@@ -1,4 +1,4 @@
-//! The resolved connection settings of a command, and the handle that they open.
+//! A command's connection `Settings`, as `nodes` resolves them. They open a `ClusterHandle`.
 
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ pub struct Settings {
     /// The option or variable that names the nodes.
     pub source: &'static str,
     pub security: Security,
-    /// Whether there is a login other than `GRYADKA_TOKEN`. etcdctl would send it even without TLS.
+    /// Whether there is a login other than `GRYADKA_TOKEN`. `report` warns if it is withheld.
     pub has_password: bool,
     pub bare_scheme: BareScheme,
     pub timeouts: Timeouts,
@@ -83,9 +83,9 @@ impl Settings {
         }
     }
 
-    /// Prints how the nodes are reached, with `--debug` or if a password is withheld.
+    /// Warns if the password is withheld from a URL without TLS. With `--debug`, prints each URL.
     pub fn report(&self, urls: Vec<&str>) {
-        // etcdctl would send the password, so its users would not understand the rejection.
+        // Warn, because etcdctl would send the password, and its users would not expect a 401.
         if let Some(url) =
             urls.iter().find(|url| self.has_password && !Security::may_send_token_to(url))
         {

@@ -10,7 +10,6 @@ use super::keys::Target;
 use super::runtime;
 use super::v3_options::{Options, READING, bytes};
 
-/// The message that is printed if Ctrl-C interrupts a revert.
 const REVERTING: &str = "interrupted; some keys may be reverted. To go on, repeat the command with the revision that it was reverting to";
 
 /// List the past changes of a v3 key with their revisions and times, oldest first

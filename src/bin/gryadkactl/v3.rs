@@ -132,7 +132,7 @@ pub struct ReadOptions {
     rev: When,
 }
 
-/// The key of a `v3` command: the only argument that may contain arbitrary bytes.
+/// Returns the key argument of a v3 command. No other argument may hold invalid UTF-8.
 pub fn binary_key<'a>(matches: &'a ArgMatches<'a>) -> Option<&'a str> {
     let command = match matches.subcommand() {
         ("v3", group) => group?.subcommand().1?,

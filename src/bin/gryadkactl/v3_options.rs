@@ -35,7 +35,8 @@ impl Options {
         self.run_as(false, interrupted, command)
     }
 
-    /// Runs a command that replaces or discards data. The cluster must be named, and is printed.
+    /// Like `run`, for a command that destroys data. It rejects the default endpoint, and prints
+    /// the cluster's ID first.
     pub fn run_destructive(
         self,
         interrupted: &str,

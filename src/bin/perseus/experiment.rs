@@ -191,12 +191,12 @@ pub fn shown(text: Result<String, LabError>) -> ExitCode {
     }
 }
 
-/// The environment variable that marks the process that may create network namespaces.
+/// The environment variable that tells the process started by `go_inside` not to start another.
 const INSIDE: &str = "PERSEUS_HAS_NAMESPACES";
 
-/// Runs this command again in private namespaces, where it may create hosts, and returns its exit
-/// code. Returns `None` if this process is already inside. Whatever the command starts ends with
-/// this process.
+/// Runs this command again in private Linux namespaces, where it may create virtual hosts, and
+/// returns its exit code. Returns `None` if this process is already inside. All processes that the
+/// command starts end with this one.
 pub fn go_inside() -> Option<ExitCode> {
     if env::var_os(INSIDE).is_some() {
         return None;
@@ -222,7 +222,7 @@ async fn wait_for(command: Command) -> io::Result<ExitStatus> {
         _ = told_to_stop(false) => {}
     }
     if let Some(id) = child.id() {
-        // Signals the wrapper's only child, which may have got the same Ctrl-C and exited.
+        // Send SIGTERM to the wrapper's only child. It may have exited on the same Ctrl-C already.
         let tell = r#"kill -TERM $(cat "/proc/$0/task/$0/children") 2>/dev/null"#;
         let _ = Command::new("sh").args(["-c", tell, &id.to_string()]).status();
     }

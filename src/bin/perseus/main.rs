@@ -29,7 +29,6 @@ use plot::{Plot, draw, open_plot, report_output};
 #[global_allocator]
 static ALLOCATOR: system::Allocator = system::Allocator;
 
-/// The upper limit for `--connections`, `--clients` and `--keys`.
 const MAX_COUNT: usize = 1024;
 
 const EXAMPLES: &str = "EXAMPLES:
@@ -152,7 +151,6 @@ struct Run {
     plot: Option<PathBuf>,
 }
 
-/// The nodes to put load on.
 fn endpoints(run: &Run) -> Result<Vec<Endpoint>, String> {
     if let Some(file) = &run.cluster {
         let cluster = Cluster::load(file).map_err(|error| error.to_string())?;

@@ -77,7 +77,6 @@ pub struct Arguments {
     plot: Option<PathBuf>,
 }
 
-/// How the report is printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Form {
     Table,
@@ -163,7 +162,7 @@ async fn perform(
         return failed("the handlers for SIGINT and SIGTERM could not be installed");
     };
     let title = plan.to_string();
-    // JSON output is a single object that includes the rounds, so no lines are printed for them.
+    // Discard the per-round lines for JSON output, whose single object includes the rounds.
     let lines: &mut dyn Write = match form {
         Form::Table => &mut output,
         Form::Json => &mut io::sink(),

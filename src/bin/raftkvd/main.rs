@@ -196,8 +196,8 @@ fn parse_election_timeout(text: &str) -> Result<u64, &'static str> {
     milliseconds.ok_or("expected a whole number from 300 to 50000")
 }
 
-/// Returns `raftexample` if the binary was called by that name, and otherwise `raftkvd`. Using any
-/// other name would start an empty member in a directory of that name.
+/// Returns `raftexample` if the binary was called by that name, and otherwise `raftkvd`. The
+/// default data directory is named after the result, so a renamed binary must not change it.
 fn program() -> &'static str {
     let called = env::args_os().next().unwrap_or_default();
     match Path::new(&called).file_name() {

@@ -16,7 +16,8 @@ use gryadka::raft::{Blocking, Snapshots};
 use gryadka::store::StoppedStore;
 use gryadka::tls::Tls;
 
-/// Replaces this member, and returns the new one's deployment. `cluster` is a peer's client URL.
+/// Replaces this member, and returns its successor's deployment. `cluster` is the client URL of
+/// another member.
 pub async fn run(
     mut line: CommandLine,
     old: &Deployment,

@@ -1,5 +1,5 @@
 //! The steps of a backup and a restore that call the cluster. `transfer.sh` uploads and downloads
-//! the backup. Both sides communicate through the files named below, in the scratch directory.
+//! the backup. These steps and that script communicate through the scratch files named below.
 
 use std::fs;
 use std::time::Duration;

@@ -23,7 +23,8 @@ pub fn data_dir(release: &Release) -> PathBuf {
     release.volume.join("caspaxos")
 }
 
-/// Writes a cluster file whose `proposers` start with the `initial` acceptors.
+/// Writes a cluster file with a node and an acceptor for each pod in any of the three sets. The
+/// pods in `proposers` also run a proposer, which starts with the `initial` acceptors.
 pub fn write_cluster(
     release: &Release,
     others: &Ordinals,

@@ -1,8 +1,8 @@
 //! The CASPaxos users file, which each pod derives from its mounts of the ConfigMap and the Secret.
 //!
-//! A kubelet updates those mounts only every minute or so, unless the pod changes. So the hook
-//! annotates the pods, and then logs in as a witness: an extra user whose password is a hash of all
-//! the others. A server of any release accepts that password only once it has the hook's users.
+//! A kubelet updates those mounts only every minute or so, unless the pod changes. So the Helm hook
+//! annotates the pods, and then logs in as `WITNESS`, an extra user whose password is a hash of all
+//! other users. A server of any version accepts it only once it has the same users as the hook.
 
 use gryadka::config::{Role, Token, User, Users};
 use gryadka::ctl::rollout::{GRACE_PERIOD, Ordinal};
@@ -56,8 +56,8 @@ pub fn write(release: &Release) -> Result {
 
 /// Waits until a pod's server has exactly the users that this hook sees.
 ///
-/// If the image tag has moved, a pod may run an earlier release's tools, which do not create the
-/// `WITNESS` user. So unless `has_hooks_tools`, a rejected login is only a warning.
+/// If the image tag has moved, pod `n` may run an older gryadkactl than the hook, which does not
+/// create the `WITNESS` user. `has_hooks_tools` is then false, and a rejected login only warns.
 pub async fn confirm(release: &Release, n: Ordinal, has_hooks_tools: bool) -> Result {
     let is_rejected = async || {
         let password = witness_password(release, &read(release)?)?;

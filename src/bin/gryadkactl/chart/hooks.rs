@@ -1,6 +1,8 @@
-//! The Helm hooks. `prepare` runs before a change: it rejects an unsafe one, and removes members
-//! whose pods the change would delete. `apply` runs after it, and makes the members match the
-//! values. Both repeatedly survey the cluster, and execute the step that [`rollout`] chooses.
+//! The Helm hooks, which are jobs. `prepare` runs before a change: it rejects an unsafe one, and
+//! removes members whose pods the change would delete. `apply` runs after it, and makes the members
+//! match the Helm values. Both use `Hook::run`, a loop that reads the cluster's state (a *survey*)
+//! and executes the step that [`rollout`] chooses. A `Release` is the Helm release. In
+//! `finished_release` and in a pod's `version`, the word means a version of gryadka.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -59,10 +61,9 @@ struct Hook<'a> {
     release: &'a Release,
     kubernetes: Kubernetes<'a>,
     wanted: Wanted,
-    /// The timeout of one step.
+    /// How long the hook waits for progress before it fails.
     wait: Duration,
-    /// For each pod: its state (a process identity, and whether it is healthy), and when that
-    /// began.
+    /// For each pod: its `kubernetes::incarnation` and health, and when this pair was first seen.
     seen: BTreeMap<Ordinal, ((String, bool), Instant)>,
 }
 
@@ -78,7 +79,7 @@ pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
     let Prepare { rendered_replicas, had_users, .. } = arguments;
     let replicas = arguments.replicas.unwrap_or(rendered_replicas);
     let mut hook = Hook::new(release, replicas, arguments.wait_seconds);
-    // An optional Secret that does not exist yet is an empty directory.
+    // Check root's password only if the Secret has files. A missing optional Secret mounts empty.
     if release
         .passwords()
         .read_dir()
@@ -110,6 +111,7 @@ pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
             .zip(arguments.other_values)
             .is_some_and(|(set, it)| !set.has_other_values(&it)),
     };
+    // Judge the change. Some reasons for a rejection may pass, so retry those until the deadline.
     let deadline = Instant::now() + hook.wait.min(GRACE_PERIOD);
     loop {
         if !hook.wanted.kind.has_users {
@@ -126,6 +128,7 @@ pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
             Verdict::Reject(why) | Verdict::RejectUnlessMended(why) => return Err(why),
         }
     }
+    // The change would delete members' pods, so remove those members from the cluster now.
     let decide = |wanted: &Wanted, facts: &Facts, tried: &Tried| {
         let unfinished = match facts.members.are_confirmed {
             true => facts.members.needs_rescan.then_some(Step::Rescan),
@@ -185,7 +188,8 @@ impl<'a> Hook<'a> {
         Hook { release, kubernetes, wanted, wait, seen: BTreeMap::new() }
     }
 
-    /// Executes steps until the rollout is done, or until no new step has succeeded for `wait`.
+    /// Executes the steps that `decide` chooses, until it is done or no new step has succeeded for
+    /// `wait`. Fails if the StatefulSet stops having `values`, the digest of the Helm values.
     async fn run(
         &mut self,
         values: Option<&str>,
@@ -231,6 +235,7 @@ impl<'a> Hook<'a> {
         }
     }
 
+    /// Surveys the cluster, and fills in how long each pod has had its current process and health.
     async fn survey_with_retry(&mut self) -> Result<Survey> {
         let mut survey = within(self.wait, async || self.survey().await).await?;
         for ((n, pod), json) in (0..).zip(&mut survey.facts.pods).zip(&survey.pods) {
@@ -264,8 +269,8 @@ impl<'a> Hook<'a> {
         };
         let found = join_all((0..MAX_REPLICAS).map(read_pod)).await.into_iter();
         let (pods, mut parsed): (Vec<_>, Vec<_>) = found.collect::<Result<_>>()?;
-        // Ask the lowest pod first: it is the last to leave, so it also takes membership changes.
-        // Prefer a member list that a quorum confirms, and fall back to a pod's own.
+        // Read the members from the lowest pod possible: it is the last to leave, so changes are
+        // sent to it too. Prefer a list that a quorum confirms, and fall back to a pod's own.
         let mut view = Err("no pod is running".into());
         for are_confirmed in [true, false] {
             for (n, pod) in (0..).zip(&parsed) {
@@ -276,6 +281,7 @@ impl<'a> Hook<'a> {
         }
         let mut members = view.as_ref().map(|it| it.members.clone()).unwrap_or_default();
         members.all.retain(|n| *n < MAX_REPLICAS);
+        // Volume sizes matter only if a member is still to be added.
         if members.are_confirmed && (0..self.wanted.replicas).any(|n| !members.all.contains(&n)) {
             for (n, pod) in (0..set.replicas()).zip(&mut parsed) {
                 pod.claim_bytes =
@@ -287,6 +293,7 @@ impl<'a> Hook<'a> {
         Ok(Survey { facts, set, pods, view })
     }
 
+    /// Executes one step. It is announced only if `is_new`, so that retries are not printed.
     async fn execute(&self, step: &Step, survey: &Survey, is_new: bool) -> Result {
         let (release, kubernetes) = (self.release, &self.kubernetes);
         let view = survey.view.as_ref().map_err(Clone::clone);

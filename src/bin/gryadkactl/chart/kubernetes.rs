@@ -1,4 +1,4 @@
-//! A hook's calls to the Kubernetes API, which `kubernetes.sh` makes.
+//! A Helm hook's calls to the Kubernetes API. The script `kubernetes.sh` sends the requests.
 
 use gryadka::ctl::rollout::{Kind, Ordinal, Pod};
 use serde_json::{Value, json};
@@ -10,8 +10,8 @@ use super::release::Release;
 /// The name of the server's container. It is found by name, as a webhook may add others before it.
 const CONTAINER: &str = "gryadka";
 const SERVING_LABEL: &str = "gryadka-serving";
-/// Annotations of the StatefulSet: the digests of its values with and without `replicas`, and the
-/// ID of the only hook that may act.
+/// Annotations of the StatefulSet: the digests of the Helm values with and without `replicas`, and
+/// the ID of the only hook that may act.
 const VALUES: &str = "gryadka/values";
 const OTHER_VALUES: &str = "gryadka/other-values";
 const HOOK: &str = "gryadka/hook";
@@ -40,7 +40,7 @@ impl StatefulSet {
         self.0["metadata"]["annotations"][HOOK] == hook
     }
 
-    /// The revision of new pods, once the controller has seen the latest template.
+    /// The revision hash that new pods get. `None` until the controller has seen the last template.
     pub fn revision(&self) -> Option<&str> {
         let is_current = self.0["status"]["observedGeneration"] == self.0["metadata"]["generation"];
         self.0["status"]["updateRevision"].as_str().filter(|_| is_current)
@@ -90,7 +90,7 @@ pub fn parse_pod(pod: &Value, revision: Option<&str>) -> Pod {
     }
 }
 
-/// Whether a pod takes `gryadkactl` from the hooks' image instead of its own.
+/// Whether an init container copies `gryadkactl` into the pod from the image of the Helm hooks.
 pub fn copies_tools(pod: &Value) -> bool {
     !named(&pod["spec"]["initContainers"], "tools").is_null()
 }

@@ -32,7 +32,8 @@ pub struct Replica {
 }
 
 impl View {
-    /// Returns the member IDs and the status of pod `own`. An acceptor's ID is its ordinal.
+    /// Summarizes the membership for pod `own`: the member IDs, and whether `own` is listed and has
+    /// started. On CASPaxos, an acceptor's ID is its pod's ordinal.
     pub fn listing(&self, own: Ordinal) -> Listing {
         let Members { all, unsettled, needs_rescan, .. } = &self.members;
         let is_raft = !self.replicas.is_empty();
@@ -59,13 +60,14 @@ pub async fn confirmed(release: &Release) -> Result<View> {
     Ok(select_ok((0..MAX_REPLICAS).map(|n| Box::pin(ask(n)))).await?.0)
 }
 
-/// The members according to any pod that belongs to a cluster.
+/// Reads the membership from the first pod that reports one. No quorum confirms it.
 pub async fn unconfirmed(release: &Release) -> Result<View> {
     Ok(select_ok((0..MAX_REPLICAS).map(|n| Box::pin(read(release, n, false)))).await?.0)
 }
 
-/// Reads the membership from pod `n`. With `are_confirmed`, a Raft read is linearizable, and a
-/// CASPaxos node must have just passed `/readyz`, which shows that it has the newest configuration.
+/// Reads the membership from pod `n`. With `are_confirmed`, a Raft read is linearizable. On
+/// CASPaxos, the caller must then have just seen `/readyz` pass, which shows that `n` is up to
+/// date.
 pub async fn read(release: &Release, n: Ordinal, are_confirmed: bool) -> Result<View> {
     let (url, mut members) = (release.url(n), Members { are_confirmed, ..Members::default() });
     let mut replicas = BTreeMap::new();
@@ -75,7 +77,7 @@ pub async fn read(release: &Release, n: Ordinal, are_confirmed: bool) -> Result<
         for member in items(&list["members"]) {
             let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
             let (name, peer_url) = (text(&member["name"]), text(&member["peerURLs"][0]));
-            // Only a member that has never run has to be recognized by its URL.
+            // A member that has never run has no name yet, so take the pod's name from its URL.
             let host = peer_url.split(['/', '.', ':']).nth(3).unwrap_or_default();
             let ordinal = release.ordinal(if name.is_empty() { host } else { &name });
             members.all.extend(ordinal);
@@ -122,7 +124,7 @@ pub async fn remove(release: &Release, view: &View, n: Ordinal) -> Result {
     call(&release.as_root(&view.url).await?, "cluster/member/remove", request).await.map(drop)
 }
 
-/// Runs `gryadkactl acceptors` through the members other than the one that changes.
+/// Runs `gryadkactl acceptors VERB` for pod `changing`, through the other members' proposers.
 pub async fn change_acceptors(
     release: &Release,
     view: &View,

@@ -1,7 +1,7 @@
 //! The commands that run inside a server pod of the Helm chart.
 //!
 //! [`start`] is the container's entry point. It compares the pod's volume with the cluster's
-//! members to decide whether the server resumes, joins or bootstraps, and then executes it.
+//! members to decide whether the server resumes, joins or bootstraps, and then execs the server.
 //! [`attend`] runs alongside the server. An operator runs [`recover`] after the quorum is lost.
 
 use std::collections::BTreeSet;
@@ -40,7 +40,6 @@ const HAD_USERS: &str = "had-users";
 struct Volume<'a>(&'a Release);
 
 impl Volume<'_> {
-    /// The server's data directory for Raft or for CASPaxos.
     fn data(&self, is_raft: bool) -> PathBuf {
         if is_raft { self.0.volume.join("etcd") } else { caspaxos_files::data_dir(self.0) }
     }
@@ -87,7 +86,7 @@ impl Volume<'_> {
             read_facts(&node).record.cluster.or_else(|| Some(self.configuration()?.cluster));
         let identity = || serde_json::from_slice(&fs::read(node.join(IDENTITY_FILE)).ok()?).ok();
         let id = if is_raft { identity().map(|it: Identity| it.id) } else { Some(own.into()) };
-        // The files of an etcd that has not been converted count as a store.
+        // Without `node`, the directory holds etcd's unconverted files, which count as a store.
         let has_store = node.join("store").exists() || !node.exists();
         self.data(is_raft).exists().then_some(Stored { cluster, id, has_store })
     }
@@ -117,7 +116,8 @@ impl Volume<'_> {
                 other.display()
             ));
         }
-        // An upgrade that adds users may be rolled back while the others still serve without them.
+        // Dropping the users is allowed while the cluster responds to this pod, which has no login.
+        // That happens when an upgrade that adds users is rolled back before all pods have them.
         let is_open = async || {
             let cluster = self.stored(own).and_then(|it| it.cluster);
             members::confirmed(self.0).await.is_ok_and(|it| Some(it.cluster) == cluster)
@@ -162,8 +162,8 @@ pub async fn start(release: &Release, own: Ordinal, server: &[OsString]) -> Resu
     if release.restores && volume.has(AWAITS_RESTORE) {
         server.arg("--await-restore");
     }
-    // Require all pods for a restore. `restore.from` may be left over from an earlier one, and with
-    // `--await-restore` an empty majority would then bootstrap while an absent pod has newer data.
+    // Let a cluster that awaits a restore bootstrap only with all pods. `restore.from` may be left
+    // over, and an empty majority could otherwise bootstrap while an absent pod has newer data.
     server.env("GRYADKA_RESTORE_NEEDS_ALL", "1");
     let mut wanted: BTreeSet<_> = (0..release.replicas).chain([own]).collect();
     // After an unfinished shrink, a new cluster must include the members due to leave.
@@ -219,7 +219,7 @@ async fn settle(volume: &Volume<'_>, own: Ordinal) -> Result<Option<View>> {
                 "this volume's data may be another cluster's; moved it to {}",
                 volume.set_aside("other-cluster-")?.display()
             )),
-            // A new acceptor must run before it can be added.
+            // Only Raft waits. A CASPaxos acceptor must be running before it can be added.
             Standing::Wait if release.is_raft() => {
                 if !std::mem::replace(&mut has_warned, true) {
                     warn("waiting until the chart's hook adds this pod to the members");
@@ -290,8 +290,8 @@ fn digest_of_credentials(release: &Release) -> u64 {
     xxh3_64(&Vec::from_iter(contents).join(&0))
 }
 
-/// Runs alongside the server. Makes it reload changed credentials, and deletes the data that was
-/// set aside once the member is healthy.
+/// Runs alongside the server. Sends it SIGHUP when the credentials' digest differs from `loaded`.
+/// Once the member is healthy, deletes the former member's data that `settle` has moved aside.
 pub async fn attend(release: &Release, own: Ordinal, mut loaded: u64) -> Result {
     let (volume, server) = (Volume(release), getppid().ok_or("the server has ended")?);
     while getppid() == Some(server) && (reloads(release) || volume.has_former_data()) {

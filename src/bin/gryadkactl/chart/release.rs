@@ -63,8 +63,8 @@ impl Release {
         self.protocol == "raft"
     }
 
-    /// Returns the protocol and security features. Users are enabled if their Secret is mounted,
-    /// whatever the current values say.
+    /// Returns the protocol and security features. Users are enabled if the passwords' Secret is
+    /// mounted, whatever the Helm values say.
     pub fn kind(&self) -> Kind {
         let (has_tls, has_users) = (self.scheme == "https", self.passwords().is_dir());
         Kind { is_raft: self.is_raft(), has_tls, has_users }
@@ -134,14 +134,14 @@ impl Release {
 
     fn tls_files(&self) -> Option<Files> {
         let file = |name| self.tls().join(name);
-        // Whatever the values say, a Raft pod that is not yet replaced may require a certificate.
+        // Always offer a certificate on Raft: a pod with the old Helm values may still require one.
         let own = self.is_raft().then(|| (file("tls.crt"), file("tls.key")));
         // The CA may be missing: after a TLS change, a hook has new Secrets and the old settings.
         let is_mounted = self.kind().has_tls && file("ca.crt").exists();
         is_mounted.then(|| Files { authorities: file("ca.crt"), own })
     }
 
-    /// Gives this process the release's certificates.
+    /// Makes this process's outgoing connections use the Helm release's certificates.
     pub fn secure(&self) -> Result {
         let tls = self.tls_files().map(Tls::load).transpose().map_err(|error| error.to_string())?;
         secure(Security { tls, token: None });

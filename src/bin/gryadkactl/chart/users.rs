@@ -1,5 +1,5 @@
-//! Makes the users of gryadka-etcd match the values. Each of them has one role, helm:NAME, which
-//! also distinguishes it from a user that was added by hand.
+//! Makes the users of gryadka-etcd match the Helm value `auth.users`. Each such user has one role,
+//! `helm:NAME`, which also distinguishes it from a user that was added by hand.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -46,7 +46,7 @@ pub async fn apply(release: &Release, url: &str) -> Result {
     Ok(())
 }
 
-/// Ignores an error that contains `sign`, which shows that the call has succeeded before.
+/// Ignores an error whose text contains `sign`. Such an error means that the change is in effect.
 fn unless(sign: &str, result: Result<Value>) -> Result {
     result.map(drop).or_else(|why| if why.contains(sign) { Ok(()) } else { Err(why) })
 }
