@@ -1,4 +1,4 @@
-//! Accepts an `:authority` that is not a valid host and port.
+//! Lets gRPC clients send an HTTP/2 `:authority` header that is not a valid host and port.
 //!
 //! Clients send a URL (etcd 3.4), `#initially=[...]` (etcd 3.5.0) or a list of addresses (gRPC's C
 //! core). etcd ignores the field, as we do, but the h2 crate resets such streams and has no option
@@ -13,7 +13,6 @@ mod huffman;
 
 use http::uri::Authority;
 
-/// The byte with which an invalid value is overwritten.
 const MASK: u8 = b'x';
 const PREFACE_BYTES: usize = 24;
 const FRAME_HEADER_BYTES: usize = 9;
@@ -43,14 +42,17 @@ pub struct Frames {
     next: Part,
 }
 
-/// The parser's state: the part of a header block to which the next byte belongs.
+/// The parser's state: the part of an HPACK header block to which the next byte belongs.
 #[derive(Clone, Copy, Default)]
 enum Part {
+    /// The first byte of a header field.
     #[default]
     Field,
+    /// The continuation bytes of a table index. With `has_value`, a literal value follows them.
     LongIndex {
         has_value: bool,
     },
+    /// The first byte of a string's length. `LongLength` covers its continuation bytes.
     Length(Text),
     LongLength {
         text: Text,
@@ -65,6 +67,7 @@ enum Part {
     Done,
 }
 
+/// Which string is being read: a field's name, the value of `:authority`, or any other value.
 #[derive(Clone, Copy, PartialEq)]
 enum Text {
     Name,
@@ -77,7 +80,7 @@ impl Frames {
         Frames { remaining: PREFACE_BYTES, ..Frames::default() }
     }
 
-    /// Overwrites the authorities in the connection's next bytes.
+    /// Parses the connection's next bytes, and overwrites any invalid `:authority` value in them.
     pub fn mask(&mut self, mut bytes: &mut [u8]) {
         while !bytes.is_empty() {
             let step = if self.remaining == 0 {
@@ -186,7 +189,7 @@ impl Part {
             Part::Length(text) => {
                 let name = if is_high { HUFFMAN_NAME } else { NAME };
                 if text == Text::Authority {
-                    // Clears the Huffman flag.
+                    // Clear the Huffman flag, as the value is overwritten with plain text.
                     *byte &= 0x7f;
                 }
                 match low {

@@ -1,4 +1,5 @@
-//! `Call`, the context of a handler: the node, the caller and the caller's permissions.
+//! `Call`, the context of a handler: the node, the caller and the caller's permissions. These come
+//! either from gryadka's users file, which may restrict a user to one directory, or from etcd Auth.
 
 use std::cell::{Ref, RefCell};
 use std::collections::BTreeSet;
@@ -65,7 +66,7 @@ impl Call {
         self.v3().header(self.v3().status().revision)
     }
 
-    /// Fails if the user, its credentials, or a right that the call relies on are gone.
+    /// Fails if the user, its credentials or a right that the call has used were revoked meanwhile.
     pub fn check_user(&self) -> Result<()> {
         self.v3.check_login()?;
         let Some((grant, users)) = self.grant.as_ref().zip(self.users()) else { return Ok(()) };
@@ -112,12 +113,12 @@ impl Call {
         })
     }
 
-    /// Requires that all keys attached to a lease are the user's. 0 means no lease.
+    /// Requires that all keys attached to a lease are in the user's directory. 0 means no lease.
     pub async fn authorize_lease(&self, id: i64) -> Result<()> {
         self.authorize_leases((id != 0).then_some(id).as_slice()).await
     }
 
-    /// Requires that all keys attached to these leases are the user's, using a single read.
+    /// Like `authorize_lease` for several leases, with a single read.
     pub async fn authorize_leases(&self, ids: &[i64]) -> Result<()> {
         if ids.is_empty() {
             return Ok(());

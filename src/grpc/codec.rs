@@ -1,5 +1,5 @@
-//! Encodes and decodes messages. Large ones are converted off the event loop, which also sends
-//! Raft's heartbeats.
+//! Encodes and decodes v3 messages as protobuf or JSON. Large ones are converted on a blocking
+//! thread, so that they do not stall an event loop, which may also send Raft's heartbeats.
 
 use std::collections::VecDeque;
 
@@ -52,7 +52,7 @@ pub trait Response: Send + 'static {
         self.is_encoded()
     }
 
-    /// Takes the memory reserved for the response, which then covers its encoding.
+    /// Takes the memory reservation of the response, so that the caller can reuse it for the bytes.
     fn take_memory(&mut self) -> Option<Reservation> {
         None
     }
@@ -107,7 +107,7 @@ pub struct Output {
 }
 
 impl Output {
-    /// The end of the output, to append to.
+    /// The buffer to append to. Its bytes follow all finished chunks.
     pub fn buffer(&mut self) -> &mut Vec<u8> {
         &mut self.tail
     }
@@ -121,7 +121,7 @@ impl Output {
         self.chunks.extend(tail.into_iter().chain([bytes.clone()]));
     }
 
-    /// Whether to wait for the transport before appending more.
+    /// Whether the output should be sent before more is appended.
     pub fn is_full(&self) -> bool {
         !self.chunks.is_empty() || self.tail.len() >= INLINE_BYTES
     }

@@ -11,7 +11,7 @@ use super::codec::malformed;
 /// A longer timeout is treated as no deadline, because the timer cannot represent every value.
 const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// When a call ends at the latest. The default is never.
+/// The time at which a call is cancelled. The default is no deadline.
 #[derive(Clone, Copy, Default)]
 pub struct Deadline(Option<Instant>);
 
@@ -32,7 +32,7 @@ impl Deadline {
         }
     }
 
-    /// Adds the deadline to the causes that end a stream.
+    /// Extends `interrupt`, which resolves to the error that ends a stream, with this deadline.
     pub fn or(self, interrupt: LocalBoxFuture<'static, Error>) -> LocalBoxFuture<'static, Error> {
         let Some(deadline) = self.0 else { return interrupt };
         Box::pin(

@@ -33,7 +33,8 @@ use super::unsent;
 use crate::serving::connection::activity::{UNBUFFERED, withdraw_if_abandoned};
 use crate::serving::{ApiError, Connections, body, guard};
 
-/// The path below `/v3/` if this is a gateway request. Other methods address raw keys.
+/// Returns the path after `/v3/` for a gateway request. Only a POST is one: with any other HTTP
+/// method, such a path names a key of the raw API.
 pub fn path(head: &RequestHead) -> Option<&str> {
     let path = (head.method == Method::POST).then(|| head.uri.path())?;
     ["/v3/", "/v3beta/", "/v3alpha/"].iter().find_map(|prefix| path.strip_prefix(prefix))
@@ -108,7 +109,7 @@ async fn call(
     let mut streaming = None;
     if endpoint.method.shape != Shape::Unary {
         streaming = Connections::begin_watch(request.request()).map_err(api_error)?;
-        // Lets the connection start listening for a disconnect.
+        // Yield, so that the connection's task can start listening for a disconnect.
         tokio::task::yield_now().await;
     }
     // Only a unary call keeps its memory reserved to the end, because the others may last for days.
@@ -136,6 +137,7 @@ async fn call(
             let Some(first) = lines.try_next().await? else { return Ok(response.finish()) };
             response.insert_header(UNBUFFERED);
             response.streaming(stream::iter([Ok(first)]).chain(lines).map(move |line| {
+                // Keep the connection's watcher slot and the call's permit until the body ends.
                 let _held = (&streaming, &turn);
                 Ok::<_, Infallible>(line.unwrap_or_else(|error| error_body(format, &error)))
             }))
@@ -163,8 +165,8 @@ fn is_harmful(path: &str, body: &[u8]) -> bool {
     }
 }
 
-/// Reserves memory for each large JSON line until the connection asks for the next. Unlike protobuf
-/// events, lines are not shared between watchers.
+/// Reserves memory for each large JSON line, and holds it until the connection asks for the next
+/// line. Protobuf events need no such reservation, because watchers share their bytes.
 fn counted(lines: Messages<Bytes>) -> Messages<Bytes> {
     Box::pin(stream::try_unfold((lines, None), |(mut lines, previous)| async move {
         drop(previous);
@@ -175,7 +177,7 @@ fn counted(lines: Messages<Bytes>) -> Messages<Bytes> {
     }))
 }
 
-/// The JSON values in a body, one after another.
+/// Splits a body of consecutive JSON values into one message each.
 fn split(body: Bytes, memory: Reservation) -> Messages<Bytes> {
     Box::pin(stream::try_unfold((body, memory), |(mut rest, memory)| async {
         tokio::task::coop::consume_budget().await;

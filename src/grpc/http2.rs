@@ -52,9 +52,9 @@ const MAX_RELAYED_HEADER_BYTES: u32 = 128 << 10;
 const SEND_BUFFER_BYTES: usize = 128 << 10;
 /// How long calls in flight may take after GOAWAY.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long to wait for a call that the client sent before it saw an idle connection's GOAWAY.
+/// How long an evicted connection waits for a call that its client sent before it saw GOAWAY.
 const DISMISS_TIME: Duration = Duration::from_millis(700);
-/// How long a connection beyond the cap stays open, so that it can report the rejection.
+/// How long a connection over the connection limit stays open, so that it can report the error.
 const REJECT_TIME: Duration = Duration::from_secs(1);
 
 /// Serves a request that is not gRPC.
@@ -86,6 +86,7 @@ pub async fn serve(
     });
     let (socket, should_close) = (Socket::new(stream), Cell::new(false));
     let mut serving = pin!(accept_calls(&client, socket.clone(), &should_close));
+    // Serve until the node stops, or the connection is evicted, stalls or is over the limit.
     tokio::select! {
         biased;
         result = socket.drive(&mut serving) => {
@@ -97,7 +98,8 @@ pub async fn serve(
         () = sleep(REJECT_TIME), if client.connection.check().is_err() => {}
     }
     should_close.set(true);
-    // An evicted connection closes early if it has no calls, even if its client ignores GOAWAY.
+    // After GOAWAY, calls get `CLOSE_TIMEOUT` to finish. An evicted connection without calls closes
+    // sooner, even if its client ignores GOAWAY.
     let displaced = async {
         client.connection.dismissed().await;
         sleep(DISMISS_TIME).await;
@@ -153,7 +155,6 @@ async fn accept_calls(
     .await
 }
 
-/// The state shared by the calls of a connection.
 struct Client {
     server: Rc<Server>,
     connection: Connection,
@@ -165,7 +166,6 @@ struct Client {
     calls: Cell<u32>,
 }
 
-/// A call's endpoint and options, parsed from its headers.
 struct Route {
     endpoint: Rc<Endpoint>,
     credentials: Option<HeaderValue>,
@@ -181,7 +181,7 @@ impl Client {
             return Err(Error::TooManyRequests);
         }
         let endpoint = self.server.find(head.uri.path())?.clone();
-        // One pass is cheaper than hashing each name.
+        // Find the first value of each header in one pass, which is cheaper than five lookups.
         let [mut encoding, mut token, mut authorization, mut has_leader, mut timeout] = [None; 5];
         for (name, value) in &head.headers {
             let first = match name.as_str() {
@@ -219,7 +219,7 @@ impl Client {
     }
 }
 
-/// Keeps a connection from counting as idle.
+/// Counts a call as running until it is dropped. A connection with calls is not evicted as idle.
 struct InFlight(Rc<Client>);
 
 impl InFlight {

@@ -1,4 +1,5 @@
-//! Maps v3 credentials to the node's users, and a user's `keys` to ranges of v3 keys.
+//! Maps v3 credentials to a user of the users file, and checks v3 ranges against that user's
+//! `keys`, the one directory to which the user may be restricted.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -25,7 +26,7 @@ impl Identity {
     }
 }
 
-/// The rights that one call has relied on. The call may continue while its user has them.
+/// The rights that one call has used so far. The call may continue only while its user keeps them.
 pub struct Grant {
     identity: Rc<Identity>,
     role: Cell<Role>,
@@ -42,7 +43,7 @@ impl Grant {
         &self.identity.name
     }
 
-    /// The user, unless it has lost a right that the call has relied on.
+    /// Returns the user's current entry. Fails if the user has lost a right that the call has used.
     pub fn check<'a>(&self, users: &'a Users) -> Result<&'a User, Error> {
         let user = self.identity.current(users)?;
         let has_rights =

@@ -1,5 +1,5 @@
-//! Ends long calls when the node stops, loses its leader, falls behind, or no longer knows their
-//! user.
+//! Ends long calls (streams, and waits for a lock or an election) when the node stops, loses its
+//! leader, falls behind, or no longer accepts their user.
 //!
 //! One task on the consensus loop checks these conditions on behalf of the calls of all threads, so
 //! an idle stream has no timer.
@@ -27,7 +27,7 @@ use crate::raft::Lag;
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The initial delay before a new watch checks for a leader again. Later delays are longer.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
-/// Streams outlast this many election timeouts without a leader, as in etcd.
+/// Streams survive this many election timeouts without a leader, as in etcd.
 const GRACE_ELECTIONS: u32 = 3;
 const MIN_GRACE: Duration = Duration::from_secs(2);
 /// If a reachable leader confirms no progress for this long, the member counts as behind.
@@ -38,11 +38,11 @@ const BEHIND: &str = "this member has fallen behind the cluster; use another one
 struct Conditions {
     is_leaderless: bool,
     is_behind: bool,
-    /// Whether etcd's Auth service is enabled, and its revision.
+    /// Whether etcd's Auth service is enabled, and its revision. A change makes calls check logins.
     auth: (bool, u64),
 }
 
-/// Broadcasts the conditions to long calls; `None` once the node is stopping.
+/// Broadcasts the `Conditions` to long calls. The channel holds `None` once the node is stopping.
 #[derive(Clone)]
 pub struct Interrupts(watch::Sender<Option<Conditions>>);
 
@@ -74,8 +74,8 @@ impl Interrupts {
         self.0.borrow().is_none()
     }
 
-    /// Makes a new watch wait for a leader as long as an open one would. A stopping leader hands
-    /// over just when its clients open their watches on the other members.
+    /// Delays a new watch until there is a leader, or until open watches would end for lack of one.
+    /// A stopping leader hands over just when its clients reopen their watches on other members.
     pub async fn outlast_election(&self, method: &Method, hears_leader: impl Fn() -> bool) {
         let may_wait = || self.0.borrow().as_ref().is_some_and(|it| !it.is_leaderless);
         let mut pause = FIRST_PAUSE;
@@ -130,8 +130,8 @@ impl Interrupts {
     }
 }
 
-/// Whether a long call depends on what this member applies: watches, observers and waiters do.
-/// Lease renewals do not, because the leader applies them.
+/// Whether a long call waits for entries that this member applies, as a watch, a lock or an
+/// election does. A lease renewal does not, because the leader applies it.
 fn awaits_events(method: &Method) -> bool {
     method.shape == Shape::Waiting || method.access == Access::Keys(Role::Read)
 }

@@ -1,4 +1,4 @@
-//! The spellings of protobuf's JSON mapping that pbjson does not accept by itself.
+//! Rewrites the spellings that protobuf's JSON mapping allows but the pbjson crate rejects.
 
 use serde::Serializer;
 use serde_json::Value;
@@ -38,7 +38,7 @@ fn whole(number: f64) -> Option<i64> {
     (number.fract() == 0.0 && number.abs() < INEXACT).then_some(number as i64)
 }
 
-/// Whether requests have an integer under this name.
+/// Whether the request field with this name is an integer.
 fn is_integer(name: &str) -> bool {
     matches!(name, "TTL" | "lease" | "limit" | "rev" | "version" | "watch_id" | "watchId")
         || name.ends_with("ID")

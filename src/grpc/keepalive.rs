@@ -43,7 +43,7 @@ impl Keepalive {
             loop {
                 match timeout(self.timeout, &mut pong).await {
                     Ok(Ok(_)) => break,
-                    // The connection has ended, and its own future reports why.
+                    // Never resolve: the connection has ended, and its own future reports why.
                     Ok(Err(_)) => return std::future::pending().await,
                     Err(_) if socket.silence() >= self.timeout => return,
                     // Data still arrives, so the pong may be queued behind a large request.

@@ -137,7 +137,7 @@ fn many<R: Response>(responses: Messages<R>) -> Responses {
     Responses::Many(responses.map_ok(|it| Box::new(it) as Box<dyn Response>).boxed_local())
 }
 
-/// The only request of a call.
+/// Receives and decodes a call's single request, and records it for accounting and the audit log.
 async fn receive<Q: Request>(call: &Call, requests: Requests) -> Result<Q, Error> {
     let format = call.format;
     let bytes = only(requests).await?;

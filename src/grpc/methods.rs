@@ -113,7 +113,7 @@ pub fn all() -> Vec<Method> {
 /// Methods that need write access or root, but change nothing worth an audit log entry.
 const UNAUDITED: [&str; 5] = ["/LeaseKeepAlive", "/UserList", "/RoleList", "/Hash", "/HashKV"];
 
-/// Whether each call gets a line in the audit log, even one that is denied before it is read.
+/// Whether every call of `method` gets an audit log line, even one denied before it is decoded.
 pub fn always_changes(method: &Method) -> bool {
     matches!(method.access, Keys(Write) | Operator)
         && !UNAUDITED.iter().any(|name| method.path.ends_with(name))

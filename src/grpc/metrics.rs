@@ -57,10 +57,10 @@ fn counters(name: &str, help: &str, labels: &[&str]) -> IntCounterVec {
 pub struct MethodMetrics {
     node: Metrics,
     labels: [&'static str; 3],
-    /// The histogram's `api` label; `None` if the client decides how long a call lasts.
+    /// The latency histogram's `api` label. `None` for long calls, whose latency is not recorded.
     api: Option<&'static str>,
-    /// Started calls. This and `succeeded` are always exported, because etcd's dashboard subtracts
-    /// them to count open streams.
+    /// Started calls. This counter and `succeeded` are exported even at zero, because etcd's
+    /// Grafana dashboard subtracts them to count open streams.
     started: IntCounter,
     succeeded: IntCounter,
     /// The number of request messages. `sent` counts responses. A stream may have many of each.
@@ -85,7 +85,7 @@ impl MethodMetrics {
         };
         let api = if matches!(method.access, Access::Keys(_)) { "v3" } else { "admin" };
         let (labels, api) = ([kind, service, name], (method.shape == Shape::Unary).then_some(api));
-        // Without a series of failures, etcd's dashboard shows no data instead of a rate of zero.
+        // Create an empty series of failures. Without it, etcd's dashboard shows "no data", not 0.
         HANDLED.with_label_values(&[kind, service, name, "Unavailable"]);
         Rc::new(MethodMetrics {
             node: state.metrics.clone(),

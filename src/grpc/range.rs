@@ -11,7 +11,6 @@ use super::codec::{Output, Response};
 const MAX_QUICK_KEYS: usize = 4096;
 const MAX_QUICK_BYTES: usize = 2 << 20;
 
-/// Protobuf's wire types.
 const VARINT: u8 = 0;
 const DELIMITED: u8 = 2;
 
@@ -64,7 +63,7 @@ fn put_integer(buffer: &mut Vec<u8>, field: u8, value: i64) {
     }
 }
 
-/// Appends the tag of a field below 16, and the number that follows it.
+/// Appends a field's one-byte tag (`field` must be below 16), and then `number` as a varint.
 fn put_field(buffer: &mut Vec<u8>, field: u8, wire_type: u8, mut number: u64) {
     buffer.push(field << 3 | wire_type);
     while number >= 0x80 {

@@ -1,8 +1,8 @@
 //! Splits the body of a gRPC call into messages, within the limits on size and memory.
 //!
-//! h2 needs about 256 bytes for each frame that it buffers, and a lease renewal is 16. So a call
-//! moves its frames into one buffer as they arrive, even while its handler is busy, and opens the
-//! flow-control window only for bytes that the handler has taken or that have a reservation.
+//! h2 needs about 256 bytes for each frame that it buffers, while a lease renewal has only 16. So a
+//! call's `Inbox` moves its frames into one buffer as they arrive, even while the handler is busy.
+//! It opens the flow-control window only for bytes that are taken or have reserved memory.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -63,7 +63,7 @@ pub fn open(
         && let Some(message) = small_message(frame)
         && body.is_end_stream()
     {
-        // This fails only on a stream that has been reset, which ends the call.
+        // Reopen the window. That fails only on a reset stream, which ends the call anyway.
         let _ = body.flow_control().release_capacity(frame.len());
         RECEIVED_BYTES.inc_by(frame.len() as u64);
         // Copied, so that its keys and values keep no buffer of the connection alive.
@@ -95,13 +95,13 @@ struct State {
     start: usize,
     /// How many unread bytes the window has already been opened for.
     released_bytes: usize,
-    /// How many unread bytes, present or still to come, the reservation in `message` pays for.
+    /// The size of the large message that `message` has reserved memory for. 0 once it is taken.
     covered_bytes: usize,
     /// The reservation for the large message that is arriving, or was taken last.
     message: Option<Reservation>,
     /// Tracks the client's speed while a large message is arriving.
     transfer: Option<Transfer>,
-    /// The reservation for all other unread bytes.
+    /// The reservation for the unread bytes beyond `covered_bytes`.
     backlog: Reservation,
     end: Option<Result<(), Error>>,
     reader: Option<Waker>,
@@ -134,8 +134,8 @@ impl Inbox {
         .await
     }
 
-    /// The messages, undecoded so that large ones can be decoded off the event loop. The last
-    /// large one stays reserved until the next is asked for or, in a unary call, until
+    /// Returns the messages undecoded, so that large ones can be decoded off the event loop. A
+    /// large message keeps its reservation until the next is requested or, in a unary call, until
     /// [`Inbox::release_message`]. With `is_gzip`, each message may be compressed.
     fn messages(&self, shape: Shape, is_gzip: bool) -> Messages<Bytes> {
         Box::pin(try_unfold(self.clone(), move |inbox| async move {
@@ -201,7 +201,7 @@ impl Inbox {
 
     async fn receive_large(&self, bytes: usize, reserved_bytes: usize) -> Result<(), Error> {
         self.release_message();
-        // A failed call must end at once, because h2 buffers its frames outside the budgets.
+        // Watch for errors while waiting. h2 buffers a failed call's frames outside the budgets.
         let reserved = tokio::select! {
             biased;
             reserved = reserve(reserved_bytes) => reserved,
@@ -282,8 +282,8 @@ impl State {
         Ok(())
     }
 
-    /// Grows the buffer in one step to all that a large message can send while it waits for memory.
-    /// Growing gradually would leave as many bytes in freed buffers as the backlog holds.
+    /// Grows the buffer in one step to the most that a large message can send while it waits for
+    /// memory. Gradual growth would leave as many bytes in freed buffers as the backlog holds.
     fn grow_for(&mut self, more_bytes: usize) {
         let (unread_bytes, room_bytes) =
             (self.unread().len(), self.buffer.spare_capacity_mut().len());
@@ -308,7 +308,7 @@ impl State {
         }
     }
 
-    /// Lets the next message arrive in full, which may take several windows.
+    /// Assigns `reservation` to the next message, which has `bytes`, so that all of it may arrive.
     fn cover(&mut self, bytes: usize, reservation: Reservation) {
         (self.covered_bytes, self.message) = (bytes, Some(reservation));
         self.backlog.shrink_to(self.backlog_bytes(self.unread().len()));
@@ -323,7 +323,8 @@ impl State {
     fn take(&mut self, bytes: usize) -> Bytes {
         self.open_window(bytes);
         (self.released_bytes, self.covered_bytes) = (0, 0);
-        // Decoded keys and values keep their allocation alive, so it must not be much larger.
+        // Hand over the buffer only if the message fills most of it, and otherwise copy. Decoded
+        // keys and values keep their whole allocation alive.
         let message = if self.start == 0 && 2 * bytes > self.buffer.capacity() {
             let rest = self.buffer[bytes..].to_vec();
             Bytes::from(std::mem::replace(&mut self.buffer, rest)).slice(PREFIX_BYTES..bytes)

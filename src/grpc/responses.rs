@@ -19,7 +19,7 @@ use super::call::Messages;
 use super::server::Reply;
 use super::unsent::{CHUNK_BYTES, Unsent};
 
-/// How many chunks of a reserved message are queued at once, so that they leave in few writes.
+/// How many chunks of a large message are queued in h2 at once, so that they leave in few writes.
 const QUEUED_CHUNKS: usize = 16;
 
 static STATUS: HeaderName = HeaderName::from_static("grpc-status");

@@ -55,7 +55,7 @@ impl Api {
         Api { state, interrupts, gateway_calls, stopping }
     }
 
-    /// The server of the calling thread, given that thread's copy of the users.
+    /// Creates the `Server` for the calling thread. `users` is that thread's copy of the users.
     pub fn server(&self, users: Option<Rc<RefCell<Users>>>) -> Rc<Server> {
         // Each thread gets a child token, because connections poll it often and that takes a lock.
         let (mut endpoints, stopping) = (Vec::new(), self.stopping.child_token());
@@ -82,7 +82,7 @@ impl Api {
         })
     }
 
-    /// Ends the streams of all threads and sends clients elsewhere. Unary calls in flight complete.
+    /// Ends all threads' streams, and sends GOAWAY on their connections. Unary calls may finish.
     pub fn stop(&self) {
         self.stopping.cancel();
     }
@@ -124,7 +124,7 @@ impl Server {
     }
 }
 
-/// How long a call waits for a restarted member to catch up. etcd's client tries a call 100 times.
+/// How long each attempt waits for a restarted member to catch up. etcd's client makes up to 100.
 const JOIN_WAIT: Duration = Duration::from_millis(100);
 
 /// What a transport knows about a call, apart from its messages.
@@ -144,7 +144,6 @@ pub(super) enum Reply {
     Stream(Messages<Bytes>),
 }
 
-/// A v3 method, together with the node state and the metrics that its calls need.
 pub(super) struct Endpoint {
     pub method: Method,
     node: Rc<Node>,
@@ -175,9 +174,9 @@ impl Endpoint {
         })
     }
 
-    /// Fails until a restarted member has caught up with a leader. Before that it accepts
-    /// connections only for operators' sake, and other clients should use another member. This
-    /// error text is the only one after which etcd's client retries even a write.
+    /// Fails until a restarted member has caught up with a leader. Until then it listens only for
+    /// operators, and other clients should use another member. Keep the error text: it is the only
+    /// one after which etcd's client retries even a write.
     async fn require_joined(&self) -> Result<(), Error> {
         let replica = self.node.v3.replica();
         if !replica.has_caught_up() {
@@ -193,6 +192,7 @@ impl Endpoint {
     pub async fn call(&self, metadata: &Metadata<'_>, requests: Requests) -> Result<Reply, Error> {
         let measurement = self.metrics.begin();
         if self.is_audited {
+            // Create the audit entry now, so that the call is logged even if it is denied.
             clients::update_audit(|_| ());
         }
         let running = pin!(self.run(metadata, self.metrics.count_requests(requests)));
@@ -216,7 +216,8 @@ impl Endpoint {
             error = &mut interrupt => return Err(error),
             responses = (self.method.handler)(call.clone(), requests) => responses?,
         };
-        // If a restore began meanwhile, the outcome is unknown: a "read" method like Txn may write.
+        // Fail if a restore began meanwhile. The outcome is unknown, as even a method with read
+        // access, such as `Txn`, may have written.
         if let Access::Keys(_) = self.method.access
             && let Err(refusal) = call.state().check_no_restore_began(false)
             && !self.watches_emptied_store()
@@ -262,7 +263,7 @@ impl Endpoint {
             Box::pin(self.interrupts.outlast_election(&self.method, hears_leader)).await;
         }
         if requires_leader && !hears_leader() {
-            // A stopping member says so, because etcd's clients abandon a watch on "no leader".
+            // Report a shutdown as `Stopped`, as etcd's clients abandon a watch on "no leader".
             let is_stopping = self.interrupts.is_stopping();
             return Err(if is_stopping { Error::Stopped } else { Error::NoLeader });
         }
@@ -305,9 +306,9 @@ impl Endpoint {
         Ok(call)
     }
 
-    /// Whether this is a watch on a store that has history but no keys. It is served even while
-    /// clients are rejected, because a restore uses it to save the deleted keys. It sees no more
-    /// than a watch that was already open.
+    /// Whether this is a watch on a store that has history but no keys. Such a watch is served even
+    /// while a restore blocks clients, because the restore uses it to save the deleted keys. It
+    /// sees no more than a watch that was already open.
     fn watches_emptied_store(&self) -> bool {
         let status = self.node.v3.status();
         let has_history = status.revision > status.compacted.max(1);
@@ -354,7 +355,7 @@ impl Encoder {
             self.call.check_user()?;
             self.output.push(self.call.format, response?).await?;
             self.metrics.count_response();
-            // Some gateway clients parse each HTTP chunk as one message.
+            // Send JSON messages singly: some gateway clients parse each HTTP chunk as one.
             if self.call.format != Format::Protobuf || self.output.is_full() {
                 return Ok(());
             }

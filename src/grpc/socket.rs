@@ -1,4 +1,5 @@
-//! The socket under an HTTP/2 connection: a bounded read and one write per turn of the event loop.
+//! The socket under an HTTP/2 connection. In each *turn*, which is one poll of the connection by
+//! `Socket::drive`, it reads a bounded number of bytes and flushes its writes once.
 //!
 //! h2 flushes after every DATA frame of a few hundred bytes, which would cost two system calls per
 //! response. So its flushes are deferred to the end of the turn.
@@ -35,7 +36,6 @@ struct State {
     stream: Stream,
     output: Output,
     frames: Frames,
-    /// The bytes read in the current turn.
     read_bytes: usize,
     read_at: Instant,
 }

@@ -46,7 +46,7 @@ pub fn note(call: &Call, request: &dyn Any) {
     } else if let Some(pb::ResignRequest { leader: Some(leader) }) = request.downcast_ref() {
         change(Delete, &leader.key, &[]);
     } else if let Some(pb::AuthenticateRequest { name, .. }) = request.downcast_ref() {
-        // The audit entry is dropped if the login succeeds.
+        // Prepare an audit entry for a failed login. The handler drops it if the login succeeds.
         let is_known = is_user(call, name);
         if is_known {
             note_login_attempt(name);
@@ -70,7 +70,6 @@ fn is_user(call: &Call, name: &str) -> bool {
         || call.v3().auth().account(name).is_ok()
 }
 
-/// The user that a request changes.
 fn user_of(request: &dyn Any) -> Option<&String> {
     let added = request.downcast_ref().map(|it: &pb::AuthUserAddRequest| &it.name);
     added
@@ -109,7 +108,7 @@ fn add_operation(entry: &mut Entry, operation: &pb::RequestOp, effect: Effect) {
     }
 }
 
-/// Replaces the planned keys of a transaction with what it did.
+/// Replaces the keys that a transaction might write, in its audit entry, with its actual effects.
 pub fn note_effects(entry: &mut Entry, txn: &TxnRequest, response: &TxnResponse) {
     entry.drop_plan();
     entry.changed = Some(false);

@@ -16,7 +16,7 @@ use super::method::Shape;
 /// The per-connection limit on concurrent calls that may never end, such as watches.
 pub const MAX_LONG_CALLS: u32 = 10_000;
 
-/// One connection's limits on concurrent calls.
+/// One connection's limits on concurrent calls. A *turn* is the permit to run one.
 pub struct Turns {
     /// Limits unary calls to the number that the member admits, so that a burst cannot overload it.
     unary: Semaphore,

@@ -1,4 +1,4 @@
-//! Reserves memory for large responses, and notices stalled clients.
+//! Reserves memory for large responses, and detects clients that have stopped reading them.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -26,22 +26,23 @@ pub async fn reserve(memory: Reservation, bytes: usize) -> Result<Option<Reserva
     fitted.map(Some).map_err(|_| Error::new(Code::Unavailable, why))
 }
 
-/// The large responses of one connection.
+/// Tracks a connection's large responses and streams, to detect a client that does not read.
 #[derive(Default)]
 pub struct Unsent {
-    /// Set by each stall check, and cleared when a chunk is sent. Each response holds a reference.
+    /// Set by each stall check, and cleared when a chunk is sent. Each unsent response holds a
+    /// clone, so the `Arc`'s count shows whether any exist.
     is_waiting: Arc<AtomicBool>,
 }
 
 impl Unsent {
-    /// Returns a function to pass a response's chunks through. [`Self::check_stalled`] counts the
-    /// response as waiting for as long as that function or any such chunk is alive.
+    /// Returns a function that wraps a response's chunks. [`Self::check_stalled`] counts the
+    /// response as waiting until that function and all wrapped chunks are dropped.
     pub fn track(&self) -> impl Fn(Bytes) -> Bytes + use<> {
         tracker(self.is_waiting.clone())
     }
 
-    /// Makes [`Self::check_stalled`] cover a stream. No memory is reserved for its chunks: watchers
-    /// share them, or the watch hub has already accounted for them.
+    /// Wraps a stream's chunks, so that [`Self::check_stalled`] covers them. It reserves no memory,
+    /// because watchers share the chunks, or the watch code has already accounted for them.
     pub fn follow(&self, chunks: Messages<Bytes>) -> Messages<Bytes> {
         let is_waiting = Arc::downgrade(&self.is_waiting);
         let split = move |mut bytes: Bytes| {

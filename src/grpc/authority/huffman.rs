@@ -1,7 +1,7 @@
 //! Decodes HPACK's Huffman code (RFC 7541, appendix B), as far as a host name needs it.
 
-/// The symbols in the order of their codes, by length from 1 bit on. The code is canonical, so this
-/// determines it.
+/// `SYMBOLS[i]` lists the symbols whose codes have `i + 1` bits, in code order. The Huffman code is
+/// canonical, so these lists determine every code.
 const SYMBOLS: [&[u8]; 13] = [
     b"",
     b"",
@@ -22,7 +22,7 @@ const SYMBOLS: [&[u8]; 13] = [
 pub fn decode(bytes: &[u8]) -> Option<Vec<u8>> {
     let bits =
         bytes.iter().flat_map(|byte| (0..8).rev().map(move |at| usize::from(byte >> at & 1)));
-    // `rank` counts from the first code of this length.
+    // `length` bits of a code are read. `rank` is their position among the unmatched prefixes.
     let (mut text, mut length, mut rank) = (Vec::new(), 0, 0);
     for bit in bits {
         let symbols = SYMBOLS.get(length)?;

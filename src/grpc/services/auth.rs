@@ -29,7 +29,7 @@ pub async fn authenticate(
         Some(false) => return Err(Error::AuthFailed),
         None => call.v3().log_in(name.clone(), &password).await?,
     };
-    // Starts a new request for this user, which also drops the audit entry for a failed login.
+    // Reset the request's record. This drops the audit entry that was prepared for a failed login.
     clients::begin_request();
     clients::identify(&name);
     Ok(pb::AuthenticateResponse { header: Some(call.header()), token })

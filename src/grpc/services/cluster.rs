@@ -1,9 +1,9 @@
 //! etcd's Cluster service, which lists and changes the members. `LEARNER_LEVEL` and `TREE_LEVEL`
 //! are *feature levels*: a cluster enables newer features only once all members support them.
 //!
-//! The leader explains a rejection in its own words, but Go clients match etcd's errors by text. So
-//! each change has a check that returns etcd's error. It runs before the change, and again after a
-//! rejection, because another change may have come in between.
+//! The leader rejects a change with gryadka's messages, but Go clients match etcd's by text. So
+//! each handler has a `check` closure that returns etcd's error. It runs before the change, and
+//! again after a rejection, because another change may have come in between.
 
 use std::sync::Arc;
 
@@ -148,7 +148,7 @@ async fn conclude(
 ) -> Result<()> {
     match result {
         Ok(()) => {
-            // Best effort, so that this member's next list shows the committed change.
+            // Try to catch up, so that this member's next list shows the committed change.
             let _ = call.v3().catch_up().await;
             Ok(())
         }

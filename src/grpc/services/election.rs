@@ -63,7 +63,7 @@ struct Observer {
     stream: WatchStream,
     events: std::vec::IntoIter<Event>,
     leader: Option<KeyValue>,
-    /// The revision at which `leader` was current, until that is reported.
+    /// The revision to report `leader` with. `None` once it has been reported.
     unreported: Option<i64>,
 }
 

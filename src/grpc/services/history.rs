@@ -18,8 +18,8 @@ use crate::grpc::codec::offload;
 /// The memory that a read may use in addition to the size of the largest write.
 const SPARE_BYTES: usize = 1 << 20;
 
-/// The changes of a range from `max_mod_revision` back to `min_mod_revision`, with up to `limit`
-/// keys of each revision.
+/// Lists the changes of a key range from `max_mod_revision` back to `min_mod_revision`, with up to
+/// `limit` keys of each revision.
 pub async fn changes(call: Call, request: ChangesRequest) -> Result<ChangesResponse> {
     request.check()?;
     call.authorize(Read, &request.range.key, &request.range.range_end)?;
@@ -40,7 +40,7 @@ pub async fn changes(call: Call, request: ChangesRequest) -> Result<ChangesRespo
     .await
 }
 
-/// Divides this member's history into intervals of equal time. It names no keys.
+/// Divides this member's history into intervals of equal time. The response reveals no keys.
 pub async fn intervals(call: Call, request: IntervalsRequest) -> Result<IntervalsResponse> {
     let replica = call.v3().replica().clone();
     offload(move || Ok(intervals::divide(&replica.state().try_v3().map_err(v3_error)?, request)))

@@ -1,4 +1,5 @@
-//! The KV service: checks permissions and passes the request on.
+//! The KV service, which checks permissions and passes each request on. The `_reserved` handlers
+//! return their response together with the memory that was reserved for it.
 
 use etcd_proto::times::{TimesRequest, TimesResponse};
 use etcd_proto::{

@@ -102,8 +102,8 @@ pub async fn time_to_live(
 }
 
 pub async fn leases(call: Call, _: LeaseLeasesRequest) -> Result<WithMemory<LeaseLeasesResponse>> {
-    /// The bytes budgeted per lease: half of its size during sorting. The memory reserved for
-    /// encoding covers the other half.
+    /// The memory to reserve per lease, which is half of what a lease needs during sorting. The
+    /// memory that is reserved for encoding covers the other half.
     const LISTED_LEASE_BYTES: usize = 20;
     let read = |v3: &V3, reader: &Reader| {
         let rights = v3.rights(reader.auth())?;

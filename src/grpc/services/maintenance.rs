@@ -57,8 +57,9 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusRespon
     })
 }
 
-/// Besides the replicated alarms, NOSPACE is reported for exactly as long as writes through this
-/// member fail for lack of room. `etcdctl endpoint health` fails on any alarm that a member lists.
+/// Lists, raises or clears alarms. Besides the replicated ones, it lists NOSPACE for exactly as
+/// long as writes through this member fail for lack of room. `etcdctl endpoint health` fails on
+/// any.
 pub async fn alarm(call: Call, request: AlarmRequest) -> Result<AlarmResponse> {
     let action = AlarmAction::try_from(request.action).map_err(malformed)?;
     let kind = AlarmType::try_from(request.alarm).map_err(malformed)?;
@@ -101,7 +102,7 @@ pub async fn alarm(call: Call, request: AlarmRequest) -> Result<AlarmResponse> {
     Ok(AlarmResponse { header: Some(call.header()), alarms })
 }
 
-/// The members whose lack of room stops writes through this one, until they have room again.
+/// Returns the members that lack quota, disk space or memory and so block writes through this one.
 async fn members_without_room(call: &Call) -> BTreeSet<u64> {
     let (v3, health) = (call.v3(), call.state().observe_health(None).await);
     let is_short = health.has(Cause::Quota) || health.has(Cause::Memory);
@@ -148,7 +149,7 @@ pub async fn defragment(call: Call, _: DefragmentRequest) -> Result<DefragmentRe
     Ok(DefragmentResponse { header: Some(call.header()) })
 }
 
-/// Frees the names of the keys that the current revision deleted, which are most of their memory. A
+/// Frees the tombstones of the current revision, whose key names are most of their memory. A
 /// compaction at that revision keeps them, so this writes one more revision and compacts there.
 async fn free_deleted_names(v3: &V3) -> Result<()> {
     v3.try_catch_up().await?;
@@ -189,7 +190,7 @@ pub async fn move_leader(
     if replica.leader() != Some(call.v3().member_id()) {
         return Err(Error::NotLeader);
     }
-    // A transfer to a member that is down could only time out.
+    // Reject a target that has stopped responding, because the transfer could only time out.
     let silence = replica
         .contacts()
         .get(&target_id)

@@ -1,4 +1,4 @@
-//! `Maintenance.Snapshot`: the member's own state, so it needs no quorum.
+//! `Maintenance.Snapshot`: streams this member's local state, so it needs no quorum.
 //!
 //! `gryadka-etcd` responds in etcd's format. The other servers send a [backup], which
 //! also has their v2 keys, in the shape that `etcdctl` accepts.

@@ -14,7 +14,7 @@ use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
 use crate::grpc::codec::{Output, Response};
 
-/// A revision with more events is copied into its response off the event loop.
+/// A response with more events than this is encoded off the event loop.
 const MAX_INLINE_EVENTS: usize = 8192;
 
 pub async fn watch(call: Call, requests: Messages<WatchRequest>) -> Result<Messages<Encoded>> {
@@ -42,7 +42,7 @@ struct Session {
 }
 
 impl Session {
-    /// Reads requests only while no response is waiting, which bounds the unsent responses.
+    /// Returns the next response. It reads requests only while none is ready, to bound the queue.
     ///
     /// An event becomes visible together with all earlier changes of permissions. So checking them
     /// before each response withholds every event that follows a revocation.

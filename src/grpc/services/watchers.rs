@@ -26,14 +26,15 @@ pub struct Watchers {
     revoked_count: usize,
     /// The permissions against which the unrevoked watchers were last checked.
     checked: Arc<Auth>,
-    /// This stream's share of the watcher limit. The first request determines its owner.
+    /// This stream's share of the member's watcher limit. It is created by the first request.
     grant: Option<Grant>,
     /// Whether the client waits for the next fragment of a response.
     is_split: bool,
 }
 
 impl Watchers {
-    /// Records a create request, or the error that denies it. Fails with the reason for rejecting it.
+    /// Records a create request, which is `Err` if it was denied. Returns the `cancel_reason` if it
+    /// was denied or exceeds the watcher limit.
     pub fn request(&mut self, create: Result<&WatchCreateRequest>) -> Result<(), String> {
         // Keys are copied, so that they do not keep a connection buffer alive.
         let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
@@ -48,7 +49,7 @@ impl Watchers {
         range.map(drop)
     }
 
-    /// Applies the current permissions. It fails if there are watchers and the login has ended.
+    /// Revokes the watchers that `auth` no longer allows. Fails if their login is no longer valid.
     pub fn check(&mut self, auth: Arc<Auth>, principal: &Principal) -> Result<()> {
         if Arc::ptr_eq(&auth, &self.checked) {
             return Ok(());
@@ -86,7 +87,7 @@ impl Watchers {
         self.is_split
     }
 
-    /// Updates the state for a response from the hub, and returns whether the client may see it.
+    /// Tracks a response from the `WatchStream`, and returns whether the client may see it.
     pub fn admit(&mut self, head: &mut WatchResponse, principal: &Principal) -> Result<bool> {
         let id = head.watch_id;
         let was_split = std::mem::take(&mut self.is_split);

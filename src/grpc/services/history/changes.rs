@@ -1,4 +1,4 @@
-//! One page of a range's changes, newest first, or their totals.
+//! Reads one page of a key range's changes, newest first. With `count_only`, it only counts them.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use etcd_proto::{Code, Error, KeyValue, RangeRequest};
@@ -31,11 +31,11 @@ pub struct ChangesResponse {
     #[prost(int64, tag = "1")]
     #[serde(serialize_with = "quoted")]
     newest: i64,
-    /// The oldest revision whose preceding revision has not been compacted.
+    /// The oldest revision that can be listed: the one after the compacted revision.
     #[prost(int64, tag = "2")]
     #[serde(serialize_with = "quoted")]
     oldest: i64,
-    /// The newest revision that was not read completely.
+    /// The revision at which the next, older page starts.
     #[prost(int64, tag = "3")]
     #[serde(serialize_with = "quoted")]
     next: i64,

@@ -1,4 +1,4 @@
-//! The times of revisions, and the revisions of each bar in a chart.
+//! Maps revisions to times, and divides the history into time intervals for the dashboard's chart.
 
 use etcd_proto::times::{TimeMark, TimesRequest};
 use mvcc::Reader;
@@ -78,7 +78,8 @@ impl<'a> Clock<'a> {
         Clock { reader, marks: Vec::new() }
     }
 
-    /// Returns a revision's time, or `None` if it predates a conversion or an upgrade.
+    /// Returns a revision's time. `None` if it predates the conversion from etcd, or the upgrade to
+    /// a release that stores times.
     pub fn time_ms(&mut self, revision: i64) -> Option<i64> {
         let ends = self.marks.first().zip(self.marks.last());
         if !ends.is_some_and(|(first, last)| (first.revision..=last.revision).contains(&revision)) {
@@ -88,8 +89,8 @@ impl<'a> Clock<'a> {
         self.marks[..earlier].last().map(|mark| mark.time_ms)
     }
 
-    /// The first revision from `low` on with this time or a later one. It bisects, because the
-    /// store's own search by time scans all earlier marks.
+    /// Returns the first revision from `low` on that was written at `time_ms` or later. This is a
+    /// binary search, because the store's own search by time scans all earlier `TimeMark`s.
     fn first_since(&mut self, time_ms: i64, mut low: i64) -> i64 {
         let mut high = self.reader.revision() + 1;
         while low < high {
