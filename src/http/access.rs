@@ -47,7 +47,7 @@ impl Access {
         let users = self.users.borrow();
         let caller = request.conn_data::<Caller>();
         let Some((name, user)) = user(request, &users)?.or_else(|| named(caller, &users)) else {
-            // Each node's dashboard shows the metrics and the clients of the others.
+            // Any node may read these paths, because its dashboard shows the other nodes' data.
             let is_shown = ["/metrics", ctl::CLIENTS_PATH].contains(&path);
             return match is_shown && caller.is_some_and(Caller::is_any_node) {
                 true => Ok(()),
@@ -86,7 +86,7 @@ fn needed_role(route: Option<&Route>, method: &Method) -> Option<Role> {
     route.map_or(Some(Role::Admin), |route| route.role(method))
 }
 
-/// An error if the user is limited to some keys, and the request is about anything else.
+/// Fails if the user is restricted to a directory, and the request is for anything outside it.
 fn check_keys(
     user: &User,
     needed: Role,
@@ -118,12 +118,11 @@ fn user<'a>(request: &ServiceRequest, users: &'a Users) -> Result<Option<Named<'
     user.map(Some).ok_or(ApiError::Unauthorized("No user has this token."))
 }
 
-/// Returns the user that the client certificate names.
 fn named<'a>(caller: Option<&Caller>, users: &'a Users) -> Option<Named<'a>> {
     caller?.user(&users.0)
 }
 
-/// The key or directory that a request is about, read as its handler reads it.
+/// Returns the key or directory that a request addresses, decoded exactly as its handler does.
 pub(super) fn key(route: Option<&Route>, request: &ServiceRequest) -> Option<String> {
     let path = request.uri().path();
     match route?.path {

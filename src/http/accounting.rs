@@ -36,7 +36,7 @@ impl Accounting {
         };
         clients::note_key(key.unwrap_or_default().as_bytes());
         let is_read = matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS);
-        // `/change` is excluded, because only its handler knows whether the request writes.
+        // Audit each write. The "gryadka" API is left out: only its handler knows if it writes.
         if !is_read && api != "gryadka" && audit::is_on() {
             clients::update_audit(|entry| match key.and_then(|_| access::key(route, request)) {
                 Some(key) if api == "v2" => add_v2_key(entry, &key, request),
@@ -80,7 +80,7 @@ impl Drop for Accounting {
     }
 }
 
-/// A recursive delete also names the range below its directory.
+/// Adds a v2 key to the audit entry. For a recursive delete, it also adds the range below the key.
 fn add_v2_key(entry: &mut Entry, key: &str, request: &ServiceRequest) {
     let key = format!("/{key}");
     if request.method() != Method::DELETE {

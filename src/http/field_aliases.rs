@@ -11,7 +11,7 @@ pub fn acceptor(mut status: Value) -> Value {
     status
 }
 
-/// The status of a collector, with the previous names.
+/// Returns the garbage collector's status, with the previous names added.
 pub fn collector(collector: &CollectorView) -> Value {
     let mut status = json!(collector.status());
     status["batches"] = status["collections"].clone();

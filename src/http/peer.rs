@@ -117,7 +117,7 @@ pub async fn batch(
     let mut response =
         once::respond(&request, process(request.clone(), state, version, batch, held)).await;
     if response.status() == StatusCode::MISDIRECTED_REQUEST {
-        // Releases up to 0.5.0 expect this status.
+        // Respond with 409, which releases up to 0.5.0 expect, and mark it with a header.
         *response.status_mut() = StatusCode::CONFLICT;
         response.headers_mut().insert(HeaderName::from_static(WRONG_NODE_HEADER), 1.into());
     }
@@ -130,7 +130,6 @@ pub async fn batch(
     response
 }
 
-/// Serves a batch that has passed all checks.
 async fn process(
     request: HttpRequest,
     state: SharedState,
@@ -221,8 +220,8 @@ impl Decoder {
     }
 }
 
-/// Passes the calls to the addressed actor, or returns why it does not run here. After `Ok(None)`,
-/// there are no replies, but the calls may have been served.
+/// Passes the calls to the addressed actor. `Err` says why that actor does not run here. `Ok(None)`
+/// means that there are no replies, although the calls may have been served.
 async fn serve(
     batch: Batch,
     held: Held,
@@ -272,7 +271,6 @@ async fn await_turn_of_renewals(from: ReplicaId, calls: &[Message]) -> Option<Gr
     context().forwarded_renewals.take_for(holder, count).await.ok()
 }
 
-/// Returns the addressed actor, or an error if this node does not run it.
 fn wanted<'a, Id: PartialEq + Display, Actor>(
     kind: &str,
     wanted: &Id,

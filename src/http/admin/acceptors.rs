@@ -115,8 +115,7 @@ fn after(query: &After) -> ApiResult<Option<Key>> {
     key.map_err(|error| ApiError::Malformed(format!("after: {error}")))
 }
 
-/// `GET /acceptors/{id}/keys?after=KEY&deleted=true`: a page of an acceptor's
-/// keys.
+/// `GET /acceptors/{id}/keys?after=KEY&deleted=true`: a page of an acceptor's keys.
 pub async fn keys(id: web::Path<String>, query: web::Query<After>, state: State) -> ApiResult {
     let acceptors = acceptors(&state)?;
     let id = parse_acceptor_id(&id).map_err(ApiError::Malformed)?;
@@ -158,7 +157,7 @@ pub async fn wipe(payload: web::Payload, state: State) -> ApiResult {
     }
 }
 
-/// `POST /rescan?after=KEY&limit=N`: rescans up to N keys that follow KEY.
+/// `POST /rescan?after=KEY&limit=N`: copies up to N keys after KEY to a quorum of the acceptors.
 pub async fn rescan(query: web::Query<After>, state: State) -> ApiResult {
     let acceptors = acceptors(&state)?;
     Ok(match acceptors.rescan(after(&query)?, query.limit.unwrap_or(usize::MAX).max(1)).await {

@@ -66,8 +66,8 @@ impl ClientState {
             && !self.has_tombstones().await)
     }
 
-    /// Whether an acceptor holds a deleted key. On CASPaxos, such a key raises the cluster's index
-    /// only once it has been garbage-collected.
+    /// Whether an acceptor holds a tombstone. `is_unused` must ask, because on CASPaxos a deleted
+    /// key raises the cluster's index only once it has been garbage-collected.
     async fn has_tombstones(&self) -> bool {
         let Some(acceptors) = self.upgrader().acceptors else { return false };
         let configuration = acceptors.configuration();

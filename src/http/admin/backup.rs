@@ -1,7 +1,7 @@
 //! `GET /v2/admin/backup` and `/backup`: all keys, as lines of a [backup].
 //!
-//! With `?format=etcd`, the response is an [`backup::EtcdHeading`] and a snapshot in etcd's format.
-//! `etcd-stale` also works without a quorum.
+//! With `?format=etcd`, the response is an [`backup::EtcdHeading`] as a JSON line, followed by a
+//! snapshot in etcd's format. `?format=etcd-stale` is the same, but also works without a quorum.
 
 use actix_web::{HttpRequest, HttpResponse};
 use futures::{StreamExt, stream};

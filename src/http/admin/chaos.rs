@@ -15,7 +15,6 @@ use crate::serving::body;
 
 /// The body limit for a matrix. The largest valid matrix is far smaller.
 const MAX_MATRIX_BYTES: usize = 1 << 20;
-/// The body limit of `POST /chaos/kill` and `POST /chaos/cluster`.
 const MAX_KILL_BYTES: usize = 1 << 10;
 
 impl From<ChaosError> for ApiError {
@@ -81,7 +80,6 @@ pub async fn install(request: HttpRequest, payload: web::Payload, state: State) 
     Ok(HttpResponse::NoContent().finish())
 }
 
-/// How a node is to be killed.
 #[derive(Deserialize, Default)]
 #[serde(deny_unknown_fields, default)]
 struct Kill {

@@ -16,7 +16,7 @@ use crate::http::api::members;
 use crate::http::{ApiError, ApiResult, ClientState, State};
 use crate::serving::body;
 
-/// A node reports this many of its heaviest clients.
+/// The most clients that a node reports. Those with the highest load come first.
 const MAX_CLIENTS: usize = 1000;
 const MAX_REQUEST_BYTES: usize = 4096;
 
@@ -39,10 +39,10 @@ pub async fn of_node(state: State) -> ApiResult {
     Ok(HttpResponse::Ok().json(report))
 }
 
-/// `GET /clients`: the sum over all nodes, which are asked with the caller's credentials.
+/// `GET /clients`: merges the reports of all nodes, which are asked with the caller's credentials.
 ///
-/// A certificate cannot be forwarded, so a token for its user is sent instead. Nodes with a users
-/// file have no such tokens, and accept this node's certificate.
+/// A client certificate cannot be forwarded, so this sends a token for its user instead. Nodes with
+/// a users file issue no such tokens. They accept this node's own certificate.
 pub async fn of_cluster(request: HttpRequest, state: State) -> HttpResponse {
     let mut urls = members::client_urls(&state);
     urls.entry(state.node.clone()).or_default();

@@ -70,9 +70,9 @@ struct Posted {
     config_version: u64,
     prepare: PostedQuorum,
     accept: PostedQuorum,
-    /// Whether every key was rescanned under `config_version`. The control node of Gryadka JS,
-    /// which reads the keys of its own Redis servers, omits this. Then this node rescans if the
-    /// step requires it.
+    /// Whether the caller has rescanned every key under `config_version`. If this is absent and the
+    /// step requires a rescan, this node performs it. Gryadka JS's control node, which reads the
+    /// keys of its own Redis servers, omits the field.
     rescanned: Option<bool>,
 }
 
@@ -233,7 +233,7 @@ async fn make_step(
         return Ok(refused.answer());
     }
     let acceptors = acceptors.clone();
-    // The step continues if the client disconnects. The client can repeat its request.
+    // Spawn a task, so that the step survives a disconnect. The client can repeat its request.
     let made = spawn_background(async move {
         let step = match says_nothing && needs_rescan(&known, &step) {
             true => {

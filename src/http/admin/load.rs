@@ -30,13 +30,13 @@ struct Options {
     run: Option<RestoreMark>,
     /// Without `run`: the ID of the backup whose restore is blocking clients, if any.
     backup: Option<NonZeroU32>,
-    /// Unused. Older releases, which would compact during a merge, reject this unknown parameter.
+    /// Unused here. A merge sends it so that older releases, which would compact, reject the batch.
     #[serde(default, rename = "merge")]
     _merge: bool,
     preserve: Option<Preserve>,
 }
 
-/// What a merge leaves intact: keys that expire, or the v3 history. It selects an [`ImportMode`].
+/// What a merge must leave intact: the keys that expire, or the v3 history.
 #[derive(Clone, Copy, PartialEq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Preserve {
@@ -44,7 +44,6 @@ enum Preserve {
     History,
 }
 
-/// The contents of a batch, grouped by how they are written.
 #[derive(Default)]
 struct Work {
     directories: Vec<Write>,

@@ -31,13 +31,12 @@ const JSDIFF: &str = concat!(
     include_str!("page/jsdiff/diff.min.js")
 );
 
-/// Concatenates scripts into one file. A browser may trigger a login challenge for each file, and
-/// each challenge takes seconds on a member without a quorum.
+/// Concatenates scripts into one file, to save requests. The browser may get a login challenge for
+/// each file, and each challenge takes seconds on a member without a quorum.
 macro_rules! scripts {
     ($($name:literal),+) => { concat!($(include_str!(concat!("page/", $name, ".js"))),+) };
 }
 
-/// Path, content and type of each file.
 const FILES: [(&str, &str, &str); 15] = [
     ("/", include_str!("page/index.html"), "text/html; charset=utf-8"),
     ("/page.css", include_str!("page/page.css"), "text/css; charset=utf-8"),
@@ -85,8 +84,8 @@ pub fn accepts_writes() -> bool {
     ACCEPTS_V3_WRITES.get() == Some(&true)
 }
 
-/// Whether a page that was opened by a DNS name may send this request to its own origin: a v3 read
-/// or, if it `may_write`, a write of keys.
+/// Whether a dashboard that the browser has loaded from a DNS name, not an IP address, may send
+/// this request. That holds for v3 reads and, with `may_write`, for writes of keys.
 pub fn allows_dns_name(head: &RequestHead, may_write: bool) -> bool {
     match gateway::path(head) {
         Some(method) => V3_READS.contains(&method) || may_write && method == V3_WRITE,
@@ -96,7 +95,6 @@ pub fn allows_dns_name(head: &RequestHead, may_write: bool) -> bool {
 
 /// The timeout for another node's metrics, which includes probing its acceptors.
 const TIMEOUT: Duration = Duration::from_millis(1400);
-/// The size limit of another node's response.
 const MAX_BYTES: usize = 1 << 20;
 
 /// Registers the routes for the dashboard's files.
@@ -120,7 +118,7 @@ pub fn routes(config: &mut web::ServiceConfig) {
 /// `GET /nodes`: each node's `GET /metrics` response, or the error from fetching it.
 pub async fn nodes(state: State) -> HttpResponse {
     let mut urls = members::client_urls(&state);
-    // A member that has lost its store knows no members.
+    // Always list this node, which knows no members if it has lost its store.
     urls.entry(state.node.clone()).or_default();
     let client = node_client(urls.len());
     let each = urls.into_iter().map(async |(node, url)| {

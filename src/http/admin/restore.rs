@@ -16,8 +16,8 @@ use crate::kv::v2::{Page, PageRequest};
 use crate::kv::{Consistency, Refusal};
 use crate::raft::{AUTH_LEVEL, LEVEL_6};
 
-/// A step of a restore, which is safe to repeat. The variants that hold only a backup ID cannot
-/// distinguish two restores of the same backup.
+/// A step of a restore, which is safe to repeat. All variants but `Run` identify the restore by its
+/// backup's ID, so they cannot distinguish two restores of the same backup.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 enum Step {
@@ -28,10 +28,9 @@ enum Step {
     Run(RestoreStep),
 }
 
-/// The result of searching one page for a key.
+/// The result of searching one page of the keyspace for any key.
 #[derive(Serialize)]
 struct Search {
-    /// Whether no key was found.
     empty: bool,
     /// Where the search must continue.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -70,8 +69,8 @@ pub async fn status(request: HttpRequest, state: State) -> ApiResult {
     Ok(HttpResponse::Ok().json(status))
 }
 
-/// `POST`: begins or ends a restore. The check for keys here is preliminary: only a search after
-/// the restore has begun proves the cluster empty.
+/// `POST`: begins or ends a restore. It checks only one page for keys. To prove the cluster empty,
+/// the caller must search it after the restore has blocked clients.
 pub async fn step(payload: web::Payload, state: State) -> ApiResult {
     let step = read(payload).await?;
     state.require_keyspace().await?;
@@ -127,13 +126,13 @@ async fn require_no_key(state: &ClientState) -> ApiResult<()> {
     }
 }
 
-/// Whether a single page proves the cluster empty.
+/// Whether the cluster has no keys. Also false if one page is not enough to prove that.
 pub(super) async fn is_empty(state: &ClientState) -> ApiResult<bool> {
     search(state, String::new()).await.map(|search| search.empty && search.next.is_none())
 }
 
-/// Looks for a key in one page. Deleted keys leave any number of tombstones and directories
-/// behind, which do not count, so the whole search may take longer than a request.
+/// Looks for any key in the page after `after`. Deleted keys leave any number of tombstones and
+/// directories behind, which do not count, so a full search may need several requests.
 async fn search(state: &ClientState, after: String) -> ApiResult<Search> {
     let mut request = PageRequest::new("");
     (request.recursive, request.hidden, request.limit, request.after) = (true, true, 1, after);

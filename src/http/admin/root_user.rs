@@ -1,6 +1,6 @@
-//! `--root-password-file`: a member that should have users enables authentication automatically.
+//! `--root-password-file`: a member with this flag creates root and enables authentication.
 //!
-//! Until then it admits only root, with that password, so that root can restore a backup.
+//! Until that is done it admits only root, with that password, so that root can restore a backup.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 const ROOT: &str = "root";
 
 impl ClientState {
-    /// Enables authentication whenever it is off, except during a restore.
+    /// Starts a task that enables authentication whenever it is off, except during a restore.
     pub(crate) fn require_users(&self) {
         let Some(v3) = self.service.v3().filter(|_| self.etcd().root_password_file.is_some())
         else {
@@ -44,8 +44,8 @@ impl ClientState {
         self.check_no_restore_began(true).is_ok() || v3.root_password().is_err()
     }
 
-    /// Enables authentication if it is still off. The error says what the member is waiting for.
-    /// Until it has caught up, it cannot know whether the cluster has users.
+    /// Catches up, to learn whether the cluster has users, and enables authentication if it is off.
+    /// The error completes the sentence "clients are rejected until ...".
     async fn obtain_users(&self, v3: &V3) -> Result<(), String> {
         self.restore_mark().await.map_err(|why| format!("this member has caught up: {why}"))?;
         if !v3.awaits_users() {

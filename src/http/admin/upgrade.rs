@@ -1,4 +1,5 @@
-//! `/v2/admin/upgrade` and `/v2/admin/index-floor`: raise the feature level and the index floor.
+//! `/v2/admin/upgrade` raises the *feature level*, which enables a newer release's features.
+//! `/v2/admin/index-floor` raises the *index floor*, which all later changes' indices exceed.
 
 use actix_web::{HttpResponse, web};
 use serde::Deserialize;

@@ -1,8 +1,8 @@
 //! `GET /viewer`: the dashboard's user, and the keys that the dashboard can list for that user.
 //!
-//! The dashboard has no permission logic. It sends each read and write of a key, and shows the
-//! rejection. But a listing must name what it covers, so this route passes candidate paths and
-//! ranges to the functions that check requests, and returns the permitted ones.
+//! The dashboard has no permission logic. It just sends each read or write of a key, and shows any
+//! rejection. But it must know which ranges it may list. So this route tries candidate paths and
+//! ranges on the functions that check requests, and returns the permitted ones.
 
 use actix_web::http::header::CACHE_CONTROL;
 use actix_web::{HttpMessage, HttpRequest, HttpResponse};
@@ -31,7 +31,7 @@ pub(in crate::http) struct Viewer {
 /// Whether the caller may GET a path. The second argument is the key or directory, if any.
 pub(in crate::http) type MayGet = Box<dyn Fn(&str, Option<&str>) -> bool>;
 
-/// The rights that etcd's authentication gives the caller of [`PATH`].
+/// Checks paths against the etcd Auth login of the caller of [`PATH`].
 pub(in crate::http) struct LoginRights(pub MayGet);
 
 /// Describes the caller and the features of this listener.
@@ -68,7 +68,7 @@ fn permissions_by_role(login: &V3) -> Option<Map<String, Value>> {
     Some(roles.map(|name| (name.clone(), json!(permissions(name)))).collect())
 }
 
-/// The restrictions on a caller. A caller with neither a user nor a login has none.
+/// The restrictions on a caller. There are none if it is not in a users file and has no login.
 struct Caller<'a> {
     /// The caller's entry in the users file.
     listed: Option<&'a Viewer>,
@@ -82,7 +82,6 @@ impl Caller<'_> {
         self.listed?.user.keys.as_deref()
     }
 
-    /// Whether the caller may GET `path`. `key` is the key or directory that it names, if any.
     fn may_get(&self, path: &str, key: Option<&str>) -> bool {
         self.listed.is_none_or(|it| (it.may_get)(path, key))
             && self.rights.is_none_or(|LoginRights(may_get)| may_get(path, key))

@@ -127,7 +127,6 @@ pub async fn change(request: HttpRequest, payload: web::Payload, state: State) -
     }
 }
 
-/// Runs the change function of this name.
 async fn run(
     state: &ClientState,
     name: &str,
@@ -150,6 +149,7 @@ fn malformed(error: &serde_json::Error) -> HttpResponse {
     refuse(StatusCode::BAD_REQUEST, "BadRequest", why)
 }
 
+/// Parses the `params` of a write. The inner error is reported as Gryadka JS's `UpdateError`.
 fn write_command(params: Option<&RawValue>) -> ApiResult<Result<Command, String>> {
     let params = params.map_or("null", RawValue::get);
     let WriteParams { ver, val } = match serde_json::from_str(params) {

@@ -65,7 +65,7 @@ async fn add(state: &ClientState, peer_url: String) -> ApiResult {
 
 /// Adds a member under an id that was never used.
 pub async fn add_member(state: &ClientState, peer_url: String) -> ApiResult<MemberView> {
-    // After a linearizable read, this node knows every earlier member.
+    // Make a linearizable read, so that this node knows every earlier member.
     state.upgrader().index().await?;
     let members = state.service.members().unwrap_or_default();
     let retired = state.service.replica_status().unwrap_or_default().retired;

@@ -23,7 +23,6 @@ use crate::serving::body::{self, MAX_URL_BYTES, peer_url};
 /// A member in etcd 3.4's format. `isLearner` comes from etcd's v3 API, and is omitted for voters.
 #[derive(Serialize)]
 pub struct Member {
-    /// The member's ID in hexadecimal.
     id: String,
     name: String,
     #[serde(rename = "peerURLs")]

@@ -116,7 +116,6 @@ async fn get(request: &HttpRequest, state: &ClientState, key: Key) -> ApiResult 
     })
 }
 
-/// Starts a response with the indices and the entity tag.
 fn response(status: StatusCode, answer: &Answer) -> HttpResponseBuilder {
     let record = &answer.outcome.after;
     tagged(status, answer.into(), record.is_live().then_some(record.modified_index))

@@ -1,9 +1,10 @@
-//! etcd's v2 keys API: `GET|PUT|POST|DELETE /v2/keys/{key}`.
+//! etcd's v2 keys API: `GET|PUT|POST|DELETE /v2/keys/{key}`. Start at `handle` below: it parses the
+//! request with `parameters`, and calls `get` (which uses `listing`), `apply` or `watch`.
 //!
 //! Parameters, statuses, error codes and causes match etcd 3.4's. On a Raft node, so do the
 //! indices. On CASPaxos, `modifiedIndex` counts the changes of one key, and `X-Etcd-Index`
 //! is the index of the key in the response. CASPaxos has no order across keys,
-//! so its directories are implicit, it rejects in-order keys, and its prefix watches resume
+//! so its directories are implicit, it rejects in-order keys (POST), and its prefix watches resume
 //! by a cursor. Unknown parameters, and bodies that are not forms, are rejected.
 //!
 //! Extensions to etcd: a read that accepts `application/octet-stream` returns only the value,
@@ -143,8 +144,8 @@ async fn apply(
     Ok(result?)
 }
 
-/// Reads a page if there is `after`, else the key of this name, else the directory. The key is
-/// skipped for the root, and for `dir=true` if keys exist below the name.
+/// Serves a GET. With `after`, it returns one page. Otherwise it returns the key `name`, or else
+/// lists that directory. It skips the key for the root, and for `dir=true` if keys exist below it.
 async fn get(
     request: &HttpRequest,
     state: &ClientState,

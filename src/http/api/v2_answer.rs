@@ -13,7 +13,6 @@ use crate::kv::Refusal;
 use crate::kv::v2::{Action, Cursor, Error, ErrorCode, Event, Failure, Indexed, Node};
 use crate::serving::outcome::Outcome;
 
-/// The header that carries the cluster's id.
 const CLUSTER_HEADER: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
 
 /// The header that carries the cursor of a listing or a prefix watch.

@@ -8,7 +8,7 @@ use serde::{Serialize, Serializer};
 
 use crate::kv::v2::{Cursor, Event, Listing, MAX_TTL_SECONDS, Node, Page, Ttl};
 
-/// How deep a recursive listing goes; deeper directories appear empty.
+/// How deep a recursive listing goes. Deeper directories appear empty.
 pub const MAX_LISTING_DEPTH: usize = 64;
 
 #[derive(Serialize)]
@@ -163,7 +163,7 @@ pub fn listing(name: &str, listing: &Listing, shown: Shown) -> String {
     let mut entries: Vec<Entry> = entries.collect();
     entries.sort_by_key(|(path, _)| *path);
     let mut keys = 0;
-    // Hidden keys do not count, but a directory that has nothing else is shown.
+    // Cut after `limit` keys. Hidden keys do not count, but a directory with only those is shown.
     let end = entries.iter().position(|(path, node)| {
         let is_visible = shown.hidden || !path.split('/').any(|name| name.starts_with('_'));
         let is_beyond = is_visible && keys == shown.limit;

@@ -23,11 +23,10 @@ use crate::store::Usage;
 /// The variable that shows keys and values. `GET /debug` omits them, since they need a full scan.
 const LOG: &str = "log";
 
-/// `health` and `redundancy` are measured only on request, because they may wait for other nodes.
+/// `GET /debug/{variable}` measures these two only if asked for: they may wait for other nodes.
 const HEALTH: &str = "health";
 const REDUNDANCY: &str = "redundancy";
 
-/// The most key-value pairs, and the most bytes of values, that `log` shows.
 const MAX_PAIRS: usize = 1000;
 const MAX_PAIRS_BYTES: usize = 2 << 20;
 
@@ -65,8 +64,8 @@ pub async fn one(variable: web::Path<String>, state: State) -> ApiResult {
     }
 }
 
-/// Returns the stored pairs, as the upstream project's `log` variable does. On Raft, they are the
-/// pairs that this replica has applied, and come with the Raft log's indexes.
+/// Returns the stored key-value pairs, as the upstream project's `log` variable does. On Raft, they
+/// are those that this replica has applied, and are added to `progress`, the Raft log's indexes.
 async fn log(state: &ClientState, progress: Option<Value>) -> Map<String, Value> {
     let mut shown: Map<String, Value> = read(&progress.unwrap_or_default());
     match state.service.list(String::new(), Consistency::Stale, pairs).await {

@@ -36,8 +36,8 @@ pub async fn all(state: State) -> HttpResponse {
     }
 }
 
-/// Metrics that etcd has under another name. Some of those break Prometheus's naming rules, so only
-/// `gryadka-etcd` has them.
+/// Pairs of a metric's name here and etcd's name for it. Some of etcd's names break Prometheus's
+/// naming rules, so only `gryadka-etcd` exports them.
 const ETCD_NAMES: [(&str, &str); 15] = [
     ("gryadka_v3_keys", "etcd_debugging_mvcc_keys_total"),
     ("gryadka_v3_watchers", "etcd_debugging_mvcc_watcher_total"),
@@ -144,8 +144,8 @@ impl Figure {
     }
 }
 
-/// Collects the numbers at a path, each with the names that the `*`s matched. A final `*` may match
-/// a string, which has the value 1.
+/// Appends to `values` each number at `path`, with the names that the `*`s matched as its labels. A
+/// final `*` may also match a string, which becomes the label of the value 1.
 fn find(
     description: &Value,
     path: &[&str],
@@ -179,7 +179,6 @@ fn find(
     }
 }
 
-/// A constructor that keeps each metric on one line of the table.
 const fn figure(
     kind: Kind,
     name: &'static str,

@@ -136,8 +136,8 @@ pub(super) fn etcd_versions(state: &ClientState) -> (String, String) {
     let Some(v3) = state.service.v3() else { return v2_only() };
     let version = v3.reported_version();
     let replica = v3.replica();
-    // Read the feature level that is about to be applied before the applied one. It becomes `None`
-    // when it is applied, so the opposite order could see neither.
+    // Read the pending feature level (`level_due`) before the applied one. It becomes `None` once
+    // it is applied, so the opposite order could miss the new level in both places.
     if replica.level_due().unwrap_or_else(|| replica.state().feature_level()) >= TREE_LEVEL {
         (version.to_string(), version.cluster().to_string())
     } else if replica.state().members().membership.nodes().next().is_none() {

@@ -1,7 +1,7 @@
 //! etcd's probes, with their parameters and named checks.
 //!
 //! `gryadka-etcd` always responds as etcd does. The other servers do so when a request has one of
-//! etcd's parameters, and otherwise keep the responses of `health`.
+//! etcd's parameters, and otherwise call the handlers in `health.rs`.
 
 use std::fmt::Write;
 

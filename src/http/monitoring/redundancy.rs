@@ -19,7 +19,7 @@ use crate::operations::AcceptorAdmin;
 const UNCONFIRMED: &str = "its data is not confirmed to be current";
 const UNREACHABLE: &str = "unreachable";
 
-/// Measures how many more members may fail. It takes at most [`SILENT`] plus three round trips.
+/// Measures how many more members may fail, within the [`SILENT`] timeout plus three round trips.
 /// Returns `None` on a replica that is not a voter, because it probes no other member.
 pub async fn measure(state: &ClientState) -> Option<Redundancy> {
     match state.acceptors() {
@@ -57,7 +57,7 @@ fn of_replicas(replica: &ReplicaStatus) -> Option<Redundancy> {
     rate("replica", sets.iter().flatten().map(member).collect(), quorums)
 }
 
-/// Computes the fault tolerance. Each quorum is its members and its size, and all must be met.
+/// Computes the fault tolerance: the fewest spare members among `quorums`, each as (IDs, size).
 fn rate(
     kind: &str,
     members: BTreeMap<String, Member>,

@@ -49,8 +49,8 @@ pub async fn whole(
     })
 }
 
-/// The page after a cursor. If the directory has no contents, the first page is the key of that
-/// name; `None` if there is neither.
+/// Renders the page that follows the cursor `after`. If the directory has no contents, the first
+/// page shows the key `name` instead, or is `None` if that does not exist either.
 pub async fn page(
     state: &ClientState,
     name: &str,

@@ -90,7 +90,7 @@ impl Parameters {
         Ok(parameters)
     }
 
-    /// Rejects options that would have no effect, where etcd ignores them.
+    /// Rejects options that would have no effect. etcd would silently ignore them.
     fn check_effective(&self, method: &Method, has_value: bool) -> Result<(), EtcdError> {
         let stores = *method == Method::PUT || *method == Method::POST;
         let has_cursor = matches!(self.since, Since::Cursor(_));
