@@ -47,7 +47,7 @@ pub fn editable<R: FromRequest + 'static, W: FromRequest + 'static>(
     writable(path, write).route(web::get().to(read)).default_service(otherwise("GET, POST", JSON))
 }
 
-/// Adds the checks that every JSON write must pass to a route that has its handler.
+/// Wraps `route` so that it rejects write conditions, and browser requests that are not JSON.
 pub fn json(route: actix_web::Route) -> actix_web::Route {
     route.wrap(from_fn(|request: ServiceRequest, next: Next<BoxBody>| async move {
         let checked = guard::check_json(request.headers())

@@ -1,5 +1,5 @@
-//! While etcd's Auth service is enabled, the other HTTP APIs require the root role. Its permissions
-//! name only v3 keys, and say nothing about v2 keys, backups or members.
+//! Requires the root role on the non-v3 HTTP APIs while etcd's Auth service is enabled. etcd's
+//! permissions name only v3 keys, so they cannot grant access to v2 keys, backups or members.
 
 use std::rc::Rc;
 
@@ -72,7 +72,8 @@ pub(crate) async fn require_root(
     }
 }
 
-/// Checks the login again, because the request may have brought a lagging member up to date.
+/// Checks the login again after the request, during which a lagging member may have learned of
+/// changed permissions. If the check fails, an error replaces `response`.
 async fn readmit(client: V3, response: ServiceResponse) -> ServiceResponse {
     let Err(error) = client.readmit_login().await else { return response };
     let why = "permissions changed during the request; it may have taken effect";

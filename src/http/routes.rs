@@ -29,7 +29,7 @@ use crate::serving::guard;
 pub struct Route {
     /// The path pattern. `{name}` matches one segment, and `*` matches all remaining segments.
     pub path: &'static str,
-    /// The role for GET and HEAD, or `None` if they need no authentication.
+    /// The roles for GET and HEAD (`None` if they need no authentication), and for PUT.
     read: Option<Role>,
     put: Role,
     /// The role for methods other than GET, HEAD and PUT.
@@ -37,13 +37,12 @@ pub struct Route {
     handlers: Handlers,
 }
 
-/// How a route registers its handlers.
 #[derive(Clone, Copy)]
 enum Handlers {
-    /// They form one resource at the route's path.
+    /// The handlers form one resource at the route's path.
     At(fn(&'static str) -> Resource),
     Custom(fn(&mut web::ServiceConfig)),
-    /// An earlier route registers them.
+    /// An earlier route in the list registers the handlers; this route only states the roles.
     Earlier,
 }
 
@@ -65,7 +64,7 @@ const METRICS: Route = route("/metrics", Read, Admin, At(|path| readable(path, f
 const HEALTH: Route = open("/health", At(|path| probed(path, probes::health)));
 const READY: Route = open("/readyz", At(|path| probed(path, probes::ready)));
 const LIVE: Route = open("/livez", At(|path| probed(path, probes::live)));
-// The listener for raw keys omits these two, because existing keys may have these paths.
+// `CLIENT_ROUTES` omits these two routes, because their paths may already be in use as raw keys.
 const READY_CHECK: Route = open("/readyz/{check}", At(|path| probed(path, probes::one)));
 const LIVE_CHECK: Route = open("/livez/{check}", At(|path| probed(path, probes::one)));
 const VERSION: Route = open("/version", At(|path| probed(path, version)));
@@ -101,7 +100,7 @@ pub const CLIENT_ROUTES: &[Route] = &[
     READY,
     LIVE,
     VERSION,
-    // POST and DELETE change the members of the cluster.
+    // On a raw key's path, POST and DELETE change the cluster's members, so they need `Admin`.
     keys(RAW_KEYS, Admin, Custom(add_raw_keys)),
 ];
 
@@ -210,7 +209,7 @@ impl Route {
     }
 }
 
-/// Whether a request is HAProxy's default check. As in etcd, everybody gets an empty 200.
+/// Whether a request is HAProxy's default check, `OPTIONS /`. As in etcd, it gets an empty 200.
 pub(super) fn is_balancer_check(method: &Method, path: &str) -> bool {
     *method == Method::OPTIONS && path == "/"
 }
@@ -232,8 +231,8 @@ fn add_raw_keys(config: &mut web::ServiceConfig) {
     config.default_service(web::to(raw::key));
 }
 
-/// Builds the routes below `/v2`. Scopes match by prefix, which spares v2 keys and paths outside
-/// `/v2` any pattern matching.
+/// Builds the routes below `/v2`. It uses scopes, which match by prefix, so that requests for v2
+/// keys and for paths outside `/v2` need no regex search.
 fn add_v2(config: &mut web::ServiceConfig) {
     let scope = web::scope("/v2")
         .service(web::scope("/keys").default_service(web::to(v2::keys)))

@@ -15,17 +15,17 @@ use crate::rpc::{
 use crate::serving::body;
 use crate::tls::Caller;
 
-/// Enough for a key and the name of a cluster.
+/// An inquiry carries at most a key and the name of a cluster, which fit in this size.
 const MAX_REQUEST_BYTES: usize = 64 << 10;
 
-/// Adds the routes that both protocols have.
+/// Adds the inquiries about free memory and disk space, which both Raft and CASPaxos nodes serve.
 pub fn add_room(config: &mut web::ServiceConfig) {
     config.service(inquiry(MEMORY_PATH, memory)).service(inquiry(ROOM_PATH, room));
 }
 
 /// Adds CASPaxos's routes to a peer listener.
 pub fn add(config: &mut web::ServiceConfig, acceptors: AcceptorAdmin) {
-    // The route for batches also uses this `AcceptorAdmin`.
+    // The handlers below, and the handler for batches in another file, read this app data.
     config.app_data(acceptors);
     config.service(inquiry(COUNTDOWNS_PATH, page)).service(inquiry(REACH_PATH, reach));
 }

@@ -12,14 +12,15 @@ pub type Response = (StatusCode, Bytes);
 /// The response when the outcome is unknown: the batch may have been served.
 pub const UNANSWERED: Response =
     (StatusCode::SERVICE_UNAVAILABLE, Bytes::from_static(TOO_SLOW.as_bytes()));
-/// The response to a batch whose ID (its *ticket*) is invalid or unknown. The batch was not served.
+/// The response to a batch whose ID is invalid or unknown. The batch was not served.
 const UNKNOWN: Response = (StatusCode::NOT_FOUND, Bytes::from_static(b"unknown session\n"));
 /// The largest response that is kept for answering resent copies of its batch.
 const MAX_KEPT_BYTES: usize = 256 << 10;
 
 static SESSIONS: Sessions<Response> = Sessions::new();
 
-/// Runs `process`, unless the request's ticket (its batch ID) was already used or is unknown.
+/// Runs `process` once per batch ID (the `Ticket` in the path); a resent copy waits for the first
+/// copy's response. A request without an ID is always run, and one with an unknown ID gets 404.
 pub async fn respond(
     request: &HttpRequest,
     process: impl Future<Output = Response> + 'static,
@@ -46,7 +47,7 @@ async fn process_once(
 ) -> Response {
     match SESSIONS.arrive(ticket) {
         Arrival::First(copies) => {
-            // The work must outlive this connection, which the sender may abandon for another.
+            // Spawn the work, so that it goes on if the sender drops this connection and resends.
             let task = actix::spawn(async move {
                 let response = process.await;
                 copies.send_replace((response.1.len() <= MAX_KEPT_BYTES).then(|| response.clone()));

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use actix_web::HttpRequest;
 use actix_web::dev::ServiceRequest;
 
-/// The access check of a listener. It is in the data of each connection if the node has users.
+/// A listener's access check. If the node has users, each connection keeps it in its `conn_data`.
 #[derive(Clone)]
 pub(crate) struct Authorization(Rc<dyn Fn(&ServiceRequest) -> bool>);
 

@@ -46,7 +46,7 @@ impl Condition {
                     require(&mut condition.compare.index, index)?;
                 }
                 "prevValue" if text.is_empty() => return Err(invalid("non-empty")),
-                // Decoded again, because a value need not be UTF-8.
+                // Decode the raw pair again as bytes, because a value need not be UTF-8.
                 "prevValue" => require(&mut condition.compare.value, parse_pair(pair)?.1)?,
                 "ttl" => {
                     let seconds = parse_ttl(&text).filter(|seconds| *seconds > 0);
@@ -117,7 +117,7 @@ impl Condition {
     }
 }
 
-/// Sets one part of a condition, which may be repeated but not changed.
+/// Sets `part` to `wanted`. Fails if the request has already given it a different value.
 fn require<T: PartialEq>(part: &mut Option<T>, wanted: T) -> Result<(), ApiError> {
     if part.as_ref().is_some_and(|earlier| *earlier != wanted) {
         return Err(contradiction());

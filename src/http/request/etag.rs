@@ -9,7 +9,7 @@ use actix_web::http::header::{ETAG, HeaderMap, HeaderName, IF_MATCH, IF_NONE_MAT
 use super::form::parse_number;
 use crate::http::ApiError;
 
-/// Stands for a tag that matches nothing: indices start at 1.
+/// The index given to a tag that must match no key. Real indices start at 1.
 const NO_INDEX: u64 = 0;
 
 /// Adds the `ETag` header if the key exists.

@@ -1,7 +1,7 @@
 //! Rejects headers and parameters that would change the meaning of a write, but that the
 //! route does not implement. Supported conditions are in [`condition`](super::condition).
 //!
-//! Anything else, such as a cache buster or a trace id, is ignored, as in every release.
+//! Anything else, such as a cache buster or a trace ID, is ignored.
 
 use actix_web::HttpRequest;
 use actix_web::http::header::IF_MATCH;
@@ -61,7 +61,7 @@ const QUALIFIERS: &[&str] = &[
     "orig", "prev", "prior", "requir", "rev", "set", "value", "ver", "wait", "when",
 ];
 
-/// Names within [`MAX_TYPOS`] edits of these are misspellings.
+/// A name within [`MAX_TYPOS`] edits of one of these conditions is rejected as a misspelling.
 const CONDITIONS: &[&str] = &["ifmatch", "ifnonematch", "prevexist", "previndex", "prevvalue"];
 const MAX_TYPOS: usize = 2;
 
@@ -165,7 +165,7 @@ fn is_condition(name: &str, letters: &str) -> bool {
             || QUALIFIERS.iter().any(|qualifier| others.contains(qualifier))
     });
     let is_misspelling_of = |condition: &&str| {
-        // Requiring the first letter excludes `reindex` and `rematch`.
+        // The name must contain the condition's first letter, so `reindex` and `rematch` pass.
         letters.contains(&condition[..1])
             && condition.len().abs_diff(letters.len()) <= MAX_TYPOS
             && strsim::damerau_levenshtein(condition, letters) <= MAX_TYPOS

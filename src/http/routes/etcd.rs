@@ -17,7 +17,7 @@ use crate::http::resources::readable;
 /// Metrics need no login, even with etcd's authentication enabled.
 const METRICS: Route = open("/metrics", At(|path| readable(path, figures::all)));
 
-/// The part of `/v2` that `gryadkactl` needs. It holds no keys except in backups.
+/// The part of `/v2` that `gryadkactl` needs when the v2 API is off: `/members` and `/admin`.
 const V2_TOOLS: Route = route("/v2/*", Admin, Admin, Custom(add_v2_tools));
 
 const NOTHING: Route = open("/*", Custom(|config| _ = config.default_service(web::to(not_found))));
