@@ -49,8 +49,8 @@
 //! of it. Two of them make a member's decisions, without I/O:
 //!
 //! - `crates/room` decides whether a command fits the memory, disk and quota (`admission.rs`), and
-//!   how much history stays in the compaction mode `fit` (`history.rs`). [`requests`] fills in its
-//!   account (`limits/survey.rs`), and compacts the history (`v3/fitting.rs`).
+//!   how much history the compaction mode `fit` keeps (`history.rs`). [`requests`] supplies the
+//!   measurements (`limits/survey.rs`), and compacts the history (`v3/fitting.rs`).
 //! - `crates/health` decides whether a member is serving (`facts.rs`). `src/serving/health.rs` uses
 //!   its verdict for all probes and reports.
 //!

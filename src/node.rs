@@ -89,7 +89,7 @@ pub fn run_with(
     start_and_run(deployment, options, None, stop.boxed_local())
 }
 
-/// Not generic, so that it is compiled here and not again in each binary.
+/// The body of `run`. It is not generic, so that it is compiled once and not in each binary.
 pub(crate) fn start_and_run(
     deployment: Deployment,
     options: NodeOptions,
@@ -157,7 +157,6 @@ struct Node {
     /// Instructions for replacing a member of `gryadka-etcd`, for error messages.
     replacement: Option<String>,
     listeners: Vec<Listener>,
-    /// The connection threads.
     pool: Pool,
     /// The event loops of acceptors and shards.
     arbiters: Vec<Arbiter>,
@@ -229,7 +228,7 @@ impl Node {
             Some(_) | None => match self.replica {
                 Some((replica, farewell)) => tokio::select! {
                     why = stop => {
-                        // Clients move first, because the leadership transfer delays writes.
+                        // Ask clients to move to other nodes first: the transfer delays writes.
                         self.listeners.iter().for_each(Listener::drain);
                         replica.hand_over(Instant::now() + replica.transfer_time()).await;
                         why
@@ -258,20 +257,21 @@ impl Node {
         notify_systemd("STOPPING=1");
         self.listeners.iter().for_each(Listener::drain);
         let close = || futures::future::join_all(self.listeners.iter().map(Listener::close));
-        // HTTP/1 can turn a client away only in a response, so one last request is served.
+        // Wait for connections to close while still serving them. An HTTP/1 client can be told to
+        // disconnect only in a response, so it may send one last request.
         let _ = tokio::time::timeout(context().timeout(), close()).await;
         self.services.iter().for_each(Service::close);
         let timeout = context().timeout() + DRAIN_MARGIN;
         let drained = self.services.iter().map(|service| service.drained(timeout));
         futures::future::join_all(drained).await;
-        // Watches and the last requests still have a response to send.
+        // Wait for connections again: watches and the last requests still have a response to send.
         let _ = tokio::time::timeout(DRAIN_MARGIN, close()).await;
         drop((self.listeners, self.pool));
         for arbiter in &self.arbiters {
             arbiter.stop();
         }
         for arbiter in self.arbiters {
-            // A panic there has already terminated the process.
+            // Ignore the result: a panic on that thread would already have terminated the process.
             let _ = arbiter.join();
         }
         refused

@@ -1,5 +1,5 @@
-//! Connects an embedded acceptor's store to self-repair, which proposers
-//! [drive](crate::caspaxos::repair).
+//! Connects an embedded acceptor's store to self-repair, in which a proposer has a corrupt store
+//! wiped and refilled (see [the protocol](crate::caspaxos::repair)).
 //!
 //! If the store is corrupt, `StandIn` replies in its place until a proposer orders a wipe.
 //! Otherwise `Followed` wraps the store. It rejects calls that would create a second cluster, keeps
@@ -37,8 +37,8 @@ impl AcceptorStore for StandIn {
     }
 }
 
-/// Wraps an intact store. It keeps the repair record current, and publishes the cluster towards
-/// whose quorums the acceptor counts.
+/// Wraps an intact store. It keeps `repair.json` current, and records in `problems` the cluster in
+/// which the acceptor counts towards quorums.
 pub struct Followed {
     store: Protected<EmbeddedStore, SafetyCopies>,
     repair: Option<Repair>,
@@ -84,7 +84,7 @@ impl Followed {
         let epoch = membership.fence.configuration.as_ref()?.epoch;
         let (cluster, members) = (Some(epoch) != self.recorded).then(|| whole_in(membership))??;
         let repair = repair.clone();
-        // Updating the record may delete an old store. A separate thread keeps calls from waiting.
+        // Update the record on another thread: it may delete an old store, which would delay calls.
         let note = move || repair.note_whole(cluster, members, false);
         self.recorded = std::thread::Builder::new().spawn(note).ok().map(|_| epoch);
         Some(())

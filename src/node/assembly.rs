@@ -50,7 +50,7 @@ pub struct Assembly<'a> {
 }
 
 impl<'a> Assembly<'a> {
-    /// Loads the certificates and users, and reviews the data directory.
+    /// Loads the certificates and users, and checks for safety copies in the data directory.
     pub fn prepare(
         deployment: &'a Deployment,
         options: NodeOptions,
@@ -217,8 +217,8 @@ impl<'a> Assembly<'a> {
         }
     }
 
-    /// Makes the node reject clients until an awaited restore ends. With `--root-password-file`,
-    /// it also enables authentication. Call it before the listeners clone the `ClientState`.
+    /// With `--await-restore`, makes the node reject clients until a restore ends. With
+    /// `--root-password-file`, enables authentication. Call it before `ClientState` is cloned.
     pub fn restrict_clients(&mut self) {
         let Some(state) = &mut self.clients else { return };
         if self.options.await_restore {
@@ -269,7 +269,7 @@ impl<'a> Assembly<'a> {
     }
 
     fn listen_for_peers(&self, pool: &Pool) -> Result<Option<Listener>, StartError> {
-        // Peers call only a proposer, an acceptor or a replica. The last two open the disk.
+        // Without a proposer, or a disk (opened by an acceptor or replica), no peer calls here.
         if self.disk.opened().is_none() && self.acceptors.is_none() {
             return Ok(None);
         }

@@ -60,7 +60,8 @@ pub fn start_own_acceptor(
         let is_member = store.membership().cluster.is_some();
         Ok((store, is_member))
     };
-    // Only proposers, which know the other acceptors, can detect that this one has lost a store.
+    // `None` means that the store is unusable and awaits repair. An empty store opens normally:
+    // only proposers, which know the other acceptors, can detect that this one has lost its data.
     let store: Box<dyn AcceptorStore> = match repair.start(disk, open, unopened)?.0 {
         None => {
             log::warn!("acceptor {acceptor} waits for a proposer with self-repair to repair it");
@@ -68,7 +69,7 @@ pub fn start_own_acceptor(
         }
         Some(opened) => {
             if self_repair && deployment.actors.proposer.is_none() {
-                // Without a proposer, the node cannot ask the other acceptors before a repair.
+                // Always allow the repair: without a proposer, the other acceptors cannot be asked.
                 spawn_background(repair_after_scrubs(async || true));
             }
             let heeds_callers = deployment.listen.peer.is_some() && !options.await_restore;
@@ -91,7 +92,7 @@ pub fn start_own_acceptor(
 
 /// Handles to a running proposer.
 pub struct RunningProposer {
-    /// The state that serves clients and operators.
+    /// The state from which the listeners serve clients and operators.
     pub clients: ClientState,
     /// The shards, which are notified when other proposers preempt them at this node's acceptor.
     pub proposers: Vec<Recipient<Preempted>>,
@@ -121,15 +122,15 @@ pub fn start_proposer(
     };
     let founding = founding(deployment, proposer);
     let cluster = kept.as_ref().map(|kept| kept.cluster);
-    // The initial configuration always comes from the deployment file, not from the saved copy.
-    // The acceptors confirm whether it is really the cluster's.
+    // Use the saved configuration only if its epoch is later than the initial one, which always
+    // comes from the deployment file. The acceptors confirm whether it is really the cluster's.
     let newer = kept.map(|kept| kept.configuration).filter(|kept| kept.epoch > founding.epoch);
     let configuration = newer.unwrap_or_else(|| founding.clone());
     check_redis(deployment, &configuration)?;
     let (keeper, thread) = ConfigurationKeeper::start(path)
         .map_err(|error| StartError::Thread { of: "the configuration".into(), error })?;
     threads.push(thread);
-    // A proposer without a local acceptor picks one at random, so that proposers spread out.
+    // Without a local acceptor, pick a random one as the nearest, so that proposers spread out.
     let any = || configuration.prepare.acceptors.choose(&mut rand::rng()).cloned();
     let nearest = own.as_ref().map(|(id, _)| id.clone()).or_else(any);
     let initial_addresses = Vec::from_iter(founding.addresses.values().cloned());
@@ -299,7 +300,6 @@ struct Links {
     cluster: String,
     node: String,
     data_dir: PathBuf,
-    /// This node's acceptor.
     own: Option<(AcceptorId, Recipient<ServeAcceptor>)>,
     /// The addresses in the deployment file, which override those in the cluster's configuration.
     founding: BTreeMap<AcceptorId, AcceptorAddress>,

@@ -41,7 +41,7 @@ impl NodeDisk {
         }
     }
 
-    /// Replaces the disk with an in-memory placeholder.
+    /// Replaces the disk with an empty in-memory one, on which the node runs until it is repaired.
     pub fn use_stand_in(&mut self) {
         self.disk = Some(Disk::simulated(&SimulatedDirectory::default(), 64 << 10));
     }

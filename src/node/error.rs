@@ -91,7 +91,7 @@ pub enum StartError {
         /// The error that the Raft layer reported.
         error: raft::StartError,
     },
-    /// Data of release 900dea8 has to be migrated first.
+    /// The node found data in the format of an old release (commit 900dea8), which needs migration.
     #[error(transparent)]
     OldData(OldData),
 }
@@ -121,7 +121,7 @@ impl StartError {
         known.any(|error| damage.contains(&error.to_string())).then_some(DISK_STATUS)
     }
 
-    /// The message for a member that repairs itself, and so needs no remedy.
+    /// The error message without the remedy, for a member that will repair itself.
     pub(super) fn cause(&self) -> String {
         self.damage().unwrap_or_else(|| self.to_string())
     }

@@ -20,7 +20,7 @@ pub struct EtcdFront {
     pub client_tls: Option<Tls>,
     /// The certificates of the peer listeners that use TLS.
     pub peer_tls: Option<Tls>,
-    /// How the cluster was bootstrapped, for initial members that start later. Null if unknown.
+    /// The JSON record of the cluster's bootstrap, for initial members that start later, or null.
     pub charter: serde_json::Value,
     /// The cluster that this member has bootstrapped, if that cluster began without data.
     pub empty_cluster: Option<ClusterId>,

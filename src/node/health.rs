@@ -19,7 +19,7 @@ use crate::rpc::Inquirer;
 use crate::serving::health::quorum_timeout;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// A change is logged after this many checks in a row, so that a brief election is not logged.
+/// A change in health is logged once this many checks in a row show it, to skip brief elections.
 const SIGHTINGS: u32 = 3;
 const START_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -72,7 +72,7 @@ impl HealthWatch {
         let replica = v3.replica();
         let peers = survey_replicas(inquirer, replica).await;
         let has_data = !matches!(replica.doubt(), Some((Doubt::Emptied, _)));
-        // Voters probe each other, whereas only a leader calls a learner.
+        // Only a voter expects calls: voters probe each other, but only a leader calls a learner.
         let is_voter = !replica.state().members().is_learner(v3.member_id());
         Start {
             obstacle,
@@ -118,7 +118,7 @@ impl HealthWatch {
             if sightings < SIGHTINGS {
                 continue;
             }
-            // The code that closes a member to clients logs a more exact reason.
+            // Skip `Closed`: the code that closes a member to clients logs a more exact reason.
             let is_new = |cause| !logged.has(cause) && cause != Cause::Closed;
             for finding in health.findings().filter(|it| is_new(it.cause)) {
                 log::warn!("{}: {}", self.state.node, finding.message);

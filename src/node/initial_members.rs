@@ -1,7 +1,7 @@
 //! Warns of settings that list members which the cluster has never had.
 //!
-//! The settings apply only at the first start, so a longer list adds no members.
-//! A list that is merely outdated is normal, and causes no warning.
+//! The list of initial members applies only at the first start, so extending it adds no members. A
+//! list that is merely outdated is normal, and causes no warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,8 +14,8 @@ const CATCH_UP_INTERVAL: Duration = Duration::from_millis(200);
 /// The members that the settings list.
 pub enum InitialMembers {
     ById(BTreeMap<ReplicaId, HttpUrl>),
-    /// etcd's flags do not give the IDs, and the data has no URLs of former members. So only a list
-    /// of more members than the cluster has ever had is known to be wrong.
+    /// For etcd's flags, which give no IDs. The store keeps no URLs of removed members, so the list
+    /// is known to be wrong only if it is longer than the number of members that there ever were.
     ByUrl(Vec<HttpUrl>),
 }
 

@@ -42,10 +42,10 @@ use crate::store::Disk;
 use crate::tls::{Callers, Tls};
 use crate::{grpc, redis};
 
-/// How many connections may wait to be accepted.
 const BACKLOG: u32 = 1024;
 
-/// Opens the peer listener, if the deployment has one. It runs on the consensus loop.
+/// Opens the peer listener, if the deployment has one. It runs on the consensus loop, which is the
+/// main thread's event loop.
 pub fn listen_for_peers(
     deployment: &Deployment,
     security: &Security,
@@ -171,7 +171,7 @@ impl<'a> Clients<'a> {
         entrance
     }
 
-    /// Makes draining the listener also stop the v3 API.
+    /// Attaches the v3 API to `listener`, so that `Listener::drain` stops that API too.
     fn drained(&self, mut listener: Listener) -> Listener {
         listener.grpc = Some(self.grpc.clone());
         listener
@@ -196,7 +196,8 @@ impl Listener {
         }
     }
 
-    /// Waits until dropping the listener would interrupt no client. Peers are served until then.
+    /// Closes a listener for clients, and waits until its connections are idle. Does nothing for
+    /// the peer listener, which serves until it is dropped.
     pub async fn close(&self) {
         if self.grpc.is_some() || self.redis.is_some() {
             self.task.close().await;
@@ -208,7 +209,7 @@ impl Listener {
 ///
 /// It accepts on the caller's event loop, and serves on the loops of `pool`. With a local pool, a
 /// request never waits for another thread to wake up, which on a small machine takes longer than
-/// the request itself. actix-web's own server cannot do that, and balances only by count.
+/// the request itself. actix-web's own server cannot serve locally, and balances only by count.
 fn serve(socket: Socket, entrance: Entrance, site: Site, pool: &Pool) -> Listener {
     let (site, shared) = (Arc::new(site), entrance.clone());
     let task = accept::start(socket, entrance, pool, move || http1::build(site.clone(), &shared));

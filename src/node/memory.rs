@@ -126,7 +126,7 @@ impl MemoryWatch {
             seen_at: now,
         });
         warned.seen_at = now;
-        // Warn once per cause, because each cause has its own remedy.
+        // Warn once per kind of growing data, because each kind has its own remedy.
         if warned.causes.insert(memory.growing) {
             log::warn!("{node}: {warning}");
         }

@@ -43,7 +43,8 @@ pub async fn survey_acceptors(
         (id, status.ok().flatten())
     }));
     let statuses = statuses.await;
-    // A node whose acceptor is not a member has no data that could differ from the others'.
+    // Take the cluster ID from this node's acceptor. If that is not a member, the node has no data
+    // that could differ from the others', so any acceptor's ID will do.
     let is_member = configuration.acceptors().any(|id| Some(id) == own);
     let mut holders = statuses.iter().filter(|(id, _)| !is_member || Some(*id) == own);
     let cluster = holders.find_map(|(_, status)| Some(status.as_ref()?.cluster?.to_string()));
@@ -84,7 +85,7 @@ pub async fn probe_peer(inquirer: &Inquirer, url: &HttpUrl, me: Option<&Candidat
     probe_port(url.host(), url.port(), why).await
 }
 
-/// The state of a peer after a call has failed for the reason `why`.
+/// Classifies a peer whose call failed with `why`, by trying a plain connection to its port.
 async fn probe_port(host: &str, port: u16, why: String) -> PeerState {
     match timeout(quorum_timeout(), resolver::connect(host, port, quorum_timeout())).await {
         Ok(Ok(_)) => PeerState::Rejecting(why),

@@ -28,8 +28,8 @@ const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(3), Duration::fr
 /// The exit code that keeps systemd from restarting the node (`EX_UNAVAILABLE` of sysexits). The
 /// unit does restart it after other disk errors.
 const CONDEMNED_STATUS: i32 = 69;
-/// The environment variable that selects `CONDEMNED_STATUS` if it is 1. The units and scripts of
-/// earlier releases expect `DISK_STATUS`.
+/// If this environment variable is on, a store that keeps failing exits with `CONDEMNED_STATUS`.
+/// Otherwise it exits with `DISK_STATUS`, which the units and scripts of earlier releases expect.
 const STAY_DOWN: &str = "GRYADKA_STAY_DOWN";
 
 /// Runs the startup and the self-repair of a node's store.
@@ -53,8 +53,9 @@ impl Repair {
         lock(&self.record).clone()
     }
 
-    /// Opens the store with `open`, which also returns whether it belongs to a cluster. The result
-    /// has no store if the node must run on an in-memory placeholder until it is repaired.
+    /// Opens the store with `open`, which also returns whether it belongs to a cluster. The store
+    /// in the result is `None` if the node must run on an in-memory placeholder until it is
+    /// repaired. `unopened` converts an `OpenError` into the caller's kind of `StartError`.
     pub fn start<Store>(
         &self,
         disk: &mut NodeDisk,
@@ -131,7 +132,8 @@ impl Repair {
         unreachable!("the process has restarted")
     }
 
-    /// Executes a plan up to the action that verifies, opens or runs the store, and returns it.
+    /// Plans the reaction to `response` and executes its actions. Stops at the first action that
+    /// verifies, opens or runs the store, and returns that action for the caller to perform.
     fn execute(&self, response: Response) -> Result<Option<Action>, Error> {
         let (mut current, store) = (lock(&self.record), self.data_dir.join("store"));
         let facts = Facts { record: current.clone(), ..read_facts(&self.data_dir) };
@@ -178,7 +180,7 @@ impl Repair {
     /// While the member runs on a placeholder, verifies its store periodically, and restarts on
     /// that store if it is intact. The read errors may have been transient.
     fn retry_store(&self) {
-        // Checksums cannot detect a state that has diverged from the other members'.
+        // Do not retry a state that has diverged from the other members': it would pass checksums.
         if self.record().stage == Stage::Diverged {
             return;
         }
@@ -257,7 +259,8 @@ impl Repair {
     fn restart(&self) -> ! {
         log::warn!("{}: starting again, to repair the store", self.name);
         let mut arguments = env::args_os();
-        // `/proc/self/exe` would rename the process, but survives an upgrade of the binary.
+        // Prefer the binary's path, because running `/proc/self/exe` would rename the process. That
+        // link is the fallback, since it still works after an upgrade has removed the binary.
         let path = env::current_exe().ok().filter(|path| path.exists());
         let mut program = Command::new(path.unwrap_or_else(|| "/proc/self/exe".into()));
         crate::output::flush();
@@ -265,7 +268,7 @@ impl Repair {
     }
 }
 
-/// Fails if the file system has no locks. A store that cannot be opened there is not corrupt.
+/// Fails if the file system has no locks, so that this is not mistaken for a corrupt store.
 fn check_locks(directory: &Path) -> Result<(), OpenError> {
     match File::open(directory).map(|file| file.try_lock()) {
         Ok(Err(TryLockError::Error(error))) => Err(OpenError::Unusable {

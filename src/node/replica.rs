@@ -36,7 +36,7 @@ use crate::raft::{
 use crate::rpc::{OtherReplicas, ReplicaLinks, ServeReplica, raised};
 use crate::store::{ReplicaIdentity, claim};
 
-/// How often peer connections are kept alive. It is shorter than their idle timeout.
+/// How often idle peer connections are used to keep them open. It is below their idle timeout.
 const KEEP_INTERVAL: Duration = Duration::from_secs(5);
 /// The shorter keep-alive interval for peers with DNS names, so that a follower learns a peer's new
 /// address while DNS still works.
@@ -46,11 +46,11 @@ const KEEP_NAMED_INTERVAL: Duration = Duration::from_secs(1);
 pub struct RunningReplica {
     /// The handle to the Raft replica's state and operations.
     pub replica: Replica,
-    /// The state that serves clients and operators.
+    /// The state from which the listeners serve clients and operators.
     pub clients: ClientState,
     /// The recipient of other replicas' calls.
     pub address: (ReplicaId, Recipient<ServeReplica>),
-    /// With self-repair: its handle, and the cluster that the store belonged to at startup.
+    /// The repair handle and the store's cluster at startup, or `None` without self-repair.
     pub repair: Option<(Repair, Option<ClusterId>)>,
 }
 
@@ -175,8 +175,8 @@ pub async fn start_replica(
     Ok(RunningReplica { replica, clients, address: (id, address.recipient()), repair })
 }
 
-/// Keeps connections to all members open wherever a new one might fail: a certificate may expire,
-/// and a name may stop resolving before a follower first needs another follower.
+/// Keeps connections to all members open if they use TLS or DNS names. A later connect might fail:
+/// a certificate may expire, or a name may stop resolving before one follower needs another.
 async fn keep_connections(replica: Replica, has_tls: bool) {
     let is_name = |url: HttpUrl| url.host().trim_matches(['[', ']']).parse::<IpAddr>().is_err();
     let has_names = || {
@@ -203,8 +203,8 @@ fn open_store(
     claim(&opened, disk.directory(), identity.into()).map_err(unopened)?;
     let store = Store::open(opened, Nonce(rand::random()), None);
     let store = store.map_err(|error| StartError::ReplicaData { id, error })?;
-    // Unlike the budget for messages in transit, the budget for catching up does not shrink as the
-    // stored data grows. So it is capped at a quarter of the available memory.
+    // Cap the memory budget for catching up at a quarter of the available memory. Unlike the budget
+    // for messages in transit, it does not shrink as the stored data grows.
     let limit_bytes = context().accountant.account().memory.available_bytes().unwrap_or(u64::MAX);
     store.state().set_memory_budget(context().memory().total_bytes.min(limit_bytes / 4));
     let is_member = store.cluster().is_some();

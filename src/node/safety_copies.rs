@@ -18,7 +18,6 @@ use crate::caspaxos::AcceptorId;
 use crate::caspaxos::safety_copy::Cause;
 use crate::store::{EmbeddedStore, RedisStore, SaveCopy, sync_directory};
 
-/// The directory's name within the data directory.
 const DIRECTORY: &str = "safety-copies";
 /// The prefix of a copy's name until the copy is complete.
 const INCOMPLETE: &str = ".incomplete-";
@@ -67,7 +66,7 @@ impl SafetyCopies {
         SafetyCopies { acceptor, directory: data_dir.join(DIRECTORY), failure: None }
     }
 
-    /// `fill` writes the copy into a directory. `way_back` tells the operator how to roll back.
+    /// Saves a copy, which `fill` writes into a directory. `way_back` is logged as rollback advice.
     fn save_with(
         &mut self,
         cause: Cause,

@@ -52,7 +52,7 @@ pub fn tls_files(deployment: &Deployment) -> Option<Files> {
 #[derive(Clone)]
 pub struct Security {
     node: String,
-    /// The known nodes, this one included.
+    /// The names of the known nodes, including this one.
     nodes: Vec<String>,
     /// The node's certificates, if its listeners use TLS.
     pub tls: Option<Tls>,
@@ -132,7 +132,6 @@ pub async fn reload_when_replaced(node: String, front: EtcdFront) {
     }
 }
 
-/// When to warn next of a certificate that expires at `end`.
 fn next_warning(end: SystemTime) -> SystemTime {
     let (now, expired) = (SystemTime::now(), end + Duration::from_secs(1));
     let regular = (now + WARNING_INTERVAL).max(end - WARNING_TIME);
@@ -183,8 +182,8 @@ impl Security {
         Ok(security)
     }
 
-    /// A replica that started alone may have a server-only certificate. Rejects that certificate if
-    /// the replica has gained members since, and blocks adding members until it is replaced.
+    /// Guards a replica that started as the only member, and so may have a server-only certificate.
+    /// With such a certificate, this fails if the replica has gained members, and blocks new ones.
     pub async fn guard_members(
         &self,
         deployment: &Deployment,
@@ -208,7 +207,7 @@ impl Security {
         self.users.as_ref().map(|(_, users)| users.clone())
     }
 
-    /// Reloads the certificates and users whenever the process receives this signal.
+    /// Reloads the certificates and users on every SIGHUP.
     pub async fn reload_at(self, mut hangup: Signal) {
         while hangup.recv().await.is_some() {
             self.reload().await;
@@ -237,7 +236,7 @@ impl Security {
         }
     }
 
-    /// Accepts certificates without extendedKeyUsage for these nodes too.
+    /// Adds known node names. Their certificates are accepted even without extendedKeyUsage.
     pub fn add_nodes(&mut self, names: impl IntoIterator<Item = String>) {
         self.nodes.extend(names);
         self.share_names();

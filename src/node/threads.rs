@@ -1,4 +1,4 @@
-//! The threads that serve client connections alongside the consensus loop.
+//! The threads that serve client connections, next to the main thread's consensus loop.
 //!
 //! Each runs an event loop of its own. A connection stays on the thread that it was placed on, so
 //! its state needs no locks.
@@ -100,8 +100,8 @@ impl Pool {
         self.balancer.clone()
     }
 
-    /// Runs `serve` as a task on each loop, and returns the queues that lead there, indexed by
-    /// [`Placement::thread`].
+    /// Runs `serve` as a task on each event loop, with its own queue. Returns the queues' senders,
+    /// indexed by [`Placement::thread`].
     pub fn spawn_on_each<T: Send + 'static, F: Future<Output = ()> + 'static>(
         &self,
         capacity: usize,
@@ -112,7 +112,7 @@ impl Pool {
             let (serve, (sender, queue)) = (serve.clone(), mpsc::channel(capacity));
             let job = move || drop(spawn_background(serve(queue)));
             match self.threads.get::<usize>(index) {
-                // A thread ends early only by a panic, which ends the process.
+                // Ignore a failed send: only a panic, which exits, ends a thread early.
                 Some(thread) => drop(thread.send(Box::new(job))),
                 None => job(),
             }

@@ -21,10 +21,9 @@ use super::dispatch::{Entrance, Server};
 use super::sockets::Socket;
 use crate::node::threads::{Placement, Pool};
 
-/// The pause after a failed accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// At the socket limit, a new socket waits for evicted connections to close, but only until this
-/// long after the last socket was admitted. Later sockets over the limit are closed immediately.
+/// At the socket limit, a new socket waits for evicted connections to close. Once no socket has
+/// been admitted for this long, new sockets over the limit are closed immediately.
 const DISPLACE_TIME: Duration = Duration::from_secs(1);
 const DISPLACE_POLL: Duration = Duration::from_millis(10);
 /// How many sockets may wait for a thread. The rest of a burst waits in the system's backlog,
@@ -44,13 +43,13 @@ pub struct AcceptLoop {
 }
 
 impl AcceptLoop {
-    /// Refuses new connections, and waits until none is in use. A client whose request meets a
-    /// closing socket gets a reset, and cannot know whether the request took effect.
+    /// Rejects new connections, and waits until the open ones are idle. A client whose socket
+    /// closes during a request gets a reset, and cannot know whether the request took effect.
     pub async fn close(&self) {
         self.closing.cancel();
         self.closed.cancelled().await;
         loop {
-            // The first pause lets watches send their last response.
+            // Sleep before the first check too, so that watches can send their last response.
             sleep(CLOSE_POLL).await;
             if self.cap.is_idle_for(IDLE_TIME) {
                 return;
@@ -115,12 +114,12 @@ pub fn start(
             let accepted = Accepted { socket, peer, displaced, counted: (counted, placement) };
             queue.send(accepted).await.map_err(|_| io::Error::other("its thread has ended"))
         };
-        // Closing a listener resets the connections in its backlog.
+        // When stopping, first accept the backlog: closing the listener would reset those sockets.
         while !stop.is_cancelled() || listener.has_backlog() {
             match accept().await {
                 // Lets the loop's other tasks run between two accepts.
                 Ok(()) => yield_now().await,
-                // If the process is out of file descriptors, other connections must close first.
+                // Pause: if the process is out of file descriptors, others must close first.
                 Err(error) => {
                     log::debug!("{}: a connection was not accepted: {error}", entrance.name);
                     sleep(ACCEPT_PAUSE).await;
@@ -128,7 +127,7 @@ pub fn start(
             }
         }
         drop((listener, is_open));
-        // Keeps the queues open: a thread drops its connections when its queue closes.
+        // Never return: dropping `queues` would make each thread drop its connections.
         std::future::pending().await
     });
     AcceptLoop { task, closing, closed, cap }
@@ -180,7 +179,8 @@ impl Handshakes {
         Handshakes { in_progress: VecDeque::new(), most: (connections / 8 * 7).max(256) }
     }
 
-    /// Counts a handshake until the returned receiver is dropped. It resolves on eviction.
+    /// Counts a handshake until the returned receiver is dropped. The receiver resolves if the
+    /// handshake is evicted.
     fn begin(&mut self, address: IpAddr) -> oneshot::Receiver<()> {
         if self.in_progress.len() >= self.most {
             self.in_progress.retain(|(_, handshake)| !handshake.is_closed());

@@ -40,8 +40,8 @@ impl Descriptors {
         self.cap_with(0, None)
     }
 
-    /// Returns a connection limit with extra slots for connections that watch keys. They get the
-    /// descriptors left after all caps, and after one more cap's worth for rejected connections.
+    /// Returns a connection limit with extra slots for connections that watch keys. The slots are
+    /// the descriptors left after `CAPS` caps and one more cap's worth for rejected connections.
     /// Other connections may borrow unused slots if memory allows. Fault injection (`has_chaos`)
     /// halves the slots, because it holds a second descriptor per connection.
     pub fn cap_with_watchers(self, has_chaos: bool, metrics: Option<&Metrics>) -> Cap {
@@ -91,7 +91,7 @@ impl Cap {
         (self.sockets.fetch_add(1, Relaxed) < limit).then_some(counted)
     }
 
-    /// Whether every open socket is watching, or has been idle for at least this long.
+    /// Whether every open socket is serving a watch, or has been idle for at least `duration`.
     pub fn is_idle_for(&self, duration: Duration) -> bool {
         let idle = self.connections.idle_for(duration) + self.connections.watching_here();
         self.sockets.load(Relaxed) <= idle

@@ -48,9 +48,8 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const PREFACE_PAUSE: Duration = Duration::from_millis(50);
 /// How long a gRPC connection waits for the member to join. Clients give up after 20 s.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(25);
-/// How long a [`Handler`] has to close a session that has ended, after the commands in flight.
+/// How long a [`Handler`] may take to finish its commands once the client's session is ended.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The listener whose connections come from nodes, not from clients.
 const PEER_LISTENER: &str = "peer";
 
 /// A listener's TLS settings, limits and rules, for use on any thread. Clones share the limits.
@@ -63,8 +62,8 @@ pub struct Entrance {
     /// Fault injection, which may close the listener's connections.
     pub chaos: Chaos,
     pub rules: Rules,
-    /// True once the member has caught up with a leader, or while it is isolated. New gRPC
-    /// connections wait for that, so a client sends its calls to other members or holds them back.
+    /// True once the member has caught up with a leader, or while it hears from none. New gRPC
+    /// connections wait until it is true, so clients use other members or hold their calls back.
     pub has_joined: Option<watch::Receiver<bool>>,
     rejections: Arc<Mutex<RepeatedWarning>>,
 }
@@ -104,7 +103,7 @@ pub struct Client {
 }
 
 impl Entrance {
-    /// An entrance without injected faults or restrictions.
+    /// Creates an `Entrance` with no injected faults and the default `Rules`.
     pub fn new(name: &'static str, tls: Option<(Tls, Callers)>, cap: Cap) -> Entrance {
         let (chaos, rules, has_joined, rejections) = Default::default();
         Entrance { name, tls, cap, chaos, rules, has_joined, rejections }
@@ -211,7 +210,7 @@ impl Entrance {
                 sleep(CLOSE_TIMEOUT).await;
             }
         };
-        // `FuturesUnordered` polls `ended` only after a wake-up. Each poll takes a lock.
+        // Wrap `ended` so that it is polled only when it is woken, because each poll takes a lock.
         let mut ended = FuturesUnordered::from_iter([ended]);
         tokio::select! {
             biased;
@@ -269,7 +268,7 @@ impl Entrance {
             b"HTTP/1.1 408 Request Timeout\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
         const GRPC_ONLY: &[u8] = b"HTTP/1.1 505 HTTP Version Not Supported\r\n\
             connection: close\r\ncontent-length: 0\r\n\r\n";
-        // The cap and injected faults also apply to a client that has sent nothing yet.
+        // Register the connection now, so that the limit and injected faults apply before it sends.
         let (connection, chaos) =
             (self.cap.connections.track(), self.chaos.note_client(tcp(&stream)));
         let max_wait = if matches!(stream, Stream::Right(_)) { TLS_TIMEOUT } else { HEAD_TIMEOUT };
@@ -302,7 +301,7 @@ impl Entrance {
                 drop(stream.write_all(GRPC_ONLY).await.and(stream.shutdown().await));
             }
             Ok(Ok(false)) => {
-                // The HTTP/1 server registers the connection itself.
+                // Unregister the connection, because the HTTP/1 server registers it again.
                 drop((connection, chaos));
                 http1(Portions::new(stream), peer).await;
             }
@@ -359,7 +358,7 @@ async fn shake_hands(mut stream: TcpStream, tls: Arc<ServerConfig>) -> io::Resul
         if is_plain(first) {
             stream.write_all(REFUSAL).await?;
             stream.shutdown().await?;
-            // Closing with unread input would make the kernel discard the response.
+            // Drain the input: closing with unread input makes the kernel discard the response.
             tokio::io::copy(&mut stream.take(1 << 20), &mut tokio::io::sink()).await?;
             let why = "it speaks plain HTTP; use https";
             return Err(io::Error::other(TlsError::General(why.into())));

@@ -86,8 +86,8 @@ fn cluster_call(body: &Bytes) -> Option<ClusterCall> {
 }
 
 /// Listens until the result is dropped, while the member has no cluster and no replica yet. Peers
-/// get the JSON in `standing`, and probes learn that the member is alive but not ready. The calls of
-/// running members are rejected, and reported to `calls`.
+/// get `standing`, the member's bootstrap status as JSON. Probes learn that it is alive but not
+/// ready. The Raft calls of running members are rejected, and reported to `calls`.
 pub fn listen_for_bootstrap(
     front: &EtcdFront,
     standing: watch::Receiver<String>,
@@ -102,7 +102,7 @@ pub fn listen_for_bootstrap(
                 let batch = batch
                     .filter(|_| serves == Serves::Peers && request.path().starts_with(BATCH_PATH));
                 if let Some(call) = batch.as_ref().and_then(cluster_call) {
-                    // A member keeps calling, so a full queue loses nothing.
+                    // Drop the report if the queue is full: the member will call again.
                     let _ = calls.try_send(call);
                 }
                 let is_serializable = request.query_string().contains("serializable=true");
@@ -145,7 +145,8 @@ fn watch_joining(replica: Replica, state: ClientState) -> watch::Receiver<bool> 
             never = watch_isolation(&replica, &sender) => match never {},
         }
         sender.send_replace(true);
-        // Launchers wait for etcd's log line, then may look for the client URLs in the member list.
+        // Log etcd's ready line only once this member's client URLs are in the member list, because
+        // launchers wait for that line and then look them up.
         while !replica.is_published() || state.lacks_users() {
             sleep(JOIN_PAUSE).await;
         }
@@ -202,7 +203,7 @@ fn site(
                 http::peer_routes(config);
                 http::inquiries::add_room(config);
             }));
-            // Any certificate of the peers' CA may speak for any member.
+            // Do not identify callers: any certificate from the peers' CA may act as any member.
             Site { guard, names_callers: false, ..Site::new(address, is_tls, routes) }
         }
         Serves::Metrics => Site { guard, ..with(METRICS_ROUTES) },
@@ -230,7 +231,7 @@ pub fn try_endpoints(endpoints: &[Endpoint]) -> Result<(), StartError> {
 fn bind_endpoint(endpoint: &Endpoint) -> Result<Socket, StartError> {
     let Endpoint { serves, address, .. } = *endpoint;
     if let Some(path) = &endpoint.path {
-        // Reported as `Security`: `Listen` needs an IP address, and no variant can be added.
+        // Use the `Security` error: `Listen` needs an IP address, and no variant can be added.
         let why = |error| format!("cannot listen at {}: {error}", path.display());
         return Socket::bind_unix(path).map_err(|error| StartError::Security(why(error)));
     }

@@ -39,7 +39,6 @@ use crate::serving::connection::persistence::Persistence;
 use crate::serving::connection::presence;
 use crate::serving::metrics::Recorder;
 
-/// How long a connection may take to shut down.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long an idle connection is kept open.
 const KEEP_ALIVE: Duration = Duration::from_secs(75);
@@ -78,7 +77,6 @@ pub struct Site {
     pub names_callers: bool,
 }
 
-/// Marks a connection with TLS.
 struct WithTls;
 
 impl Site {
@@ -138,7 +136,8 @@ impl Checks {
     fn check(&self, request: &ServiceRequest, is_v3: bool) -> Result<(), ApiError> {
         Connections::check(request.request())?;
         let is_tls = request.conn_data::<WithTls>().is_some();
-        // A browser checks the name against the certificate, which rules out DNS rebinding.
+        // The dashboard may accept any DNS name under TLS: a browser checks the name against the
+        // certificate, which rules out DNS rebinding.
         let any_name =
             self.site.is_dashboard && allows_dns_name(request.head(), is_tls && accepts_writes());
         self.site.guard.check_as(request.head(), any_name)?;
@@ -191,7 +190,7 @@ impl Checks {
             let mut response = tokio::select! {
                 biased;
                 response = response => response,
-                // Dropping the handler keeps the protocol from trying the write again.
+                // If the client leaves during a write, drop the handler, so that it is not retried.
                 () = presence::until(|| activity.is_withdrawn()), if write.is_some() => {
                     let path = write.as_ref().map_or("", Uri::path);
                     let response = http::refuse(path, Refusal::Unknown(ABANDONED.into()).into());

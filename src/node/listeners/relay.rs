@@ -46,7 +46,7 @@ pub struct Relay {
     pub http1: Http1,
     pub cap: Cap,
     pub peer: IpAddr,
-    /// The host to use if the connection has overwritten the request's `:authority`.
+    /// The fallback host, for a request whose original `:authority` was overwritten.
     pub host: String,
     pub certificates: Vec<CertificateDer<'static>>,
 }
@@ -72,8 +72,8 @@ impl Relay {
             drop(counted);
         });
         let ((head, mut body), (reader, writer)) = (request.into_parts(), near.split());
-        // A streamed response, such as a watch, uses three sockets. Counting them as watchers keeps
-        // them from crowding out other clients.
+        // A streamed response, such as a watch, holds three sockets: the client's and the pair.
+        // Count them against the separate limit for watchers, so that they crowd out no one.
         let join_watchers = || {
             let near = self.cap.connections.track();
             near.set_busy(true);
@@ -196,7 +196,7 @@ async fn send_response(
     }
 }
 
-/// Sends as fast as the client reads.
+/// Sends `chunk` in parts, as the client's flow-control window allows.
 async fn send(stream: &mut SendStream<Bytes>, mut chunk: Bytes) -> io::Result<()> {
     while !chunk.is_empty() {
         stream.reserve_capacity(chunk.len());

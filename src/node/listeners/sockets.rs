@@ -46,7 +46,7 @@ impl Socket {
         poll(&mut [listener], Some(&Timespec::default())) == Ok(1)
     }
 
-    /// Its URL, with the port that the system chose.
+    /// Returns the socket's URL, with the actual port if the system chose it.
     pub fn url(&self, is_tls: bool) -> String {
         let secure = if is_tls { "s" } else { "" };
         match self {
