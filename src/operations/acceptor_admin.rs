@@ -120,11 +120,9 @@ impl AcceptorAdmin {
     /// The timeout of a reconfiguration step.
     const STEP_TIMEOUT: Duration = Duration::from_secs(5);
     const WIPE_TIMEOUT: Duration = Duration::from_secs(60);
-    /// The timeout for rescanning one key.
     const KEY_TIMEOUT: Duration = Duration::from_secs(5);
     /// The number of keys that are rescanned concurrently.
     const KEYS_AT_ONCE: usize = 32;
-    /// The size of the pages that acceptors are asked for, in bytes.
     const PAGE_BYTES: u32 = 64 << 10;
 
     /// Creates a handle on a node's proposer shards, of which there must be at least one. `view`
@@ -137,7 +135,7 @@ impl AcceptorAdmin {
         service: Service,
         deployed: Vec<AcceptorAddress>,
     ) -> Self {
-        // Rescans must read under the configuration that `view` shows.
+        // Use only the first shard, so that rescans read under the configuration that `view` shows.
         let service = service.through(shards[0].clone().recipient());
         AcceptorAdmin {
             proposer,
@@ -266,7 +264,7 @@ impl AcceptorAdmin {
                 let request = Request::Register(key.clone(), request);
                 self.ask(id.clone(), None, request, Self::TIMEOUT)
             };
-            // A prepare with the lowest ballot always fails, and the reply has the current promise.
+            // Probe the promise: a prepare with the lowest ballot fails, and its reply reports it.
             let prepare = RegisterRequest::Prepare { ballot: Ballot::ZERO };
             let copy = match futures::join!(ask(RegisterRequest::Read), ask(prepare)) {
                 (
@@ -291,7 +289,7 @@ impl AcceptorAdmin {
     ) -> Result<(), WipeError> {
         let wipe = Request::Membership(MembershipRequest::Wipe);
         let reply = self.ask(id.clone(), address, wipe, Self::WIPE_TIMEOUT).await;
-        // The proposer never sends a wipe to a configured acceptor, so that needs its own error.
+        // The proposer does not send a wipe to a configured acceptor. Report that as `Member`.
         let is_member = self.configuration().acceptors().any(|member| *member == id);
         match reply {
             Some(Reply::Wiped) => Ok(()),
@@ -320,8 +318,8 @@ impl AcceptorAdmin {
         }
     }
 
-    /// Reads up to `most` keys that follow `after`, so that accept quorums of the active
-    /// configuration hold their values.
+    /// Reads up to `most` keys that follow `after`. Each read leaves the key's value on an accept
+    /// quorum of the active configuration.
     ///
     /// The keys are the union of a prepare quorum's listings, because that quorum intersects every
     /// accept quorum that has ever chosen a value (CASPaxos §2.3).
@@ -349,10 +347,10 @@ impl AcceptorAdmin {
         loop {
             let configuration = self.configuration();
             let (mut keys, end) = self.next_keys(&configuration, after.clone()).await?;
-            // No client may see the cluster's own keys.
+            // Hide the reserved keys, which hold the cluster's own state.
             keys.retain(|key| !key.is_reserved());
             let records = self.read_all(keys).await?;
-            // After a reconfiguration, the acceptors that responded may no longer be a quorum.
+            // Retry after a reconfiguration: the acceptors that responded may not be a quorum.
             if self.configuration().epoch == configuration.epoch {
                 return Ok((records, end));
             }
@@ -379,7 +377,7 @@ impl AcceptorAdmin {
         futures::stream::iter(reads).buffered(Self::KEYS_AT_ONCE).try_collect().await
     }
 
-    /// A page of the union of a prepare quorum's keys, and where it ends.
+    /// Returns one page of the keys that a prepare quorum lists, and the key to continue after.
     async fn next_keys(
         &self,
         configuration: &Configuration,
@@ -452,7 +450,7 @@ impl AcceptorAdmin {
         loop {
             tries.next()?;
             match self.ask_once(to.clone(), address.clone(), request.clone(), timeout).await {
-                // The side with the older epoch or age gets the newer one, so a retry may work.
+                // Retry: the exchange has updated whichever side had the older epoch or age.
                 Some(Reply::Fenced(_) | Reply::Behind) if !tries.is_empty() => {}
                 reply => return reply,
             }

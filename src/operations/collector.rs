@@ -72,7 +72,7 @@ impl CollectorView {
     }
 }
 
-/// The collector of a node.
+/// The background task that paces the removal of tombstones on one node.
 pub struct Collector {
     acceptors: AcceptorAdmin,
     settings: CollectionSettings,
@@ -86,13 +86,13 @@ struct Progress {
     dead: RefCell<Vec<(AcceptorId, u64)>>,
     /// Wakes the loop that removes tombstones after a new watermark has been raised.
     raised: Notify,
-    /// The proposer considers the tombstones up to this floor safe to remove.
+    /// Tombstones whose ballot and index do not exceed these bounds are safe to remove.
     due: Cell<Option<TombstoneFloor>>,
     /// An upper bound on the ballots and indices of all tombstones listed so far.
     highest: Cell<TombstoneFloor>,
     /// The number of tombstones of reserved keys, which are never removed.
     reserved: Cell<u64>,
-    /// The tombstones from before this time are gone; `None` without a backlog.
+    /// Tombstones created before this time have been removed. `None` while there is no backlog.
     clean_until: Cell<Option<Instant>>,
     /// Whether the latest sweep was abandoned. This node then pauses, so that another can try.
     has_failed: Cell<bool>,
@@ -103,7 +103,7 @@ struct Progress {
 struct Turn {
     /// The highest collection number (`Age`) that was seen or requested; `None` before any poll.
     age: Option<Age>,
-    /// No watermark is raised before this.
+    /// The earliest time at which this node raises its next watermark.
     next_at: Option<Instant>,
     rival_seen_at: Option<Instant>,
     failed_at: Option<Instant>,
@@ -155,7 +155,7 @@ impl Collector {
         let statuses = self.look(progress).await.inspect_err(|_| drop(progress.dead.take()))?;
         let fences = statuses.iter().map(|(_, status)| &status.fence);
         let Some(newest) = fences.max_by_key(|fence| fence.age) else { return Ok(()) };
-        // A watermark with a higher number than this node has seen or requested is a rival's.
+        // An age above any that this node has seen or requested is another collector's watermark.
         if turn.age.is_some_and(|age| age < newest.age)
             && newest.collected.watermark_since().is_some()
         {
@@ -164,7 +164,8 @@ impl Collector {
         }
         turn.age = turn.age.max(Some(newest.age));
         let is_within = |at: Option<Instant>, time| at.is_some_and(|at| at.elapsed() < time);
-        // A backlog that has just appeared may be only the promises of writes in flight.
+        // Wait until the backlog is a period old: a new one may be only the registers of writes in
+        // flight, which have a promise but no value yet.
         let is_old = progress.clean_until.get().is_some_and(|it| it.elapsed() >= self.period());
         let standby = (self.period() + self.interval()) * 2;
         if progress.has_failed.take() {
@@ -252,8 +253,8 @@ impl Collector {
         }
     }
 
-    /// Lists one acceptor's tombstones, and removes the due ones in concurrent batches. After half
-    /// a period it stops pausing and allows more batches. Returns whether it reached the end.
+    /// Lists `holder`'s tombstones, and removes the due ones in concurrent batches. After half a
+    /// `period`, it stops pausing and allows more batches. Returns whether it listed them all.
     async fn sweep(
         &self,
         holder: &AcceptorId,

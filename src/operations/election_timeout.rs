@@ -9,7 +9,7 @@ const MIN_ROUND_TRIPS: u32 = 4;
 const SUGGESTED_ROUND_TRIPS: u32 = 10;
 const STEP_MS: u64 = 500;
 
-/// A round value to use instead of `timeout`, if that is too short.
+/// Suggests a longer election timeout, in steps of 500 ms, if `timeout` is too short.
 pub fn suggest(timeout: Duration, round_trip: Duration) -> Option<Duration> {
     let milliseconds = (SUGGESTED_ROUND_TRIPS * round_trip).as_millis() as u64;
     let steps = ((milliseconds + STEP_MS / 2) / STEP_MS).max(1);

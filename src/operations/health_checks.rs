@@ -63,7 +63,7 @@ pub(crate) async fn compare(v3: Option<V3>) -> Result<Option<u64>, String> {
     started.map_err(|it| it.to_string())?.map(Some).map_err(|it| it.to_string())
 }
 
-/// Scrubs the store at a limited rate. Calls `report` at the start and the end, under the lock.
+/// Scrubs the store at a limited rate. Calls `report`, with `state` locked, at the start and end.
 fn scrub(disk: &Disk, state: &Mutex<Scrub>, report: impl Fn(&Scrub)) {
     report(&lock(state));
     let began = Instant::now();
@@ -87,8 +87,8 @@ fn scrub(disk: &Disk, state: &Mutex<Scrub>, report: impl Fn(&Scrub)) {
     report(&scrub);
 }
 
-/// Scrubs the store once per interval and, with `compares`, then compares the members' states. The
-/// time within the interval depends on the node's name, not on when it started.
+/// Scrubs the store once per `interval` and, with `compares`, then compares the members' states.
+/// The offset within the interval is a hash of the node's name, so a restart does not move it.
 pub(crate) async fn repeat(
     node: String,
     interval: Duration,
@@ -120,7 +120,7 @@ pub(crate) async fn repair_after_scrubs(take_turn: impl AsyncFn() -> bool) {
     let (mut is_found, mut warning) = (false, RepeatedWarning::default());
     loop {
         sleep(POLL).await;
-        // Wait one more poll, so that the others learn of scrubs that were started together.
+        // Act one poll after the finding, so that members scrubbing together learn of each other.
         let was_found = std::mem::replace(&mut is_found, latest().has_found_damage);
         if was_found && is_found {
             if take_turn().await {

@@ -47,11 +47,11 @@ pub(crate) struct ProposerKeyspace {
 }
 
 impl ProposerKeyspace {
-    /// Makes the first shard expire keys and serve watches.
+    /// Creates the keyspace, and tells the first shard to expire keys and serve watches.
     pub fn start(acceptors: AcceptorAdmin, own_acceptor: Option<AcceptorId>) -> Self {
         let (shards, published) = (acceptors.shards().proposers, Arc::<Published>::default());
         let mut settings = ObserverSettings::default();
-        // The proposer's clock already allows for drift.
+        // Add no drift margin here, because the proposer's clock already allows for drift.
         settings.drift_ppm = 0;
         settings.is_notified = own_acceptor.is_some() && shards.len() == 1;
         shards[0].do_send(StartObserving { settings, own_acceptor, published: published.clone() });
@@ -69,7 +69,7 @@ impl ProposerKeyspace {
         Shards { handoffs: &self.handoffs, published, ..self.acceptors.shards() }
     }
 
-    /// Deletes the keys below a name one by one, then the key of that name.
+    /// Deletes the keys below `write.name` one by one, and then that key itself.
     async fn delete_tree(
         self,
         write: Write,
@@ -140,7 +140,7 @@ impl ProposerKeyspace {
             });
             let mut deletes = deletes.buffer_unordered(CONCURRENT_DELETES);
             while let Some(result) = deletes.next().await {
-                // After a failure, any delete that was sent may still succeed, so report index 0.
+                // On a failure, set index 0 if any delete was sent, since it may still succeed.
                 let (answer, _) =
                     result.inspect_err(|_| *highest_index = has_sent.get().then_some(0))?;
                 if answer.outcome.verdict == Verdict::Done {

@@ -102,7 +102,7 @@ impl LocalView for Replica {
                 let silent_ms = milliseconds(silence);
                 (id.to_string(), Contact { silent_ms, round_trip_ms: milliseconds(round_trip) })
             });
-        // If the timeout is far too short, probes time out and only the links know the round trip.
+        // Also use the links' measurements: probes fail if the election timeout is far too short.
         let others = self.0.other_voters().into_iter();
         let farthest = others
             .map(|(url, probed)| probed.max(context().distances.to(&client::peer_url(&url))))

@@ -19,9 +19,9 @@ const READ_INTERVAL: Duration = Duration::from_secs(1);
 const READ_TIMEOUT: Duration = Duration::from_secs(3600);
 /// A read is abandoned after this long without a leader. On a busy link, heartbeats may be late.
 const MAX_SILENCE: Duration = Duration::from_secs(10);
-/// How often the time up to which the learner has all writes is saved, while writes arrive.
+/// How often the learner saves the time up to which it has all writes, while writes arrive.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
-/// How often the learner's time is saved while the cluster has no writes.
+/// How often the learner saves that time while the cluster has no writes.
 const IDLE_SAVE_INTERVAL: Duration = Duration::from_secs(600);
 
 /// How far a learner lags: it has every write that was acknowledged more than this long ago. It is
@@ -60,7 +60,7 @@ pub async fn track_learner(replica: Replica, id: u64, disk: Disk) {
             if time != saved && is_due && !disk.is_full() {
                 let (disk, index) = (disk.clone(), applied());
                 let write = move || CompleteUntil::write(&disk, time.map(CompleteUntil));
-                // After a failure, the store still has an earlier time, which is true as well.
+                // Ignore a failure: the store keeps an earlier time, which is still a valid bound.
                 if let Ok(Ok(())) = spawn_blocking(write).await {
                     (saved, saved_index) = (time, index);
                 }

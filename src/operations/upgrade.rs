@@ -12,7 +12,7 @@ use crate::kv::{Command, Key, Refusal};
 use crate::raft::{self, ChangeError};
 use crate::rpc::{Batch, BatchCalls, PeerClient};
 
-/// A node's handle on the cluster's feature level, index floor and restore mark.
+/// A handle for reading and raising the cluster's feature level and index floor.
 pub(crate) struct Upgrader<'a> {
     pub cluster: &'a str,
     pub node: &'a str,
@@ -21,7 +21,7 @@ pub(crate) struct Upgrader<'a> {
     pub acceptors: Option<&'a AcceptorAdmin>,
 }
 
-/// A member that runs gryadka. Redis acceptors are excluded: they run their proposers' scripts.
+/// A member whose release must be checked. Redis acceptors have none: proposers supply their code.
 struct Peer {
     name: String,
     url: String,
@@ -43,13 +43,13 @@ impl Upgrader<'_> {
         self.index().await.map(|_| self.known_level())
     }
 
-    /// The index above which a new key would start, confirmed by a quorum.
+    /// Returns the index that a new key's index would exceed, confirmed by a quorum.
     pub async fn index(&self) -> Result<u64, Refusal> {
         let absent = Key::try_from("\0absent").expect("a constant");
         let Some(acceptors) = self.acceptors else {
             let index = self.service.submit(absent.clone(), Command::Get).await?.index;
             let Some(level) = self.service.level_due() else { return Ok(index) };
-            // A new cluster can serve reads before its first leader has committed its level.
+            // Commit the initial level now: a new cluster serves reads before its leader does so.
             let raised = self.service.raise(Raise::FeatureLevel(level)).await;
             raised.map_err(|error| Refusal::Failed(format!("the cluster is starting: {error}")))?;
             return Ok(self.service.submit(absent, Command::Get).await?.index);
@@ -84,7 +84,7 @@ impl Upgrader<'_> {
         let Some(acceptors) = self.acceptors else { return self.service.raise(raise).await };
         let Some(step) = acceptors.configuration().step_to_raise(raise) else { return Ok(()) };
         match acceptors.reconfigure(step).await {
-            // Any call updates the acceptors that missed the step, which then record the new level.
+            // Make any call to all acceptors, so that those that missed the step record the level.
             Ok(_) => drop(acceptors.copies(&Key::configuration()).await),
             Err(error @ ReconfigurationError::Unknown) => Err(Refusal::Unknown(error.to_string()))?,
             Err(error) => Err(Refusal::Failed(error.to_string()))?,
@@ -120,7 +120,7 @@ impl Upgrader<'_> {
 
     fn peers(&self) -> Vec<Peer> {
         let Some(acceptors) = self.acceptors else {
-            // A sole member is this node, whose certificate may not let it call itself.
+            // Skip a sole member: it is this node, whose certificate may not let it call itself.
             let members = self.service.members().filter(|members| members.len() > 1);
             let members = members.into_iter().flatten();
             let peers = members.map(|member| Peer {

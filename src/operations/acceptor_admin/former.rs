@@ -1,4 +1,4 @@
-//! The hosts of acceptors that have been removed. Their names need not resolve any more.
+//! Finds the hosts of removed acceptors, whose DNS names no longer have to resolve.
 
 use std::collections::BTreeSet;
 

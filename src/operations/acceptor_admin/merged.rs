@@ -1,4 +1,4 @@
-//! Merges one page of each acceptor into the newest version of each key.
+//! Merges the acceptors' pages of one key listing, keeping the newest version of each key.
 
 use crate::caspaxos::{AcceptorId, Annotation, Configuration, Lease, ListEntry, ListPage};
 use crate::kv::Key;

@@ -55,7 +55,7 @@ impl AcceptorAdmin {
         Ok((nodes, end))
     }
 
-    /// The next keys under a prefix that may be live, and where to continue.
+    /// Returns the next page of keys under `prefix` that may exist, and the key to continue after.
     pub(crate) async fn live_keys(
         &self,
         prefix: &str,

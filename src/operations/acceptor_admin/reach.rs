@@ -24,8 +24,8 @@ impl AcceptorAdmin {
         checked.err().map(|why| why.to_string())
     }
 
-    /// Keeps asking the peers whether they can call this node's acceptor, until `Reach::after`
-    /// decides that the question is settled.
+    /// Keeps asking the peers whether they can call this node's acceptor. Stops once
+    /// `Reach::after`, which weighs their objections and the time passed, returns `Reach::Settled`.
     pub(crate) fn await_reach<Peers: Fn(&Configuration) -> Vec<InquiryClient>>(
         &self,
         peers: Peers,

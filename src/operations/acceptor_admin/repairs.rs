@@ -39,9 +39,8 @@ impl AcceptorAdmin {
     /// Repairs acceptors for as long as the node runs.
     pub(crate) async fn repair(self) {
         let (mut repairer, mut warning) = (Repairer::default(), RepeatedWarning::default());
-        // `own` is the epoch that this proposer's latest step produced. `seen` holds the epoch at
-        // the last sign of progress (a new epoch, or fewer missing keys), and the time of that
-        // sign.
+        // `own` is the epoch that this proposer's latest step produced. `seen` holds the epoch and
+        // the time of the last sign of progress: a new epoch, or fewer missing keys.
         let (mut own, mut seen) = (Epoch(0), (Epoch(0), Instant::now()));
         let (mut has_progressed, mut fewest_missing) = (false, u64::MAX);
         loop {
@@ -115,8 +114,8 @@ impl AcceptorAdmin {
         join_all(acceptors.iter().map(ask)).await;
     }
 
-    /// Whether a corrupt acceptor may start its repair now. If the other acceptors can do without
-    /// it, this removes it from the configuration.
+    /// Returns whether the corrupt acceptor `id` may start its repair now. If it is still a member
+    /// and the others can do without it, this first removes it from the configuration.
     pub(crate) async fn take_turn(&self, id: &AcceptorId) -> bool {
         let now = self.configuration();
         now.acceptors().all(|member| member != id)
@@ -138,7 +137,7 @@ impl AcceptorAdmin {
     /// What this node knows of a repair, for `/debug`.
     pub(crate) fn describe_repair(&self) -> Option<Repair> {
         let surveyed = self.view.store_problems.repair();
-        // The repair may have begun or ended since the last survey.
+        // Check the configuration too: the repair may have begun or ended since the last poll.
         let now = self.configuration();
         match now.repairing() {
             None => surveyed.filter(|it| it.acceptor == Some(None)),

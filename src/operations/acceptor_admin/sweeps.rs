@@ -17,7 +17,7 @@ impl AcceptorAdmin {
         self.list(id, None, ListRequest { kind, prefix: String::new(), after, limit_bytes }).await
     }
 
-    /// Raises the lowest ballot that the acceptors serve. Returns `None` unless all of them did.
+    /// Raises the watermark, the lowest ballot that acceptors serve. `None` unless all raised it.
     pub(crate) async fn raise_watermark(
         &self,
         floor: TombstoneFloor,
@@ -29,7 +29,7 @@ impl AcceptorAdmin {
         raised.await.ok()
     }
 
-    /// Starts to remove these tombstones, even before the future is polled.
+    /// Starts removing these tombstones immediately, even if the future is not polled.
     pub(crate) fn sweep(
         &self,
         keys: Vec<Key>,
