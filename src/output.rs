@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use prometheus::{IntCounter, IntCounterVec, register_int_counter_vec};
 
 const MAX_WAITING_BYTES: usize = 4 << 20;
-/// The timeout of [`Output::push_and_wait`], and how long callers stop waiting after it expires.
+/// [`Output::push_and_wait`] waits this long. After a timeout, it skips waits for `NO_WAIT_PERIOD`.
 const WRITE_TIMEOUT: Duration = Duration::from_millis(100);
 const NO_WAIT_PERIOD: Duration = Duration::from_secs(30);
 /// How long lines are batched for one write, unless a caller is waiting for them.
@@ -87,8 +87,8 @@ impl Output {
         }
     }
 
-    /// Queues lines and waits until they are written, unless the log has been slow lately. So a
-    /// process that is killed has logged what it did.
+    /// Queues lines and waits until they are written, so that they survive if the process is
+    /// killed. Does not wait if a recent wait has timed out.
     pub fn push_and_wait(&self, lines: &[u8]) {
         self.push(lines);
         if lock(&self.0.state).no_wait_until < Some(Instant::now()) && !self.wait(WRITE_TIMEOUT) {

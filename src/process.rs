@@ -84,7 +84,7 @@ fn parse<Arguments: StructOpt>(
     Ok(Arguments::from_clap(&matches(program, words)?))
 }
 
-/// Not generic, so that clap's parser is compiled here and not again in each binary.
+/// Runs clap's parser. It is not generic, so that it is compiled once and not in each binary.
 #[inline(never)]
 fn matches<'a>(
     program: App<'a, '_>,
@@ -93,8 +93,8 @@ fn matches<'a>(
     program.get_matches_from_safe(words)
 }
 
-/// The text of `--version`. Nodes can work together if they share a wire version, and read stores
-/// of their own format.
+/// The text of `--version`. It names the wire version, which nodes must share to work together, and
+/// the store format that this build reads.
 ///
 /// The commit is known only to builds that set `GRYADKA_COMMIT`, as `bin/package` does. Asking git
 /// in every build would recompile this crate after each commit.
@@ -158,7 +158,7 @@ pub fn redis_order(file: RedisOrder) -> RedisOrder {
 /// Parses a nonzero duration from the command line, such as 10s, 2m or 500ms.
 /// The error says what was wrong and how to write it.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    /// 100 years. Much longer times overflow when added to the clock.
+    /// 100 years. Much longer durations overflow when added to the current time.
     const MAX: Duration = Duration::from_secs(36_525 * 86_400);
     match humantime::parse_duration(text) {
         Ok(duration) if duration > MAX => Err(format!("\"{text}\" is too long; the limit is 100y")),
@@ -240,7 +240,7 @@ pub fn run_as_etcd(
     stop: LocalBoxFuture<'static, &'static str>,
 ) -> Result<(), node::StartError> {
     prepare_for_node();
-    // etcd's default: 5 s for a slow disk, and two elections.
+    // Default to etcd's request timeout: 5 s for a slow disk, plus two election timeouts.
     let election_ms = deployment.actors.raft.as_ref().map_or(0, |it| it.settings.election_ms.max);
     let timeout = Duration::from_secs(5) + 2 * Duration::from_millis(election_ms);
     context().settings.request_timeout.get_or_init(|| timeout);
@@ -249,8 +249,8 @@ pub fn run_as_etcd(
     result
 }
 
-/// Like [`told_to_stop`], but listens before the result is first polled. Until that poll, the
-/// process has nothing to finish, so a signal makes it exit immediately.
+/// Like [`told_to_stop`], but catches signals even before the returned future is first polled.
+/// Until that poll the process has nothing to finish, so a signal makes it exit immediately.
 #[doc(hidden)]
 pub fn stop_signal() -> LocalBoxFuture<'static, &'static str> {
     static IS_AWAITED: AtomicBool = AtomicBool::new(false);

@@ -1,4 +1,4 @@
-//! The destination of the audit log. It leaves disk space for the store, and has only whole lines.
+//! The audit log's destination. It leaves disk space free for the store, and writes whole lines.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -10,7 +10,7 @@ use requests::clients::audit;
 
 use crate::output::RotatedFile;
 
-/// The bounds on the space that is left for the store to grow into.
+/// The bounds on the disk space kept free for the store's growth, normally a tenth of the disk.
 const MIN_GROWTH_BYTES: u64 = 32 << 20;
 const MAX_GROWTH_BYTES: u64 = 1 << 30;
 
@@ -22,13 +22,13 @@ pub enum AuditFile {
 impl AuditFile {
     pub fn open(path: &Path) -> io::Result<AuditFile> {
         let mut file = RotatedFile::open(path)?;
-        // After a power cut, the next line must not continue half of an earlier one.
+        // End a partial last line, as a power cut may leave, so that the next line starts cleanly.
         let mut last = [0];
         if let Some(offset) = file.current().metadata()?.len().checked_sub(1)
             && File::open(path).and_then(|it| it.read_exact_at(&mut last, offset)).is_ok()
             && last != *b"\n"
         {
-            // A full disk must not keep the node from starting.
+            // Ignore a failure: a full disk must not keep the node from starting.
             let _ = file.write_all(b"\n");
         }
         Ok(AuditFile::Named(file))

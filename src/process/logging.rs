@@ -18,8 +18,8 @@ use super::{fail, log_tracing_events};
 use crate::config::EXIT_BAD_CONFIG;
 use crate::output::Output;
 
-/// Quiets the libraries. openraft logs an error when a membership change must be finished by
-/// another leader, which then does so. Its warning that a follower has lost entries stays.
+/// A log filter that quiets the libraries. It hides openraft's harmless error that another leader
+/// must finish a membership change, but keeps the warning that a follower has lost entries.
 pub const LIBRARY_LOG_FILTER: &str = "actix_server=warn,openraft=error,\
     openraft::progress::entry::update=warn,openraft::raft::api::management=off,tracing=warn";
 
@@ -62,7 +62,7 @@ pub fn start_log(format: LogFormat) {
             writeln!(line, "{shown}")
         });
     }
-    // env_logger cannot detect the terminal when it writes to a custom target.
+    // Detect a terminal here, because env_logger cannot when it writes to a custom target.
     if io::stderr().is_terminal()
         && ["RUST_LOG_STYLE", "NO_COLOR"].iter().all(|it| env::var_os(it).is_none())
     {

@@ -1,8 +1,8 @@
 //! A panic exits the process. Otherwise it would stop one actor or thread, and leave half a node.
 //!
-//! If it comes from the code that replicates or stores data, an invariant is broken, and the node
-//! must stay down: restarted, it could spread the corruption. So it exits with the code that the
-//! systemd unit does not restart. Any other panic aborts.
+//! A panic in the code that replicates or stores data means a broken invariant, and a restart could
+//! spread the corruption. So the process then exits with a code after which the systemd unit does
+//! not restart it. Any other panic aborts.
 
 use std::process::{abort, exit};
 use std::thread;
@@ -35,7 +35,7 @@ pub fn end_on_panic() {
         let file = panic.location().map_or("", |location| location.file());
         let is_guarded = GUARDED_SOURCES.iter().any(|source| file.contains(source));
         let end = move || if is_guarded { exit(BROKEN_STATUS) } else { abort() };
-        // The report blocks if standard error is a full pipe.
+        // Start a watchdog that exits anyway, because reporting blocks if stderr is a full pipe.
         let _ = thread::Builder::new().spawn(move || {
             thread::sleep(REPORT_TIMEOUT);
             end()

@@ -12,12 +12,12 @@ use tracing::{Event, Level, Metadata, Subscriber};
 
 /// Installs the subscriber. Set the logger first: `tracing` caches whether an event is enabled.
 pub fn log_tracing_events() {
-    // A program that embeds a node may have its own subscriber.
+    // Ignore a failure: a program that embeds a node may have installed its own subscriber.
     let _ = tracing::subscriber::set_global_default(ToLog);
 }
 
-/// How actix-http reports a client that does not speak HTTP, such as one that begins TLS at a plain
-/// port. Any client can cause this error, and it does not say which one did.
+/// How actix-http reports a client that does not speak HTTP, such as one that sends TLS to a plain
+/// port. It is logged only at debug level: any client can cause it, and it names no client.
 const MALFORMED_REQUEST: &str = "stream error: Request parse error";
 
 struct ToLog;
@@ -86,7 +86,7 @@ struct Line(String);
 impl Visit for Line {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         let space = if self.0.is_empty() { "" } else { " " };
-        // A value that cannot be formatted leaves the line incomplete.
+        // Ignore a formatting error, which only leaves the line incomplete.
         let _ = match field.name() {
             "message" => write!(self.0, "{space}{value:?}"),
             name => write!(self.0, "{space}{name}={value:?}"),
