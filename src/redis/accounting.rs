@@ -55,7 +55,7 @@ impl Subject {
         if let Some(action) = self.action.take().filter(|_| audit::is_on())
             && let Some((database, key)) = self.key()
         {
-            // A script may write and then return an error.
+            // Use the observed change after an error reply too: a script may write and then fail.
             let has_reply = matches!(outcome, Outcome::Done | Outcome::Refused);
             let change = self.observer.as_ref().filter(|_| has_reply).and_then(Observer::get);
             let arrived_ms = context().environment.unix_ms() - took.as_millis() as i64;
@@ -84,7 +84,6 @@ impl Drop for Subject {
     }
 }
 
-/// The accounting of one connection.
 pub(super) struct Accounting(Arc<Session>);
 
 impl Accounting {

@@ -1,4 +1,7 @@
-//! Reads a connection's commands, and decides when the connection ends. Start at `Client::run`.
+//! Reads a connection's commands, and decides when the connection ends. Start at `Client::run`,
+//! which parses each command and passes it to `execute`. Commands on keys join the `Pipeline`,
+//! where consecutive ones on the same key form a *group* that commits as one request. When the
+//! input runs out, `complete_group` starts that commit, and `receive` waits for the next event.
 
 mod backlog;
 mod commands;
@@ -101,9 +104,9 @@ struct Client {
     outages: OutageWatch,
     /// The source of Sentinel announcements, while the client has subscriptions.
     announcements: Option<Receiver<Announcement>>,
-    /// When the connection was accepted or last got a reply. Its next command counts as sent then.
+    /// When the connection was accepted or last got a reply, taken as its next command's send time.
     since: Since,
-    /// When the client must have sent what the node is waiting for.
+    /// When the client must have logged in, or sent the rest of an incomplete request.
     deadline: Option<Instant>,
     /// When the oldest reply that is being held back became ready.
     unsent_since: Option<Instant>,
@@ -114,7 +117,8 @@ struct Client {
     backlog: Backlog,
 }
 
-/// Whether the client has disconnected. Once true, it stays true for the rest of the pipeline.
+/// Whether the client has abandoned its commands: it has closed the socket, and a grace period has
+/// passed after `since`. Records that in `pipeline`, so it stays true.
 fn has_gone(pipeline: &Pipeline<Tag>, socket: &Socket, since: Since) -> bool {
     if socket.has_closed() && since.is_old() {
         pipeline.on_client_gone();
@@ -122,7 +126,6 @@ fn has_gone(pipeline: &Pipeline<Tag>, socket: &Socket, since: Since) -> bool {
     pipeline.has_client_gone()
 }
 
-/// Sleeps until the given time, or forever if there is none.
 async fn sleep_if(until: Option<Instant>) {
     match until {
         Some(until) => sleep_until(until).await,
@@ -203,19 +206,20 @@ impl Client {
         self.unsent_since = None;
         let is_authenticated = self.is_authenticated();
         let (parsed_bytes, is_idle) = (self.parsed_bytes(), !self.pipeline.has_started());
-        // The parser keeps requests small until the login.
+        // Reserve memory for a large request. Before a login, the parser allows only small ones.
         let holds_memory = is_authenticated
             && match self.socket.reserve_input(parsed_bytes).await {
                 Ok(holds_memory) => holds_memory,
                 Err(refusal) => return Ok(self.close_with(explain(&refusal).1).await),
             };
-        // The timeout runs only while the client owes a login or the rest of a request.
+        // The timeout runs only while the client has yet to log in or to complete a request.
         let is_awaited = is_incomplete || holds_memory || !is_authenticated;
         self.deadline =
             is_awaited.then(|| self.deadline.unwrap_or_else(|| Instant::now() + RECEIVE_TIMEOUT));
         let expired = sleep_if(self.deadline);
         if is_authenticated && is_idle {
-            // Pools keep thousands of idle connections, for which only the watchers' cap has room.
+            // Client pools keep thousands of idle connections, more than the ordinary limit allows.
+            // So count this one against the separate, larger limit for watchers, if it has room.
             self.slot.join_watchers_if_free();
             self.slot.set_busy(false);
         }
@@ -225,6 +229,7 @@ impl Client {
                 Some(_) | None => pending().await,
             }
         };
+        // A branch that yields 0 closes the connection, like the end of the stream.
         let read_bytes = tokio::select! {
             biased;
             () = self.slot.dismissed() => 0,
@@ -241,10 +246,12 @@ impl Client {
                 return self.write_replies(Some(ended)).await.map(|()| Next::Continue);
             }
             read = self.socket.read() => read?,
+            // This node has lost its quorum or is stopping, so send an idle client elsewhere.
             () = self.outages.must_leave(), if is_sent && is_idle && !is_incomplete => 0,
+            // The pipeline has asked for another call of `on_waiting` after this delay.
             () = sleep_if(asks_again.map(|after| Instant::now() + after)) => return Ok(Next::Continue),
             announcement = announced => {
-                // A client that has missed announcements catches up by reconnecting.
+                // The client has missed announcements. Close, so that it reconnects to catch up.
                 let Ok(announcement) = announcement else { return Ok(Next::Close) };
                 self.announce(&announcement);
                 return Ok(Next::Continue);
@@ -286,8 +293,8 @@ impl Client {
 
     /// Runs after each appended reply, and sends replies that have been held back for too long.
     async fn note_reply(&mut self) -> io::Result<()> {
-        // Check for a disconnect before resetting `since`. Otherwise the reply to a read or `MULTI`
-        // would restart the grace period of a write that follows it.
+        // Record a disconnect before resetting `since`. Otherwise the reply to a read or `MULTI`
+        // would restart the grace period (see `has_gone`) of a write that follows it.
         self.has_gone();
         self.since = Since::now();
         if !self.socket.input.is_empty() || self.has_parsed_ahead {

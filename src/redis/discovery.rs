@@ -15,7 +15,8 @@ use super::peers::{Address, Announcement, Peers};
 use crate::serving::Stream;
 use crate::tls::Tls;
 
-/// The names in `SENTINEL MASTERS` besides the cluster's. The second is Redis's own default.
+/// The master names that `SENTINEL MASTERS` lists besides the cluster's name. `mymaster` is Redis's
+/// own default.
 const MASTER_NAMES: [&str; 2] = ["gryadka", "mymaster"];
 const MAX_ASKED_NAMES: usize = 32;
 const MAX_NAME_BYTES: usize = 128;
@@ -135,7 +136,7 @@ impl Discovery {
     }
 
     fn remember(&self, name: &[u8]) {
-        // Spaces separate the fields of an announcement.
+        // Skip names that are too long, or whose spaces would split an announcement's fields.
         if name.len() > MAX_NAME_BYTES || !name.iter().all(u8::is_ascii_graphic) {
             return;
         }
@@ -191,7 +192,7 @@ impl Identity {
     }
 
     /// Returns the first of these that the certificate covers: the advertised host, the address
-    /// that the client connected to, and its SNI name. Several nodes may share that name.
+    /// that the client connected to, and the SNI name, which is last because nodes may share it.
     fn choose_host(
         &self,
         local: IpAddr,

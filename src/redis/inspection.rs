@@ -77,7 +77,7 @@ fn line(session: &Arc<Session>) -> String {
         "id={} addr={} name={name} age={age} idle={idle} flags=N cmd={last_command} user=",
         session.id, session.peer
     );
-    // Clients split the line at spaces.
+    // Escape spaces and other special bytes, because clients split the line at spaces.
     for byte in session.account().user.as_deref().unwrap_or(DEFAULT_USER).bytes() {
         match byte.is_ascii_graphic() {
             true => line.push(byte.into()),

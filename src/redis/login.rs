@@ -50,14 +50,14 @@ pub(super) fn is_default(name: Option<&[u8]>) -> bool {
     name.is_none_or(|name| name == DEFAULT_USER)
 }
 
-/// Limits a request to the rights of a user. The error is the reply.
+/// Limits a request to the rights of `user`. On a denial, returns the error reply to send.
 pub(super) fn authorize(request: &mut Request, user: &User) -> Result<(), Reply> {
     let may_read = request.key().is_none_or(|register| may_use(user, register));
     request.authorize(may_read, may_read && user.role >= Role::Write)
 }
 
-/// Checks a user's key prefix as the other APIs do, but `:` is a separator too. A user who may use
-/// the register through v2 may also use it here. A prefix applies in every database.
+/// Whether `user`'s key prefix covers the Redis key stored in `register`. The prefix must end at a
+/// `/` or `:`, and applies in every database. Access to the register through v2 suffices too.
 pub(super) fn may_use(user: &User, register: &Key) -> bool {
     let Some(own) = &user.keys else { return true };
     let is_own = |(_, key): (u8, Vec<u8>)| {

@@ -18,7 +18,7 @@ use util::spawn_background;
 use crate::client::{Bounds, Destination, http_client_to, tls_generation};
 use crate::config::HttpUrl;
 
-/// How often a node is asked while there are subscribers or it has never responded.
+/// How often a peer is polled while this node has subscribers, or until the peer first responds.
 const INTERVAL: Duration = Duration::from_millis(500);
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -58,7 +58,7 @@ struct Version {
 }
 
 impl Peers {
-    /// Starts following these nodes on the caller's event loop.
+    /// Starts polling `nodes` on the caller's event loop.
     pub fn start(nodes: BTreeMap<String, HttpUrl>, service: &Service) -> Arc<Peers> {
         let peers = Arc::new(Peers {
             count: nodes.len(),
@@ -141,7 +141,7 @@ impl Peers {
                 }
             }
             if version.is_none() {
-                // The node's name may have another address by now.
+                // Reconnect, because the node's DNS name may have another address by now.
                 destination.report(Responder::Unknown);
                 client = new_client(&destination);
             }

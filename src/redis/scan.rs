@@ -1,7 +1,7 @@
 //! `SCAN` and `DBSIZE`, from the pages of a directory listing.
 //!
-//! A page continues after a key name, but clients need a numeric cursor. So the node remembers the
-//! names for its latest cursors. At the limit it evicts the oldest, from a dominant client if any.
+//! A page continues after a key name, but clients need a numeric cursor. So the node maps its
+//! latest cursors to names. At the limit it evicts the oldest, preferably of a client with many.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -26,7 +26,7 @@ pub(super) struct Scans {
     cursors: Mutex<Cursors>,
 }
 
-/// The key name after which each cursor continues, and its owner, in order of creation.
+/// Maps each cursor to the key name that it continues after, and to its client. Oldest first.
 #[derive(Default)]
 struct Cursors(BTreeMap<u64, (String, Traits)>);
 

@@ -19,7 +19,6 @@ use crate::config::{RedisOrder, Users};
 use crate::operations::AcceptorAdmin;
 use crate::serving::{ClientState, Metrics};
 
-/// A node's Redis API.
 pub(crate) struct Api {
     pub(super) service: Service,
     pub(super) queues: Arc<RedisQueues>,

@@ -39,7 +39,7 @@ pub(super) struct Socket {
     pub stream: Stream,
     pub input: BytesMut,
     output: BytesMut,
-    /// Whether the stream may hold back bytes, as TLS does.
+    /// Whether the stream needs a flush, because TLS may still buffer bytes that were written.
     needs_flush: bool,
     request_memory: Option<Reservation>,
     /// The memory reserved for the output buffer's peak size, until the buffer is empty again.
@@ -247,7 +247,7 @@ impl Socket {
         Poll::Ready(Ok(()))
     }
 
-    /// Needs no timeout: the kernel closes a connection that accepts nothing for [`SEND_TIMEOUT`].
+    /// Writes `output`. No timeout is needed: the kernel closes the socket after [`SEND_TIMEOUT`].
     fn poll_write(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.output.is_empty() {
             if self.peak_output_bytes > 0 {
@@ -274,8 +274,8 @@ impl Socket {
         Poll::Ready(Ok(()))
     }
 
-    /// Sends the remaining replies and closes. Closing with unread input would reset the
-    /// connection, and the client could lose them.
+    /// Sends the remaining replies, drains the input, and closes. Closing with unread input would
+    /// reset the connection, and the client could lose those replies.
     pub async fn close(mut self) -> io::Result<()> {
         (self.input, self.request_memory) = (BytesMut::new(), None);
         self.flush().await?;

@@ -16,8 +16,8 @@ pub struct Backlog {
 }
 
 impl Backlog {
-    /// Whether a command after the offset `parsed` has waited too long. `waiting` counts the bytes
-    /// that have arrived after that offset.
+    /// Whether the command at input offset `parsed` has waited longer than `MAX_WAIT`. `waiting`
+    /// returns how many bytes have arrived after that offset.
     pub fn is_long(&mut self, parsed: u64, now: Instant, waiting: impl FnOnce() -> u64) -> bool {
         match self.mark {
             Some((since, end)) if parsed < end => now - since > MAX_WAIT,

@@ -27,7 +27,6 @@ const NOT_SERVING: &str =
     "MASTERDOWN this node cannot serve commands; use another one (in reply to 'ping')";
 
 impl Client {
-    /// Runs a command, or queues it.
     pub(super) async fn perform(&mut self, task: Task) -> io::Result<Next> {
         match task {
             Task::Action(Action::Run(request)) => self.enqueue(request).await?,
@@ -108,7 +107,7 @@ impl Client {
     /// when they renew a lock in the background.
     fn log_unmet_need(&self) {
         let Some(error) = self.session.take_unmet_need() else { return };
-        // Keep a key out of the log line: the one recorded last may belong to another command.
+        // Clear the key for the log line: the one recorded last may belong to another command.
         clients::note_key(&[]);
         let client = clients::Described;
         let line =
@@ -123,7 +122,7 @@ impl Client {
             true => "UNKNOWN the command ran, but there is no memory for its reply",
             false => "TRYAGAIN there is no memory for the reply",
         };
-        // Only large replies can fail.
+        // Ignore the result: only a large reply can fail, and this one is small.
         let _ = self.socket.push(Reply::error(error), protocol).await;
     }
 
@@ -187,7 +186,8 @@ impl Client {
         reply
     }
 
-    /// Applies `action` to the user. Returns `None` without a users file. The error is the reply.
+    /// Applies `action` to the logged-in user. Returns `Ok(None)` if the node has no users file,
+    /// and the error reply for the client if that user has been revoked.
     fn with_user<T>(&self, action: impl FnOnce(&User) -> T) -> Result<Option<T>, Reply> {
         let Some(users) = &self.server.users else { return Ok(None) };
         let users = users.borrow();

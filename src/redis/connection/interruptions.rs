@@ -10,12 +10,12 @@ use requests::pauses;
 pub(super) enum Interruption {
     /// An admin or a limit has ended the session.
     Ended,
-    /// The kernel has delivered the input that was sent while the process was paused.
+    /// The process was paused, and the kernel has now delivered the input sent during the pause.
     Settled,
 }
 
-/// These streams stay registered between commands, and are polled only after a wake-up, because
-/// each registration and each poll takes a lock.
+/// The interruptions of one connection. The streams stay registered between commands and are polled
+/// only after a wake-up, because each registration and each poll takes a lock.
 pub(super) type Interruptions = SelectAll<LocalBoxStream<'static, Interruption>>;
 
 pub(super) fn watch(session: Arc<Session>) -> Interruptions {

@@ -104,7 +104,7 @@ impl Client {
 
     async fn run_alone(&mut self, number: u64, request: Request) {
         let may_write = !request.is_read_only();
-        // A disconnect is noted but cancels nothing: other connections may share this commit.
+        // Record a disconnect, but do not cancel: other connections may share this commit.
         let has_gone = || has_gone(&self.pipeline, &self.socket, self.since);
         let watch = self.ticks.until(has_gone).then(|()| pending());
         let result = tokio::select! {
