@@ -14,19 +14,19 @@ use crate::caspaxos::{AcceptorId, Call, Reply, Token};
 use crate::chaos::Chaos;
 use crate::raft::RpcError;
 
-/// A link to an acceptor.
+/// Batches a proposer's calls to one acceptor, and passes the results back as [`Replies`].
 pub type AcceptorLink = Link<AcceptorDestination>;
 
 /// Calls for an acceptor of this node, to be served in order.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct ServeAcceptor {
-    /// The calls.
+    /// The proposer's calls, in the order in which they were made.
     pub calls: Vec<Call>,
     /// Receives the replies once they are durable. If it is dropped instead, the calls may still
     /// have been served.
     pub answer: oneshot::Sender<Vec<Reply>>,
-    /// Their share of the memory for batches, held until they are served.
+    /// The calls' share of the memory budget for batches, held until they are served.
     pub held: Held,
 }
 
@@ -44,12 +44,12 @@ impl ServeAcceptor {
     }
 }
 
-/// What a call belongs to.
+/// Identifies the proposer's operation that made a call, and so should get its reply.
 #[derive(Clone, Debug)]
 pub enum CallId {
-    /// A round of a key.
+    /// A CASPaxos round (prepare or accept) on one key.
     Round(Token),
-    /// A listing.
+    /// A listing of keys, by its number.
     Listing(u64),
     /// A single request, such as for the acceptor's status.
     Inquiry(u64),
@@ -61,32 +61,32 @@ pub enum CallId {
 pub struct Replies {
     /// The acceptor that was called.
     pub from: AcceptorId,
-    /// The replies; `None` where it is known that none will come.
+    /// Each call's ID and its reply, which is `None` if the call has failed.
     pub replies: Vec<(CallId, Option<Reply>)>,
 }
 
-/// The way to an acceptor.
+/// How a proposer's calls reach an acceptor.
 #[derive(Clone)]
 pub enum AcceptorRoute {
-    /// To an actor of this node.
+    /// The acceptor is an actor in this process.
     Local(Recipient<ServeAcceptor>),
-    /// To another node.
+    /// The acceptor is on another node, and is called over HTTP.
     Remote(PeerClient),
-    /// It cannot be reached from here.
+    /// The acceptor cannot be reached, for example because its address is unknown.
     Nowhere,
 }
 
-/// The acceptor behind a link.
+/// The acceptor that an `AcceptorLink` calls, and the proposer that gets the replies.
 pub struct AcceptorDestination {
-    /// The cluster of the proposer.
+    /// The name of the calling proposer's cluster.
     pub cluster: String,
-    /// The node of the proposer.
+    /// The name of the calling proposer's node.
     pub node: String,
-    /// The acceptor.
+    /// The ID of the acceptor to call.
     pub acceptor: AcceptorId,
     /// How the acceptor is reached.
     pub route: AcceptorRoute,
-    /// The proposer.
+    /// The proposer's mailbox for the results.
     pub reply_to: Recipient<Replies>,
 }
 
@@ -108,7 +108,7 @@ impl AcceptorDestination {
 }
 
 impl AcceptorLink {
-    /// Whether a large batch, or a large response, is on the wire and advancing.
+    /// Whether a large batch or response is being transferred and is making progress.
     pub(crate) fn is_transferring(&self) -> bool {
         self.destination().is_transferring()
     }
@@ -173,7 +173,7 @@ impl Destination for AcceptorDestination {
         }
     }
 
-    /// A round goes on with the other acceptors, whatever the reason.
+    /// Reports the results without error details: a round just goes on with the other acceptors.
     fn end(&self, ended: Vec<Ended<CallId, Reply>>) {
         let replies = ended.into_iter().map(|(id, result)| (id, result.ok())).collect();
         self.reply_to.do_send(Replies { from: self.acceptor.clone(), replies });

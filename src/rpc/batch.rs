@@ -30,7 +30,7 @@ use crate::identity::FeatureLevel;
 use crate::raft::{self, ReplicaId};
 use crate::store::encode_behind;
 
-/// The version of the format.
+/// The newest version of the wire format that this release reads and writes.
 pub const WIRE_VERSION: u8 = 15;
 
 /// The wire version of the previous release, which this release also reads.
@@ -75,7 +75,7 @@ const _: () = assert!(BATCH_BYTES + crate::raft::MAX_ENTRY_BYTES < MAX_REQUEST_B
 /// The largest request body for a replica, whose members may have raised the limit on v3 requests.
 pub const MAX_OVERSIZED_BYTES: usize = MAX_REQUEST_BYTES + mvcc::RequestLimits::HIGHEST.bytes;
 
-/// The most integers in a batch. A call's size counts more than four bytes for each of them.
+/// The most integers in a batch. Valid batches fit: each adds over 4 bytes to its call's size.
 const MAX_BATCH_NUMBERS: usize = BATCH_BYTES / 4;
 
 /// The largest reply body; replies that do not fit are left out.
@@ -84,32 +84,32 @@ pub const MAX_REPLY_BYTES: usize = 64 << 20;
 /// The path of the peer listener that takes batches.
 pub const BATCH_PATH: &str = "/peer/v1/batch";
 
-/// The content type of a batch. No web page can have a browser send it to a node,
-/// which would have to permit it first.
+/// The content type of a batch. A web page cannot make a browser send it to a node, because that
+/// would need the node's consent to a CORS preflight.
 pub const BATCH_CONTENT_TYPE: &str = "application/x-gryadka-batch";
 
-/// A large batch's share of the memory for batches that are being read or served.
+/// A large batch's permit from the memory budget for batches that are being read or served.
 pub type Held = Option<SemaphorePermit<'static>>;
 
 /// Calls from one node to another.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Batch {
-    /// The cluster of the sender.
+    /// The name of the sender's cluster.
     pub cluster: String,
-    /// The node that sends.
+    /// The name of the sending node.
     pub sender: String,
     /// How long the sender will wait, in milliseconds.
     pub timeout_ms: u32,
-    /// The calls, and for whom they are.
+    /// The calls, and the acceptor or replica that they are addressed to.
     pub calls: BatchCalls,
 }
 
-/// The calls of a batch: all of them for one actor.
+/// The calls of a batch, which are all addressed to one acceptor or one replica.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum BatchCalls {
     /// For an acceptor.
     Acceptor {
-        /// The acceptor that is meant.
+        /// The ID of the acceptor that should serve the calls.
         to: AcceptorId,
         /// The calls, to be served in order.
         #[serde(deserialize_with = "as_many_as_a_batch_holds")]
@@ -117,9 +117,9 @@ pub enum BatchCalls {
     },
     /// For a replica.
     Replica {
-        /// The replica that calls.
+        /// The ID of the calling replica.
         from: ReplicaId,
-        /// The replica that is meant.
+        /// The ID of the replica that should serve the calls.
         to: ReplicaId,
         /// The calls, which are independent of each other.
         #[serde(deserialize_with = "as_many_as_a_batch_holds")]
@@ -128,8 +128,8 @@ pub enum BatchCalls {
 }
 
 impl BatchCalls {
-    /// The oldest version in which they may be sent. A node of the previous release must reject
-    /// what it would misread, by the version byte.
+    /// The oldest wire version in which these calls may be sent. The version byte makes an older
+    /// node reject calls that it would otherwise misread.
     pub(super) fn least_version(&self) -> u8 {
         let level = match self {
             BatchCalls::Acceptor { calls, .. } => {
@@ -142,7 +142,7 @@ impl BatchCalls {
         level.unwrap_or_default().number().saturating_add(OLDEST_WIRE_VERSION - 1)
     }
 
-    /// Whether it has writes whose outcome their sender can find in its Raft log.
+    /// Whether any call is a write with an ID, by which the sender can find it in its Raft log.
     pub(super) fn has_write_ids(&self) -> bool {
         let has_id = |message: &raft::Message| {
             matches!(
@@ -162,8 +162,8 @@ impl BatchCalls {
     }
 }
 
-/// The answer to a batch: a reply for each of the first calls, in their order.
-/// Calls beyond them may have been served or not.
+/// The response to a batch: the replies in the order of the calls. The list may be shorter than the
+/// batch, and the calls without a reply may or may not have been served.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum BatchReplies {
     /// An acceptor's replies.
@@ -172,7 +172,7 @@ pub enum BatchReplies {
     Replica(#[serde(deserialize_with = "as_many_as_a_batch_holds")] Vec<raft::Reply>),
 }
 
-/// Why bytes are not a message of this version.
+/// Why a body cannot be decoded as a peer message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
     /// The body is empty.
@@ -184,18 +184,18 @@ pub enum WireError {
          {OLDEST_WIRE_VERSION} to {WIRE_VERSION}"
     )]
     Version {
-        /// The version byte that came.
+        /// The version byte that was received.
         theirs: u8,
     },
     /// The checksum does not match.
     #[error("message checksum mismatch")]
     Changed,
-    /// The bytes after the version do not make sense.
+    /// The bytes after the version are not a valid postcard encoding of the message.
     #[error("the body is not a valid peer message: {0}")]
     Malformed(String),
 }
 
-/// Encodes a message.
+/// Encodes a message in the newest wire version.
 pub fn encode(message: &impl Serialize) -> Vec<u8> {
     encode_in(WIRE_VERSION, message)
 }
@@ -209,7 +209,7 @@ pub fn encode_in(version: u8, message: &impl Serialize) -> Vec<u8> {
     body
 }
 
-/// Decodes a message; bytes after its end are refused.
+/// Decodes a message. Trailing bytes are an error.
 pub fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, WireError> {
     decode_within(body, usize::MAX)
 }
@@ -259,7 +259,7 @@ fn keep_what_fits<Reply>(replies: &mut Vec<Reply>, size_bytes: impl Fn(&Reply) -
     replies.truncate(count);
 }
 
-/// Reads a list that is refused as soon as it is longer than a batch.
+/// Deserializes a list, and fails as soon as it has more than `MAX_BATCH_CALLS` items.
 fn as_many_as_a_batch_holds<'de, D, Item>(deserializer: D) -> Result<Vec<Item>, D::Error>
 where
     D: Deserializer<'de>,

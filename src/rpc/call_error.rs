@@ -24,7 +24,7 @@ impl From<String> for CallError {
 impl From<ConnectError> for CallError {
     fn from(error: ConnectError) -> Self {
         let tls = if let ConnectError::Io(error) = &error { tls_cause(error) } else { None };
-        // A client's error would advise variables that only the tools read.
+        // Word two errors here: the client library's text advises variables that only tools read.
         let why = match error {
             ConnectError::SslIsNotSupported => "https needs this node's peer certificate".into(),
             ConnectError::Io(error) => error.to_string(),
@@ -34,7 +34,7 @@ impl From<ConnectError> for CallError {
     }
 }
 
-/// An error on a connection that was open.
+/// Converts an I/O error on a connection that was already open.
 impl From<io::Error> for CallError {
     fn from(error: io::Error) -> Self {
         CallError { text: ErrorKind::Closed(error.to_string()).to_string(), tls: tls_cause(&error) }

@@ -37,19 +37,18 @@ use crate::client::peer_url;
 use crate::identity::FeatureLevel;
 use crate::raft::RpcError;
 
-/// Without the timeout, which varies, so that the log sees a repeated warning as such.
+/// The timeout error. It omits the duration, which varies, so that the log can throttle repeats.
 pub(super) const NO_ANSWER: &str = "no answer in time";
 /// How etcd's peer listener responds to a batch.
 const ETCD_NOT_FOUND: &str = "404 page not found";
 const IS_ETCD: &str = "it responds like a member of etcd, and gryadka cannot share a cluster with \
                        etcd; replace all members together, as docs/run/from-etcd.md describes";
 
-/// A client for another node's peer listener. Clones share its connections, which suffice for one
-/// link.
+/// A client for another node's peer listener. Clones share its connection pool, which is sized for
+/// one `Link`.
 ///
-/// A connection goes back to the pool only when the whole answer was read from
-/// it. One whose batch timed out is not used meanwhile, so a connection that died silently
-/// takes one batch with it and never a second.
+/// A connection returns to the pool only after its whole response was read. So a connection that
+/// died silently costs one batch, which times out, and is never used for a second.
 #[derive(Clone)]
 pub struct PeerClient {
     url: Rc<str>,
@@ -62,25 +61,24 @@ pub struct PeerClient {
     transfers: Rc<Transfers>,
 }
 
-/// The state of asking the node for its clock.
+/// Tracks the periodic request for the other node's clock, which is a header on a batch.
 #[derive(Default)]
 struct ClockProbe {
     asked: Cell<Option<Instant>>,
-    /// Kept until the replies show who responded.
+    /// The latest reading, kept until the replies show that the expected node sent it.
     reading: Cell<Option<Reading>>,
 }
 
-/// What a client needs to resend batches.
 struct Copies {
     needs_ticket: bool,
     resender: Resender,
-    /// Keeps no connections.
+    /// The pool through which copies connect. Each copy closes its connection, so it stays empty.
     pool: Pool,
     /// The next ticket of each idle session.
     tickets: RefCell<Vec<Ticket>>,
 }
 
-/// One request with a batch.
+/// The parameters of one HTTP POST of a batch.
 #[derive(Clone, Copy)]
 struct Post<'a> {
     path: &'a str,
@@ -91,11 +89,11 @@ struct Post<'a> {
     copy: Option<(&'a Pool, &'a Cell<u32>)>,
 }
 
-/// Why there are no replies.
+/// Why a batch got no replies. The variants tell whether it may have been served.
 enum Failure {
-    /// No byte of the batch has left.
+    /// No byte of the batch was sent.
     NotSent(CallError),
-    /// The node could not read it, or is not the one that it is meant for.
+    /// The receiver rejected the batch unserved: it could not decode it, or is the wrong node.
     Unread(CallError),
     /// The node does not know the ticket or the path.
     NotFound(CallError),
@@ -139,17 +137,17 @@ impl PeerClient {
         FeatureLevel::of_wire_version(self.version.get())
     }
 
-    /// The time from which nothing has moved on this link, if that is known.
+    /// Since when no bytes have moved on this link, if that is known.
     pub(super) fn silent_from(&self) -> Option<tokio::time::Instant> {
         self.transfers.silent_from()
     }
 
-    /// Whether a large batch, or a large response, is on the wire and advancing.
+    /// Whether a large batch or response is being transferred and is making progress.
     pub(super) fn is_transferring(&self) -> bool {
         self.transfers.is_any_transferring()
     }
 
-    /// Whether a new connection would add to an overload of either node.
+    /// Whether to avoid new connections, because their handshakes would worsen an overload.
     pub(super) fn spares_handshakes(&self) -> bool {
         self.transfers.spares_handshakes()
     }
@@ -214,9 +212,8 @@ impl PeerClient {
     async fn exchange_in(&self, version: u8, batch: &Batch) -> Result<BatchReplies, Failure> {
         let timeout = Duration::from_millis(batch.timeout_ms.into());
         let body = Bytes::from(encode_in(version, batch));
-        // A batch is sent with copies if it needs no ticket, or one is free. Otherwise, or if the
-        // node has forgotten the session, it is sent once, and asks for a session if it could use
-        // one.
+        // Send with copies if the batch needs no ticket, or a ticket is free. Otherwise, or if the
+        // receiver has forgotten the session, send it once, and ask for a session if it needs one.
         let is_resent = version > OLDEST_WIRE_VERSION && body.len() <= MAX_RESENT_BYTES;
         let copies = self.copies.as_deref().filter(|_| is_resent);
         let post =
@@ -244,13 +241,13 @@ impl PeerClient {
         let transfer = self.transfers.begin(body.len());
         let replies =
             self.send(Post { opens_session: copies.is_some(), ..post }, &transfer).await?;
-        // The first batch with a ticket may already need copies.
+        // Record the latency now, so that the first batch with a ticket knows when it is overdue.
         copies.iter().for_each(|it| it.resender.note_response(Some(began.elapsed())));
         Ok(replies)
     }
 
-    /// Sends a batch, and copies of it while its response is overdue. If it `outlasts_breaks`,
-    /// copies also follow a broken connection.
+    /// Sends a batch, and copies of it while its response is overdue. With `outlasts_breaks`, it
+    /// also sends copies after the original's connection has broken.
     async fn send_with_copies(
         &self,
         Copies { resender, pool, .. }: &Copies,
@@ -260,8 +257,8 @@ impl PeerClient {
         let (began, expected, sent) = (Instant::now(), resender.expected(), Cell::new(0));
         let (original, connected) = (self.transfers.begin(post.body.len()), Cell::new(0));
         let copy = async || {
-            // A copy would take bandwidth from an original that is advancing, as the scene `narrow`
-            // of the campaign `links` shows.
+            // Send no copy while the original makes progress, since it would take bandwidth from it
+            // (scenario `narrow` of `bin/campaign links`).
             let silent_from = original.progress().silent_from();
             if silent_from.is_some_and(|at| at.elapsed() < 2 * MIN_ROUND_TRIP) {
                 return None;
@@ -343,7 +340,7 @@ impl PeerClient {
             request.add_header(clocks::HEADER, &context().environment.unix_ms().to_string());
         }
         TRAFFIC.sent_bytes.inc_by(post.body.len() as u64);
-        // The link may go on listening after the timeout, so this borrows nothing.
+        // Clone the client, because the link may keep this future after the timeout.
         let client = self.clone();
         let replies = Box::pin(async move {
             let response = connection.exchange(request, MAX_REPLY_BYTES + 1024).await;
@@ -353,7 +350,7 @@ impl PeerClient {
         result.unwrap_or_else(|| Err(Failure::MaybeServed(NO_ANSWER.to_owned().into())))
     }
 
-    /// Takes note of a response, and decodes its replies.
+    /// Records a response's wire version, session and clock, and decodes its replies.
     fn read(
         &self,
         response: Response,
@@ -388,7 +385,7 @@ impl PeerClient {
         });
         let other = responder::of_rejection(response.header(WRONG_NODE_HEADER).is_some(), &start);
         let is_misdirected = other.is_some();
-        // New connections would only add to the load of a node that is too slow.
+        // Keep the connections if the node is just slow: new ones would only add to its load.
         if start == responder::TOO_SLOW || status == StatusCode::REQUEST_TIMEOUT {
             self.transfers.note_overload();
         } else {

@@ -1,4 +1,4 @@
-//! What a member asks its peers before its replica starts, such as the ID for its peer URL.
+//! Queries that a member sends its peers before its replica starts, such as for its own member ID.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -19,9 +19,9 @@ use crate::client::peer_url;
 use crate::config::HttpUrl;
 use crate::raft::ReplicaId;
 
-/// Where a peer listener lists the members: an object of peer URLs by ID.
+/// The peer listener's path that lists the members, as a JSON object of peer URLs by ID.
 pub const MEMBERS_PATH: &str = "/peer/v1/members";
-/// Where a peer listener reports whether it has a cluster, or its progress in bootstrapping one.
+/// The peer listener's path that reports the node's cluster, or its progress in bootstrapping one.
 pub const FOUNDING_PATH: &str = "/peer/v1/founding";
 
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
@@ -35,8 +35,8 @@ enum Failure {
     Permanent(String),
 }
 
-/// The ID of the member at one of the `own` peer URLs, and all members. Asks the `others` until
-/// `limit` has passed.
+/// Asks the peers at `others` for the member list, retrying until `limit` has passed. Returns the
+/// ID of the member that has one of the `own` peer URLs, and the whole list.
 pub async fn discover(
     own: &[HttpUrl],
     others: &[HttpUrl],
@@ -96,7 +96,7 @@ async fn ask(pool: &Inquirer, peer: &HttpUrl) -> Result<Members, Failure> {
     }
 }
 
-/// Connections to peer listeners, with this process's peer certificate.
+/// An HTTP client for GET requests to peer listeners, using this process's peer certificate.
 pub struct Inquirer {
     pool: Pool,
     connected: Cell<Instant>,
@@ -109,14 +109,14 @@ impl Default for Inquirer {
 }
 
 impl Inquirer {
-    /// The response to a GET. One of etcd's routes takes a `body`.
+    /// Sends a GET and returns its status and body. `body` is for an etcd route that expects one.
     pub async fn get(&self, peer: &HttpUrl, path: &str, body: &str) -> Result<Reply, String> {
         self.call(peer, path, body).await.map_err(|error| error.text)
     }
 
-    /// Like [`Self::get`], with the cause of a failure.
+    /// Like [`Self::get`], but the error also carries the TLS cause, if any.
     pub async fn call(&self, peer: &HttpUrl, path: &str, body: &str) -> Result<Reply, CallError> {
-        // A member without a cluster cannot tell who responds, so it follows DNS by reconnecting.
+        // Reconnect regularly to follow DNS: without a cluster, a wrong responder goes unnoticed.
         if self.connected.get().elapsed() >= timeouts::election() {
             self.connected.set(Instant::now());
             self.pool.disconnect();

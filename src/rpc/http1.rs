@@ -1,8 +1,8 @@
 //! One HTTP/1.1 request and its response, on a connection that is already open (RFC 9112).
 //!
-//! A general client takes five times the instructions for a batch, and does not say whether a
-//! request that failed has left. A proxy may respond in place of the node, so a body may have any
-//! of HTTP's framings.
+//! A general-purpose client takes five times the CPU instructions per batch, and does not say
+//! whether a failed request was sent. A proxy may respond in place of the node, so all of HTTP's
+//! body framings are supported.
 
 use std::fmt::Display;
 use std::io;
@@ -18,12 +18,12 @@ use crate::client::Io;
 /// The most bytes in the head of a response, in its trailers, or in the line before a chunk.
 const MAX_HEAD_BYTES: usize = 64 << 10;
 const MAX_HEADERS: usize = 96;
-/// A body up to this size is copied behind the head, so that both leave in one write.
+/// A body up to this size is appended to the headers, so that both are sent in one write.
 const MAX_COPIED_BYTES: usize = 64 << 10;
-/// The least room in the buffer for a read.
+/// The minimum free space in the buffer before a read.
 const READ_BYTES: usize = 4 << 10;
 
-/// A request that is being written.
+/// An HTTP request, whose headers are encoded as they are added.
 pub struct Request {
     head: Vec<u8>,
     body: Bytes,
@@ -42,14 +42,14 @@ impl Request {
         request
     }
 
-    /// The value must not contain a line break.
+    /// Appends a header. The value must not contain a line break.
     pub fn add_header(&mut self, name: &str, value: &str) {
         for part in [name, ": ", value, "\r\n"] {
             self.head.extend_from_slice(part.as_bytes());
         }
     }
 
-    /// Makes it the last request on its connection.
+    /// Makes this the last request on its connection.
     pub fn close_connection(&mut self) {
         self.add_header("connection", "close");
         self.closes = true;
@@ -73,7 +73,7 @@ impl Response {
         self.values(name).next()
     }
 
-    /// The number in the first header with this name.
+    /// Parses the value of the first header with this name as a number.
     pub fn number<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
         str::from_utf8(self.header(name)?).ok()?.parse().ok()
     }
@@ -94,7 +94,7 @@ impl Response {
     }
 }
 
-/// Sends a request and reads its response, whose body may have `max_bytes`. The caller bounds the time.
+/// Sends a request and reads its response, whose body is limited to `max_bytes`. Has no timeout.
 pub async fn exchange(io: &mut dyn Io, request: Request, max_bytes: usize) -> io::Result<Response> {
     let Request { mut head, mut body, closes } = request;
     head.extend_from_slice(b"\r\n");
@@ -136,7 +136,7 @@ struct Input<'a> {
 }
 
 impl Input<'_> {
-    /// Reads once, with room for at least so many bytes. Returns false at the end of the stream.
+    /// Reads once, into at least `room` free bytes. Returns false at the end of the stream.
     async fn fill(&mut self, room: usize) -> io::Result<bool> {
         self.buffer.reserve(room);
         Ok(self.io.read_buf(&mut self.buffer).await? > 0)

@@ -1,6 +1,6 @@
-//! What a node asks the others outside its protocol: how much room they have, and after the start
-//! of a CASPaxos node, their running countdowns and whether they reach its acceptor. A node of a
-//! release that lacks a route responds with 404.
+//! Queries between nodes outside consensus: a peer's free memory and disk space and, after a
+//! CASPaxos node starts, the remaining TTLs (*countdowns*) of keys and whether the peer can reach
+//! its acceptor. An older release that lacks a route responds with 404.
 
 use std::time::Duration;
 
@@ -18,17 +18,17 @@ use crate::chaos::{Chaos, Delivery};
 use crate::client::peer_url;
 use crate::kv::Key;
 
-/// Where a peer listener takes the key after which a page starts. Each request is encoded like a
-/// batch, after the name of the cluster.
+/// The path that returns the `CountdownPage` after a given key. On all of these paths, the body is
+/// the cluster's name and the request, in the wire format of batches.
 pub const COUNTDOWNS_PATH: &str = "/peer/v1/countdowns";
 
-/// Where it takes a [`ReachRequest`].
+/// The path that takes a [`ReachRequest`], and returns whether the peer can call that acceptor.
 pub const REACH_PATH: &str = "/peer/v1/reach";
 
-/// Where it returns a [`MemoryReport`].
+/// The path that returns a [`MemoryReport`].
 pub const MEMORY_PATH: &str = "/peer/v1/memory";
 
-/// Where it returns a [`RoomReport`].
+/// The path that returns a [`RoomReport`].
 pub const ROOM_PATH: &str = "/peer/v1/room";
 
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
@@ -36,7 +36,7 @@ const MAX_RESPONSE_BYTES: usize = 1 << 20;
 /// Countdowns in key order, and the key after which the next page starts.
 pub type CountdownPage = (Vec<Countdown>, Option<Key>);
 
-/// The way to one peer.
+/// Sends these queries to one peer.
 pub struct InquiryClient {
     cluster: String,
     url: String,
@@ -49,19 +49,19 @@ impl InquiryClient {
         InquiryClient { cluster: cluster.into(), url: peer_url(url), chaos, pool: Pool::new() }
     }
 
-    /// The page is empty if the peer has no countdowns to offer. The time in transit is added to
-    /// each TTL, so a late page is an error.
+    /// Fetches the peer's countdowns for the keys after `after`; empty if it has none to offer. A
+    /// late response is an error, because the time in transit lengthens each TTL.
     pub async fn page(&self, after: Option<Key>) -> Result<CountdownPage, String> {
         Ok(self.ask(COUNTDOWNS_PATH, after, self.timeout()).await?.unwrap_or_default())
     }
 
     /// Whether the peer responds, and says that it cannot call the acceptor.
     pub async fn misses(&self, request: ReachRequest) -> bool {
-        // The peer may first wait for the acceptor in vain.
+        // Allow twice the timeout: the peer's own call to the acceptor may time out first.
         self.ask(REACH_PATH, request, 2 * self.timeout()).await == Ok(Some(false))
     }
 
-    /// How much room the peer has, if it says.
+    /// Fetches the peer's free memory and disk space. An older release reports only its memory.
     pub async fn room(&self) -> Option<RoomReport> {
         if let Some(report) = self.ask(ROOM_PATH, (), self.timeout()).await.ok()? {
             return Some(report);

@@ -1,6 +1,6 @@
 //! A second link to an acceptor, for the rounds of keys with large values.
 //!
-//! Other keys then share neither a batch nor a window with such a value.
+//! Large values then delay no other key, since they have their own batches and in-flight limit.
 //!
 //! A round ends with its fastest quorum, so the calls of finished rounds could pile up on a slower
 //! link. A key therefore has at most one value in flight in each direction. Of the calls that come
@@ -25,7 +25,7 @@ use crate::raft::RpcError;
 pub struct LargeValueLink {
     link: Link<Lane>,
     ordinary: AcceptorLink,
-    /// The flows with a call in flight, and the call that goes next in each.
+    /// The flows with a call in flight, each with the call to send next, if any.
     flows: Rc<RefCell<HashMap<Flow, Option<RoundCall>>>>,
 }
 
@@ -43,7 +43,7 @@ struct RoundCall {
 }
 
 impl LargeValueLink {
-    /// A link to the same acceptor as `ordinary`, if that acceptor is on another node.
+    /// Creates a second link to the acceptor of `ordinary`, or `None` unless that one is remote.
     pub fn beside(ordinary: &AcceptorLink) -> Option<LargeValueLink> {
         let url = ordinary.destination().url()?;
         Some(LargeValueLink::over(AcceptorRoute::Remote(PeerClient::new(url)), ordinary))
@@ -87,13 +87,13 @@ impl LargeValueLink {
         self.link.send(LaneCallId { id: CallId::Round(token), _in_flight }, call, may_wait);
         let link = self.clone();
         actix::spawn(async move {
-            // It ends when the sender is dropped.
+            // Wait for the call to end, which drops the `_in_flight` sender.
             let _ = ended.await;
             link.advance(flow);
         });
     }
 
-    /// Whether a batch is on its way. After a failure, it must also be seen to advance.
+    /// Whether a batch is in flight. If the last one failed, this one must also be making progress.
     pub fn is_transferring(&self) -> bool {
         let lane = self.link.destination();
         match lane.has_failed.get() {
@@ -111,7 +111,7 @@ struct Lane {
 
 struct LaneCallId {
     id: CallId,
-    /// It is dropped however the call ends.
+    /// Dropped when the call ends in any way, which lets the flow send its next call.
     _in_flight: oneshot::Sender<()>,
 }
 

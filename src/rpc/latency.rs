@@ -1,16 +1,16 @@
-//! Learns from a node's responses whether it is slow or overloaded. All links to the node share this.
+//! Learns from a node's responses whether it is slow or overloaded, for all links to that node.
 //!
-//! Behind a proxy, TCP describes only the hop to the proxy. Connecting succeeds immediately, and the
-//! handshakes beyond the proxy count against the timeout of the first batch. So a link keeps listening
-//! to batches that have timed out. If a response comes after all, later batches get more time.
+//! Behind a proxy, TCP describes only the hop to the proxy. Connecting succeeds immediately, and
+//! the handshakes beyond the proxy use up the first batch's timeout. So a link keeps waiting for
+//! batches that have timed out. If a response comes after all, later batches get more time.
 //!
-//! Only a response raises that time, so a dead link is noticed no later for having been dead before.
+//! Only a response extends that time, so an earlier outage does not delay noticing the next one.
 //!
-//! A TLS handshake costs both nodes milliseconds of CPU time. If either of them is overloaded, new
-//! connections would only make that worse, so the links then wait much longer for those they have.
+//! A TLS handshake costs both nodes milliseconds of CPU time. If either is overloaded, new
+//! connections would make that worse, so the links then wait much longer on their existing ones.
 //!
-//! The scene `proxies` of `bin/campaign links` shows the need for the first rule, and
-//! `bin/campaign starvation` the need for the second.
+//! The scenario `proxies` of `bin/campaign links` shows the need for the extra time, and
+//! `bin/campaign starvation` the need to avoid handshakes.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -23,7 +23,7 @@ use super::timeouts::{MAX_ALLOWANCE, OVERLOAD, ROUND_TRIPS};
 
 static BY_URL: Mutex<BTreeMap<String, Weak<Latency>>> = Mutex::new(BTreeMap::new());
 
-/// The observations of one node.
+/// What this process has observed of one peer's response times.
 #[derive(Default)]
 pub struct Latency(Mutex<Observed>);
 
@@ -55,7 +55,7 @@ impl Latency {
         lock(&self.0).responded_at
     }
 
-    /// Records a response. It `is_overdue` if it came after the batch's timeout.
+    /// Records a response. `is_overdue` says whether it came after the batch's timeout.
     pub fn note_response(&self, took: Duration, is_overdue: bool) {
         let mut observed = lock(&self.0);
         observed.round_trip = if is_overdue { took } else { took.min(observed.round_trip) };
@@ -75,8 +75,8 @@ impl Latency {
         lock(&self.0).overloaded_at.is_some_and(|at| at.elapsed() < OVERLOAD)
     }
 
-    /// Records that a batch has used up its allowance in vain. If the node has responded to nothing
-    /// since the batch left, the link is dead, and short attempts notice soonest when it heals.
+    /// Records that a batch sent at `left_at` got no response within its `allowance`. If no other
+    /// response came since, the link is dead: reset the allowance, so quick retries see it heal.
     pub fn note_silence(&self, left_at: Instant) {
         let mut observed = lock(&self.0);
         if observed.responded_at < Some(left_at) {

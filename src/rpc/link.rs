@@ -28,28 +28,28 @@ pub type Ended<CallId, Reply> = (CallId, Result<Reply, RpcError>);
 
 /// The other end of a link: its message types, its transport, and the delivery of results.
 pub trait Destination: 'static {
-    /// What the sender of a call recognizes its reply by.
+    /// The ID by which the caller matches a reply to its call.
     type CallId: 'static;
     /// A request.
     type Call: 'static;
     /// The response to a call.
     type Reply: 'static;
 
-    /// Whether requests with large values get later deadlines if it is slow or distant.
+    /// Whether requests with large values get later deadlines if this destination is slow or far.
     const EXTENDS_DEADLINES: bool = false;
 
-    /// The base URL of its node's peer listener; none when it is on this node.
+    /// The base URL of the destination's peer listener, or `None` if it is on this node.
     fn url(&self) -> Option<&str>;
 
     /// Whether the calls come from clients, so that waiting briefly for more is worthwhile.
     fn gathers(&self) -> bool;
 
-    /// Whether its batches wait for a sync that later batches could share.
+    /// Whether batches wait for the destination's fsync, which later batches could share.
     fn awaits_syncs(&self) -> bool {
         false
     }
 
-    /// Whether a new connection would add to an overload of either node.
+    /// Whether to avoid new connections, because their handshakes would worsen an overload.
     #[doc(hidden)]
     fn spares_handshakes(&self) -> bool {
         false
@@ -62,8 +62,8 @@ pub trait Destination: 'static {
     /// has waited too long to be sent.
     fn timeout(call_id: &Self::CallId, waited: Duration) -> Option<Duration>;
 
-    /// Sends a batch of calls, of so many bytes, and waits for the replies. They are
-    /// in order, and the last ones may be missing.
+    /// Sends a batch of calls whose total size is `bytes`, and waits for the replies. They are in
+    /// the order of the calls, and the last ones may be missing.
     fn exchange(
         &self,
         calls: Vec<Self::Call>,
@@ -79,7 +79,7 @@ pub trait Destination: 'static {
     fn forget(&self, call_id: Self::CallId);
 }
 
-/// The longest that a call is held back that was sent with `may_wait`.
+/// The longest that a call sent with `may_wait` is held back to fill a batch.
 const LONGEST_WAIT: Duration = Duration::from_millis(3);
 
 /// The limit on queued calls, and on calls that fault injection delays. More are rejected.
@@ -99,9 +99,9 @@ static ROUND_TRIPS: LazyLock<HistogramVec> = LazyLock::new(|| {
 pub struct LinkLoad {
     /// How many calls wait for a batch.
     pub queued: usize,
-    /// How many batches are under way.
+    /// How many batches are in flight.
     pub batches_under_way: usize,
-    /// How long the last batch took that was answered.
+    /// The latency of the last batch that got a response.
     pub round_trip: Duration,
     /// How long the destination has been unresponsive while a call was outstanding.
     pub silence: Duration,
@@ -115,7 +115,7 @@ struct Shared<D: Destination> {
     name: Option<String>,
     destination: D,
     chaos: Chaos,
-    /// None where it leads to the node itself.
+    /// The latency histogram, or `None` if the destination is on this node.
     round_trips: Option<Histogram>,
     state: RefCell<State<D>>,
 }
@@ -129,12 +129,12 @@ struct State<D: Destination> {
     delayed: usize,
     calls_in_flight: usize,
     window: Window,
-    /// A timer is set for when the window opens.
+    /// Whether a timer is already set for when the window allows the next batch.
     awaits_window: bool,
     /// Whether a task is already scheduled to send the queued calls.
     sends_soon: bool,
     round_trip: Duration,
-    /// None where it leads to the node itself.
+    /// Measures the network latency to the destination; `None` if that is on this node.
     meter: Option<Meter>,
     /// When the first call since the latest reply was submitted.
     silent_since: Option<Instant>,
@@ -173,7 +173,7 @@ impl<D: Destination> Link<D> {
         Link(Rc::new(Shared { name, destination, chaos, round_trips, state }))
     }
 
-    /// How busy it is.
+    /// Returns the link's current queue length, batches in flight and latency.
     pub fn load(&self) -> LinkLoad {
         let state = self.0.state.borrow();
         let batches_under_way = state.window.in_flight();
@@ -198,13 +198,13 @@ impl<D: Destination> Link<D> {
         &self.0.chaos
     }
 
-    /// Copies the network latency from another link to the same node. Large batches hide it.
+    /// Copies the network latency from `other`, a link to the same node. Large batches mask it.
     pub(super) fn adopt_distance(&self, other: &Link<impl Destination>) {
         self.0.state.borrow_mut().window.adopt_distance(&other.0.state.borrow().window);
     }
 
-    /// Sends a call. One that `may_wait` is not urgent: it leaves with a full batch, with an urgent
-    /// call or after 3 ms, and a congested link rejects it.
+    /// Queues a call. With `may_wait`, it is not urgent: it is sent with a full batch, with an
+    /// urgent call or after 3 ms, and a congested link rejects it.
     pub fn send(&self, call_id: D::CallId, call: D::Call, may_wait: bool) {
         let now = Instant::now();
         self.give_up_old(now);
@@ -234,7 +234,7 @@ impl<D: Destination> Link<D> {
         }
     }
 
-    /// Fails the calls that have waited too long. While no batch ends, nothing else would.
+    /// Fails the queued calls that have waited too long, which a stuck link would otherwise keep.
     fn give_up_old(&self, now: Instant) {
         let (mut state, mut too_old) = (self.0.state.borrow_mut(), Vec::new());
         while let Some((since, waiting, _)) = state.queue.front()
@@ -251,7 +251,7 @@ impl<D: Destination> Link<D> {
         }
     }
 
-    /// Sends the queue soon; if it may wait and is not full, within [`LONGEST_WAIT`].
+    /// Schedules the queued calls: now if urgent or a full batch, else within [`LONGEST_WAIT`].
     fn send_soon(&self, state: &mut State<D>, now: Instant, may_wait: bool) {
         if !may_wait {
             state.due = Some(now);
@@ -264,7 +264,7 @@ impl<D: Destination> Link<D> {
         }
     }
 
-    /// Sends what is due, with the calls that the event loop has at hand.
+    /// Spawns a task that sends the due calls, after letting other ready tasks add theirs.
     fn send_gathered(&self, state: &mut State<D>) {
         if !state.queue.is_empty() && !std::mem::replace(&mut state.sends_soon, true) {
             let link = self.clone();
@@ -288,7 +288,7 @@ impl<D: Destination> Link<D> {
         });
     }
 
-    /// Counts the next batch as in flight, if one has to go now.
+    /// Takes the next batch and counts it as in flight, or returns `None` if none may be sent now.
     fn begin_batch(&self) -> Option<Next<D>> {
         while !self.0.state.borrow().queue.is_empty() {
             let now = Instant::now();
@@ -306,7 +306,7 @@ impl<D: Destination> Link<D> {
         None
     }
 
-    /// Sends a batch and ends its calls. The future is large, and a task would copy it several times.
+    /// Sends a batch and delivers its results. The future is boxed, as spawning copies it.
     fn exchange(&self, batch: Next<D>) -> LocalBoxFuture<'static, ()> {
         let (link, Next { call_ids, calls, bytes, timeout, .. }) = (self.clone(), batch);
         Box::pin(async move {
@@ -407,7 +407,6 @@ impl<D: Destination> Link<D> {
         destination.end(ended);
     }
 
-    /// Ends calls that get no reply.
     fn fail(&self, call_ids: impl IntoIterator<Item = D::CallId>, why: RpcError) {
         let Shared { name, destination, state, .. } = &*self.0;
         if let Some(name) = name {

@@ -1,24 +1,23 @@
-//! Calls between nodes: how one travels, and what its sender learns of it.
+//! Batched calls between nodes, for both Raft and CASPaxos. Read `link.rs` first, then `client.rs`
+//! for the transport and `batch.rs` for the wire format. A call takes this path:
 //!
-//! 1. An actor gives its **call** to the [`Link`] to the call's **destination**, with a
-//!    **call id** by which it will know the **reply**.
-//! 2. The link sends what came in one turn of the event loop as one **batch**. While
-//!    its window is full, the next one collects.
-//! 3. [`PeerClient`] posts the batch to the peer listener of the other node. There,
-//!    `http/peer.rs` decodes it and sends [`ServeAcceptor`] or [`ServeReplica`] to
-//!    the actor that is meant. The HTTP answer has the replies, in the order of the
-//!    calls. To an acceptor of its own node a link sends [`ServeAcceptor`] at once.
-//! 4. The link gives its actor each reply with its call id.
+//! 1. An actor passes a *call* (one request), and an ID for its reply, to the [`Link`] for the
+//!    call's destination.
+//! 2. The link sends the calls of one event loop turn as one *batch*. It limits the batches in
+//!    flight (its *window*); at that limit, further calls collect for the next batch.
+//! 3. [`PeerClient`] posts the batch to the other node's peer listener. There, `http/peer.rs`
+//!    decodes it and sends [`ServeAcceptor`] or [`ServeReplica`] to the addressed actor. The HTTP
+//!    response has the replies in call order. A local acceptor gets [`ServeAcceptor`] directly.
+//! 4. The link passes each reply, with its call's ID, back to the calling actor.
 //!
-//! A call without a reply ends in one of two ways ([`RpcError`]), on which its
-//! sender may depend:
+//! A call that gets no reply fails with an [`RpcError`], which says whether it may have run:
 //!
-//! - `NotSent`: it certainly was not served. It waited too long for a batch, no connection was
-//!   made, or it reached another node than it was meant for. It may be sent again.
-//! - `MaybeDelivered`: it may have been served, or may be yet.
+//! - `NotSent`: the call was certainly not served, and may be sent again. It waited too long in the
+//!   queue, no connection could be made, or it reached the wrong node.
+//! - `MaybeDelivered`: the call may have been served, or may still be.
 //!
-//! A third one is silence: where the [connection matrix](crate::chaos) drops a call or
-//! its reply, the link tells nobody, and who waits learns it by its own time-out.
+//! If [fault injection](crate::chaos) drops a call or its reply, the link reports nothing, and the
+//! caller finds out through its own timeout.
 
 mod acceptor;
 mod batch;
@@ -69,5 +68,5 @@ pub(crate) use timeouts::raised;
 pub use timeouts::wait_at_least;
 pub(crate) use traffic::TRAFFIC;
 
-// Replicas define it, since they know nothing of this module.
+// The Raft crate defines this error, because it must not depend on this module.
 pub use crate::raft::RpcError;

@@ -21,25 +21,25 @@ use super::timeouts::{self, IDLE};
 use super::window::MAX_BATCHES;
 use crate::client::{Destination, PeerStream, Progress, tls_generation};
 
-/// A link never uses more connections at once.
+/// A link never uses more connections than this at once.
 const MAX_IDLE_CONNECTIONS: usize = MAX_BATCHES + MAX_LISTENERS;
 
-/// A proxy on a default port may compare the header with the bare name.
+/// Builds the `Host` header without a default port, because a proxy may expect the bare name.
 fn host_header(authority: &str) -> &str {
     let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
     host.strip_suffix(":80").or(host.strip_suffix(":443")).unwrap_or(host)
 }
 
-/// The idle connections, each with the time of its last use. They take turns, so all stay open.
+/// The idle connections, each with the time of its last use. They rotate, so all stay open.
 type Idle = RefCell<VecDeque<(Instant, Box<Connection>)>>;
 
-/// The rest of connecting once TCP has connected, which is TLS's handshake if the URL asks for it.
+/// The remaining step after TCP has connected: the TLS handshake, if the URL requires one.
 type Handshake = LocalBoxFuture<'static, Result<Box<Connection>, CallError>>;
 
 /// A connection for one request at a time.
 pub struct Connection {
     stream: PeerStream,
-    /// The base URL that it leads to, and its host and path as a request names them.
+    /// The server's base URL. `host` and `base_path` are its parts, as used in requests.
     url: String,
     host: String,
     base_path: String,
@@ -65,7 +65,7 @@ impl Connection {
         Ok(response)
     }
 
-    /// Returns it to its pool.
+    /// Returns this connection to its pool, for reuse.
     pub fn release(self: Box<Self>) {
         let Some(idle) = self.pool.upgrade() else { return };
         let mut idle = idle.borrow_mut();
@@ -84,7 +84,7 @@ impl Connection {
     }
 }
 
-/// Connections made with the same certificates.
+/// Reusable connections, all made with the same version (`generation`) of the certificates.
 pub struct Pool {
     generation: Cell<Option<u64>>,
     /// Replacing the list also closes the connections that are in use, once they are done.
@@ -103,7 +103,7 @@ impl Pool {
         Pool { generation: tls_generation().into(), idle, destination, dropped, round_trip }
     }
 
-    /// An idle connection to this base URL, or a new one. The caller bounds the time.
+    /// Takes an idle connection to this base URL, or opens a new one. Has no overall timeout.
     pub async fn connection(&self, url: &str) -> Result<Box<Connection>, CallError> {
         let progress = Progress::default();
         match self.take_idle(url, &progress) {
@@ -112,9 +112,9 @@ impl Pool {
         }
     }
 
-    /// An idle connection to this base URL, which `progress` then follows.
+    /// Takes an idle connection to this base URL, and makes it report its traffic to `progress`.
     pub fn take_idle(&self, url: &str, progress: &Progress) -> Option<Box<Connection>> {
-        // After a reload, both ends verify again. Batches in flight finish.
+        // Reconnect after a certificate reload, so both ends verify again. Open requests finish.
         if self.generation.get().is_some() && self.generation.get() != tls_generation() {
             self.generation.set(tls_generation());
             self.disconnect();
@@ -131,8 +131,8 @@ impl Pool {
         }
     }
 
-    /// Opens a TCP connection to this base URL, which `progress` then follows. The caller bounds
-    /// the time of the handshake.
+    /// Opens a TCP connection to this base URL, which reports its traffic to `progress`. Returns
+    /// the pending handshake, which has no timeout of its own.
     pub async fn connect(&self, url: &str, progress: &Progress) -> Result<Handshake, CallError> {
         let pool = Rc::downgrade(&self.idle.borrow());
         let uri: Uri = url.parse().map_err(|error| format!("invalid URL: {error}"))?;
@@ -161,8 +161,8 @@ impl Pool {
         self.round_trip.set(took);
     }
 
-    /// Takes note of who responded. Unless that is the expected node, the next request connects
-    /// again, because the name may have another address by now.
+    /// Records which node responded. Unless it is the expected one, this drops the connections (at
+    /// a limited rate), because the DNS name may have another address by now.
     pub fn report(&self, responder: Responder) {
         let pause = timeouts::reconnect_pause(self.round_trip.get());
         if responder != Responder::Expected

@@ -25,11 +25,11 @@ use crate::raft::{Call, Lane, Message, Peers, ReplicaId, Reply, RpcError};
 #[derive(ActorMessage)]
 #[rtype(result = "Vec<Reply>")]
 pub struct ServeReplica {
-    /// The replica that calls.
+    /// The ID of the calling replica.
     pub from: ReplicaId,
-    /// The calls.
+    /// The Raft messages of one batch.
     pub calls: Vec<Message>,
-    /// Their share of the memory for batches, held until they are served.
+    /// The calls' share of the memory budget for batches, held until they are served.
     pub held: Held,
 }
 
@@ -41,7 +41,6 @@ struct CallId {
     is_bulk: bool,
 }
 
-/// The replica behind a link.
 struct ReplicaDestination {
     lane: Lane,
     cluster: String,
@@ -125,7 +124,7 @@ pub struct ReplicaLinks {
     node: String,
     replica: ReplicaId,
     chaos: Chaos,
-    /// The links by replica, lane and number. Numbers other than 0 forward lease renewals.
+    /// The links by replica, lane and number. Link 0 is the usual one; others carry lease renewals.
     links: HashMap<(ReplicaId, Lane, usize), ReplicaLink>,
 }
 
@@ -141,8 +140,8 @@ impl ReplicaLinks {
     /// flight, and a silently dead connection blocks one of them until its calls time out. A lost
     /// read index request can be repeated.
     pub const CONTROL_TIMEOUT: Duration = Duration::from_millis(500);
-    /// A link has few batches in flight, and each takes as long as the leader's disk. This many
-    /// links carry all renewals that a member admits in about one round trip.
+    /// The most links per replica for lease renewals. A link has few batches in flight, each
+    /// waiting for the leader's disk. This many carry all admitted renewals in about a round trip.
     const RENEWAL_LINKS: usize = 24;
 
     /// Raises the control timeout for a long election timeout, which implies distant members. Only
@@ -157,14 +156,14 @@ impl ReplicaLinks {
         raised(least.unwrap_or(Self::CONTROL_TIMEOUT))
     }
 
-    /// The links of `replica` on `node` of `cluster`.
+    /// Creates the actor for the calling replica, with the names of its cluster and node.
     pub fn new(cluster: &str, node: &str, replica: ReplicaId, chaos: Chaos) -> Self {
         let (cluster, node) = (cluster.into(), node.into());
         ReplicaLinks { cluster, node, replica, chaos, links: HashMap::default() }
     }
 
-    /// The number of the link for a call. Renewals never wait behind other commands, and use one
-    /// more link whenever each has a full batch, waiting or in flight.
+    /// Returns the number of the link for a call. Lease renewals have their own links, so they
+    /// never wait behind other commands, and take the first with under a batch of open calls.
     fn choose(&self, to: ReplicaId, lane: Lane, call: &Call) -> usize {
         if matches!((lane, call), (Lane::Forward, Call::Identify)) {
             // This is a keep-alive. It alternates between the links for commands and for renewals.
@@ -235,7 +234,7 @@ impl Actor for ReplicaLinks {
     }
 }
 
-/// Calls another replica. Several calls use the same link, so none of them may be a renewal.
+/// Sends calls to another replica, all on one link. So a lease renewal must be sent alone.
 #[derive(ActorMessage)]
 #[rtype(result = "()")]
 struct CallReplica {
@@ -261,7 +260,7 @@ impl Handler<CallReplica> for ReplicaLinks {
     }
 }
 
-/// Asks from which time nothing has moved on the link to a replica.
+/// Asks since when no bytes have moved on the link to a replica.
 #[derive(ActorMessage)]
 #[rtype(result = "Option<tokio::time::Instant>")]
 struct SilentFrom(ReplicaId, Lane);

@@ -3,11 +3,11 @@
 //! TCP retransmits a lost packet on a quiet connection after 200, 600 and 1,400 ms. A new
 //! connection works as soon as the network does.
 //!
-//! A node that is merely slow gains nothing from a copy, and pays for its handshake. So each time that
-//! a copy has reached it in vain, the link waits twice as long before the next one.
+//! A node that is merely slow gains nothing from a copy, and pays for its handshake. So after each
+//! copy that connected but was not needed, the link waits twice as long before the next one.
 //!
-//! `a_command_on_a_dead_connection_is_resent_and_served_once` fails without copies, and
-//! `a_node_that_becomes_slow_is_not_flooded_with_connections` without the second rule.
+//! The test `a_command_on_a_dead_connection_is_resent_and_served_once` needs the copies, and
+//! `a_node_that_becomes_slow_is_not_flooded_with_connections` needs the doubling.
 
 use std::cell::Cell;
 use std::pin::pin;
@@ -17,17 +17,17 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::timeouts::{MIN_ROUND_TRIP, SILENCE};
 
-/// A larger batch keeps its connection busy enough for TCP to detect loss quickly.
+/// The largest batch that is resent. With a larger one, TCP itself detects a loss quickly.
 pub const MAX_RESENT_BYTES: usize = 64 << 10;
 
 /// Whether the batches of a link may be sent more than once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Resend {
-    /// No.
+    /// Each batch is sent only once.
     Never,
-    /// Yes: serving them twice does no harm.
+    /// Batches may be resent, because serving them twice does no harm.
     Freely,
-    /// Only with a [ticket](super::session).
+    /// Batches may be resent with a [ticket](super::session), so the receiver detects duplicates.
     InSession,
 }
 
@@ -44,7 +44,7 @@ impl Resender {
     pub fn note_response(&self, took: Option<Duration>) {
         self.silent_since.set(None);
         let Some(took) = took else { return };
-        // One outage must not make the link wait longer during the next.
+        // Cap the sample, so that one outage does not make the link wait longer during the next.
         let average = |before: Duration| (7 * before + took.min(4 * before)) / 8;
         self.round_trip.set(Some(self.round_trip.get().map_or(took, average)));
     }
@@ -54,8 +54,8 @@ impl Resender {
         self.round_trip.get().unwrap_or_default().max(MIN_ROUND_TRIP)
     }
 
-    /// Records that the original brought the response, although a copy had connected. It doubles
-    /// what was `expected` of that batch, so one pause counts once, however many batches it delays.
+    /// Records that the original got its response although a copy had connected. The estimate rises
+    /// to twice that batch's `expected` time, so one pause doubles it once, not once per batch.
     pub fn note_needless_copy(&self, expected: Duration) {
         self.round_trip.set(self.round_trip.get().max(Some(2 * expected)));
     }

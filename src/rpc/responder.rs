@@ -8,13 +8,13 @@ use crate::{caspaxos, raft};
 
 /// A node's rejection has this header if the batch is meant for another node.
 pub const WRONG_NODE_HEADER: &str = "gryadka-wrong-node";
-/// How the text of that rejection ends. Releases up to 0.5.0 send and recognize only this.
+/// The end of that rejection's text. Releases up to 0.5.0 use this instead of the header.
 pub const CHECK_DEPLOYMENTS: &str = "of both deployment files";
 /// The body of a node's response to a batch that it has accepted, but not served in time.
 pub const TOO_SLOW: &str = "the calls were not answered in time\n";
 
-/// A node checks the cluster's name and the member's ID before it serves a batch. The first reply
-/// shows whether the cluster's ID matches as well.
+/// Identifies the responder from a batch's replies. The receiver has already checked the cluster's
+/// name and the member's ID, and its first reply shows whether the cluster's ID matches too.
 pub fn of_replies(calls: &BatchCalls, replies: &BatchReplies) -> Responder {
     match (calls, replies) {
         (BatchCalls::Acceptor { calls, .. }, BatchReplies::Acceptor(replies)) => {
@@ -42,7 +42,7 @@ fn of_acceptor(own: Option<ClusterId>, reply: &caspaxos::Reply) -> Responder {
     }
 }
 
-/// A node without a cluster may be ours with an empty disk, or a new member of another cluster.
+/// Compares cluster IDs. A node without one may be a wiped member, or may join another cluster.
 fn compare(own: Option<ClusterId>, held: Option<ClusterId>) -> Responder {
     match own.zip(held) {
         Some((own, held)) if own == held => Responder::Expected,
@@ -51,12 +51,12 @@ fn compare(own: Option<ClusterId>, held: Option<ClusterId>) -> Responder {
     }
 }
 
-/// Who the node is, if this is its rejection of a batch that is meant for another. `is_marked` says
-/// whether it has the [`WRONG_NODE_HEADER`].
+/// Identifies the responder if `body` rejects a batch as addressed to another node, and otherwise
+/// returns `None`. `is_marked` says whether the response has the [`WRONG_NODE_HEADER`].
 pub fn of_rejection(is_marked: bool, body: &str) -> Option<Responder> {
     let body = body.trim_end();
     let is_wrong_node = is_marked || body.ends_with(CHECK_DEPLOYMENTS);
-    // The advice at the end does not apply if a name has led to the wrong node.
+    // Cut off the trailing advice, which does not apply if DNS has led to the wrong node.
     let who = body.rsplit_once("; ").map_or(body, |(who, _)| who);
     is_wrong_node.then(|| Responder::Other(who.replace(char::is_control, "?")))
 }

@@ -1,9 +1,9 @@
 //! Whether a peer whose URL says `http` is called with TLS.
 //!
-//! In `gryadka-etcd`, members may move to `https` one at a time, so such a URL usually means what it
-//! says. But release 0.3.0 also let all of them move without updating their URLs. So a member that
-//! has moved tries TLS first, and every member follows what the peer turns out to speak. A URL that
-//! says `https` is never called without TLS.
+//! In `gryadka-etcd`, members may move to `https` one at a time, so an `http` URL usually means
+//! plain HTTP. But release 0.3.0 also let all members move without updating their URLs. So a member
+//! that uses TLS tries it first, and every member remembers what each peer really speaks. An
+//! `https` URL is never called without TLS.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -15,7 +15,7 @@ use util::lock;
 use super::call_error::CallError;
 use crate::client::tls_generation;
 
-/// How a TLS listener responds to plain HTTP. Released peers give no other sign of it.
+/// Text in a TLS listener's response to plain HTTP. Existing releases give no other sign of TLS.
 const SPEAKS_TLS: &str = "This listener speaks TLS";
 
 static PREFERS_TLS: AtomicBool = AtomicBool::new(false);
@@ -35,7 +35,7 @@ pub(super) fn choose(url: &str) -> String {
     url.strip_prefix("http:").filter(uses_tls).map_or(url.into(), |rest| format!("https:{rest}"))
 }
 
-/// Takes note of a failed call, and returns whether the other scheme is worth a try.
+/// Learns the peer's scheme from a failed call. Returns whether to retry with the other scheme.
 pub(super) fn learn(url: &str, failure: &CallError) -> bool {
     let speaks_tls = failure.text.contains(SPEAKS_TLS);
     let speaks_http =

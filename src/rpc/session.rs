@@ -15,10 +15,10 @@ pub const SESSION_HEADER: &str = "gryadka-session";
 /// Beyond this many sessions, the least recently used one is evicted.
 const MAX_SESSIONS: usize = 256;
 
-/// Identifies a batch.
+/// Identifies a batch across its resent copies.
 #[derive(Clone, Copy, Debug)]
 pub struct Ticket {
-    /// Drawn at random by the receiver.
+    /// The session's ID, which the receiver generates randomly.
     pub session: u64,
     /// Counts the session's batches from 1.
     pub number: u64,
@@ -48,12 +48,12 @@ type Latest<Response> = (Ticket, watch::Receiver<Option<Response>>);
 pub struct Sessions<Response>(Mutex<VecDeque<Latest<Response>>>);
 
 impl<Response> Sessions<Response> {
-    /// No sessions.
+    /// Creates an empty set of sessions.
     pub const fn new() -> Self {
         Sessions(Mutex::new(VecDeque::new()))
     }
 
-    /// Opens a session.
+    /// Opens a session and returns its ID.
     pub fn open(&self) -> u64 {
         let (mut sessions, session) = (lock(&self.0), rand::random());
         sessions.push_front((Ticket { session, number: 0 }, watch::channel(None).1));

@@ -16,13 +16,13 @@ use super::latency::Latency;
 use super::timeouts::{self, LATE_TIMER, MAX_ALLOWANCE, OVERLOAD, SILENCE};
 use crate::client::Progress;
 
-/// From this size on, a proxy may take long to forward a request, and TCP does not show that.
+/// A request of this size or more may take long to pass through a proxy, which TCP does not show.
 const LARGE_BYTES: usize = 8 << 10;
 /// The most timed-out requests that a link keeps listening to. Each holds an extra connection.
 pub const MAX_LISTENERS: usize = 8;
 
-/// Resolves once `timeout` has passed since this call, and since the time that `silent_from` gives.
-/// Returns how late it is.
+/// Resolves after `timeout` without progress, counted from this call or from the later time that
+/// `silent_from` returns. Returns how late the timer fired.
 pub async fn stalled<F>(timeout: Duration, silent_from: impl Fn() -> F) -> Duration
 where
     F: Future<Output = Option<Instant>>,
@@ -60,9 +60,9 @@ pub struct Transfer<'t> {
 }
 
 impl Request {
-    /// The last sign that a large request may be advancing where TCP does not show it: the node has
-    /// responded to another request. Had this one arrived, it would have got a response too. Without
-    /// this rule, large writes fail in the scene `proxies` of the campaign `links`.
+    /// For a large request that a proxy may still be forwarding, returns when the node last
+    /// responded to another request. That counts as progress: had this one arrived, it would have a
+    /// response too. Without this, large writes fail in scenario `proxies` of `bin/campaign links`.
     fn advanced_unseen_at(&self, latency: &Latency) -> Option<Instant> {
         if self.bytes < LARGE_BYTES || self.progress.is_in_transit() {
             return None;
@@ -82,7 +82,7 @@ impl Request {
 }
 
 impl Transfers {
-    /// For a link to the node with this peer URL.
+    /// Creates the tracker for a link to the node with this peer URL.
     pub fn to(url: &str) -> Transfers {
         Transfers {
             in_flight: RefCell::default(),
@@ -98,7 +98,7 @@ impl Transfers {
         Transfer { transfers: self, request }
     }
 
-    /// Like [`Self::begin`], for a copy of a request. Sending a copy is no progress of the link.
+    /// Like [`Self::begin`], for a resent copy, which does not count as progress of the link.
     pub fn begin_copy(&self) -> Transfer<'_> {
         let request = Request { progress: Progress::default(), began: Instant::now(), bytes: 0 };
         Transfer { transfers: self, request }
@@ -108,7 +108,7 @@ impl Transfers {
         self.latency.note_overload();
     }
 
-    /// Whether to wait for a connection that the other host has accepted, instead of opening another.
+    /// Whether to avoid new connections, because their TLS handshakes would worsen an overload.
     pub fn spares_handshakes(&self) -> bool {
         self.has_tls && self.latency.is_overloaded()
     }
@@ -125,8 +125,8 @@ impl Transfers {
         in_flight.iter().filter_map(|it| it.silent_from(&self.latency).max(Some(it.began))).max()
     }
 
-    /// Finds out whether a request that has timed out was [merely slow](super::latency). If so, its
-    /// connection stays in use. A large request keeps its memory meanwhile, so it must be the first.
+    /// Keeps waiting for a timed-out request, in case it was [merely slow](super::latency). If so,
+    /// its connection stays in use. A large request holds memory, so it must be the first to wait.
     fn listen<T: 'static, E>(
         &self,
         bytes: usize,
@@ -168,8 +168,8 @@ impl Transfer<'_> {
         result
     }
 
-    /// Like [`Self::wait`], for a TLS handshake. No byte of the request has left yet, so its size
-    /// earns no time.
+    /// Like [`Self::wait`], for a TLS handshake. The request is still unsent, so its size does not
+    /// extend the timeout.
     pub async fn handshake<T: 'static, E>(
         &self,
         handshake: impl Future<Output = Result<T, E>> + Unpin + 'static,
@@ -179,9 +179,9 @@ impl Transfer<'_> {
         self.wait(&Request { bytes: 0, ..self.request.clone() }, timeout, handshake, keep).await
     }
 
-    /// Waits for the response to a request that has just begun. Returns `None` once that has been
-    /// silent for `timeout`, and has had its [allowance](Latency::allowance). A response that still
-    /// comes is passed to `keep`.
+    /// Waits for the response to a request that has just begun. Returns `None` once the request has
+    /// made no progress for `timeout`, and has used its [allowance](Latency::allowance). A response
+    /// that comes later is passed to `keep`.
     async fn wait<T: 'static, E>(
         &self,
         request: &Request,

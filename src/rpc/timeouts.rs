@@ -1,38 +1,38 @@
 //! The timeouts of calls between nodes.
 //!
-//! Those for connecting grow with the configured election timeout and the measured round trip, so a
-//! distant cluster needs no setting of its own. The limits of further waiting are multiples of etcd's
-//! default election timeout. The others describe TCP, proxies or bandwidth.
+//! The timeouts for connecting grow with the configured election timeout and the measured round
+//! trip, so a distant cluster needs no extra setting. The limits on waiting for a slow node are
+//! multiples of etcd's default election timeout. The rest depend on TCP, proxies or bandwidth.
 
 use std::time::Duration;
 
 use requests::context::context;
 
-/// A node that works responds to something within this time. It is etcd's default election timeout.
+/// A working node sends some response within this time. It is etcd's default election timeout.
 pub const SILENCE: Duration = Duration::from_secs(1);
 
-/// A new connection needs one round trip for TCP, up to two for TLS, and one for the batch. One more
-/// is left for the node's work.
+/// The round trips allowed for a batch on a new connection: one for TCP, up to two for TLS, one for
+/// the batch, and one as a margin for the node's work.
 pub const ROUND_TRIPS: u32 = 5;
 
-/// The most time that late responses can earn a batch, and how long a link listens for them.
+/// The longest that a batch may take after late responses, and how long a link waits for those.
 pub const MAX_ALLOWANCE: Duration = SILENCE.saturating_mul(ROUND_TRIPS);
 
-/// How long a sign of overload counts, and how long a link with TLS then waits for a connection.
+/// How long a node counts as overloaded after a sign of it, and how long a TLS link then waits.
 pub const OVERLOAD: Duration = MAX_ALLOWANCE.saturating_mul(3);
 
 /// A timer that fires this late shows that this node is overloaded. Without that sign, starved
 /// members take longer to recover in `bin/campaign starvation`.
 pub const LATE_TIMER: Duration = Duration::from_millis(100);
 
-/// How long an unused connection or link is kept. The other node and the usual proxies keep a
-/// connection for longer. A shorter time would cost the quiet lanes new handshakes after an overload.
+/// How long an unused connection or link is kept. The other node and common proxies keep theirs
+/// longer. With less, rarely used links would need new handshakes after an overload.
 pub const IDLE: Duration = Duration::from_secs(50);
 
 /// The shortest pause before a node is asked again, or its connections are replaced again.
 pub const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// Shorter round trips count as this long when a batch is resent, because scheduling varies as much.
+/// The lowest round-trip estimate for resending a batch. Scheduling delays alone vary this much.
 pub const MIN_ROUND_TRIP: Duration = Duration::from_micros(7500);
 
 /// How long connecting to a nearby node may take. TCP would retry only after 1, 3 and 7 s, whereas a
@@ -45,7 +45,7 @@ const TIME_PER_BYTE: Duration = Duration::from_micros(1);
 /// How long a proxy may take to pass on a byte. It lets eight requests share 1 Mbit/s.
 const PROXY_TIME_PER_BYTE: Duration = Duration::from_micros(64);
 
-/// A reply needs this many round trips before it can identify the node behind a new connection.
+/// How many round trips a new connection gets to bring a reply that identifies its node.
 const IDENTIFYING_ROUND_TRIPS: u32 = 10;
 
 /// Raises the current node's timeouts for connecting to a node and for calling it to at least
@@ -54,23 +54,23 @@ pub fn wait_at_least(timeout: Duration) {
     context().settings.least_peer_timeout.get_or_init(|| timeout);
 }
 
-/// A default timeout, as [`wait_at_least`] has raised it.
+/// Returns `timeout`, or the minimum set by [`wait_at_least`] if that is longer.
 pub fn raised(timeout: Duration) -> Duration {
     context().settings.least_peer_timeout.get().map_or(timeout, |least| timeout.max(*least))
 }
 
-/// The election timeout, or an eighth of `GRYADKA_REQUEST_TIMEOUT`, as [`wait_at_least`] was given
-/// it. It is no less than etcd's default.
+/// The base timeout for calls: `SILENCE`, or the longer minimum set by [`wait_at_least`], which is
+/// the election timeout or an eighth of `GRYADKA_REQUEST_TIMEOUT`.
 pub fn election() -> Duration {
     raised(SILENCE)
 }
 
-/// For TCP's handshake with a nearby node. A DNS lookup that takes longer serves the next attempt.
+/// The TCP connect timeout for a nearby node. A slower DNS lookup is used by the next attempt.
 pub fn connect() -> Duration {
     raised(CONNECT)
 }
 
-/// For TLS's handshake. It uses the other links' round trips, so that a new link need not fail first.
+/// The TLS handshake timeout. It uses other links' round trips, so a new link need not fail first.
 pub fn handshake() -> Duration {
     election().max(ROUND_TRIPS * context().distances.farthest())
 }
@@ -81,12 +81,12 @@ pub fn reconnect_pause(round_trip: Duration) -> Duration {
     RETRY_PAUSE.max(IDENTIFYING_ROUND_TRIPS * round_trip.min(SILENCE))
 }
 
-/// How long a call may wait for a batch to an acceptor. No round takes longer.
+/// How long a call to an acceptor may wait in the queue. No CASPaxos round takes longer.
 pub fn acceptor_queue() -> Duration {
     3 * SILENCE
 }
 
-/// What a batch of this size adds to an acceptor's timeout.
+/// The extra time that an acceptor gets for a batch of this size.
 pub fn for_bytes(bytes: usize) -> Duration {
     TIME_PER_BYTE * bytes as u32
 }
@@ -96,13 +96,13 @@ pub fn behind_proxy(bytes: usize) -> Duration {
     IDLE.min(PROXY_TIME_PER_BYTE * bytes as u32)
 }
 
-/// For a request beside the batches, which may have to connect to this peer URL first.
+/// The timeout of a query outside of batches, which may have to connect to `url` first.
 pub fn inquiry(url: &str) -> Duration {
     raised(2 * SILENCE) + 3 * context().distances.to(url)
 }
 
-/// For a request before the replica has started, when no round trip is known. Connecting and TLS
-/// may each take the configured election timeout.
+/// The timeout of a request before the replica has started, when no round trip is known. Connecting
+/// and TLS may each take the configured election timeout.
 pub fn discovery() -> Duration {
     MAX_ALLOWANCE + 2 * raised(Duration::ZERO)
 }

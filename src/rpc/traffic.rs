@@ -26,6 +26,6 @@ pub static TRAFFIC: LazyLock<Traffic> = LazyLock::new(|| Traffic {
 pub struct Traffic {
     pub sent_bytes: IntCounter,
     pub received_bytes: IntCounter,
-    /// By the URL of the peer.
+    /// The batches that got no reply, by peer URL.
     pub failures: IntCounterVec,
 }

@@ -1,6 +1,6 @@
 //! How many batches a link may have in flight, and how large they may be.
 //!
-//! Each rule names the measurement or the scene of `bin/campaign links` that gets worse without it.
+//! Each rule ends with the benchmark, or the scenario of `bin/campaign links`, that needs it.
 //!
 //! - Two batches suffice nearby, where waiting for one of them makes the next batch larger. On a
 //!   distant link that wait would add up to a round trip, so more are sent, evenly spaced. A link can
@@ -22,12 +22,12 @@ use crate::raft::DISTANT;
 
 /// The window of a nearby link.
 const NEAR_BATCHES: usize = 2;
-/// The window of a nearby link whose batches wait for slow syncs, and how long those take at least.
+/// The window of a nearby link whose batches wait for fsyncs that take at least `SLOW_SYNC`.
 const SYNCED_BATCHES: usize = 8;
 const SLOW_SYNC: Duration = Duration::from_millis(3);
 /// The window of a distant link.
 pub const MAX_BATCHES: usize = 16;
-/// If this many small batches in a row take this long, the route has changed.
+/// After this many small batches in a row have taken at least `MOVED`, the node counts as distant.
 const MOVED_BATCHES: u32 = 8;
 const SMALL_BYTES: usize = 4 << 10;
 const MOVED: Duration = Duration::from_millis(100);
@@ -36,7 +36,7 @@ const BATCHES_PER_ROUND_TRIP: u32 = 12;
 /// The size below which batches do not shrink.
 const MIN_BATCH_CALLS: usize = 8;
 
-/// The batches of one link.
+/// Tracks one link's batches, and decides when the next may be sent and how large it may be.
 #[derive(Default)]
 pub struct Window {
     in_flight: usize,
@@ -48,7 +48,7 @@ pub struct Window {
     /// The shortest round trip, which rises slowly while later ones are longer. It is only kept for
     /// batches that wait for syncs.
     recent: Option<Duration>,
-    /// By how many calls a batch is smaller than the largest.
+    /// How many calls below `MAX_BATCH_CALLS` the batch size has shrunk after timeouts.
     withheld: usize,
 }
 
@@ -73,7 +73,7 @@ impl Window {
         Some((self.last_sent? + fastest / BATCHES_PER_ROUND_TRIP).saturating_duration_since(now))
     }
 
-    /// Whether the node is nearby, and the next batch would need one more connection than ever.
+    /// Whether the node is nearby, and another batch would need more connections than ever before.
     pub fn is_at_peak(&self) -> bool {
         self.in_flight >= self.most_in_flight.max(1) && self.fastest < Some(DISTANT)
     }
@@ -83,8 +83,8 @@ impl Window {
         MAX_BATCH_CALLS - self.withheld
     }
 
-    /// Whether a call of this size may join a batch that has so many bytes. While batches are
-    /// smaller than usual, a large call travels alone.
+    /// Whether a call of `call_bytes` may join a batch of `batch_bytes`. While batches are shrunk
+    /// after a timeout, a large call is sent alone.
     pub fn fits(&self, batch_bytes: usize, call_bytes: usize) -> bool {
         match self.withheld {
             0 => batch_bytes < BATCH_BYTES,
@@ -92,7 +92,7 @@ impl Window {
         }
     }
 
-    /// Whether the node was recently too slow, and so many queued calls already fill a batch.
+    /// Whether batches are shrunk after a timeout, and `queued` calls already fill one.
     pub fn is_congested(&self, queued: usize) -> bool {
         self.withheld > 0 && queued >= self.calls()
     }
@@ -100,7 +100,7 @@ impl Window {
     /// Adapts the size of batches to how the last one ended, and how much of its timeout it took.
     pub fn resize(&mut self, is_answered: bool, took: Duration, timeout: Duration) {
         let calls = match (is_answered, self.calls()) {
-            // On a slow link, it may have been answered long after its calls were given up.
+            // Shrink even after a response: on a slow link, it may come after the callers gave up.
             (_, calls) if took >= timeout => calls / 2,
             (true, calls) if took < timeout / 4 => calls * 2,
             (true, calls) => calls + calls / MIN_BATCH_CALLS,
@@ -116,8 +116,8 @@ impl Window {
         self.last_sent = Some(now);
     }
 
-    /// Notices that the node has moved away. Large batches say nothing about that, because load and
-    /// bandwidth delay them too.
+    /// Records a batch's latency, to detect that the node has become distant. Only small batches
+    /// count, because load and bandwidth delay large ones too.
     pub fn note_route(&mut self, bytes: usize, took: Duration) {
         let (count, shortest) = self.long.unwrap_or((0, took));
         self.long =

@@ -1,14 +1,14 @@
-//! A bound on the numbers in a message, which is one on what it takes in memory.
+//! Limits how many integers a message may contain, which bounds its size in memory once decoded.
 
 use postcard::de_flavors::{Flavor, Slice};
 use postcard::{Error, Result};
 
-/// A list that claims more items gets its memory as they come.
+/// The most list items to allocate in advance. A longer list grows as its items are decoded.
 const MAX_RESERVED_ITEMS: usize = 256;
 
-/// The bytes of a message that may hold so many numbers. All that is neither a text
-/// nor a value is one, lengths and kinds too. Three of them, a byte each, can be an
-/// item that takes some hundred bytes in memory; a text or a value takes what it is.
+/// A postcard input that fails after `left` more integers, counting lengths and enum tags. Three
+/// one-byte integers can decode to an item of hundreds of bytes. Strings and byte values are not
+/// counted, because they take no more memory than their encoded size.
 pub struct Numbers<'de> {
     bytes: Slice<'de>,
     left: usize,
@@ -27,7 +27,7 @@ impl<'de> Flavor<'de> for Numbers<'de> {
     #[inline]
     fn pop(&mut self) -> Result<u8> {
         let byte = self.bytes.pop()?;
-        // The last byte of a number has no high bit.
+        // Count each varint at its last byte, which is the one without the high bit.
         if byte < 0x80 {
             self.left = self.left.checked_sub(1).ok_or(Error::DeserializeBadEncoding)?;
         }
