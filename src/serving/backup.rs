@@ -53,7 +53,7 @@ impl Local {
         };
         let replica = v3.replica().clone();
         let caught_up = match accepts_stale && !replica.hears_leader() {
-            // Long enough for an election, and short enough for a client's timeout.
+            // With no known leader, wait long enough for an election, but less than a client does.
             true => timeout(context().timeout() / 4, v3.catch_up())
                 .await
                 .unwrap_or(Err(etcd_proto::Error::NoLeader)),
@@ -97,7 +97,7 @@ pub(crate) async fn stream_etcd(local: Local) -> Result<(EtcdHeading, Parts), Ap
         let (size_bytes, revision) = (snapshot.size_bytes(), snapshot.revision());
         let _ = announce.send(EtcdHeading { size_bytes, revision, is_current, has_v2_keys });
         let written = snapshot.write(&mut out).and_then(|()| out.flush());
-        // Dropping the `BufWriter` would try to flush it again.
+        // Discard the buffer, because dropping the `BufWriter` would try to flush it again.
         drop(out.into_parts());
         written
     };
@@ -146,7 +146,7 @@ impl Write for Sending {
     }
 }
 
-/// Starts a backup, which stops when the result is dropped. Unless it is `local`, it needs a quorum.
+/// Starts a backup, which stops when the result is dropped. Without `local`, it needs a quorum.
 pub(crate) async fn stream(state: ClientState, local: Option<Local>) -> Result<Parts, ApiError> {
     let turn = take_turn()?;
     let Some(cluster_id) = state.cluster_id.get() else {
@@ -252,7 +252,7 @@ impl Export {
             None => (view.export_nodes(&mut take)?, None),
         };
         sent?;
-        // The plain format can omit v3 keys, because any v3 write came after the backup began.
+        // Skip v3 data in the plain format: it was chosen when the cluster had none yet.
         if let Some(reader) = v3.filter(|_| is_extended) {
             self.v3(&reader)?;
         }

@@ -39,8 +39,8 @@ pub const MAX_FORM_BYTES: usize = 3 * MAX_VALUE_BYTES + 64 * 1024;
 /// The largest body of JSON with a value in it.
 pub const MAX_JSON_BYTES: usize = MAX_VALUE_BYTES + 64 * 1024;
 
-/// A body may arrive in this many chunks (or reads) of any size. Further chunks must
-/// average [`CHUNK_BYTES`], because each costs as much as a whole small body.
+/// A body may arrive in this many chunks (or reads) of any size. Further chunks must average
+/// [`CHUNK_BYTES`], because each takes as much work as a whole small body.
 const FREE_CHUNKS: usize = 1024;
 const CHUNK_BYTES: usize = 32;
 

@@ -10,8 +10,8 @@ pub(crate) const BOTH_KINDS_OF_USERS: &str = "this node has a users file, but th
     enabled etcd's authentication; a cluster uses only one of them. Start the node without the \
     file; to use the file, then run `etcdctl auth disable`";
 
-/// Builds credentials that name their user, so they cannot match another with the same token.
-/// Nodes of every release accept them.
+/// Builds Basic credentials. They name the user, so they cannot match another user with the same
+/// token. Nodes of every release accept them.
 pub fn with_name(name: &str, token: &str) -> String {
     format!("Basic {}", STANDARD.encode(format!("{name}:{token}")))
 }

@@ -99,7 +99,7 @@ impl ApiError {
                 response.insert_header((ALLOW, *allowed));
             }
             ApiError::Unauthorized(_) => {
-                // Chrome reads one challenge per header, and otherwise offers no login.
+                // Use two headers: Chrome reads one challenge per header, or it offers no login.
                 response.insert_header((WWW_AUTHENTICATE, "Basic realm=\"gryadka\""));
                 response.append_header((WWW_AUTHENTICATE, "Bearer"));
             }

@@ -156,7 +156,7 @@ pub fn check_form(headers: &HeaderMap) -> Result<(), ApiError> {
     }
 }
 
-/// Old browsers submit forms without `Origin`, but a form cannot change `User-Agent`.
+/// Guesses whether a browser sent this. Old ones omit `Origin`, but forms cannot set `User-Agent`.
 fn is_from_browser(headers: &HeaderMap) -> bool {
     [ORIGIN, SEC_FETCH_SITE, REFERER].iter().any(|name| headers.contains_key(name))
         || texts(headers, USER_AGENT)

@@ -11,7 +11,7 @@ use crate::kv::Refusal;
 
 /// How long a nearby quorum may take to respond to a health check.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// The limit for a distant quorum, which is below the timeout of `gryadkactl status`.
+/// The longest timeout for a distant quorum. It is below the timeout of `gryadkactl status`.
 const MAX_TIMEOUT: Duration = Duration::from_millis(2500);
 /// How long a check waits for a newly opened store to be confirmed as ready.
 const CONFIRMATION_TIME: Duration = Duration::from_millis(250);

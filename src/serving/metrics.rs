@@ -44,7 +44,6 @@ pub struct Measured {
     began: Instant,
     method: Method,
     uri: Uri,
-    /// The request's idempotency key.
     id: Option<HeaderValue>,
 }
 

@@ -105,7 +105,8 @@ impl ClientState {
         if self.service.awaits_restore { mark.max(RestoreMark::AWAITED) } else { mark }
     }
 
-    /// Rejects a request early during a restore. The protocol checks writes when it orders them.
+    /// Rejects a request early during a restore. The protocol checks writes again as it orders
+    /// them.
     pub(crate) async fn check_not_restoring(&self) -> Result<(), Refusal> {
         match self.is_restoring() {
             true => self.check_mark(Box::pin(self.restore_mark()).await?).map_err(Refusal::Failed),

@@ -48,14 +48,14 @@ pub struct Activity {
     registered: RefCell<Option<Waker>>,
 }
 
-/// Whether a write could delete a key or shorten a TTL, computed only if its client has gone. The
-/// bounds preserve the auto traits of the public `Activity`.
+/// Whether a write could delete a key or shorten a TTL, computed only if its client has gone. `Send
+/// + UnwindSafe` keep the auto traits of the public `Activity` unchanged.
 type Harm = LazyCell<bool, Box<dyn FnOnce() -> bool + Send + UnwindSafe>>;
 
 pub(crate) const ABANDONED: &str = "the client closed its connection before the write was done";
 
-/// Marks a write to be cancelled if its client disconnects and it `is_harmful`: a late delete or a
-/// short TTL could free the lock of the next holder. Fails if that has already happened.
+/// Marks a write to be cancelled if its client disconnects and `is_harmful` is true: a late delete
+/// or short TTL could free the next holder's lock. Fails if it must be cancelled already.
 pub(crate) fn withdraw_if_abandoned(
     request: &HttpRequest,
     is_harmful: impl FnOnce() -> bool + Send + UnwindSafe + 'static,

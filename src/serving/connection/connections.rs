@@ -1,8 +1,8 @@
 //! Limits the number of connections on a listener.
 //!
-//! A connection that watches moves to a separate pool, so that watchers cannot crowd out other
-//! clients. It stays there between watches and returns with its next ordinary request. Other
-//! connections may borrow the slots that watchers do not use.
+//! A connection that serves a watch moves to a separate pool, so that watchers cannot crowd out
+//! other clients. It stays there between watches, and moves back with its next ordinary request.
+//! Other connections may borrow the slots that watchers do not use.
 //!
 //! All threads share the pools. An ordinary request takes none of their locks.
 
@@ -46,7 +46,6 @@ struct Listed {
     /// How many watcher slots this listener may borrow, and how many it has borrowed.
     borrowable: usize,
     borrowed: AtomicUsize,
-    /// An optional gauge of the open connections.
     gauge: Option<IntGauge>,
 }
 
@@ -225,7 +224,7 @@ impl Connections {
     pub fn check(request: &HttpRequest) -> Result<(), ApiError> {
         let Some(connection) = request.conn_data::<Connection>() else { return Ok(()) };
         if connection.activity.is_dismissed() {
-            // Another thread gave its slot away just before this request began.
+            // Another thread evicted this connection just before the request began.
             return Err(ApiError::TooManyConnections(connection.listed.cap));
         }
         let may_watch =
@@ -239,7 +238,7 @@ impl Connections {
     /// Identifies the request's connection; 0 if it is unknown.
     pub(crate) fn id(request: &HttpRequest) -> u64 {
         let hasher = BuildHasherDefault::<DefaultHasher>::new();
-        // Unix sockets and relayed requests have no port of their own.
+        // Unix sockets and relayed requests have port 0, so their address identifies nothing.
         request
             .peer_addr()
             .filter(|it| it.port() != 0)

@@ -16,7 +16,7 @@ const DISMISSED: u64 = u64::MAX;
 static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 pub(super) struct Idleness {
-    /// [`BUSY`], [`DISMISSED`], or the idle timeout in nanoseconds after [`EPOCH`].
+    /// [`BUSY`], [`DISMISSED`], or while idle its deadline, in nanoseconds after [`EPOCH`].
     state: AtomicU64,
     /// How many times the connection has become idle, including once before its first request.
     pauses: AtomicU64,

@@ -31,8 +31,8 @@ impl Persistence {
         if self.must_close || is_last || is_unframed {
             head.set_connection_type(ConnectionType::Close);
         }
-        // actix reuses response heads, and a leftover HTTP/1.0 would imply `Close`. The encoder
-        // sets the real version.
+        // Reset the version, because actix reuses response heads, and a leftover HTTP/1.0 would
+        // imply `Close`. The encoder sets the real version.
         head.version = Version::HTTP_11;
         head.connection_type() == ConnectionType::Close
     }

@@ -149,7 +149,7 @@ impl Portions {
         match self.activity.stage.get() {
             Stage::Ended => return None,
             Stage::Waiting { until, .. } if self.is_overdue(until, cx) => return None,
-            // An idle connection may be told to close.
+            // Register for a wake-up, because an idle connection may be evicted.
             Stage::Waiting { .. } => {
                 self.activity.wakes(cx.waker());
                 if self.activity.is_dismissed() {
@@ -176,7 +176,7 @@ impl Portions {
         self.activity.wakes(cx.waker());
         if !std::mem::replace(&mut self.has_keepalive, true) {
             let probes = TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL);
-            // A Unix socket has no keepalive, and needs none.
+            // Ignore a failure: a Unix socket has no keepalive, and needs none.
             let _ = SockRef::from(self.tcp())
                 .set_tcp_keepalive(&probes.with_interval(KEEPALIVE_INTERVAL));
         }
@@ -191,7 +191,7 @@ impl Portions {
         }
     }
 
-    /// Returns how many of these bytes the current turn accepts.
+    /// Counts `bytes` against the current turn, and returns how many the HTTP server may have now.
     fn take(&mut self, bytes: &mut [u8]) -> usize {
         let stage = self.activity.stage.get();
         if let Stage::ReadingBody { bytes: Some(missing) } = stage {
@@ -253,7 +253,7 @@ impl AsyncRead for Portions {
         if this.activity.is_streaming.get() {
             return this.poll_disconnect(cx);
         }
-        // The HTTP server tries to read whenever it wakes up, before it resumes a handler.
+        // Check for a disconnect here: the HTTP server always reads before it resumes a handler.
         this.activity.has_closed.set(has_closed(this.tcp()));
         match this.may_read(cx) {
             Some(true) => {}
@@ -263,7 +263,7 @@ impl AsyncRead for Portions {
         let start = buf.filled().len();
         if this.held.is_empty() {
             let Poll::Ready(read) = Pin::new(&mut this.stream).poll_read(cx, buf) else {
-                // A client that sends a body in small pieces gets no more turns than others.
+                // Start a new turn only between requests, so a trickled body gets no extra turns.
                 if let Stage::Waiting { .. } = this.activity.stage.get() {
                     this.turn.begin();
                 }
@@ -303,7 +303,7 @@ impl AsyncWrite for Portions {
         };
         if std::mem::take(&mut this.is_blocked) {
             this.stalled = None;
-            // Reading was suspended while the write was blocked.
+            // Wake the task to resume reading, which was suspended while the write was blocked.
             cx.waker().wake_by_ref();
         }
         Poll::Ready(written)
@@ -312,7 +312,7 @@ impl AsyncWrite for Portions {
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let flushed = Pin::new(&mut this.stream).poll_flush(cx);
-        // TLS accepts more bytes than the socket does, and buffers them.
+        // A pending flush blocks reading too, because TLS buffers what the socket cannot take.
         if std::mem::replace(&mut this.is_blocked, flushed.is_pending()) && flushed.is_ready() {
             cx.waker().wake_by_ref();
         }

@@ -26,9 +26,9 @@ pub async fn read<E: From<Refusal>>(
         }
         drop((response, memory));
         let deadline = *deadline.get_or_insert_with(|| Instant::now() + Service::TIMEOUT);
-        // The margin allows for data that grows meanwhile.
+        // Reserve an eighth more, in case the data grows before the read is repeated.
         memory = context().memory().read_responses.reserve(bytes + bytes / 8, deadline).await?;
-        // The read may wait for the pool itself.
+        // Release the share of the common memory pool, because the read may need it too.
         memory.release_pool();
     }
 }
@@ -61,7 +61,7 @@ fn counted(response: HttpResponse, memory: Reservation) -> HttpResponse {
     response.map_body(|_, body| match body.try_into_bytes() {
         Ok(bytes) => {
             let length = bytes.len() as u64;
-            // With small chunks, little waits uncounted in the connection's buffer.
+            // Send small chunks, so that little unaccounted data waits in the connection's buffer.
             let chunks = Outgoing::new(context(), bytes, memory).into_chunks(SMALL_BYTES);
             BoxBody::new(SizedStream::new(length, chunks))
         }
