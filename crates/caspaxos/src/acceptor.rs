@@ -30,7 +30,7 @@ pub struct Acceptor<R> {
 pub struct Served {
     /// The reply. It may be sent only once all earlier writes to the registers are durable.
     pub reply: Reply,
-    /// Whether two values arrived under one ballot, so that a proposer broke the protocol (rule 2).
+    /// Whether two values arrived under one ballot, which shows that a proposer broke rule 2.
     pub is_alarm: bool,
 }
 
@@ -56,9 +56,9 @@ impl<R: Registers> Acceptor<R> {
         &mut self.registers
     }
 
-    /// Makes this acceptor the only member of a new cluster, which keeps its accepted values.
-    /// Returns that cluster's configuration. It also writes it to the reserved configuration key,
-    /// as every [configuration step](super::ReconfigurationError) does.
+    /// Makes this acceptor the only member of a new cluster, and keeps its accepted values. Returns
+    /// the new configuration, and also writes it to the reserved configuration key, as every
+    /// [configuration step](super::ReconfigurationError) does.
     pub fn found_anew(
         &mut self,
         cluster: ClusterId,
@@ -164,8 +164,8 @@ impl<R: Registers> Acceptor<R> {
     }
 
     /// Whether there is space to serve the request. A full acceptor still allows deletes and TTL
-    /// refreshes, so it must allow prepares on existing registers, which do not say what follows.
-    /// It also allows an accept of the unchanged record, which a failed condition produces.
+    /// refreshes. A prepare does not say which change follows, so prepares on existing registers
+    /// pass too. So does an accept of the unchanged record, which a failed condition produces.
     fn has_space_for(&mut self, request: &Request) -> Result<bool, R::Error> {
         if !request.needs_space() || !self.registers.is_full() {
             return Ok(true);
@@ -173,7 +173,7 @@ impl<R: Registers> Acceptor<R> {
         let Request::Register(key, request) = request else { return Ok(false) };
         let takes_refreshes = self.registers.has_space_for_refreshes();
         let adds_no_data = |register: &Register| match request {
-            // A prepare writes too, and clients retry rejected TTL refreshes, so limit both alike.
+            // A prepare takes space too, and clients retry rejected refreshes, so limit it as one.
             RegisterRequest::Prepare { .. } if register.value.lineage.lease().is_some() => {
                 takes_refreshes
             }
@@ -270,7 +270,7 @@ pub struct Step {
     pub write: Option<Register>,
     /// The reply to the proposer.
     pub reply: Reply,
-    /// Whether two values arrived under one ballot, so that a proposer broke the protocol.
+    /// Whether two values arrived under one ballot, which shows that a proposer broke the protocol.
     pub is_alarm: bool,
 }
 
@@ -348,8 +348,8 @@ fn read(register: &Register) -> Step {
 /// Removes the register if it still holds the tombstone that was accepted
 /// under `accepted`, and has promised no ballot with a counter above `floor`.
 ///
-/// After a garbage collection has raised the floor, the proposers that are still served use higher
-/// counters. So a promise above `floor` means that the key is in use again, and must be kept.
+/// Garbage collection has already made the acceptor reject proposers that may use counters up to
+/// `floor`. So a promise above `floor` means that the key is in use again, and must be kept.
 fn remove(register: &Register, accepted: Ballot, floor: u64) -> Step {
     let is_that = register.is_dead() && register.accepted == accepted;
     if is_that && register.promise.counter <= floor {

@@ -71,7 +71,7 @@ impl Lease {
         (self.index, self.ballot)
     }
 
-    /// The index of the version that has this lease.
+    /// The modified index of the key's version that carries this lease, even if that is a refresh.
     pub(crate) fn version_index(&self) -> u64 {
         self.index.max(self.written_index)
     }
@@ -210,8 +210,8 @@ impl Version {
     }
 }
 
-/// The index of the record's last change. It is 0 for an absent register, whose modified index is
-/// only the `TombstoneFloor`.
+/// The index of the record's last change, or 0 for an absent register. An absent register's
+/// modified index is only a bound on the garbage-collected indices (`TombstoneFloor`).
 pub(crate) fn change_index(record: &Record) -> u64 {
     if record.is_live() || record.created_index > 0 { record.modified_index } else { 0 }
 }
@@ -261,7 +261,7 @@ impl Lifetime {
         Some(Submission::new(command, Some(id.clone())))
     }
 
-    /// The stored outcome of a retried request ([`RequestTable::recall`]), allowing for TTLs.
+    /// Like [`RequestTable::recall`], but also finds a retried request that was stored with a TTL.
     pub(crate) fn recall(
         self,
         requests: &RequestTable,

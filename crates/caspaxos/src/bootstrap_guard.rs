@@ -1,12 +1,12 @@
 //! Keeps a wiped acceptor from bootstrapping a second cluster. It uses no I/O and no clock.
 //!
-//! A proposer asks only the acceptors in its deployment file, and the cluster may have gained
-//! others since. The proposers of that cluster still call this acceptor, under a later epoch. Such
-//! calls are [evidence](identity::signs) of that cluster, so the acceptor rejects requests to
-//! bootstrap.
+//! A bootstrapping proposer asks only the acceptors in its deployment file, but the existing
+//! cluster may have gained others since. That cluster's proposers still call this acceptor, under a
+//! later epoch (configuration version). Such calls are [evidence](identity::signs) that the cluster
+//! exists, so the acceptor rejects requests to bootstrap.
 //!
-//! If the new cluster has several acceptors, the caller may just be the last of their own nodes to
-//! be wiped, and a call does not name its sender. So the evidence then expires when the calls stop.
+//! If the new cluster has several acceptors, the evidence expires when the calls stop. A call does
+//! not name its sender, which may just be the last of their own nodes to be wiped.
 //!
 //! A sole acceptor that has already bootstrapped stops serving if another cluster keeps polling it.
 //! This applies only in the first epoch, so not after a restore, a recovery or a membership change.
@@ -41,6 +41,7 @@ impl BootstrapGuard {
         call: &Call,
     ) -> Option<Obstacle<&ClusterId>> {
         use MembershipRequest::{Admit, AdmitStore};
+        // Guard only an acceptor without a cluster, or a sole one in its first epoch.
         let is_exposed =
             own.cluster.is_none() || (own.fence.epoch == Epoch::FOUNDING && is_alone(&own.fence));
         let cluster = call.cluster.filter(|_| is_exposed)?;

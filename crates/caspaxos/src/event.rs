@@ -49,7 +49,7 @@ pub enum Event {
         /// The reply, or `None` if no reply will come. The request may still have been served.
         reply: Option<Reply>,
     },
-    /// The caller has learned of a fence. The proposer adopts its configuration and age, if newer.
+    /// The caller has seen an acceptor's `Fence`. The proposer adopts the parts that are newer.
     FenceLearned(Fence),
     /// An acceptor rejected a call that was made on this proposer's behalf but was not one of its
     /// effects, such as a request for a page of a listing.
@@ -99,7 +99,7 @@ pub enum Event {
 }
 
 impl Event {
-    /// Turns the reply to a call made on a proposer's behalf into `TurnedAway`, if it needs action.
+    /// Returns a `TurnedAway` event if the proposer must act on a reply to a call made for it.
     #[doc(hidden)]
     pub fn lesson_of(by: &AcceptorId, reply: &Reply) -> Option<Event> {
         let is_refusal = match reply {
@@ -140,7 +140,7 @@ pub enum Effect {
     Unidentified(Unidentified),
     /// Report an acceptor that is excluded because its store is a stale copy.
     FoundOldCopy(OldCopy),
-    /// Connect to the acceptors of this configuration. It is not active, but they will be called.
+    /// Connect to this configuration's acceptors, which will be called although it is not active.
     Seeks(Configuration),
     /// Persist the configuration, which is active from now on.
     Configured(Configuration),
@@ -177,7 +177,7 @@ pub struct OldCopy {
     pub told: StoreVersion,
     /// An acceptor that has recorded a later version of that store.
     pub witness: AcceptorId,
-    /// The version that the witness has recorded.
+    /// The later version that `witness` has recorded.
     pub known: StoreVersion,
 }
 

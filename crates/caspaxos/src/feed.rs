@@ -1,7 +1,7 @@
 //! Change feeds: bounded lists of what an acceptor accepted recently.
 //!
 //! An accepted value may never be chosen, so a feed holds only hints. A feed need not survive a
-//! restart: a reader that finds a gap scans the registers. It records only while it has readers.
+//! restart: a reader that finds a gap scans the registers. Nothing is recorded without readers.
 
 use std::collections::VecDeque;
 

@@ -96,7 +96,7 @@ impl CollectedKeys {
         CollectedKeys(std::iter::once(before.0).chain(keys.map(hash)).collect())
     }
 
-    /// Whether a proposer at `age` has missed no earlier collection that named keys.
+    /// Whether a proposer at `age` knows of all earlier collections that listed their keys.
     pub fn are_next_after(&self, age: Age) -> bool {
         let before = self.watermark_since().map(|since| since.0).or(self.0.first().copied());
         before.is_some_and(|before| before <= age.0)

@@ -46,9 +46,9 @@ pub struct Listing {
     configuration: Configuration,
     prefix: String,
     scope: Scope,
-    /// How far each acceptor has reported.
+    /// The key up to which each acceptor has reported.
     ends: BTreeMap<AcceptorId, Extent>,
-    /// The newest entry so far of each key up to which no prepare quorum has reported yet.
+    /// The newest entry so far of each key that is not settled yet.
     open: BTreeMap<Key, ListEntry>,
     /// The live records of the settled keys, which precede those in `open`.
     records: Vec<(Key, Record)>,
@@ -59,7 +59,6 @@ pub struct Listing {
     annotations: Option<BTreeMap<Key, Annotation>>,
 }
 
-/// How much of its keys an acceptor has reported.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Extent {
     /// All keys up to and including this one.
@@ -72,7 +71,7 @@ impl Listing {
     /// The size of a page. It is small, so that other calls do not wait long behind it.
     const PAGE_BYTES: u32 = 64 << 10;
 
-    /// A `Scope::Any` listing that holds this many bytes returns a live key without a quorum.
+    /// Past this many buffered bytes, a `Scope::Any` listing returns a live key without a quorum.
     const AHEAD_BYTES: usize = 1 << 20;
 
     /// Starts a listing of the keys that begin with `prefix`.
@@ -103,13 +102,13 @@ impl Listing {
         Listing { limit_bytes, ..self }
     }
 
-    /// The latest garbage collection that the proposer knew of when the listing began.
+    /// The number of the last garbage collection that the proposer knew when the listing began.
     pub fn age(&self) -> Age {
         self.caller.age
     }
 
-    /// Returns the listing restarted from its beginning, for a proposer that has adopted a fence.
-    /// Returns `None` if the proposer's epoch and age are no newer than the listing's.
+    /// Returns the listing restarted from its beginning, if `caller` knows a newer configuration
+    /// (epoch) or garbage collection (age) than the listing does. Otherwise it returns `None`.
     pub fn begun_anew(&self, caller: Caller, configuration: &Configuration) -> Option<Listing> {
         let is_newer = caller.epoch > self.caller.epoch || caller.age > self.caller.age;
         is_newer.then(|| self.again(caller, configuration))
@@ -168,7 +167,7 @@ impl Listing {
         let settled = self.quorum_extent();
         let annotations = annotations.into_iter().chain(std::iter::repeat(None));
         let entries = page.entries.into_iter().zip(annotations);
-        // No client may see the cluster's own keys.
+        // Skip the cluster's reserved keys, which no client may see.
         for (entry, annotation) in entries.filter(|(entry, _)| !entry.key.is_reserved()) {
             let is_settled = settled.as_ref().is_some_and(|end| match end {
                 Extent::UpTo(key) => entry.key <= *key,
@@ -182,7 +181,7 @@ impl Listing {
         self.ends.insert(from, page.more_after.map_or(Extent::All, Extent::UpTo));
         self.settle();
         if self.scope == Scope::Any && self.bytes > Self::AHEAD_BYTES {
-            // No quorum has confirmed this key, so the caller must expect that it was deleted.
+            // Return the first live key. No quorum has confirmed it, so it may have been deleted.
             let found = self.open.iter().find(|(_, entry)| entry.record.is_live());
             self.records.extend(found.map(|(key, entry)| (key.clone(), entry.record.clone())));
         }

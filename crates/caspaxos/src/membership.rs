@@ -182,10 +182,10 @@ impl Membership {
             MembershipRequest::RaiseFence { fence } => self.raise(fence),
             MembershipRequest::Admit { fence, counter, is_founding }
             | MembershipRequest::AdmitStore { fence, counter, is_founding, .. } => {
-                // An initial member may already have been admitted by another proposer.
+                // Let an initial member hold registers: another proposer may have admitted it.
                 let is_initial = self.cluster.is_some() && *is_founding;
                 if holds_registers && !is_initial {
-                    // The registers are from an earlier membership, and could revive deleted keys.
+                    // Reject registers from an earlier membership: they could revive deleted keys.
                     return Reply::NotEmpty;
                 }
                 if self.cluster.is_none() {
@@ -222,7 +222,7 @@ impl Membership {
         }
     }
 
-    /// Returns the rejection if the fence must not be raised to `fence`.
+    /// Rejects `fence` if it is invalid, implausibly high, or lacks a new epoch's configuration.
     fn refuse_fence(&self, epoch: Epoch, fence: &Fence, counter: u64) -> Option<Reply> {
         let known = &self.fence;
         let carried = fence.configuration.as_ref().map_or(Epoch(0), |sent| sent.epoch);
@@ -279,8 +279,8 @@ impl Membership {
     }
 
     /// Raises the fence. An unconfirmed acceptor raises it too, so that it can record the others'
-    /// store versions. But it does not count as having raised it, because its store may still be
-    /// replaced by a newer copy.
+    /// store versions. But it replies `Unconfirmed`, so that the proposer does not count it: its
+    /// store may still be replaced by a newer copy.
     fn raise(&mut self, fence: &Fence) -> Reply {
         if fence.epoch > self.fence.epoch && !self.has_stayed(fence.epoch) {
             self.generations.doubt();
@@ -302,7 +302,7 @@ impl Membership {
     fn has_stayed(&self, epoch: Epoch) -> bool {
         let configuration = self.fence.configuration.as_ref();
         let is_member = self.id.as_ref().zip(configuration).is_none_or(|(own, known)| {
-            // If it had been removed, its own configuration would show that.
+            // A removed acceptor is missing from the configuration that it has stored.
             known.has(own)
         });
         is_member && epoch == self.fence.epoch.next()

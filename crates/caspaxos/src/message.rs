@@ -87,7 +87,7 @@ pub enum RegisterRequest {
     Remove {
         /// The ballot of the tombstone.
         accepted: Ballot,
-        /// A register that has promised a higher counter is kept, or the promise would be lost.
+        /// The register is kept if it has promised a ballot counter above this one.
         floor: u64,
     },
 }
@@ -281,7 +281,7 @@ pub enum Reply {
     Fenced(Fence),
     /// The fence is raised.
     FenceRaised {
-        /// Whether the request raised the acceptor's age.
+        /// Whether this request raised the acceptor's age (its garbage collection number).
         is_aged: bool,
         /// The resulting fence.
         fence: Fence,

@@ -30,7 +30,7 @@ pub type KeyRange = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 pub enum ListKind {
     /// Registers with an accepted record, including tombstones.
     Accepted,
-    /// Registers without a live record: tombstones and bare promises.
+    /// Registers without a live record: tombstones, and those with a promise but no value.
     Dead,
 }
 
@@ -49,7 +49,7 @@ pub struct ListPage {
 pub struct ListEntry {
     /// The register's key, in full.
     pub key: Key,
-    /// The ballot under which the record was accepted; zero for a bare promise.
+    /// The ballot under which the record was accepted; zero if the register has only a promise.
     pub accepted: Ballot,
     /// The accepted value with its indices. A tombstone has no value.
     pub record: Record,

@@ -3,9 +3,9 @@
 //! [`next`] maps the active configuration to the next step. It keeps no state, so an interrupted
 //! operation continues when it is requested again, whichever tool performed the earlier steps.
 //!
-//! Between two settled configurations there is at most one intermediate shape: a prepare list of
-//! odd length, and an accept list with one extra acceptor. From there, the extra acceptor can be
-//! added or removed.
+//! A configuration is *settled* if both of its lists hold the same acceptors. The only shape
+//! between two settled ones is a prepare list of odd length, and an accept list with one extra
+//! acceptor, X, which can then be added or removed. By the number of acceptors, the steps are:
 //!
 //! ```text
 //! odd  -> even   accept list + X, quorum n/2+1; rescan; prepare list + X, same quorum
@@ -147,11 +147,10 @@ pub fn next(lists: &Lists, operation: &Operation) -> Result<Next, PlanError> {
     Ok(wanted.map_or(Next::Done, |wanted| Next::Step(shape.step(wanted))))
 }
 
-/// The relation between the prepare list and the accept list.
 enum Shape<'a> {
-    /// Both hold the same acceptors.
+    /// The prepare list and the accept list hold the same acceptors.
     Settled(&'a [AcceptorId]),
-    /// The accept list holds one more.
+    /// The accept list (`more`) is the prepare list (`fewer`) plus `extra`.
     Between { fewer: &'a [AcceptorId], more: &'a [AcceptorId], extra: &'a AcceptorId },
 }
 

@@ -33,7 +33,7 @@ pub enum Bug {
     IgnoresClusters,
     /// Rejected callers raise the acceptor's epoch.
     StrangersRaiseFence,
-    /// An admission names no store, so a late duplicate admits an acceptor that lost its disk.
+    /// An admission omits the store's nonce, so a late duplicate admits an acceptor's new disk.
     AdmitsAnyStore,
     /// TTLs are timed without a margin for clock drift.
     IgnoresDrift,
@@ -49,10 +49,10 @@ pub enum Bug {
     /// A restore's batch is checked for belonging to the current restore only on arrival.
     #[cfg(feature = "planted-bugs")]
     ChecksBatchOnReceipt,
-    /// Expiry applies only to the version that was timed, not to those that kept its countdown.
+    /// Expiry spares a key that was rewritten with `Lifetime::Keep` after its timer started.
     #[cfg(feature = "planted-bugs")]
     KeptWriteDefeatsExpiry,
-    /// Expiry takes any lease with the same TTL for the one that was timed, even a renewal.
+    /// Expiry deletes a key whose lease was renewed, if the new lease has the same TTL.
     #[cfg(feature = "planted-bugs")]
     RenewalKeepsCountdown,
     /// Garbage collection removes a key from each acceptor, although they hold different values.
@@ -85,7 +85,7 @@ pub enum Bug {
     /// After a restart from old copies, a key returns whose tombstone the later copies had removed.
     #[cfg(feature = "planted-bugs")]
     RevivesCollectedKeys,
-    /// An acceptor's store is confirmed on the word of a peer that it knows to be a stale copy.
+    /// A peer that is known to be a stale copy counts towards confirming an acceptor's store.
     #[cfg(feature = "planted-bugs")]
     TrustsOldWitness,
     /// The cluster resumes from copies although an acceptor has kept running with newer data.
@@ -97,7 +97,7 @@ pub enum Bug {
     /// Any peer that cannot call a node's acceptor keeps that node unready.
     #[cfg(feature = "planted-bugs")]
     AnyPeerVetoesReadiness,
-    /// An acceptor leaves for its repair although the others need a corrupt one for their quorum.
+    /// An acceptor leaves to be repaired although the remaining quorum includes a corrupt one.
     #[cfg(feature = "planted-bugs")]
     CountsOnSuspects,
 }
@@ -133,7 +133,8 @@ impl Planted {
         }
     }
 
-    /// Whether a round skips the check for a restore. `is_batch` means a restore's own write.
+    /// Whether a round skips the check for an unfinished restore. `is_batch` is true if the write
+    /// comes from the restore itself.
     pub fn skips_restore_check(self, is_batch: bool) -> bool {
         #[cfg(feature = "planted-bugs")]
         return self.is(if is_batch {

@@ -289,7 +289,7 @@ impl Proposer {
             Event::Started if self.context.configuration.epoch == Epoch::FOUNDING => {
                 self.identify();
             }
-            // The statuses show which acceptors need confirmation.
+            // Ask for the statuses, which show the acceptors whose stores need confirmation.
             Event::Started => self.context.send_to_all(Request::Status),
             Event::Submitted { id, key, submission, deadline } => {
                 self.submit(key, Pending::new(Asker::Client(id), submission, deadline));

@@ -4,8 +4,8 @@
 //! that acceptor: DNS may give them its previous address for a while, and meanwhile the acceptor
 //! cannot make up for the loss of another. A peer that cannot reach it *objects*.
 //!
-//! No broken peer has a veto. A peer that is down or has no quorum does not object. The others'
-//! objections expire, unless the acceptors that do not object are too few for a quorum.
+//! A broken peer cannot keep the node unready. A peer that is down or has no quorum does not
+//! object. Other objections expire, provided the acceptors that do not object make a quorum.
 
 use std::time::Duration;
 
@@ -44,6 +44,7 @@ pub struct Objector {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum Reach {
     NotAsked,
+    /// Some peers object. `since` is when the peers were first asked.
     Disputed {
         since: Instant,
         objectors: Vec<Objector>,
@@ -109,7 +110,7 @@ impl ReachRequest {
     }
 }
 
-/// The cluster in whose quorums an acceptor counts, as far as it knows.
+/// The acceptor's cluster; `None` if it has none, is unconfirmed, or knows it is being repaired.
 pub fn counts_in(own: &Membership) -> Option<ClusterId> {
     let target = own.fence.configuration.as_ref().and_then(Configuration::repairing);
     let is_target = target.is_some_and(|target| Some(target.id) == own.id);

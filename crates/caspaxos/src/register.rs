@@ -51,7 +51,7 @@ impl Register {
         self.seen().is_zero()
     }
 
-    /// Whether the register can be garbage-collected: it is a tombstone or a bare promise.
+    /// Whether the register can be garbage-collected: it is a tombstone, or holds only a promise.
     pub fn is_dead(&self) -> bool {
         !self.is_new() && !self.value.record.is_live()
     }

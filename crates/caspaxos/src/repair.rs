@@ -32,11 +32,11 @@ use super::{
 use identity::{ClusterId, Nonce};
 use kv::{Command, Compare};
 
-/// The entry of [`Configuration::addresses`] that names the acceptor under repair
-/// ([`RepairTarget`]).
+/// The entry of [`Configuration::addresses`] that holds the [`RepairTarget`].
 const ENTRY: &str = "#repair";
 
-/// A key in [`AcceptorStatus::known`] that means a scrub has found corruption, or may soon.
+/// A node adds this key to [`AcceptorStatus::known`] while a scrub (a check of its whole store) is
+/// running or has found corruption.
 pub const SUSPECT: &str = "#suspect";
 
 /// The statuses of the acceptors that have responded.
@@ -60,6 +60,7 @@ pub enum Next {
     Wait(String),
     /// Perform this step. If it has `is_rescanned` set, rescan all keys first.
     Step(ConfigurationStep),
+    /// Remove all registers from this acceptor's store.
     Wipe(RepairTarget),
     /// Send this fence to these acceptors, to restart the cluster from old copies of its stores.
     Resume(Fence, Vec<AcceptorId>),
@@ -108,7 +109,7 @@ impl Repairer {
                 && (!now.is_quorum(copies.keys().filter(|id| !old.contains(id)))
                     || old.iter().any(|id| copies[id].is_confirmed))
         });
-        // The proposer may have missed steps, or have started on an old copy itself.
+        // Use the newest configuration: the proposer's own may be outdated, or from an old copy.
         let newer = newest_fence(copies).configuration.filter(|it| it.epoch > now.epoch);
         let now = newer.as_ref().unwrap_or(now);
         let found = copies.iter().find(|(_, status)| {
@@ -186,7 +187,7 @@ fn is_half(now: &Configuration, acceptors: &[AcceptorId]) -> bool {
     2 * now.acceptors().filter(|id| acceptors.contains(id)).count() >= now.acceptors().count()
 }
 
-/// The next action if at least half of the acceptors are stale copies, or during a resumption.
+/// The next action if half or more of the acceptors are stale, or are restarting from copies.
 fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option<Next> {
     let (fence, under_way) = (newest_fence(&copies), now.resumption());
     if !is_half(now, stale) && under_way.is_none() {
@@ -216,7 +217,7 @@ fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option
     })
 }
 
-/// The acceptors for which one of these witnesses has recorded a later store version.
+/// The acceptors in `statuses` that are stale, going by the records of one of `witnesses`.
 fn refuted_by<'a>(
     witnesses: impl IntoIterator<Item = &'a AcceptorStatus> + Clone,
     statuses: &Statuses,

@@ -1,9 +1,9 @@
 //! *Resumption*: how a cluster returns to service after all acceptors were restored from copies of
 //! their stores that were taken at different times.
 //!
-//! The newer copies show that the older ones are stale, and too few remain to repair those. A write
-//! acknowledged before the earliest copy is on a quorum of copies. A later write may be on only
-//! one.
+//! The newer copies show that the older ones are stale, and too few remain to repair those. A
+//! quorum of the copies holds each write that was acknowledged before the earliest copy was taken.
+//! A later write may be in only one.
 //!
 //! 1. Once **all** acceptors respond, a proposer derives a configuration from what they say, and
 //!    raises every fence to it. No quorum could decide it, so its epoch skips far ahead. Its
@@ -51,7 +51,7 @@ pub struct Resumption {
     pub epoch: Epoch,
     /// The size of the prepare quorum before the resumption.
     prepare: usize,
-    /// The latest garbage collection that each acceptor's copy had seen.
+    /// The number of the latest garbage collection that each acceptor's copy had seen.
     ages: BTreeMap<AcceptorId, Age>,
 }
 
@@ -135,7 +135,7 @@ pub(crate) fn begin(copies: &BTreeMap<AcceptorId, AcceptorStatus>) -> Result<Fen
         return Err("the indices cannot skip any further");
     }
     floor.counter = floor.counter.saturating_add(SKIPPED_BALLOTS);
-    // Running proposers adopt the floor only with a new age.
+    // Raise the age too, because running proposers adopt the new `floor` only with a new age.
     Ok(Fence {
         epoch,
         configuration: Some(next),

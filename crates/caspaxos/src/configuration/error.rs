@@ -34,7 +34,7 @@ pub enum UnsafeConfiguration {
         /// The active version.
         found: Epoch,
     },
-    /// A prepare quorum could miss values of an earlier configuration.
+    /// A new prepare quorum could miss values that were accepted under an earlier configuration.
     #[error(
         "a prepare quorum of {prepare} could miss values that are held by {held} acceptors of an \
          earlier configuration; rescan every key first, or change one acceptor at a time"

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::{AcceptorAddress, AcceptorId, Configuration, ConfigurationStep};
 use identity::{FeatureLevel, Raise, RestoreMark};
 
-/// `crates/store/src/lua/common.lua` reads this entry too.
+/// The name of the feature level's entry. `crates/store/src/lua/common.lua` reads it too.
 const FEATURE_LEVEL: &str = "#feature-level";
 const INDEX_FLOOR: &str = "#index-floor";
 const RESTORE: &str = "#restore";
@@ -38,7 +38,7 @@ impl Configuration {
         FeatureLevel::new(number).max(FeatureLevel::BASE)
     }
 
-    /// Every change under this configuration gets a higher modified index.
+    /// The number that the modified index of every change under this configuration exceeds.
     pub fn index_floor(&self) -> u64 {
         get(&self.addresses, INDEX_FLOOR)
     }

@@ -55,7 +55,7 @@ impl Configuration {
             held.push(self.accept.clone());
         }
         let ConfigurationStep { prepare, accept, mut addresses, is_rescanned, .. } = step;
-        // An acceptor that left and returns is empty: it holds nothing for the earlier quorums.
+        // Remove a returning acceptor from the earlier quorums, because it comes back empty.
         let listed = prepare.acceptors.iter().chain(&accept.acceptors);
         for newcomer in listed.filter(|id| self.acceptors().all(|member| member != *id)) {
             for quorum in held.iter_mut().filter(|quorum| quorum.acceptors.contains(newcomer)) {

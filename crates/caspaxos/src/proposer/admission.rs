@@ -1,11 +1,11 @@
-//! Which store may be admitted under the name of a new acceptor.
+//! Decides which store may join the cluster under the name of a new acceptor.
 //!
 //! An empty store must never stand in for one that has promised or accepted something under
 //! the next configuration. So a proposer, in this order:
 //!
 //! 1. asks the newcomer for the nonce of its store;
-//! 2. reads the configuration register from a prepare quorum. Any earlier store of that name
-//!    was gone before this read, so it never served unless the read shows a step that names it;
+//! 2. reads the configuration register from a prepare quorum. An earlier store of that name is gone
+//!    by now, and can have served only if the read shows a configuration that lists the name;
 //! 3. admits the store with that nonce. A delayed or duplicated request cannot admit a later one.
 
 use std::collections::BTreeMap;
@@ -57,8 +57,7 @@ impl Admission {
     }
 
     /// Returns a proposed configuration under which an earlier store of acceptor `id` may have
-    /// served, which forbids admitting the new store. A prepare quorum of `old` must have been
-    /// read.
+    /// served, which forbids admitting the new store. First read a prepare quorum of `old`.
     pub fn obstacle(&self, id: &AcceptorId, old: &Configuration) -> Option<&Configuration> {
         if self.stores.get(id)?.was_admitted {
             return None;
@@ -74,7 +73,6 @@ impl Admission {
 }
 
 impl Context {
-    /// The request that admits the store with this nonce.
     pub(super) fn admit(&self, nonce: Nonce, fence: Fence, is_founding: bool) -> Request {
         let counter = if is_founding { 0 } else { self.last.counter };
         Request::Membership(match self.is_planted(Bug::AdmitsAnyStore) {

@@ -82,7 +82,6 @@ impl Round<'_> {
         self.pause(drawn);
     }
 
-    /// Pauses the work on the key for this long.
     pub(super) fn pause(&mut self, time: Duration) {
         self.allow_for_rivals();
         self.work.phase = Phase::BackingOff;
@@ -93,7 +92,7 @@ impl Round<'_> {
 }
 
 impl Context {
-    /// How long a round with this many bytes of values waits for a quorum, after `timeouts` earlier
+    /// How long a round that carries `value_bytes` waits for a quorum, after `timeouts` earlier
     /// rounds on its key have timed out.
     pub(super) fn round_timeout(&self, value_bytes: usize, timeouts: u32) -> Duration {
         /// From this round-trip time on, the timeout grows to allow for latency and TCP slow start.

@@ -29,7 +29,6 @@ pub enum Task {
 }
 
 impl Proposer {
-    /// The task that `token` identifies, if it is in progress.
     pub(super) fn task_of(&self, token: &Token) -> Option<Task> {
         let mut confirmations = self.confirmations.iter();
         if self.identification.as_ref().is_some_and(|search| search.is_meant(token)) {
@@ -54,7 +53,7 @@ impl Proposer {
         let has_followed = reply.as_ref().is_some_and(|reply| self.learn(&from, reply));
         match self.task_of(token) {
             Some(task) => self.on_task_reply(task, token, from, reply),
-            // Adopting the fence has restarted the round.
+            // Drop the reply, because adopting its fence has restarted the round.
             None if has_followed => {}
             None => self.in_round(token, |round| round.on_reply(from, reply)),
         }
@@ -69,7 +68,7 @@ impl Proposer {
             Reply::Full if !full.contains(from) => full.push(from.clone()),
             Reply::Conflict { seen } => self.context.pass(seen.counter),
             Reply::Fenced(fence) if is_member => return self.follow(fence),
-            // The sender is not a member, and may be left over from an earlier cluster.
+            // Check the status first: a non-member may be left over from an earlier cluster.
             Reply::Fenced(_) => self.context.tell(from, Request::Status),
             Reply::Behind => {
                 let fence = self.context.fence();
@@ -78,7 +77,7 @@ impl Proposer {
             }
             Reply::Unconfirmed(claim) => self.make_sure_of(from, claim.clone(), false),
             Reply::Marked(store_version) => {
-                // A full acceptor still accepts deletes, so only this reply proves it has space.
+                // Only this reply proves that it is no longer full: full ones accept deletes too.
                 full.retain(|id| id != from);
                 self.make_sure_of(from, (*store_version).into(), true);
             }
@@ -109,9 +108,9 @@ impl Proposer {
         if configuration.is_none() && !is_older {
             return false;
         }
-        // Advance the stores' generations soon: the fence may have rejected the last `Mark`. Also,
-        // a copy from before a delete must be detectable as stale before the tombstone is removed,
-        // even if the proposer of that delete has crashed.
+        // Have the next `MarkDue` advance the stores' generations, because the fence may have
+        // rejected the last `Mark`. Also, a copy from before a delete must be detectable as stale
+        // before the tombstone is removed, even if the proposer of that delete has crashed.
         context.has_written |=
             configuration.is_some() || fence.collected.watermark_since().is_some();
         if is_older {
@@ -130,7 +129,7 @@ impl Proposer {
             gone.into_iter().for_each(|(_, waiting)| waiting.give_up_tried(context));
             let since = fence.collected.watermark_since();
             if since.is_some() {
-                // The ages of an epoch start at a multiple of 2^32.
+                // Count the new watermarks (`sweeping.rs`). Each epoch's ages start at n * 2^32.
                 let count = (fence.age.0 - context.age.0).min(fence.age.0 % (1 << 32));
                 let works = self.works.iter_mut().filter(|(key, _)| !key.is_reserved());
                 works.for_each(|(_, work)| work.waiting.note_watermarks(count));
@@ -282,7 +281,7 @@ impl Proposer {
 
     pub(super) fn collect(&mut self, id: CommandId, mut keys: Vec<(Key, u64)>, deadline: Instant) {
         let all = keys.len();
-        // Collecting a key with pending commands would only disturb them.
+        // Skip keys with pending commands, which a collection would only disturb.
         keys.retain(|(key, _)| !self.works.contains_key(key) && !key.is_reserved());
         if self.may_collect() && self.collection.is_none() && !keys.is_empty() {
             self.collection = Some(Collection::start(id, keys, deadline, &mut self.context));
@@ -317,7 +316,6 @@ impl Proposer {
         }
     }
 
-    /// Starts discovering the cluster, unless discovery is already in progress.
     pub(super) fn identify(&mut self) {
         if self.identification.is_none() {
             let previous = self.context.cluster.or(self.previous_cluster);
@@ -362,7 +360,7 @@ impl Proposer {
     /// Starts announcing an acceptor's store version to the others, and confirming it if necessary.
     fn make_sure_of(&mut self, acceptor: &AcceptorId, claim: StoreClaim, is_confirmed: bool) {
         let is_under_way = self.confirmations.get(acceptor).is_some_and(|known| {
-            // A confirmed acceptor becomes unconfirmed again if it has missed a step.
+            // Start over if a confirmed acceptor is unconfirmed again, as after a missed step.
             known.claim.store_version() == claim.store_version()
                 && (is_confirmed || !known.is_confirmed)
         });

@@ -29,6 +29,7 @@ use super::context::Context;
 use super::work::note;
 use kv::Key;
 
+/// Steps 1 to 3 in the module's list. `aged` holds the acceptors that have raised their age.
 #[derive(Clone, Debug)]
 enum Stage {
     Replicating,
@@ -38,7 +39,7 @@ enum Stage {
 
 #[derive(Clone, Debug, Default)]
 struct Item {
-    /// The modified index of the deletion that is to be forgotten.
+    /// The modified index of the tombstone that is to be removed.
     deleted: u64,
     ballot: Ballot,
     /// The highest accepted ballot found, and its value. It starts as an absent register.
@@ -182,9 +183,8 @@ impl Collection {
             return;
         }
         let (ballot, value) = (item.ballot, item.found.1.clone());
-        // A live value is written to all as well: some acceptor has missed it,
-        // or the key would not look deleted. The next ballot is this one, so
-        // that nothing above it is promised.
+        // Write the value to all acceptors even if it is live: one has missed it, or the key would
+        // not have looked deleted. `next` equals `ballot`, so that nothing higher is promised.
         self.ask(key, RegisterRequest::Accept { ballot, value, next: ballot }, context);
     }
 
@@ -260,7 +260,6 @@ impl Collection {
         self.left += usize::from(self.items.remove(key).is_some());
     }
 
-    /// Sends a request on a key's register to all acceptors.
     fn ask(&self, key: &Key, request: RegisterRequest, context: &mut Context) {
         self.ask_all(key, Request::Register(key.clone(), request), context);
     }

@@ -11,9 +11,9 @@
 //! version, counting the acceptor itself. The proposer keeps trying to inform the skipped ones.
 //!
 //! So a stale copy is detected if a responding acceptor has recorded a version since the copy was
-//! made. An acceptor that has been down ever since knows nothing. Neither does a stale copy, so
-//! known stale copies do not count towards the majority. A store that has served needs that
-//! majority even if all respond, because stale copies would otherwise overwrite its newer data.
+//! made. A peer that has been down ever since has no such record. Nor has a stale peer, so those
+//! known to be stale do not count towards the majority. A store that has served needs that majority
+//! even if all respond, because stale copies would otherwise overwrite its newer data.
 //!
 //! Proposers also send a `Mark` request to the acceptors that they write to, which advances the
 //! generation. So a copy of a running store is detected too, if it predates the last such request.
@@ -36,7 +36,7 @@ pub struct Confirmation {
     token: Token,
     acceptor: AcceptorId,
     pub claim: StoreClaim,
-    /// The tag of the generation in which the acceptor will serve.
+    /// The random tag of the store generation in which the acceptor will serve.
     tag: u64,
     /// The other acceptors that have recorded the store version.
     noted: Vec<AcceptorId>,
@@ -48,8 +48,8 @@ pub struct Confirmation {
     refuted: Option<(AcceptorId, StoreVersion)>,
     /// The token of the status request that checks whether a seemingly stale store really is stale.
     recheck: Option<Token>,
-    /// The store versions that the acceptor has recorded for the others. They are compared with the
-    /// versions that the others report (`claims`), so that stale copies do not count as witnesses.
+    /// The store versions that the acceptor has recorded for the others. A peer that reports an
+    /// older version (in `claims`) is stale itself, and does not count towards the majority.
     known: Option<BTreeMap<AcceptorId, StoreVersion>>,
     claims: BTreeMap<AcceptorId, StoreClaim>,
     /// Whether the acceptor serves.
@@ -107,7 +107,7 @@ impl Confirmation {
         self.note(&silent, context);
         let needs_witnesses = self.has_served() || (self.retries > 0 && !silent.is_empty());
         if needs_witnesses && !self.is_confirmed && self.refuted.is_none() {
-            // The first attempt does not wait for the `Note` replies, which saves a round trip.
+            // Ask for the statuses too. To save a round trip, the first try does not await `Noted`.
             let asked = if self.retries == 0 { &silent } else { &self.noted };
             for id in asked.iter().chain([&self.acceptor]) {
                 context.send(id, &self.token, Request::Status);
@@ -141,7 +141,7 @@ impl Confirmation {
                     context.send(&self.acceptor, token, Request::Status);
                 }
             }
-            // The proposer has just sent it the configuration, so a retry can succeed.
+            // Ask once more, since `Proposer::learn` has just sent that acceptor the configuration.
             Some(Reply::Behind) if !is_itself && !self.taught.contains(&from) => {
                 self.note(std::slice::from_ref(&from), context);
                 self.taught.push(from);
@@ -236,7 +236,6 @@ impl Confirmation {
         }
     }
 
-    /// Asks other acceptors to record the store version.
     fn note(&self, others: &[AcceptorId], context: &mut Context) {
         let (of, claim) = (self.acceptor.clone(), self.claim.clone());
         let note = Request::Membership(MembershipRequest::Note { of, claim });

@@ -17,8 +17,8 @@ use super::settings::Counts;
 use identity::{ClusterId, RestoreMark};
 use kv::{Cache, Key, Outcome, Record, Weighed};
 
-/// How many further watermarks (`sweeping.rs`) must complete before the tombstones below a
-/// watermark may be removed.
+/// A *watermark* is a bound on ballots that garbage collection raises (`sweeping.rs`). The
+/// tombstones below one may be removed once this many further watermarks are complete.
 pub const GRACE_WATERMARKS: u64 = 3;
 /// No proposer counts this far: a million ballots a second take 146,000 years.
 const MAX_COUNTER: u64 = 1 << 62;
@@ -28,7 +28,7 @@ const MAX_COUNTER: u64 = 1 << 62;
 pub enum Report {
     /// The version is chosen, and no older than those reported before.
     Chosen(Key, Version),
-    /// A command of the observer ended: whether it changed the key, or `None` without a quorum.
+    /// The observer's command with this ID ended: whether it changed the key, or `None` on failure.
     Ended(u64, Option<bool>),
 }
 
@@ -43,11 +43,11 @@ pub struct Context {
     pub decision: Option<Result<Outcome, Failure>>,
     /// The leases of answered commands, until their caller takes them.
     pub leases: BTreeMap<CommandId, Leases>,
-    /// The leases that the current step of a round added, still without their remaining times.
+    /// The leases of the commands just answered. They move to `leases` with their remaining times.
     pub answered_leases: Vec<(CommandId, Leases)>,
     /// The reports that the observer has yet to process.
     pub reports: Vec<Report>,
-    /// Whether there is an observer.
+    /// Whether the proposer runs the observer, the task that expires keys and serves watches.
     pub is_observed: bool,
     /// Whether the observer needs every chosen value, for watches, and not only annotated ones.
     pub reports_all: bool,
@@ -58,13 +58,13 @@ pub struct Context {
     /// Whether self-repair has stopped all rounds ([`Next::Halt`](crate::repair::Next::Halt)).
     pub is_halted: bool,
     pub configuration: Configuration,
-    /// Cached from the configuration, where it is slow to look up.
+    /// Whether a restore is unfinished. Cached from the configuration, where it is slow to look up.
     pub restore_mark: RestoreMark,
     /// Every change gets a higher modified index than this. Cached from the configuration.
     pub index_floor: u64,
     /// The restart from old copies that is in progress, if any. Cached from the configuration.
     pub resumption: Option<Resumption>,
-    /// The latest garbage collection that the proposer knows of.
+    /// The number of the latest garbage collection that the proposer knows of.
     pub age: Age,
     /// The garbage collections after this age, up to `age`, named no keys (they were watermarks).
     pub watermarks_since: Age,
@@ -166,7 +166,7 @@ impl Context {
         self.restore_mark.admits(None) && self.full_quorum().is_none()
     }
 
-    /// The earliest age from which all tombstones are certain to still exist.
+    /// The earliest garbage collection number (age) since which no tombstone can have been removed.
     pub fn keeps_tombstones_since(&self) -> Age {
         self.watermarks_since.max(Age(self.age.0.saturating_sub(GRACE_WATERMARKS)))
     }

@@ -63,11 +63,11 @@ impl Proposer {
     pub fn remaining(&self, now: Instant, key: &Key, lease: Lease) -> Ttl {
         let ends_at = self.observer.as_ref().and_then(|it| it.expiry.ends_at(key, lease));
         let left = ends_at.map_or(lease.ttl(), |ends_at| ends_at.saturating_sub(now));
-        // A key that is overdue still exists, and clients take 0 for "no TTL".
+        // Report at least 1 ms: an overdue key still exists, and clients take 0 for "no TTL".
         Ttl::from_millis((left.as_millis() as u64).max(1))
     }
 
-    /// How many keys with a TTL it tracks, and how many it has expired.
+    /// How many keys with a TTL the proposer tracks, and how many it has expired.
     pub fn ttl_counts(&self) -> (u64, u64) {
         self.observer.as_ref().map_or((0, 0), |observer| observer.expiry.counts())
     }
@@ -104,15 +104,15 @@ impl Proposer {
         let (change, cursor) = self.observer.as_mut()?.watching.next(id, now)?;
         let node = |version: &Version| self.node(now, change.key.clone(), version.clone());
         let (action, mut previous) = (change.after.action(), change.before.as_ref().map(node));
-        // An expired key's timer is gone, so its previous node would show the full TTL.
+        // Set the previous node's TTL to 0. Its timer is gone, so it would show the full TTL.
         if action == v2::Action::Expire {
             previous = previous.map(|node| node.with_ttl(Some(Ttl::from_millis(0))));
         }
         Some((v2::Event::new(action, node(&change.after), previous), cursor))
     }
 
-    /// Turns the listing of directory `name`, begun at `age`, into v2 nodes, and remembers it so
-    /// that a [`Watch`] can resume from it. `connection` identifies the client's connection, or is
+    /// Turns the listing of directory `name` into v2 nodes, and remembers it so that a [`Watch`]
+    /// can resume from it. `age` is `Listing::age`. `connection` is the client's connection ID, or
     /// 0.
     pub fn listed(
         &mut self,
@@ -164,7 +164,7 @@ impl Proposer {
         deadline: Instant,
         effects: &mut Vec<Effect>,
     ) {
-        // The command is never applied. It only makes the round a write.
+        // This `Delete` is a placeholder that makes the round a write. It is never applied.
         let pending = Pending::new(Asker::Client(id), Command::Delete.into(), deadline);
         let pending = pending.with_intent(Intent::Computed(function));
         self.step(now, effects, |proposer| proposer.submit(key, pending));

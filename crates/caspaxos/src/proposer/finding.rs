@@ -45,7 +45,7 @@ impl Answers {
         newer.max_by_key(|seen| seen.epoch).unwrap_or(&self.given)
     }
 
-    /// The acceptors of that configuration that have not answered.
+    /// The acceptors of the `newest` configuration that have not responded.
     pub fn silent(&self) -> Vec<AcceptorId> {
         let is_silent = |id: &&AcceptorId| !self.by_acceptor.contains_key(*id);
         self.newest().acceptors().filter(is_silent).cloned().collect()
@@ -95,7 +95,6 @@ impl Answers {
         }
     }
 
-    /// Handles the case where no responding acceptor belongs to a cluster.
     fn find_among_empty(&self) -> Result<Finding, Unidentified> {
         if let Some((id, _)) = self.asked().find(|(_, status)| status.registers > 0) {
             return Err(Unidentified::NotEmpty(id.clone()));
@@ -136,7 +135,6 @@ impl Answers {
         if silent.is_empty() { Ok(()) } else { Err(Unidentified::Silent(silent)) }
     }
 
-    /// Checks that no two acceptors share a store.
     fn check_stores(&self) -> Result<(), Unidentified> {
         for (index, (one, status)) in self.asked().enumerate() {
             let mut before = self.asked().take(index);

@@ -94,7 +94,6 @@ impl Identification {
         true
     }
 
-    /// Asks the acceptors that have not answered.
     fn ask(&self, context: &mut Context) {
         let (epoch, age) = (self.answers.given.epoch, Age::default());
         let caller = Caller { cluster: None, epoch, age };
@@ -147,14 +146,12 @@ impl Identification {
         }
     }
 
-    /// Whether it is safe to bootstrap `cluster`, which requires that the same stores were seen
-    /// empty twice. If an acceptor already belongs to it, the proposer that admitted it has checked
-    /// that.
+    /// Whether it is safe to bootstrap `cluster`: the same stores were seen empty twice, either by
+    /// this proposer or by one that has already admitted an acceptor to it.
     fn may_found(&self, cluster: ClusterId) -> bool {
         self.candidate == Some(cluster) || self.answers.of(cluster).next().is_some()
     }
 
-    /// Admits the initial members to the cluster that is being bootstrapped.
     fn admit(&self, context: &mut Context) {
         let Some((cluster, missing)) = &self.founded else { return };
         // If an older release has begun the bootstrap, keep the feature level that it chose.

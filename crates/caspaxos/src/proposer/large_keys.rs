@@ -10,13 +10,13 @@ use kv::{Cache, Key, Weighed};
 const LARGE_BYTES: usize = 16 << 10;
 /// The memory limit for these records.
 const MEMORY_BYTES: usize = 4 << 20;
-/// A lost phase that is shorter than this costs little, and the ordinary back-off covers it.
+/// A prepare or accept that takes less than this is cheap to lose, so ordinary back-off suffices.
 const SLOW_PHASE: Duration = Duration::from_millis(50);
 
 /// The latest observations about a key with a large value.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LargeKey {
-    /// How long this proposer's latest phase took.
+    /// How long this proposer's latest read, prepare or accept on the key took.
     pub phase_time: Duration,
     /// The highest ballot that is known to be promised.
     pub promise: Ballot,
@@ -77,9 +77,9 @@ impl LargeKeys {
         self.0.get(key).copied().filter(|it| it.phase_time >= SLOW_PHASE)
     }
 
-    /// Whether the key is large, and its promises keep getting lost. Each further prepare would
-    /// abort a rival's transfer in vain, so the proposer first finds out with a read whether they
-    /// arrive.
+    /// Whether the key is large, and the replies to its prepares keep getting lost. The proposer
+    /// then tests the links with a read, since another prepare would abort a rival's transfer in
+    /// vain.
     pub fn needs_probe(&mut self, key: &Key) -> bool {
         !self.0.is_empty() && self.0.get(key).is_some_and(|it| it.failed_prepares >= 2)
     }

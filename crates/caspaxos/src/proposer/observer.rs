@@ -45,7 +45,7 @@ pub struct Observer {
     pub following: Following,
     /// The configuration whose acceptors are followed.
     epoch: Option<Epoch>,
-    /// The round and the time of the pending timer.
+    /// The pending timer's number (`Token::round`), and when it fires.
     timer: Option<(u64, Instant)>,
     /// Whether anything happened since the last [`Observer::advance`].
     pub has_news: bool,
@@ -166,9 +166,9 @@ impl Observer {
         }
     }
 
-    /// Whether there is a new configuration with feeds to follow.
+    /// Whether the observer has yet to start following the feeds of the active configuration.
     pub fn is_behind(&self, context: &Context) -> bool {
-        // The feature level is slow to look up, so until feeds are followed, wait for an event.
+        // While no feeds are followed, check only after an event: the level is slow to look up.
         self.epoch.map_or(self.has_news, |epoch| epoch != context.configuration.epoch)
             && context.cluster.is_some()
             && context.configuration.feature_level() > FeatureLevel::BASE

@@ -11,7 +11,7 @@ use super::round::Round;
 use super::work::Phase;
 use kv::Weighed;
 
-/// The work on a key is prolonged for at most this long without a successful round.
+/// A key's deadlines are extended for at most this long without a successful round.
 const MAX_PROLONGATION: Duration = Duration::from_secs(60);
 /// Once a transfer has ended, the commands' deadlines allow for this many more round timeouts.
 const PHASES: u32 = 3;

@@ -30,6 +30,7 @@ use super::work::note;
 use identity::ClusterId;
 use kv::{Command, Compare, Key, Outcome, Record, Verdict};
 
+/// Steps 1 to 3 in the module's list.
 #[derive(Clone, Debug)]
 enum Stage {
     Admitting,
@@ -105,7 +106,7 @@ impl Reconfiguration {
             found: None,
             is_inherited: false,
             admission: Admission::default(),
-            // The initial configuration is never written to the register.
+            // Expect an empty register at first: the initial configuration is never written to it.
             expected: (context.configuration.epoch != Epoch::FOUNDING)
                 .then(|| text(&context.configuration)),
         }
@@ -165,7 +166,6 @@ impl Reconfiguration {
         self.progress()
     }
 
-    /// The next request to each acceptor in the admission stage.
     fn admission_requests(&self, context: &Context) -> Vec<(&AcceptorId, Request)> {
         let newcomers = self.newcomers().filter_map(|id| {
             let Some(nonce) = self.admission.nonce(id) else { return Some((id, Request::Status)) };
@@ -242,7 +242,7 @@ impl Reconfiguration {
                 }
             }
             (Stage::Admitting, Some(Reply::Status(status))) => {
-                // An acceptor with a stale copy of its store will never serve.
+                // Count only confirmed acceptors: one with a stale copy of its store never serves.
                 if status.cluster == Some(self.cluster) && status.is_confirmed {
                     note(&mut self.done, from);
                 }
@@ -344,7 +344,7 @@ impl Reconfiguration {
                     });
                     return self.ask(context);
                 }
-                // A restart from old copies does not write the register, so its value is older.
+                // Retry with the register's actual value: a restart from old copies did not set it.
                 None if self.old.resumption().is_some()
                     && self.expected != outcome.before.value =>
                 {
@@ -360,7 +360,6 @@ impl Reconfiguration {
         Progress::Ended
     }
 
-    /// The configuration that the register holds, if it is newer than the old.
     fn decided_by(&self, outcome: &Outcome) -> Option<Configuration> {
         if outcome.verdict == Verdict::Done {
             return Some(self.wanted.clone());
@@ -368,7 +367,7 @@ impl Reconfiguration {
         self.next_in(&outcome.before)
     }
 
-    /// The configuration in a record of the register, if it is newer than the old.
+    /// The configuration in a record of the register, if it is usable and newer than `self.old`.
     fn next_in(&self, record: &Record) -> Option<Configuration> {
         let found = serde_json::from_slice::<Configuration>(record.value.as_ref()?).ok()?;
         (found.epoch > self.old.epoch && found.is_usable()).then_some(found)
@@ -413,7 +412,7 @@ impl Reconfiguration {
         self.wanted.acceptors().filter(|id| !self.old.has(id))
     }
 
-    /// The acceptors of both configurations.
+    /// The acceptors that are in both the old and the wanted configuration.
     fn remaining(&self) -> impl Iterator<Item = &AcceptorId> {
         self.wanted.acceptors().filter(|id| self.old.has(id))
     }

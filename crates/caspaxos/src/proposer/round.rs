@@ -48,8 +48,8 @@ impl Round<'_> {
             self.work.phase = Phase::Reading(Reading { asking, ..Reading::default() });
             self.start(RegisterRequest::Read);
         } else if is_full && self.work.failures > 0 && self.work.waiting.may_need_no_write() {
-            // Full acceptors reject the prepare for a key that they lack, so a delete of an absent
-            // key could never end. It changes nothing, and is then answered as a read (rule 10).
+            // Try a read (rule 10), which can answer a delete of an absent key. That delete could
+            // never end otherwise, because full acceptors reject a prepare for a key they lack.
             let asking = self.work.waiting.len();
             let reading = Reading { asking, needs_absence: true, ..Reading::default() };
             self.work.phase = Phase::Reading(reading);
@@ -124,8 +124,8 @@ impl Round<'_> {
         let asks_all =
             context.is_contested(key) || (!is_read && context.large_keys.slow(key).is_some());
         let (asked, left_out) = context.ask_first(accepts, asks_all);
-        // A prepare's reply is usually as large as the value that will replace it, and queues
-        // behind other such values.
+        // Size the timeout by the value. For a prepare, use the waiting commands' size: its reply
+        // is usually as large as the value that will replace it, and queues behind others like it.
         let value_bytes = match &request {
             RegisterRequest::Accept { value, .. } => value.size_bytes(),
             RegisterRequest::Prepare { .. }
@@ -237,15 +237,15 @@ impl Round<'_> {
 
     /// Handles a reply to a read. Once a prepare quorum has replied, the read succeeds if an accept
     /// quorum holds the newest value. Otherwise it waits briefly for more holders, or writes back.
-    /// A probe of the links (`asking` is 0) and a test for absence (`needs_absence`) end
-    /// differently.
+    /// A read that only probes the links (`asking` is 0) is followed by the real round. One with
+    /// `needs_absence` answers its writes only if the key has no register.
     fn on_was_read(&mut self, from: AcceptorId, accepted: Ballot, version: Version) {
         let Round { key, work, context } = self;
         let Phase::Reading(reading) = &mut work.phase else { return };
         context.large_keys.note_value(key, version.record.size_bytes());
         let Configuration { prepare, accept, .. } = &context.configuration;
-        // Full acceptors reject the write-back of a value that only a minority has. Rule 10 holds
-        // for any subset of the replies, so those that agree on the previous value can decide.
+        // Full acceptors reject the write-back of a value that only a minority has. So use the
+        // replies that agree on an older value, if they are a quorum: rule 10 holds for any subset.
         let is_full = context.full_quorum().is_some();
         let lower = (is_full && accepted < reading.highest).then(|| version.clone());
         if context.large_keys.contains(key) {

@@ -1,21 +1,21 @@
 //! Keeps ballots rising across a restore of all acceptors from copies.
 //!
-//! Copies that were taken within one [generation](identity::generation) pass as current. The latest
-//! of them may hold a value under a ballot that the others have never promised. A write that a
-//! quorum of those others acknowledges after the restore must get a higher ballot, or that value
-//! replaces it.
+//! Copies that were taken within one [generation](identity::generation) are not detected as stale.
+//! The latest of them may hold a value under a ballot that the others have never promised. A write
+//! that a quorum of those others acknowledges after the restore must get a higher ballot, or that
+//! old value would replace it.
 //!
 //! So a starting proposer skips far beyond the highest counter that a quorum knows. It sends its
 //! counter to the acceptors then, and whenever it advances their stores' generations after a write.
 //!
-//! The counter is sent as the floor of a fence whose age is zero. That rejects no proposer and
-//! frees no tombstone for removal, because only a [watermark](super::sweeping) with a new age does.
+//! The counter travels in `Fence::floor`, with an age (garbage collection number) of zero. That
+//! rejects no proposer and frees no tombstone: only a new age does ([watermarks](super::sweeping)).
 
 use super::Proposer;
 use super::context::Context;
 use crate::{Fence, MembershipRequest, Request, TombstoneFloor};
 
-/// How far a watermark's counter lies above the ballots that were seen, to cover unseen ballots.
+/// How far garbage collection sets its bound on ballots above those seen, to cover unseen ones.
 pub const WATERMARK_LEAP: u64 = 1 << 22;
 /// How far a starting proposer advances its counter. It exceeds the counter's growth, by rounds and
 /// watermarks, between any two copies that both pass as current.
@@ -43,7 +43,7 @@ impl Context {
             let floor = TombstoneFloor { counter: self.last.counter, index: 0 };
             let fence = Fence { epoch: self.configuration.epoch, floor, ..Fence::default() };
             let raise = Request::Membership(MembershipRequest::RaiseFence { fence });
-            // A full acceptor would have to use its reserved space for this write.
+            // Skip full acceptors, which would have to use their reserved space for this write.
             let with_space = self.configuration.acceptors().filter(|id| !self.full.contains(id));
             Vec::from_iter(with_space.cloned()).iter().for_each(|id| self.tell(id, raise.clone()));
         }

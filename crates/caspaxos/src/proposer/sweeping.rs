@@ -45,7 +45,6 @@ struct Raising {
     aged: Vec<AcceptorId>,
 }
 
-/// One key of a sweep.
 #[derive(Clone, Debug, Default)]
 struct Item {
     /// The ballot that each acceptor has accepted.
@@ -55,7 +54,8 @@ struct Item {
     removed: Vec<AcceptorId>,
 }
 
-/// The decision about a key that all acceptors have reported.
+/// What to do with a key that all acceptors have reported: remove its registers, rewrite it because
+/// the acceptors disagree or it is live, or leave it because it is newer than the due watermark.
 #[derive(PartialEq, Eq, Debug)]
 enum Verdict {
     Remove,
@@ -100,7 +100,7 @@ pub struct Sweeping {
     epoch: Epoch,
     acceptors: Vec<AcceptorId>,
     raising: Option<Raising>,
-    /// The counters of the watermarks that are not due yet, and when they were complete.
+    /// The completion time and ballot counter of each watermark that is not due yet.
     watermarks: VecDeque<(Instant, u64)>,
     /// The bound for removal: the newest due watermark's counter, and the latest watermark's index.
     due: Option<TombstoneFloor>,

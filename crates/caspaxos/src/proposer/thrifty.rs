@@ -2,10 +2,10 @@
 //! EPaxos (Moraru et al., SOSP 2013).
 //!
 //! A quorum is enough, and an acceptor that is left out does less work, in larger batches. Accepts
-//! go to all acceptors, but with [`may_wait`](super::super::Effect::Send::may_wait) to those whose
-//! reply is not needed. These get a prepare or a read only if another acceptor fails or is slow.
-//! An unresponsive acceptor is left out until it responds. None of this affects safety, because any
-//! quorum will do.
+//! go to all, but those outside the quorum may be delayed
+//! ([`may_wait`](super::super::Effect::Send::may_wait)). The acceptors outside it get a prepare or
+//! a read only if another acceptor fails or is slow. An unresponsive acceptor is left out until it
+//! responds. None of this affects safety, because any quorum will do.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use super::work::{Acceptors, Phase};
 const PROMPT: Duration = Duration::from_millis(2);
 /// How long an unresponsive acceptor is left out before it is tried again.
 const AVOIDED_FOR: Duration = Duration::from_secs(1);
-/// From this round trip on, all acceptors are asked at once, so that the nearest quorum decides.
+/// If a round trip takes this long, all acceptors are asked, so that the nearest quorum decides.
 const DISTANT: Duration = Duration::from_millis(10);
 
 impl Context {
@@ -73,7 +73,6 @@ impl Context {
 }
 
 impl Round<'_> {
-    /// Asks the acceptors that the round has left out.
     pub(super) fn ask_the_rest(&mut self) {
         if !self.work.is_thrifty() {
             return;

@@ -17,7 +17,7 @@ use kv::Key;
 
 /// How long a key counts as contested after this proposer last competed for it with a rival.
 const CONTESTED_FOR: Duration = Duration::from_millis(200);
-/// A rival that was not heard for this many round trips has finished.
+/// A rival counts as finished once it has not used the key for this many round trips.
 const QUIET_ROUND_TRIPS: u32 = 3;
 /// About how many round trips a proposer waits for a rival that keeps writing.
 const WAIT_ROUND_TRIPS: u32 = 16;

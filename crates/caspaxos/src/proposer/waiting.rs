@@ -58,7 +58,7 @@ pub struct Pending {
     asker: Asker,
     submission: Submission,
     intent: Intent,
-    /// The restore that the command belongs to, if any.
+    /// The ID of the restore from a backup that the command is part of, if any.
     run: Option<RestoreMark>,
     /// The key's leases when the command was last applied, if it had any.
     leases: Option<Box<Leases>>,
@@ -67,14 +67,14 @@ pub struct Pending {
     attempts: SmallVec<[Attempt; 1]>,
     /// Whether a value's request table had this request, so an earlier try may have taken effect.
     is_remembered: bool,
-    /// How many garbage collection watermarks were raised since the command was first tried.
+    /// How often garbage collection has raised its watermark (`sweeping.rs`) since the first try.
     watermarks: u64,
     /// Whether the command was answered during a round. It keeps its position until the round ends.
     is_answered: bool,
 }
 
 impl Pending {
-    /// Past this many unsettled attempts a command is given up as unknown.
+    /// With this many attempts whose fate is unknown, a command fails as `Failure::Unknown`.
     const MAX_ATTEMPTS: usize = 64;
 
     /// A command that was not tried yet.
@@ -151,7 +151,6 @@ impl Pending {
         self.leases = is_wanted.then(|| Box::new(Leases { before, after, ..Leases::default() }));
     }
 
-    /// Applies the command to `current` as the change `index`.
     fn apply(
         &mut self,
         current: &mut Version,
@@ -208,7 +207,6 @@ impl Pending {
         self.attempts.is_empty() && !self.is_remembered
     }
 
-    /// The error to report if the command is abandoned.
     fn failure(&self, context: &Context) -> Failure {
         match context.full_quorum() {
             _ if !self.is_untried() => Failure::Unknown,
@@ -226,7 +224,7 @@ impl Pending {
             self.leases = included.leases.clone();
             return Some(Ok(included.outcome.clone()));
         }
-        // After the grace period, a sweep may have removed the register that included an attempt.
+        // After `GRACE_WATERMARKS`, a sweep may have removed the register that recorded an attempt.
         let is_lost = (self.watermarks > GRACE_WATERMARKS
             && !is_planted!(context.planted, TrustsSweptLineage))
             || with_fate(Fate::Forgotten).is_some()
@@ -290,7 +288,7 @@ impl Waiting {
         is_unchanged
     }
 
-    /// Whether a waiting command ends or renews a TTL, or is another task of the proposer itself.
+    /// Whether a command refreshes a TTL, or comes from the proposer itself, as an expiry does.
     pub fn has_urgent(&self) -> bool {
         self.0.iter().any(|pending| {
             !matches!(pending.asker, Asker::Client(_)) || pending.lifetime().is_refresh()
@@ -374,7 +372,7 @@ impl Waiting {
         self.0.retain(|pending| !pending.is_answered);
     }
 
-    /// Records the lease that a read without a write has found.
+    /// Gives each waiting read the key's lease, which a round found without writing.
     pub fn found(&mut self, lease: Option<Lease>) {
         let reads = self.0.iter_mut().filter(|pending| pending.submission.is_read());
         reads.for_each(|pending| pending.note_leases(lease, lease));

@@ -53,14 +53,14 @@ pub struct Work {
     pub left_out: Acceptors,
     /// When the acceptors in `left_out` were asked after all.
     pub asked_rest_at: Option<Instant>,
-    /// Whether an acceptor reported a rival's higher ballot in this round, or during a back-off in
-    /// the previous round.
+    /// Whether an acceptor reported a rival's higher ballot in this round. During a back-off, it
+    /// describes the round before.
     pub is_contended: bool,
     /// When the proposer will prepare even if a rival is still writing the key (`turns.rs`).
     pub turn_at: Option<Instant>,
     /// When the proposer began [waiting](super::yielding) for a rival's large value to arrive.
     pub yielding_since: Option<Instant>,
-    /// Whether an acceptor rejected this round because it awaits confirmation.
+    /// Whether an acceptor rejected this round because it may be running on a stale copy.
     pub awaits_confirmation: bool,
     /// Whether the round began with a cached promise.
     pub is_on_cached_promise: bool,

@@ -1,4 +1,4 @@
-//! Leaving a key to a rival whose large value is crossing a slow link.
+//! Makes a proposer wait while a rival proposer's large value for the key crosses a slow link.
 //!
 //! Promises and accepts carry the whole value, but a prepare is small. It overtakes a transfer that
 //! has run for seconds, and makes it useless. So a proposer that knows of a higher ballot sends
@@ -20,8 +20,8 @@ use super::round::Round;
 use super::work::Phase;
 use kv::Key;
 
-/// How many phase times to wait for a rival. It needs two phases, and may share a link with the
-/// remaining traffic of a lost round.
+/// How long to wait for a rival, in multiples of this proposer's latest prepare or accept. The
+/// rival needs two such phases, and may share a link with the remaining traffic of a lost round.
 const RIVAL_PHASES: u32 = 3;
 /// Each lost round adds one phase to `RIVAL_PHASES`, up to this many.
 const MAX_ADDED_PHASES: u32 = 3;
@@ -121,7 +121,7 @@ impl Round<'_> {
     /// Ends the pause early, because the rival's value has reached the local acceptor.
     fn stop_yielding(&mut self, phase_time: Duration) {
         if matches!(self.work.phase, Phase::BackingOff) {
-            // Unless this acceptor and the rival's are a quorum, the value is still on its way.
+            // Wait half a phase more, unless this acceptor and the rival's already make a quorum.
             let is_chosen = self.context.configuration.accept.size <= 2;
             self.pause(if is_chosen { Duration::ZERO } else { phase_time / 2 });
         }

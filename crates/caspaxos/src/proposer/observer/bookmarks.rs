@@ -2,7 +2,7 @@
 //!
 //! etcd's clients resume from an index, but here one index can stand for many states. The last
 //! response on the client's connection identifies its state exactly. A client on a new connection
-//! gets the oldest state from which somebody has yet to resume, so events may repeat.
+//! gets the oldest state from which some client has yet to resume, so events may repeat.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,12 +16,12 @@ use kv::Key;
 
 const SNAPSHOT_BYTES: usize = 16 << 20;
 const BOOKMARK_BYTES: usize = 8 << 20;
-/// The most states per index, and the most clients counted per state. Both limit repeated events.
+/// Caps the states kept per index and the clients counted per state, to limit repeated events.
 const MAX_CLAIMS: usize = 4;
-/// How long a state is kept for its clients after its index was also sent for a newer state.
+/// How long after a state was last sent its clients are expected to resume from it.
 const GRACE: Duration = Duration::from_secs(30);
 
-/// A key of a listing.
+/// A listed key, with a hash of its version (`fingerprint`) and its modified index.
 #[derive(Clone)]
 pub struct Listed {
     pub key: Key,
@@ -39,7 +39,7 @@ pub struct Bookmark {
 #[derive(Clone)]
 struct Claim {
     state: Arc<State>,
-    /// How many clients received the state and have not received a later one.
+    /// How many clients received `state` as their latest, and so may resume from it.
     clients: usize,
     sent_at: Instant,
 }
@@ -108,7 +108,7 @@ impl Bookmarks {
         bookmark
     }
 
-    /// Records a state that an index stands for, from which this many clients may resume.
+    /// Records that `clients` more clients may resume from the bookmark's index, meaning its state.
     pub fn claim(&mut self, name: &str, bookmark: &Bookmark, clients: usize, now: Instant) {
         let (key, state) = ((name.into(), bookmark.index), bookmark.state.clone());
         let mut claims = self.by_index.remove(&key).unwrap_or_default();

@@ -1,5 +1,5 @@
-//! Cursors. Keys have no common order, so a cursor is not a position in a log: it is a digest of
-//! the keys and versions that its client knows. Every node computes the same digest.
+//! Cursors, from which directory watches resume. Changes to different keys have no common order, so
+//! a cursor is a digest of the keys and versions that its client knows, the same on every node.
 
 use std::sync::{Arc, OnceLock};
 
@@ -26,7 +26,7 @@ fn bucket(key: &Key) -> usize {
 pub struct Digest {
     /// The sum of all fingerprints, and of a hash of the directory's name.
     pub sum: u64,
-    /// Partial sums, which narrow down the differences from a digest that is otherwise unknown.
+    /// One sum per hash bucket of keys. Comparing two digests' sums shows which keys may differ.
     buckets: [u32; BUCKETS],
 }
 
@@ -57,7 +57,7 @@ impl Digest {
 #[derive(Debug)]
 pub struct State {
     pub digest: Digest,
-    /// The client knows of every deletion whose tombstone was collected up to this age.
+    /// A garbage collection number. The client has seen every delete that was collected up to it.
     pub age: Age,
     text: OnceLock<Cursor>,
 }

@@ -5,8 +5,8 @@
 //! was never chosen, or was replaced, costs a round and nothing else. A timer is dropped only
 //! when a later version is known to be chosen.
 //!
-//! Versions that keep a countdown count as one: they share the timer of the first that was seen,
-//! and its delete applies to any of them. So no rate of such writes can postpone an expiry.
+//! A write can leave the key's TTL running. The versions that such writes create share one timer,
+//! whose delete applies to any of them. So no rate of such writes can postpone an expiry.
 //!
 //! A client's command does not wait for the timer of an overdue key: the delete joins its round.
 //! A proposer that restarts takes over the time that its peers have counted ([`countdowns`]).
@@ -33,8 +33,8 @@ use kv::Key;
 
 pub use countdowns::Countdown;
 
-/// The most deletes in flight, plus one for each other key that the proposer works on. So expiry
-/// gets at least the writers' share of the acceptors.
+/// Expiry may have this many deletes in flight, plus one for each other key that the proposer works
+/// on. So it gets at least as large a share of the acceptors as the writers do.
 const MAX_RUNNING: usize = 256;
 /// The bounds of `Expiry::window`, which limits the deletes in flight. Without that limit, deletes
 /// that time out and are sent again can keep slow acceptors from ever answering in time.
@@ -45,28 +45,27 @@ const OWN_LEAD: Duration = Duration::from_secs(2);
 const MAX_CANDIDATES: usize = 8;
 const ENDED_BYTES: usize = 2 << 20;
 
-/// A version that is or may become the current one, or several that share a countdown.
+/// A version of a key that is or may become current. Versions with one countdown share an entry.
 #[derive(Clone)]
 struct Candidate {
     /// The modified index of the first version that was seen with this countdown.
     index: u64,
     lease: Option<Lease>,
-    /// The time from which the lease has certainly expired.
+    /// The time from which the lease has certainly expired, allowing for clock drift.
     overdue_at: Instant,
-    /// When its timer fires; `None` without a lease.
+    /// When to delete the key, later than `overdue_at` for others' leases; `None` without a lease.
     due: Option<Instant>,
     /// The lease's absolute deadline as a Unix time; `None` once it has been applied to the timer.
     deadline: Option<Duration>,
     /// Whether this proposer wrote the lease.
     is_own: bool,
-    /// The highest ballot under which it was reported.
+    /// The highest ballot under which an acceptor has reported this version.
     accepted: Ballot,
     /// One bit for each acceptor that reported that ballot.
     holders: u64,
 }
 
 impl Candidate {
-    /// Makes the lease overdue at `overdue_at`, unless it is already overdue earlier.
     fn shorten_to(&mut self, overdue_at: Instant) {
         let gain = self.overdue_at.saturating_sub(overdue_at);
         self.overdue_at -= gain;
@@ -97,7 +96,7 @@ struct Tracked {
     candidates: Vec<Candidate>,
     /// The highest index known to be chosen.
     chosen: u64,
-    /// The number of its deletes in flight.
+    /// The number of deletes of this key that are in flight.
     running: u8,
 }
 
@@ -112,6 +111,7 @@ impl Tracked {
         self.candidates.iter().filter_map(|each| each.deadline).min()
     }
 
+    /// Records that the version at `index` is chosen, and drops the candidates that it supersedes.
     fn choose(&mut self, index: u64, lease: Option<Lease>) {
         self.chosen = self.chosen.max(index);
         self.candidates.retain(|it| it.index > index || it.includes(index, lease));
@@ -127,7 +127,7 @@ impl Tracked {
             return None;
         }
         if all.len() == MAX_CANDIDATES {
-            // Evict an old version, but keep the earliest timer: its round finds the current lease.
+            // Evict an old version, but not the first timer: its delete reveals the current lease.
             let earliest = all.iter().filter_map(|each| each.due).min();
             all.remove(usize::from(all[0].due == earliest));
         }
@@ -148,7 +148,7 @@ pub struct Expiry {
     running: BTreeMap<u64, (Key, Lease)>,
     /// Limits `running`. It grows with each delete that succeeds, and shrinks with each that fails.
     window: usize,
-    /// The chosen indices of keys that lost their TTL, to ignore the hints of slower acceptors.
+    /// The last chosen index of keys that lost their TTL, so that late reports of it are ignored.
     ended: Recent<Key, u64>,
     expired: u64,
 }
@@ -198,7 +198,7 @@ impl Expiry {
         candidates.filter_map(|it| it.lease.filter(|lease| has_run_out(it, *lease))).collect()
     }
 
-    /// Polling is fast around an expiry, to notice when another proposer has done it.
+    /// How often to poll the feeds: fast around an expiry, to notice another proposer's delete.
     pub fn poll_interval(&self, now: Instant) -> Duration {
         match self.first_due() {
             Some(due) if due <= now + self.settings.poll => self.settings.fast_poll,
@@ -224,7 +224,7 @@ impl Expiry {
             if accepted > candidate.accepted {
                 (candidate.accepted, candidate.holders) = (accepted, 0);
             }
-            // Under a lower ballot it may be another version, which was never chosen.
+            // Ignore a report under a lower ballot: it may be a version that was never chosen.
             if accepted < candidate.accepted {
                 return;
             }
@@ -309,7 +309,7 @@ impl Expiry {
         context: &mut Context,
     ) -> Option<Instant> {
         let limit = self.window.min(MAX_RUNNING + works.saturating_sub(self.running.len()));
-        // On a slow disk, a delete must outlast its prepare.
+        // Scale the timeout with the round trip, or on a slow disk the prepare alone would use it.
         let deadline = context.now + self.settings.timeout.max(context.round_trip * 8);
         while self.running.len() < limit {
             let firsts = self.timers.iter().zip([OWN_LEAD, Duration::ZERO]);

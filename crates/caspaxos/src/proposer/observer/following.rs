@@ -1,8 +1,7 @@
 //! Polls the change feeds of all acceptors, and scans their registers for changes that a feed has
 //! dropped. A `Follower` reads one feed of one acceptor, and `Following` drives them all. Each
 //! acceptor has a feed for keys with a TTL and one for all keys. Their entries are *hints*:
-//! accepted versions, which may not be chosen. A *round* here is the rising number that each call
-//! gets.
+//! accepted versions, which may not be chosen. A *round* here is a call's sequence number.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -37,16 +36,15 @@ pub enum Demand {
     Watched,
 }
 
-/// Reads one feed of one acceptor.
 #[derive(Clone)]
 struct Follower {
     acceptor: AcceptorId,
     coverage: Coverage,
     position: Option<FeedPosition>,
-    /// `None` if the next poll is due immediately.
+    /// When the feed was last polled; `None` makes the next poll due immediately.
     polled_at: Option<Instant>,
     is_polling: bool,
-    /// Nothing is sent before this, after a call failed.
+    /// After a failed call, nothing is sent before this time.
     retry_at: Instant,
     /// The round of the last poll that reached the end of the feed.
     caught_up: u64,
@@ -159,6 +157,7 @@ impl Following {
         due.into_iter().chain(self.calls.values().next().map(|call| call.deadline)).min()
     }
 
+    /// Sends follower `at`'s queued scans, and its poll if due. Returns when to call again.
     fn drive(&mut self, at: usize, interval: Duration, context: &mut Context) -> Option<Instant> {
         let (follower, now) = (&mut self.followers[at], context.now);
         if now < follower.retry_at {
@@ -171,7 +170,7 @@ impl Following {
             self.calls.insert(round, Call { follower: at, scan, deadline });
             round
         };
-        // Scan only once the feed has a position, so that it reports changes behind the scan.
+        // Scan only once the feed is being read, so that it reports changes to scanned keys.
         while follower.position.is_some()
             && follower.scanning.len() < MAX_SCANS
             && let Some((scope, after)) = follower.queued.pop_first()

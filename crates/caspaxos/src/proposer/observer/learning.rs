@@ -1,7 +1,7 @@
 //! Finds out whether the values that acceptors report for watched keys (*hints*) were chosen.
 //!
-//! A quorum read usually shows the hinted index. If it shows a lower one, the value may still
-//! become chosen at an acceptor that never reports it, so a full round settles the question.
+//! A quorum read usually shows the hinted index. If it shows a lower one, the value could still
+//! become chosen later without another hint, so a prepare and an accept settle the question.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,12 +18,12 @@ const MAX_RUNNING: usize = 256;
 /// While this many keys wait to be read, no more hints are fetched for watches.
 const MAX_DOUBTS: usize = 65_536;
 
-/// A key that may have changed.
+/// A watched key that may have changed, and that a quorum read has yet to check.
 #[derive(Clone, Default)]
 struct Doubt {
     /// The highest hinted index.
     hinted: u64,
-    /// The highest index that was found chosen since.
+    /// The index of the latest version that a round has found chosen.
     found: u64,
     /// How many more reads must finish, whatever they find.
     reads_needed: u8,
@@ -92,6 +92,7 @@ impl Learning {
         doubt.reads_needed = if doubt.due.is_some() { 1 } else { 2 };
     }
 
+    /// Returns the key's entry, and makes its read due now unless a command is in flight.
     fn raise(&mut self, key: Key, now: Instant) -> &mut Doubt {
         let new = Doubt { due: Some(Instant::MAX), ..Doubt::default() };
         let doubt = self.doubts.entry(key.clone()).or_insert(new);
@@ -131,6 +132,8 @@ impl Learning {
         None
     }
 
+    /// Handles the end of a command, which succeeded if `is_done`. Unless the key is now resolved,
+    /// it queues another: a prepare and accept if a read missed the hint and no new hint arrived.
     pub fn on_ended(&mut self, id: u64, is_done: bool, now: Instant) {
         let Some(key) = self.running.remove(&id) else { return };
         let doubt = self.doubts.get_mut(&key).expect("a key stays in doubt while it is read");
@@ -144,7 +147,7 @@ impl Learning {
         if is_done {
             doubt.settles = !is_outdated;
         }
-        // The pause lets the writer finish undisturbed.
+        // Unless a new read is needed, pause, so that the key's writer can finish undisturbed.
         let due = if is_done && is_outdated { now } else { now + self.settings.poll };
         doubt.due = Some(due);
         self.queue.insert((due, key));

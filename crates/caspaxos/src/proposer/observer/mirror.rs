@@ -13,7 +13,7 @@ use super::recent::Recent;
 use crate::{Age, Instant, Version};
 use kv::{Key, Record, Weighed};
 
-/// The limit for all mirrored keys and values.
+/// The memory limit for all mirrored keys and values together, in bytes.
 pub const MIRROR_BYTES: usize = 256 << 20;
 const HISTORY_BYTES: usize = 32 << 20;
 const MAX_TOMBSTONES: usize = 16_384;
@@ -60,7 +60,7 @@ pub fn parents(key: &Key) -> impl Iterator<Item = &str> {
 #[derive(Clone, Debug)]
 pub struct Change {
     pub key: Key,
-    /// The live version directly before, if it was seen.
+    /// The version that `after` directly replaced, if it was live and the mirror saw it.
     pub before: Option<Version>,
     pub after: Version,
     pub fingerprint: u64,
@@ -101,9 +101,8 @@ pub type Transition = (Arc<Change>, Arc<State>);
 pub struct Mirror {
     pub views: BTreeMap<Scope, View>,
     pub keys: BTreeMap<Key, Arc<Change>>,
-    /// The change that follows each past state, by view ID and digest. Each transition is older
-    /// than its successor, so every chain reaches the current state even after the oldest are
-    /// dropped.
+    /// Maps a view's ID and a past digest to the change that followed. Entries are dropped oldest
+    /// first, so a chain that starts at a remaining entry still reaches the current state.
     history: Recent<(u64, u64), Transition>,
     tombstones: VecDeque<Key>,
     /// Counts the views of trees by the length of their names, to skip most lookups.

@@ -25,7 +25,7 @@ pub enum Position {
     /// The index of the last write that the watcher has seen of its key; `None` if it has yet to
     /// see the current version.
     Key(Option<u64>),
-    /// The client may not have seen this written index. Unless the key changes soon after the
+    /// The client may have missed the write with this index. Unless the key changes soon after the
     /// given time, its current version is reported. The delay keeps clients from spinning.
     Uncertain(u64, Instant),
     /// The state of its directory, and the index by which the client knows that state.
@@ -44,7 +44,7 @@ pub struct Resuming<'a> {
     pub is_current: bool,
     /// The sequence number of the latest garbage collection that the proposer knows of.
     pub age: Age,
-    /// The tombstones of this age and later ones still exist.
+    /// No tombstone has been removed since the garbage collection with this number.
     pub kept_since: Age,
     pub now: Instant,
 }
@@ -128,6 +128,8 @@ impl Resuming<'_> {
         })
     }
 
+    /// Starts a watch of a directory from the state that its client knows. If even a current mirror
+    /// has no changes that lead from that state, the client must list again.
     fn start_in_tree(&mut self, name: &str) -> Option<Start> {
         let view = &self.mirror.views[self.scope];
         let (current, index) = (view.state.clone()?, view.highest_index);
@@ -154,7 +156,7 @@ impl Resuming<'_> {
             return None;
         }
         bookmark.iter().for_each(|unusable| self.bookmarks.release(connection, name, unusable));
-        // Some clients continue from the index of the error.
+        // Bookmark the current state, because some clients resume from the error's index.
         self.bookmarks.hand_out(connection, name, index, &current, self.now);
         let why = "CASPaxos has no order across keys, and this node cannot resume from the given \
                    index or cursor; list the directory again";
@@ -164,8 +166,8 @@ impl Resuming<'_> {
     fn bookmark_of(&self, name: &str, wait_index: u64) -> Option<Bookmark> {
         let own = self.bookmarks.of_connection(self.watch.connection, name, wait_index);
         let empty = || Bookmark { index: 0, state: State::new(Digest::empty(name), self.age) };
-        // A client may wait at the very index it was sent only after a listing. After an event,
-        // that index does not stand for the state that follows the event.
+        // A client may wait at the index that it was sent, and not the next one, only after a
+        // listing. After an event, that index does not stand for the state that follows the event.
         let is_meant = |bookmark: &Bookmark| {
             bookmark.index < wait_index || self.bookmarks.snapshot(&bookmark.state).is_some()
         };

@@ -46,7 +46,7 @@ struct Barrier {
     round: u64,
     age: Age,
     deadline: Instant,
-    /// The keys still to be read, once a prepare quorum has reported its hints.
+    /// The keys to read, with their hinted indices; `None` until a prepare quorum has reported.
     doubts: Option<Vec<(Key, u64)>>,
 }
 
@@ -128,7 +128,7 @@ impl Watching {
         }
     }
 
-    /// Establishes or rejects a watch. False if it has to wait.
+    /// Establishes or rejects a watch. Returns false if the mirror must catch up first.
     fn try_start(&mut self, id: WatcherId, is_current: bool, context: &Context) -> bool {
         let Watching { mirror, bookmarks, watchers, .. } = self;
         let Watcher { watch, scope, position } = watchers.get_mut(&id).expect("it was added");
@@ -163,7 +163,7 @@ impl Watching {
             return;
         }
         self.mirror.views.keys().for_each(|scope| feeds.scan(scope, Some(at)));
-        // A scan does not show keys that were deleted and collected meanwhile.
+        // Read every live key too: a scan misses keys that were deleted and collected meanwhile.
         let live = self.mirror.keys.iter().filter(|(_, change)| change.after.record.is_live());
         live.for_each(|(key, _)| self.learning.read(key.clone(), context.now));
     }
@@ -203,6 +203,7 @@ impl Watching {
         self.should_check.then_some(now)
     }
 
+    /// Starts the waiting watches whose keys are now mirrored, and rejects those that timed out.
     pub fn on_tick(&mut self, feeds: &mut Following, context: &Context) {
         self.should_check = false;
         for (id, mut barrier) in std::mem::take(&mut self.barriers) {
@@ -330,7 +331,7 @@ fn move_bookmark(all: &mut Bookmarks, watch: &Watch, from: &Bookmark, to: &Bookm
     all.release(watch.connection, &watch.name, from);
     all.hand_out(watch.connection, &watch.name, to.index, &to.state, now);
     if to.index < from.index {
-        // A client that keeps the highest index it has seen must advance too.
+        // Map the higher, older index to the new state too, for clients that keep the maximum.
         all.claim(&watch.name, &Bookmark { index: from.index, state: to.state.clone() }, 0, now);
     }
 }

@@ -1,4 +1,4 @@
-//! How a proposer starts watermarks and sweeps, and passes replies to them.
+//! Starts the two steps of bulk garbage collection (`sweeping.rs`), and passes replies to them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -39,7 +39,7 @@ impl Proposer {
             sweeping.follow_configuration(context);
             let own = TombstoneFloor { counter: context.last.counter, ..context.floor };
             let age = context.age.next_in(sweeping.epoch);
-            // A proposer that has missed watermarks can count them from the age `since`.
+            // No age after `since` has named keys, which a proposer that missed them needs to know.
             let since =
                 if age.0 == context.age.0 + 1 { context.watermarks_since } else { context.age };
             let fence = Fence {

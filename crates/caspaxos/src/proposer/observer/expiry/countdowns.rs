@@ -1,8 +1,8 @@
-//! Hands running countdowns to a proposer that has restarted.
+//! Hands the remaining times of TTLs (*countdowns*) from a peer to a proposer that has restarted.
 //!
-//! A countdown has a unique name, and the peer has timed it from a moment after its client sent
-//! the request. Counting the rest from the arrival of the peer's report only adds the time in
-//! transit, so nothing expires early.
+//! A countdown is identified by its write's index and ballot, and the peer started it after the
+//! client sent that write. The receiver counts the remaining time from the arrival of the report,
+//! which only adds the time in transit, so nothing expires early.
 
 use std::ops::Bound;
 use std::time::Duration;

@@ -26,7 +26,7 @@ struct Reading {
 #[derive(Clone, Default)]
 pub(super) struct Deadlines {
     reading: Option<Reading>,
-    /// The first deadline of each key that has no timer yet.
+    /// For each key, the earliest of its deadlines that have not become timers yet.
     distant: BTreeSet<(Duration, Key)>,
 }
 
