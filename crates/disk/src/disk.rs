@@ -39,8 +39,8 @@ pub type Pair = (Bytes, Bytes);
 /// A log-structured store for an acceptor's registers, or for a replica's Raft log and state.
 /// Clones share the same store.
 ///
-/// Each space has one writing thread and any number of readers. After a failed write, every call
-/// fails, including calls on views. The disk's contents are then unknown, so the process must exit.
+/// Each map (`Space`) has one writing thread and any number of readers. After a failed write, every
+/// call fails, even on views. The disk's contents are then unknown, so the process must exit.
 #[derive(Clone)]
 pub struct Disk(Log, Arc<Ledger>);
 
@@ -100,8 +100,8 @@ impl Disk {
         tidy().map_err(broken)
     }
 
-    /// A snapshot of everything committed, whether durable or not. A reader that may race with a
-    /// dropped state must also look up the current state in the view.
+    /// Returns a view of everything committed, durable or not. If another thread may drop a state,
+    /// the reader must take the current state's number from the same view.
     pub fn view(&self) -> DiskView {
         DiskView(self.0.view())
     }
@@ -158,7 +158,7 @@ impl Disk {
         self.0.commit(&[change], Durability::Later).map_err(broken)
     }
 
-    /// Whether the disk is almost out of space. Callers must then reject the clients' writes that
+    /// Whether the disk is almost out of space. Callers must then reject as many client writes as
     /// they can, because every call fails after a write has run out of space.
     pub fn is_full(&self) -> bool {
         self.0.is_full()
@@ -192,8 +192,8 @@ impl Disk {
         self.0.cleaning_bytes()
     }
 
-    /// Whether there is space for this many bytes, plus half the reserve for writes that must
-    /// succeed on a full disk. The bytes stay set aside for the caller until the next call.
+    /// Whether `bytes` are free, plus half of `RESERVE_BYTES` for writes that must succeed on a
+    /// full disk. If so, `bytes` stay set aside for the caller until the next call.
     pub fn has_space_for(&self, bytes: u64) -> bool {
         self.0.has_space_for(bytes)
     }
@@ -281,7 +281,7 @@ impl DiskView {
         Ok(value.map(Bytes::from))
     }
 
-    /// The values of keys, with fewer reads than one by one. They may share their memory.
+    /// Reads several keys with fewer disk reads than `get` would need. The values may share memory.
     #[doc(hidden)]
     pub fn get_many(&self, space: Space, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, StoreError> {
         self.check_state(space);

@@ -15,7 +15,7 @@ pub(super) fn level_of(format: &[u8]) -> Option<FeatureLevel> {
     FeatureLevel::supported().find(|level| format_of(*level).as_bytes() == format)
 }
 
-/// Whether every release that accepts this stamp reads the upgraded layout of the log.
+/// Whether every release that opens this format can read the storage engine's upgraded layout.
 pub(super) fn allows_upgraded_log(format: &[u8]) -> bool {
     level_of(format) > Some(FeatureLevel::BASE)
 }

@@ -68,8 +68,9 @@ impl Ledger {
         (limit_bytes / 64).min(wanted_bytes as u64) as usize
     }
 
-    /// The size for a transient buffer, of which there may be several copies. They must fit between
-    /// two stages of memory pressure, or a leader that sends a snapshot would count as full.
+    /// The size for a transient buffer, of which there may be several copies. They must be too
+    /// small to raise memory pressure by a whole stage, or a leader sending a snapshot would count
+    /// as full.
     pub fn buffer_bytes(&self, usual_bytes: usize) -> usize {
         (self.cache_bytes(4 * usual_bytes) / 4).max(usual_bytes.min(256 << 10))
     }

@@ -81,7 +81,7 @@ pub fn failed(directory: &Path, what: &str, error: &io::Error) -> OpenError {
     }
 }
 
-/// How [`OpenError::Format`] names the formats that were kept in fjall.
+/// How [`OpenError::Format`] names the formats of the previous storage engine, fjall.
 pub(super) const PRE_LOG_FORMAT: &str = "4 or older";
 
 fn format_remedy(directory: &str, found: &str) -> String {
@@ -96,7 +96,7 @@ fn format_remedy(directory: &str, found: &str) -> String {
     )
 }
 
-/// Wraps an I/O error that does not indicate corrupt data.
+/// Wraps an I/O error as `OpenError::Unusable`, which does not suggest that the data is corrupt.
 pub fn unusable(directory: &Path, what: &str, error: &io::Error) -> OpenError {
     OpenError::Unusable {
         directory: directory.display().to_string(),

@@ -1,4 +1,4 @@
-//! Locates the large byte strings in an encoded value, which the log can share among records.
+//! Locates the large byte strings in an encoded value, so that the store can keep only one copy.
 
 use std::ops::{Range, RangeInclusive};
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 
-/// The sizes that are shared. For shorter strings, the second read costs more than is saved.
+/// The lengths that are stored once. For shorter strings, the extra read costs more than is saved.
 const SHARED_BYTES: RangeInclusive<usize> = 4 << 10..=256 << 10;
 
 /// The large byte strings of a value, as slices of its encoding.
@@ -14,7 +14,7 @@ pub fn large_strings(value: &impl Serialize, encoded: &Bytes) -> Vec<Bytes> {
     if encoded.len() < *SHARED_BYTES.start() {
         return Vec::new();
     }
-    // The version byte comes first.
+    // Start at position 1, after the encoding's version byte.
     let found = postcard::serialize_with_flavor(value, Locator { position: 1, found: Vec::new() });
     found.expect("it was encoded before").into_iter().map(|range| encoded.slice(range)).collect()
 }

@@ -29,7 +29,7 @@ pub(super) const BLOCK_BYTES: usize = 64 << 10;
 /// whose value may have up to 10 MiB.
 const MAX_FRAME_BYTES: usize = 11 << 20;
 
-/// The checksum of the latest frame.
+/// The checksum of the latest frame, which seeds the next frame's checksum.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Chain(u64);
 
@@ -100,7 +100,7 @@ pub struct SnapshotWriter {
 
 impl Drop for SnapshotWriter {
     fn drop(&mut self) {
-        // A finished file has been renamed, so this does not remove it.
+        // Remove the unfinished file. A finished one has been renamed, so this fails harmlessly.
         let _ = fs::remove_file(&self.temporary);
     }
 }

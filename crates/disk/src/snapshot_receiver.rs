@@ -59,7 +59,7 @@ impl SnapshotReceiver {
         total_bytes: u64,
     ) -> Result<Received, SnapshotError> {
         if offset == 0 && self.incoming.take().is_some() {
-            // The new file may need the abandoned file's space.
+            // Remove the abandoned file first, because the new one may need its space.
             let _ = fs::remove_file(self.temporary());
         }
         let incoming = match self.incoming.take() {
@@ -74,7 +74,7 @@ impl SnapshotReceiver {
         };
         let result = self.append(incoming, offset, chunk);
         if result.is_err() {
-            // If this fails, the next file overwrites it, or the next startup removes it.
+            // Remove the partial file. If that fails, the next transfer or startup disposes of it.
             let _ = fs::remove_file(self.temporary());
         }
         result
@@ -133,7 +133,7 @@ impl SnapshotReceiver {
         publish(&incoming.file, &self.temporary(), &path).map(Received::Whole)
     }
 
-    /// Snapshot names never begin with a dot, so this cannot collide with a writer's file.
+    /// The incoming file's path. It cannot collide with a snapshot, whose name has no leading dot.
     fn temporary(&self) -> PathBuf {
         self.directory.join(INCOMING)
     }

@@ -26,7 +26,7 @@ pub struct SnapshotSink {
     /// The size of the rows in the store, including their overhead.
     stored_bytes: u64,
     blocks: u64,
-    /// An incomplete frame.
+    /// The received bytes that do not make up a whole frame yet.
     rest: BytesMut,
     chain: Chain,
     has_magic: bool,
@@ -50,7 +50,7 @@ impl SnapshotSink {
         })
     }
 
-    /// Creates a sink for a [packed](Staged::is_packed) state: it saves memory by storing blocks.
+    /// Like `new`, but saves memory by storing each block as one row ([packed](Staged::is_packed)).
     pub fn packed(disk: &Disk, total_bytes: u64) -> Result<Self, SnapshotError> {
         let mut sink = SnapshotSink::new(disk, total_bytes)?;
         sink.staged.is_packed = true;
@@ -68,7 +68,7 @@ impl SnapshotSink {
         if chunk.len() as u64 > left_bytes {
             return Err(refused(format!("more than its {} bytes were sent", self.total_bytes)));
         }
-        // Small rows take more space in the store than in a snapshot.
+        // Scale the remaining bytes by the growth so far: small rows take more space in the store.
         let growth = (self.stored_bytes as f64 / (self.received_bytes + 1) as f64).max(1.0);
         let needed_bytes = (left_bytes as f64 * growth) as u64;
         check_space(&self.staged.disk, needed_bytes.saturating_add(self.unpacking_bytes()))?;

@@ -19,7 +19,7 @@ pub struct SnapshotSource {
     view: DiskView,
     space: Space,
     total_bytes: u64,
-    /// The magic and the header.
+    /// The snapshot's first bytes: the magic number and the header frame.
     start: Vec<u8>,
     /// The saved positions, in ascending order. The first one follows the header.
     marks: Vec<Cursor>,
@@ -66,7 +66,7 @@ fn varint_bytes(number: usize) -> usize {
 }
 
 impl SnapshotSource {
-    /// The snapshot of a space. It visits all keys to find its length, but reads no value.
+    /// Creates the snapshot of one map (`space`). Finding its length visits all keys, but no value.
     pub fn new(view: DiskView, space: Space, header: &[u8]) -> Self {
         let (mut start, mut chain) = (MAGIC.to_vec(), Chain::default());
         chain.write(&mut start, |to| to.extend(header));

@@ -63,10 +63,10 @@ impl Staged {
 
 impl Drop for Staged {
     fn drop(&mut self) {
-        // Release the disk space that was set aside for this state.
+        // `has_space_for` sets bytes aside until its next call, so asking for 0 releases them.
         self.disk.has_space_for(0);
         if !*self.is_kept.get_mut() {
-            // A disk that has failed ends the process, and the next start drops the state.
+            // Ignore an error: a failed disk ends the process, and the next start drops the state.
             let _ = self.disk.drop_state(self.number);
         }
     }

@@ -43,7 +43,7 @@ impl StoppedStore {
         refuse_old_format(&self.path)?;
         let destroyed = durable_log::destroy(&self.directory);
         destroyed.map_err(|error| failed(&self.path, "removing it", &error))?;
-        // A mount point, a link or a directory with other files stays.
+        // Ignore an error, so that a mount point, a link or a directory with other files stays.
         let _ = fs::remove_dir(&self.path);
         Ok(())
     }

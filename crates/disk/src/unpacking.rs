@@ -1,4 +1,4 @@
-//! Turns the blocks of a [packed](super::staged) state into rows.
+//! Expands a received snapshot that was stored as whole blocks ([packed](super::staged)) into rows.
 
 use super::disk::{Disk, Durability, broken};
 use super::error::StoreError;
@@ -34,6 +34,7 @@ impl Disk {
                 unsynced_bytes = 0;
             }
         }
+        // Asking for 0 bytes releases the disk space that the calls above have set aside.
         self.has_space_for(0);
         Ok(())
     }

@@ -39,7 +39,7 @@ impl Space {
     pub(super) const NAMED: [Space; 6] =
         [Space::Owner, Space::Meta, Space::Log, Space::Acceptor, Space::Registers, Space::Dead];
 
-    /// The number of the space in the log.
+    /// The number by which the storage engine identifies this space.
     pub(super) fn number(self) -> u32 {
         match self {
             Space::Owner => 1,
@@ -52,7 +52,6 @@ impl Space {
         }
     }
 
-    /// The space that has this number in the log, if there is one.
     pub(super) fn of(number: u32) -> Option<Space> {
         let state = || number.checked_sub(FIRST_STATE).map(Space::State);
         Space::NAMED.into_iter().find(|space| space.number() == number).or_else(state)
