@@ -3,7 +3,7 @@
 //! A stale copy lacks writes that may have been acknowledged, so the member must not vote with it.
 //! Only the other members can detect this. Each store has a **generation**: a count and a random
 //! tag. Opening the store increments the count and picks a new tag, and the other members record
-//! both before the store serves. A stale copy counts on from an old value. So it reports either a
+//! both before the store serves. A stale copy continues from an old count. So it reports either a
 //! lower count than they have recorded, or the same count with another tag, and they reject it.
 //!
 //! If the store never served in its generation, reopening it keeps the count. Otherwise a copy
@@ -108,9 +108,8 @@ impl Generations {
         self.mark(tag);
     }
 
-    /// Stops serving, because the member may have been replaced while it was unreachable. It begins
-    /// a new generation, so that earlier copies can be detected, and the others must record that
-    /// first.
+    /// Stops serving, because the member may have been replaced while it was unreachable. The store
+    /// begins a new generation, which exposes earlier copies and must be recorded before it serves.
     pub fn doubt(&mut self) {
         if self.serves {
             self.current.count += 1;

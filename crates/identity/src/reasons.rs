@@ -1,7 +1,7 @@
 //! The rejection messages that determine which error a client gets.
 //!
-//! `Refusal` is a released type that carries only text, and so do the replies of older peers. One
-//! table therefore both writes and recognizes these reasons. Their beginnings must not change.
+//! `Refusal` is a released type that carries only text, and so do the replies of older peers. So
+//! `classify` recognizes a message by how it begins, and those beginnings must not change.
 
 macro_rules! reasons {
     ($($reason:ident $start:literal { $($name:ident = $rest:literal,)+ })+) => {

@@ -1,6 +1,6 @@
 //! The *restore mark*: a cluster-wide number that only rises, and says if a restore is running.
 //!
-//! While a restore is unfinished, it *holds clients off*: their writes are rejected and no key
+//! While a restore is unfinished, it *blocks clients*: their writes are rejected and no key
 //! expires. A *run* is one execution of a restore, merge or import, which writes keys in batches.
 
 use std::num::NonZeroU32;
@@ -31,9 +31,9 @@ impl RestoreMark {
         (self.0 >> 32) as u32
     }
 
-    /// Whether a write may take effect. A batch of the restore `run` may only while this is that
-    /// restore's mark. A client's write or an expiry (`None`) may unless a restore is unfinished.
-    /// Both protocols check this where they order the write.
+    /// Whether a write may take effect. A restore's batch passes its `run`, which must equal this
+    /// mark. A client's write or an expiry passes `None`, and is rejected while a restore is
+    /// unfinished. Both protocols check this where they order the write.
     pub fn admits(self, run: Option<RestoreMark>) -> bool {
         run.map_or(self.unfinished().is_none(), |run| run == self)
     }

@@ -34,11 +34,11 @@ const UNIDENTIFIED: &str = "unidentified-";
 /// The contents of a data directory, as far as the plan depends on them.
 pub struct Facts {
     pub record: Record,
-    /// The ID of the store's log. The rest of the store may be unreadable.
+    /// The store's ID, which may be readable even if the rest of the store is not.
     pub store_id: Option<u64>,
     /// The names of the subdirectories of the store's directory.
     pub set_aside: BTreeSet<String>,
-    /// In seconds since 1970.
+    /// The current time, in seconds since 1970.
     pub now: u64,
 }
 
@@ -72,7 +72,7 @@ pub enum Response {
     Verified,
     /// The store is open, and belongs to a cluster or not.
     Opened { is_member: bool },
-    /// The store cannot be verified or opened. If it is not corrupt, then it is locked,
+    /// The store cannot be verified or opened. Unless `is_damaged` is set, it is locked,
     /// inaccessible, too new or owned by another member.
     Unusable { is_damaged: bool },
     /// The store has failed in use.
@@ -91,6 +91,7 @@ pub enum Response {
 /// One step. Each is durable before the next begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
+    /// Saves the repair record. The process exits if that fails.
     Write(Record),
     /// Saves the repair record, but continues if that fails, as on a full disk.
     Note(Record),
@@ -98,6 +99,7 @@ pub enum Action {
     SetAside(String),
     /// Deletes the subdirectory with this name, which holds a store that was set aside.
     Delete(String),
+    /// Checks all of the store's checksums.
     Verify,
     /// Opens the store, or creates one.
     Open,
@@ -138,6 +140,7 @@ pub fn plan(facts: &Facts, flags: Flags, response: Response) -> Result<Vec<Actio
         if record.members.is_empty() { flags.is_alone } else { record.members.len() == 1 };
     let can_be_repaired = flags.self_repair && !is_alone;
     let had_store = record.cluster.is_some() || record.stage == Stage::Replacing;
+    // Saves the stage and the time of this failure, and restarts.
     let fail = |stage| {
         let failures = recent(&record.failures, *now).chain([*now]).collect();
         vec![Write(Record { stage, failures, ..record.clone() }), Restart]

@@ -30,10 +30,10 @@ pub enum Stage {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     pub cluster: Option<ClusterId>,
-    /// The peer URLs of replicas, or the names of acceptors.
+    /// The cluster's members: each replica's peer URL, or each acceptor's name.
     pub members: BTreeMap<ReplicaId, String>,
     pub stage: Stage,
-    /// The ID that distinguishes this cluster's store from other stores.
+    /// The ID of the store with which the member was last healthy in `cluster`.
     pub store_id: Option<u64>,
     /// The times at which the running member found corruption.
     pub(super) failures: Vec<u64>,

@@ -27,9 +27,11 @@ pub struct Listing {
 /// The member, if any, that the cluster lists under the name of this host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
+    /// The cluster lists no member under this name.
     Nothing,
     /// A member that has never run.
     Added,
+    /// A member that has run, or any acceptor.
     Started,
 }
 
@@ -39,6 +41,7 @@ pub enum Standing {
     Resume,
     /// The directory is empty and no cluster responds, so the server starts and may bootstrap one.
     Bootstrap,
+    /// The directory is empty and the cluster lists this host, so the server starts and joins it.
     Join,
     /// The cluster has to add the member first.
     Wait,
