@@ -25,8 +25,8 @@ pub struct LogPosition {
 pub struct Answer {
     /// The record before and after the command.
     pub outcome: Outcome,
-    /// The highest modified index that the command could see. It covers all keys if the protocol
-    /// orders them together, and otherwise only this key.
+    /// The highest modified index that the command could see: of all keys under Raft, which orders
+    /// them together, and of this key only under CASPaxos.
     pub index: u64,
     /// The replica's log position, if the protocol has a log.
     pub position: Option<LogPosition>,
