@@ -23,7 +23,7 @@ pub const fn tree_entry_bytes<K, V>() -> usize {
     (size_of::<K>() + size_of::<V>()) * 2
 }
 
-/// Makes room for more items. Doubling the capacity would leave a quarter of all memory unused.
+/// Grows the capacity by about an eighth. Doubling it would leave a quarter of all memory unused.
 pub fn reserve<T>(items: &mut Vec<T>, additional: usize) {
     if items.capacity() - items.len() < additional {
         items.reserve_exact(additional + (items.len() / 8).max(64 / size_of::<T>()));

@@ -10,9 +10,9 @@ use hashbrown::HashTable;
 use crate::arrays::{block_bytes, resize_range, vector_bytes};
 
 const PAGE_SLOTS: usize = if cfg!(test) { 4 } else { 64 };
-/// A hash table is copied when it grows, so each has only a part of the strings.
+/// The strings are spread over this many hash tables, since a table is copied when it grows.
 const SHARDS: usize = if cfg!(test) { 2 } else { 256 };
-/// Fewer strings share one table, in which a lookup misses the cache less often.
+/// Up to this many strings share a single table, in which a lookup misses the cache less often.
 const MIN_SHARDED_STRINGS: usize = if cfg!(test) { 16 } else { 50_000 };
 
 /// Gives each string a small number, and counts the references to it.
@@ -104,7 +104,7 @@ impl Interner {
         self.page_bytes + vector_bytes(&self.pages.0) + table_bytes
     }
 
-    /// The string with a number, to which the caller must hold a reference.
+    /// The string with this ID. The caller must hold a reference to it from `acquire`.
     #[inline]
     pub fn get(&self, id: u32) -> &[u8] {
         self.pages.get(id)
@@ -158,7 +158,7 @@ impl Interner {
         if !page.references[slot..].contains(&0) {
             self.vacant.remove(&number);
             if slot == PAGE_SLOTS - 1 {
-                // A clone has no spare capacity.
+                // Frees the full page's spare capacity by cloning its bytes.
                 page.bytes = page.bytes.clone();
             }
         }

@@ -48,7 +48,7 @@ impl KeyList {
         self.leaves[at / LEAF_KEYS].key(at % LEAF_KEYS)
     }
 
-    /// The number of keys that meet a condition, all of which must precede the others.
+    /// The number of keys that meet `condition`. Those keys must precede all the others.
     pub fn partition_point(&self, condition: impl Fn(&[u8]) -> bool) -> usize {
         let side = |at| if condition(&self.key(at)) { Ordering::Less } else { Ordering::Greater };
         search(self.len(), side).unwrap_or_else(|at| at)

@@ -8,7 +8,7 @@ use crate::arrays::{reserve, resize_range, search, shrink, vector_bytes};
 /// Bounds how much a leaf grows when a key arrives that lacks its prefix.
 const MAX_PREFIX_BYTES: usize = if cfg!(test) { 5 } else { 256 };
 
-/// This bit is added to the length of a tombstone's value.
+/// The bit that marks a tombstone. It is set in the byte that holds the value's length.
 const TOMBSTONE: u8 = 0x80;
 
 #[derive(Default)]
@@ -118,7 +118,7 @@ impl Leaf {
         resize_range(&mut self.bytes, range, length)
     }
 
-    /// A leaf with some of the entries, which must be in order, and without spare capacity.
+    /// Copies `range` into a new leaf without spare capacity. The entries must be sorted.
     pub fn part(&self, range: Range<usize>) -> Leaf {
         let first = self.key(range.start);
         let shared = common_length(&first, &self.key(range.end - 1));

@@ -1,7 +1,7 @@
 //! An ordered map from byte strings to short values.
 //!
-//! An entry is *live* or a *tombstone*. It becomes a tombstone in place, which takes no memory, and a
-//! cursor can pass over any number of tombstones in logarithmic time.
+//! An entry is *live* or a *tombstone* (marked as deleted). Marking one takes no extra memory, and
+//! a cursor can pass over any number of tombstones in logarithmic time.
 
 use std::collections::{BTreeMap, BTreeSet, btree_map};
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
@@ -11,11 +11,11 @@ use smallvec::SmallVec;
 use crate::arrays::{block_bytes, tree_entry_bytes};
 use crate::prefix_leaf::{Leaf, common_length};
 
-/// A leaf above either limit is split. One below a quarter of both joins its predecessor.
+/// A leaf above either limit is split. One below a quarter of both is merged into the previous.
 const MAX_ENTRIES: usize = if cfg!(test) { 8 } else { 64 };
 const MAX_BYTES: usize = if cfg!(test) { 100 } else { 16 << 10 };
 
-/// Short bounds lie in the tree's nodes, which saves a cache miss per comparison.
+/// A key that is at or below all keys of a leaf. Short ones are inline, which saves cache misses.
 type LowerBound = SmallVec<[u8; 24]>;
 
 /// An ordered map with prefix-compressed keys. A value has at most 127 bytes.
@@ -80,8 +80,8 @@ impl PrefixMap {
         self.update(key, |_| (value, false));
     }
 
-    /// Sets a key to the value that `change` derives from its present one. `change` also says
-    /// whether the entry is a tombstone.
+    /// Inserts or overwrites a key. `change` gets the current value, if any, and returns the new
+    /// value and whether the entry is a tombstone.
     pub fn update<V: AsRef<[u8]>>(
         &mut self,
         key: &[u8],
@@ -231,7 +231,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Moves to the first wanted entry at or after the present position.
+    /// Moves to the first entry at or after the current position, past tombstones if it skips them.
     fn settle(&mut self) {
         while let Some(leaf) = self.leaf {
             if self.at >= leaf.len() {

@@ -7,12 +7,12 @@ use std::ops::Bound::{Excluded, Unbounded};
 use crate::arrays::tree_entry_bytes;
 use crate::table_leaf::Leaf;
 
-/// A leaf with more records is split, and one with fewer joins its predecessor.
+/// A leaf above `MAX_RECORDS` is split, and a leaf below `MIN_RECORDS` is merged into the previous.
 const MAX_RECORDS: usize = if cfg!(test) { 8 } else { 256 };
 const MIN_RECORDS: usize = MAX_RECORDS / 4;
 
-/// Records of `N` fields, of which the first `K` are the key. A record takes about as many bytes
-/// as vary among its neighbors.
+/// A sorted table of records with `N` fields, of which the first `K` are the key. Bytes that are
+/// the same in all records of a leaf are stored only once.
 #[derive(Default)]
 pub struct Table<const K: usize, const N: usize> {
     /// Keyed by a lower bound of their keys, which is zero for the first. No leaf is empty.
@@ -56,7 +56,7 @@ impl<const K: usize, const N: usize> Table<K, N> {
         self.finder().get(key)
     }
 
-    /// Looks up several keys, which is fastest if they are close to each other.
+    /// Returns a `Finder` for several lookups, which are fastest if their keys are close together.
     pub fn finder(&self) -> Finder<'_, K, N> {
         Finder { table: self, previous: None }
     }
@@ -66,8 +66,8 @@ impl<const K: usize, const N: usize> Table<K, N> {
         self.update(key_of(&record), |_| Some(record))
     }
 
-    /// Stores the record, if any, that `change` derives from the one with this key. Returns the
-    /// old record.
+    /// Passes the record with this key, if any, to `change`, and stores the result. If that is
+    /// `None`, the table is left unchanged. Returns the old record.
     pub fn update(
         &mut self,
         key: [u64; K],
@@ -105,7 +105,7 @@ impl<const K: usize, const N: usize> Table<K, N> {
         let is_last = at == MAX_RECORDS && self.leaves.range(key..).next().is_none();
         let (&bound, leaf) = self.leaves.range_mut(..=key).next_back().expect("it was found");
         if is_last {
-            // Ascending keys leave full leaves behind. A clone has no spare capacity.
+            // Ascending keys start a new leaf. Cloning the full one frees its spare capacity.
             self.leaf_bytes -= leaf.memory_bytes();
             *leaf = leaf.clone();
             self.leaf_bytes += leaf.memory_bytes();
@@ -196,7 +196,7 @@ impl<const K: usize, const N: usize> Table<K, N> {
         }
     }
 
-    /// The leaves with the records from a key on, and where those begin in each.
+    /// The leaves that hold the records from `key` on, each with the position to start at.
     fn leaves_from(&self, key: [u64; K]) -> impl Iterator<Item = (&Leaf<N>, usize)> {
         let first = self.leaves.range(..=key).next_back();
         let first = first.map(|(_, leaf)| (&**leaf, leaf.search(&key).unwrap_or_else(|at| at)));
@@ -222,8 +222,8 @@ impl<const K: usize, const N: usize> Table<K, N> {
         })
     }
 
-    /// Visits the records from a key on that have a value in a field. It examines about `budget`
-    /// records or skipped leaves, and returns the key at which to continue.
+    /// Calls `visit` for each record at or after `from` whose `field` equals `value`. Stops after
+    /// about `budget` records or skipped leaves, and then returns the key at which to continue.
     pub fn select(
         &self,
         from: [u64; K],

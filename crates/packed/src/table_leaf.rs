@@ -12,7 +12,7 @@ const PADDING_BYTES: usize = size_of::<u64>();
 pub struct Leaf<const N: usize> {
     /// The bits of each field that all records share. The others are zero.
     shared: [u64; N],
-    /// The other bits, which are adjacent whole bytes.
+    /// A mask of each field's bits that are stored in the rows. It covers adjacent whole bytes.
     varying: [u64; N],
     /// Where each field begins in a row.
     offsets: [u8; N],

@@ -26,13 +26,13 @@ const TOO_MANY_WATCHERS: &str =
 pub struct Delivery {
     /// The stream to which the responses and the read belong.
     pub stream: StreamId,
-    /// The responses to send, in order. If there are any, the next need another `Hub::demand` call.
+    /// The responses, in order. After a non-empty list, call `Hub::demand` again to get more.
     pub responses: Vec<Response>,
     /// A read to start. A stream has at most one in flight.
     pub fetch: Option<Fetch>,
 }
 
-/// The part of a hub that all streams use.
+/// The state that all streams of a `Hub` share.
 #[derive(Default)]
 pub(super) struct Shared {
     pub revision: i64,
@@ -49,7 +49,7 @@ struct Watcher {
     next: i64,
     allows_fragments: bool,
     wants_progress: bool,
-    /// Whether it got an event since the last periodic progress notification was due.
+    /// Whether the watcher got an event since the last periodic progress notification was due.
     was_active: bool,
 }
 
@@ -72,12 +72,12 @@ pub(super) struct Stream {
     lagging: BTreeSet<(i64, WatchId)>,
     fetching: Fetching,
     outbox: Vec<Response>,
-    /// The watcher that has only a part of a revision. Clients merge consecutive fragments, so the
-    /// outbox and all other watchers wait for the rest.
+    /// The watcher that has been sent only part of a revision, and where the rest starts. Clients
+    /// merge consecutive fragments, so the outbox and all other watchers wait for that rest.
     split: Option<(WatchId, PartStart)>,
     /// The responses up to the latest fragment of the `split` watcher, sent before the outbox.
     unblocked: Vec<Response>,
-    /// The start revisions of watchers that were created ahead of the hub.
+    /// The start revisions of watchers that asked to start beyond the hub's next revision.
     ahead: BTreeMap<WatchId, i64>,
     pub owes_progress: bool,
     /// Whether the client has room, and the stream is not already queued for a delivery.
@@ -154,7 +154,7 @@ impl Stream {
         self.outbox.push(response);
     }
 
-    /// Removes a watcher. As in etcd, an unknown ID gets no response: cancellations may cross.
+    /// Removes a watcher. As in etcd, an unknown ID is ignored: it may already be canceled.
     pub fn cancel(&mut self, id: WatchId, compacted: Option<i64>, shared: &mut Shared) {
         let Some(watcher) = self.watchers.remove(&id) else { return };
         shared.groups.leave(watcher.group, (self.id, id));
@@ -171,7 +171,7 @@ impl Stream {
         self.outbox.push(response);
     }
 
-    /// Makes a watcher pending, with the cursor that `advance` derives from its current one.
+    /// Makes a watcher pending, and moves its `next` revision to what `advance` returns for it.
     pub fn wake(&mut self, id: WatchId, advance: impl FnOnce(i64) -> i64) {
         let watcher = self.watchers.get_mut(&id).expect("canceled watchers leave their group");
         let next = advance(watcher.next);
@@ -180,7 +180,7 @@ impl Stream {
         self.pending.insert((next, id));
     }
 
-    /// For a planted bug: an idle watcher loses its cursor.
+    /// Resets a watcher's `next` revision. Only a deliberate bug, which tests must find, calls it.
     pub fn forget_cursor(&mut self, id: WatchId) {
         self.watchers.entry(id).and_modify(|watcher| watcher.next = 0);
     }
@@ -239,8 +239,8 @@ impl Stream {
         self.pending.is_empty() && self.lagging() == 0
     }
 
-    /// Takes the next responses. While a revision is `split`, only that watcher advances. Otherwise
-    /// it serves the pending watchers, then a progress request, and starts a lagging watcher's
+    /// Takes the next responses. While a revision is `split`, only its watcher advances. Otherwise
+    /// this serves the pending watchers and a progress request, and starts a lagging watcher's
     /// read.
     pub fn deliver(&mut self, shared: &mut Shared) -> Delivery {
         if let Some((id, rest)) = self.split.clone() {
