@@ -20,9 +20,10 @@ use disk::StoreError;
 use kv::v2::{Error, Failure, Indexed, Operation, Write};
 use kv::{Key, Submission};
 
-/// Applied changes are written to disk once they reach this size. One more entry may change 256
-/// keys with request tables of 128 KiB each, and copy 8 times 3 MiB of values. All of that must fit
-/// into one segment of the store. An oversized command changes less, and has its own entry.
+/// Applied changes are written to disk once they reach this size. It is small because the write
+/// must fit into one segment of the store even after one more entry. That entry may change 256 keys
+/// with request tables of 128 KiB each, and copy 8 values of 3 MiB. A v3 command beyond etcd's
+/// default limits changes less than that, and has its own entry.
 const MAX_APPLIED_BYTES: usize = 4 << 20;
 
 /// The commands of an entry whose outputs a client is waiting for.
@@ -47,7 +48,7 @@ pub struct Application<'a> {
     summary: Summary,
     /// Whether an entry of this batch has changed the membership, or a member's profile or nonce.
     pub are_members_changed: bool,
-    /// Whether the last entry raised the v2 index, to skip changes that a recovery may have lost.
+    /// Whether the last entry made the v2 index jump, past any changes that a recovery has lost.
     pub has_skipped: bool,
     /// Whether the last entry asks all members to hash their states for a comparison.
     pub is_compared: bool,
@@ -57,7 +58,7 @@ pub struct Application<'a> {
 }
 
 impl<'a> Application<'a> {
-    /// Starts from the applied state. With `needs_previous`, every event has its previous node.
+    /// Starts from the applied state. With `needs_previous`, every v2 event includes the old node.
     pub fn new(
         state: &'a State,
         resident: &'a mut Resident,
@@ -79,8 +80,8 @@ impl<'a> Application<'a> {
         }
     }
 
-    /// Whether the batch must be committed before the next entry. Removing a cleared range changes
-    /// request tables, so that has to happen at the same point of the log on every replica.
+    /// Whether the batch must be written before the next entry is applied. Removing the keys of a
+    /// deleted directory changes request tables, so all replicas must do it at the same log index.
     pub fn is_full(&self) -> bool {
         self.rows.size_bytes() + self.v3.size_bytes() >= MAX_APPLIED_BYTES
             || self.rows.has_sweep()
@@ -175,14 +176,13 @@ impl<'a> Application<'a> {
     }
 
     /// Whether a command may take effect, given that a restore may be blocking clients. Always true
-    /// below [`LEVEL_3`], as on old releases.
+    /// below feature level 3, to match the releases that lack this check.
     fn admits(&self, command: &Command) -> bool {
         self.summary.level < LEVEL_3
             || command.is_admitted(self.summary.restore)
             || skips_restore_check(self.bug, matches!(command, Command::Restore(..)))
     }
 
-    /// Passes a command to its state machine.
     fn execute(&mut self, command: &Command, is_awaited: bool) -> Result<Output, StoreError> {
         let rows = &mut self.rows;
         match command {

@@ -16,7 +16,7 @@ pub struct Applied {
     /// The last entry that was applied.
     #[serde(with = "format")]
     pub last: Option<LogId>,
-    /// The modified index of the newest change, or the index floor if that is higher.
+    /// The v2 index: the modified index of the newest change, unless a recovery has raised it.
     pub changes: u64,
 }
 

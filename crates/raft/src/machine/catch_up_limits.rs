@@ -1,6 +1,6 @@
 //! Limits the extra memory that catching up may use, on both the leader and the follower.
 
-/// Roughly what an entry of the Raft log, or a row of the v3 history, takes in the store's index.
+/// Roughly the bytes that a Raft log entry, or a row of the v3 history, takes in the store's index.
 const PLACE_BYTES: u64 = 16;
 
 /// The limits that follow from a node's memory budget for requests.
@@ -18,8 +18,8 @@ impl CatchUpLimits {
         self.budget_bytes / 4 / PLACE_BYTES + rows / 2
     }
 
-    /// The memory that the disk view of an outgoing snapshot may use to track later changes. A v3
-    /// compaction always fits, because tracking a removed row takes no more than the row did.
+    /// The memory that an outgoing snapshot's view of the disk may use to track later changes. This
+    /// always suffices for a v3 compaction: tracking a removed row takes no more than the row did.
     pub fn max_noted_bytes(self, rows: u64) -> u64 {
         self.budget_bytes / 2 + rows * PLACE_BYTES
     }

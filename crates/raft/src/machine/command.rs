@@ -46,13 +46,13 @@ pub enum Command {
     Submit(Key, Submission),
     /// A write of the v2 API.
     Write(Write),
-    /// The expiry or checkpoint of a TTL.
+    /// Expires a TTL, or records how much of it remains.
     CountDown(Countdown),
     /// A command of the v3 keyspace.
     V3(mvcc::Proposal),
     /// A batch of a restore: writes that store a node and have no request id.
     Load(Vec<Write>),
-    /// A batch of a restore. It takes effect only while the mark (the restore's ID) is current.
+    /// A batch of a restore. It takes effect only while the restore that the mark names is running.
     Restore(RestoreMark, RestoreBatch),
     /// A membership change on its way to the leader, which appends a membership entry instead.
     Members(MemberRequest),
@@ -70,7 +70,7 @@ pub enum Command {
     /// Ends an entry that has forwarded writes, and lists their IDs. It changes nothing.
     #[doc(hidden)]
     Receipts(Receipts),
-    /// A message about who should lead, as feature level 5 sends it. It never enters the Raft log.
+    /// A message about who should lead, which predates `Envelope`. It never enters the Raft log.
     #[doc(hidden)]
     Leadership(LeadershipCall),
     /// A request to another replica. It never enters the Raft log.
@@ -96,7 +96,7 @@ pub enum ClientWrite {
 pub enum LeadershipCall {
     /// For the leader: the sender has this priority.
     Priority(u32),
-    /// For the leader's successor: an operator has chosen the receiver to lead this term.
+    /// For the leader's successor: an operator has chosen the receiver as leader of the given term.
     Pin(u64),
 }
 
@@ -157,7 +157,7 @@ impl Command {
             Command::Repair(_) | Command::Receipts(_) => true,
             Command::Submit(_, submission) => submission.is_read(),
             Command::V3(proposal) if proposal.is_time() => true,
-            // A recovery skips revisions even if a restore is unfinished.
+            // Recovery from a backup must be able to skip revisions even during a restore.
             Command::V3(proposal) => matches!(proposal.command(), Ok(mvcc::Command::Skip(_))),
             _ => false,
         }
@@ -247,7 +247,7 @@ impl Command {
         }
     }
 
-    /// The feature level that a release needs to store and apply it.
+    /// The feature level that the cluster must have reached to store and apply this command.
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
             Command::Submit(..) => FeatureLevel::BASE,
@@ -340,7 +340,7 @@ pub enum Output {
     V3(Result<mvcc::Output, mvcc::Error>),
     /// The result of [`Command::Load`]: the errors of the rejected writes.
     Loaded(Vec<Error>),
-    /// The restore status in this mark forbade the command. The leader turns that into an error.
+    /// The command had no effect, because of this restore status. The leader reports an error.
     NotAdmitted(RestoreMark),
     /// The result of [`Command::Repair`].
     #[doc(hidden)]
@@ -358,16 +358,16 @@ pub trait Observer: Send + Sync {
     /// Reports v2 changes, in index order, once they have become readable.
     fn changed(&mut self, events: Vec<Event>);
 
-    /// The changes up to `index` are not reported: a snapshot or an index floor skipped them.
+    /// The changes up to `index` will not be reported: a snapshot or a raised index skipped them.
     fn skipped_to(&mut self, index: u64);
 
-    /// An index floor has skipped the indices up to `index`. This cluster has no changes there.
+    /// The v2 index has jumped to `index`, as after a recovery. No change has the skipped indices.
     #[doc(hidden)]
     fn raised_to(&mut self, index: u64) {
         self.skipped_to(index);
     }
 
-    /// Whether the next events need their previous node even if that costs a disk read.
+    /// Whether the next events must include the node's old state, even if that costs a disk read.
     fn needs_previous(&mut self) -> bool;
 }
 

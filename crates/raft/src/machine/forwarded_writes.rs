@@ -43,7 +43,7 @@ struct Batch {
 }
 
 impl ForwardedWrites {
-    /// Sets the sender that all IDs carry. No other process may ever use the same value.
+    /// Sets the `sender` field of all write IDs. No other process may ever use the same value.
     pub fn set_sender(&mut self, sender: u64) {
         self.sender = sender;
     }
@@ -86,7 +86,7 @@ impl ForwardedWrites {
         }
     }
 
-    /// Records that a snapshot has skipped the entries up to one of `term`.
+    /// Records that a snapshot was installed whose last entry has this `term`.
     pub fn note_snapshot(&mut self, term: u64) {
         self.applied_term = term;
         if !ShortcutBug::OverlooksSnapshots.is_planted() {

@@ -50,7 +50,7 @@ impl Capture {
 pub struct StateHash {
     /// How far the replica had applied the log.
     pub applied: Applied,
-    /// The number of records.
+    /// The number of v2 keys.
     pub keys: u64,
     /// XXH3 of all rows in the order of their keys.
     pub hash: u64,

@@ -58,8 +58,8 @@ impl State {
         Ok(reader.indexed(newest, Listing::new(directory, nodes)))
     }
 
-    /// As [`State::export`], with TTLs. Directories come first, parents before their children;
-    /// those that are implied by their contents are omitted.
+    /// Like `State::export`, but includes TTLs. Directories come first, parents before their
+    /// children. Directories that are implied by their contents are omitted.
     pub fn export_nodes(&self, take: &mut dyn FnMut(Vec<Node>) -> bool) -> Result<u64, Refusal> {
         self.export_with_v3(take).map(|(applied, _)| applied)
     }
@@ -75,7 +75,7 @@ impl State {
         let applied = reader.summary.applied.index().unwrap_or(0);
         let is_implied = |(key, directory): &(Key, Directory)| {
             let name = key.as_str();
-            // Restored as an explicit directory, it would block the key of the same name.
+            // Omit a directory named like a key: restored as explicit, it would block that key.
             let is_key =
                 || reader.first_row(name.as_bytes()).is_some_and(|row| row == name.as_bytes());
             !directory.is_explicit && (reader.first_row_below(name).is_some() || is_key())
@@ -87,7 +87,7 @@ impl State {
         let (mut part, mut bytes) = (Vec::new(), 0);
         for node in directories.chain(keys) {
             let mut node = node.map_err(unreadable)?;
-            // An overdue node must not be restored as a permanent one.
+            // Keeps at least 1 ms, so that an expired node is not restored as a permanent one.
             node.ttl = node.ttl.map(|ttl| Ttl::from_millis(ttl.remaining_ms.max(1)));
             bytes += node.size_bytes();
             part.push(node);

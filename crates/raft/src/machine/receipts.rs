@@ -53,8 +53,8 @@ impl Receipts {
         self.0.is_empty()
     }
 
-    /// The position and ID number of each command of matching senders, in an entry of
-    /// `commands` commands. Receipts come from a peer, so the result is bounded by that number.
+    /// The position and ID number of each command whose sender passes `is_sender`. Receipts come
+    /// from a peer, so the result is cut off at `commands`, the number of commands in the entry.
     pub(crate) fn of(
         &self,
         is_sender: impl Fn(u64) -> bool,

@@ -24,7 +24,7 @@ pub struct Resident {
 }
 
 impl Resident {
-    /// Reads the directories and leases of a state.
+    /// Reads the directories and TTLs of the state with this number.
     pub fn load(disk: &Disk, state: u32) -> Result<Self, StoreError> {
         let view = &disk.view();
         let directories = named_rows(view, state, DIRECTORY, "");
@@ -50,13 +50,13 @@ impl Resident {
         self.leases.clear();
     }
 
-    /// All leases, for the timers.
+    /// All stored TTLs, from which the expiry timers are started.
     pub fn leases(&self) -> impl Iterator<Item = (Kind, Key, Lease)> {
         self.leases.iter().map(|((kind, key), lease)| (*kind, key.clone(), *lease))
     }
 }
 
-/// The bytes that a directory counts towards the directory budget. Replicas must agree on this.
+/// What a directory counts against the size limit of all directories. Replicas must agree on this.
 pub fn directory_bytes(name: &str) -> usize {
     64 + name.len()
 }

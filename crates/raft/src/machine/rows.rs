@@ -1,8 +1,8 @@
 //! The kinds of rows in a replica's state, and the prefixes that distinguish them.
 //!
-//! A record is stored under its key, without a prefix. Keys are UTF-8, so none begins with the
-//! prefix of another kind of row, and those rows sort after all records. The bytes `0xf5` to `0xf9`
-//! belong to [`mvcc`], and so does the extended row `t`.
+//! A *record* (a v2 key's value and indices) is stored under its key, without a prefix. Keys are
+//! UTF-8, so none begins with the prefix of another kind of row, and those rows sort after all
+//! records. The bytes `0xf5` to `0xf9` belong to [`mvcc`], and so does the extended row `t`.
 //!
 //! All one-byte prefixes are taken. A new kind of row is an *extended row*: its prefix is `0xfa`
 //! and a second byte of its own, which leaves room for 256 kinds. It needs feature level 6 or
@@ -26,13 +26,13 @@ pub const EXTENDED: u8 = 0xfa;
 pub const RESTORE_MARK: &[u8] = &[EXTENDED];
 /// The prefix of a stored directory.
 pub const DIRECTORY: u8 = 0xfb;
-/// The prefix of a key's lease.
+/// The prefix of a v2 key's lease, which is its stored TTL.
 const KEY_LEASE: u8 = 0xfc;
 /// The prefix of a directory's lease.
 const DIRECTORY_LEASE: u8 = 0xfd;
 /// The prefix of a request table.
 const REQUESTS: u8 = 0xfe;
-/// The prefix of a slot in the ring of absent keys.
+/// The prefix of a slot in the ring that limits how many absent keys keep their request tables.
 const SLOT: u8 = 0xff;
 /// The lowest row key that sorts after all records.
 pub const AFTER_RECORDS: &[u8] = &[0xf5];
@@ -87,7 +87,7 @@ pub fn restore_mark(disk: &Disk, state_number: u32) -> Result<RestoreMark, Store
     value.map_or(Ok(RestoreMark::default()), |value| decode_row(RESTORE_MARK, &value))
 }
 
-/// The key of a row that is a record.
+/// Parses a row's key as a v2 key. Returns `None` if the row is not a record.
 pub fn record_key(row: &[u8]) -> Option<Key> {
     Key::try_from(std::str::from_utf8(row).ok()?).ok()
 }

@@ -27,14 +27,14 @@ use kv::{Answer, Command, Key, Listed, Record, Refusal, Scope, Weighed, apply};
 use tree::{Countdown, Kind, Lease, Timers};
 use util::lock;
 
-/// The applied state apart from the records.
+/// The metadata of the applied state: all that is not read from its rows on the disk.
 #[derive(Clone, Debug, Default)]
 pub struct Summary {
     /// The last applied entry, and the v2 index after it.
     pub applied: Applied,
     /// The membership as of the last applied entry.
     pub members: Arc<Members>,
-    /// The number of the state on the disk: each installed snapshot begins a new one.
+    /// Selects the disk `Space` that holds the rows. Each installed snapshot gets a new number.
     pub state_number: u32,
     /// The feature level of the cluster.
     pub level: FeatureLevel,
@@ -67,8 +67,8 @@ struct Visible {
     summary: Summary,
     expiry: Expiry,
     /// A view of the disk that matches `summary`. Readers use it during a commit that does more
-    /// than put records. Other commits need none: a reader may then see a record that is newer than
-    /// the summary, but it reports that record's index.
+    /// than put records (the rows of v2 keys). Other commits need none: a reader may then see a
+    /// record that is newer than the summary, but it reports that record's index.
     isolated: Option<Arc<DiskView>>,
     is_being_replaced: bool,
     catch_up_limits: CatchUpLimits,
@@ -87,7 +87,7 @@ pub struct State {
     /// The term of the last applied entry. It has its own channel because it seldom changes.
     applied_term: watch::Sender<u64>,
     forwarded_writes: Arc<Mutex<ForwardedWrites>>,
-    /// The state at the latest entry where members compare theirs, until it is taken.
+    /// The state at the latest entry where members compare hashes, until `next_capture` takes it.
     captured: Arc<Mutex<Option<Capture>>>,
     capture_index: watch::Sender<Option<u64>>,
 }
@@ -167,7 +167,7 @@ impl State {
         self.disk.cleaning_bytes()
     }
 
-    /// The applied state apart from the records.
+    /// The metadata of the applied state, such as the last applied entry and the membership.
     pub fn summary(&self) -> Summary {
         self.read().summary.clone()
     }
@@ -193,8 +193,8 @@ impl State {
         self.write().isolated = Some(view);
     }
 
-    /// Makes the written rows visible, together with their summary and timers. `change` gets the
-    /// time.
+    /// Makes the written rows visible, together with their summary. `change` updates the TTL timers
+    /// under the same lock, and is passed the current time.
     pub(crate) fn advance(&self, summary: Summary, change: impl FnOnce(&mut Expiry, Duration)) {
         let mut visible = self.write();
         self.level.store(summary.level.number(), Ordering::Relaxed);
@@ -203,7 +203,7 @@ impl State {
         visible.isolated = None;
         visible.is_being_replaced = false;
         drop(visible);
-        // Dropped outside the lock: after a snapshot, this may free a whole in-memory index.
+        // Frees the old summary outside the lock: after a snapshot, it may own a whole v3 index.
         drop(previous);
     }
 
@@ -212,7 +212,6 @@ impl State {
         self.progress.send_if_different(applied);
     }
 
-    /// The forwarded writes that wait for their entries.
     pub(crate) fn forwarded_writes(&self) -> MutexGuard<'_, ForwardedWrites> {
         lock(&self.forwarded_writes)
     }
@@ -224,7 +223,7 @@ impl State {
 
     /// Waits until an entry of a later term is applied.
     pub(crate) async fn term_ended(&self, term: u64) {
-        // The sender lives as long as this state.
+        // This cannot fail, because `self` owns the sender.
         self.applied_term.subscribe().wait_until(|applied| *applied > term).await;
     }
 
@@ -254,24 +253,24 @@ impl State {
         self.read().expiry.expired
     }
 
-    /// The time that a lease has left, or its stored time if no timer is counting this lease down.
+    /// The remaining time of a v2 TTL (`lease`), or its stored time if it has no running timer.
     pub(crate) fn time_left(&self, kind: Kind, key: &Key, lease: Lease) -> Ttl {
         let counted = self.read().expiry.timers.get(kind, key, || self.clock.now());
         let counted = counted.filter(|(index, _)| *index == lease.index);
         counted.map_or(Ttl::from_millis(lease.remaining_ms), |(_, ttl)| ttl)
     }
 
-    /// The size of a node, if it has a TTL.
+    /// The size of a v2 key or directory in bytes, or `None` if it has no TTL.
     pub(crate) fn leased_bytes(&self, kind: Kind, key: &Key) -> Option<u64> {
         self.read().expiry.timers.node_bytes(kind, key)
     }
 
-    /// The time until the next countdown is due.
+    /// The time until the next `Countdown` is due: a command that expires or checkpoints a TTL.
     pub(crate) fn next_countdown(&self) -> Option<Duration> {
         self.read().expiry.timers.next_due().map(|due| due.saturating_sub(self.clock.now()))
     }
 
-    /// Resets each TTL to its stored time. The v3 leases follow [`State::countdown_restarts`].
+    /// Resets each TTL to its stored time. v3 leases restart when `countdown_restarts` changes.
     pub(crate) fn restart_countdowns(&self) {
         let expiry = &mut self.write().expiry;
         expiry.timers.restart(self.clock.now());
@@ -290,7 +289,7 @@ impl State {
     /// Waits until the entry at an index is applied.
     pub async fn applied(&self, index: u64) {
         let mut progress = self.progress.subscribe();
-        // The sender lives as long as this state.
+        // This cannot fail, because `self` owns the sender.
         progress.wait_until(|applied| *applied >= Some(index)).await;
     }
 
@@ -300,7 +299,7 @@ impl State {
         let (view, space) = (self.rows_of(&visible), Space::State(visible.summary.state_number));
         let ttl = visible.expiry.timers.get(Kind::Key, key, || self.clock.now());
         let applied = visible.summary.applied.clone();
-        // Holding the lock during a disk read would block the storage thread, and so all readers.
+        // Unlocks before the disk read, which would block the storage thread, and so all readers.
         drop(visible);
         let row = key.as_str().as_bytes();
         let value = view.get(space, row).map_err(unreadable)?;
@@ -374,8 +373,8 @@ impl State {
         Ok((self.rows_of(&visible), visible.summary.clone()))
     }
 
-    /// The view for a reader. Under the caller's lock, `isolate` cannot run, nor the state be
-    /// dropped.
+    /// The view for a reader. The caller holds the lock on `visible`, so meanwhile `isolate` cannot
+    /// run, and a snapshot cannot drop the rows.
     fn rows_of(&self, visible: &Visible) -> Arc<DiskView> {
         visible.isolated.clone().unwrap_or_else(|| Arc::new(self.disk.view()))
     }
@@ -426,7 +425,7 @@ impl State {
             if let Some(capture) = lock(&self.captured).take() {
                 return capture;
             }
-            // The sender lives as long as this state.
+            // This cannot fail, because `self` owns the sender.
             let _ = index.changed().await;
         }
     }

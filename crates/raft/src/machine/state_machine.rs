@@ -27,7 +27,7 @@ impl StateMachine {
     /// The maximum number of entries in one job for the storage thread.
     const MAX_ENTRIES: usize = 1024;
 
-    /// Creates the state machine for a store.
+    /// Creates the adapter. It reads `state`, and sends changes to the storage thread as `jobs`.
     pub fn new(state: State, jobs: Jobs, snapshots: Snapshots) -> Self {
         StateMachine { state, jobs, snapshots }
     }

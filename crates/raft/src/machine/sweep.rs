@@ -14,9 +14,8 @@ use super::rows::{end_of, record, record_key};
 use disk::{Disk, Durability, Space, StoreError, Writes, behind};
 use kv::{Cache, Key, Record};
 
-/// The most rows that one commit removes.
 const MAX_ROWS: usize = 512;
-/// A commit takes no more rows once it has this size.
+/// A commit is closed once it reaches this size, or has `MAX_ROWS` rows.
 const MAX_BYTES: usize = 1 << 20;
 
 /// Rows that are logically removed but may still be on the disk.
@@ -51,7 +50,7 @@ impl Sweep {
         }
     }
 
-    /// The cleared prefix of a row.
+    /// The cleared prefix that covers `row`, if there is one.
     pub fn prefix_of(&self, row: &[u8]) -> Option<&[u8]> {
         let mut before = self.prefixes.range::<[u8], _>((Bound::Unbounded, Bound::Included(row)));
         before.next_back().map(Vec::as_slice).filter(|prefix| row.starts_with(prefix))

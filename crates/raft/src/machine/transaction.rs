@@ -19,8 +19,9 @@ use kv::v2::{Action, Event, Node, Ttl};
 use kv::{Key, Record, RequestTable, Weighed};
 use tree::{Directory, Kind, Lease, Nodes, NodesMut};
 
-/// Blind writes, which do not read the old record, are cached only below this many cached records.
-/// In a small keyspace their events then have the previous node; a large one avoids cache churn.
+/// A *blind* write does not read the old record. Its record is cached only while the cache has
+/// fewer entries than this. So events in a small keyspace have the old node, and a large one avoids
+/// churn.
 const MAX_BLINDLY_CACHED: usize = 4096;
 
 /// Changes that are not written yet. A storage error stops the replica, so there is no rollback.
@@ -59,8 +60,9 @@ pub struct Effects {
     pub leases: Vec<(Kind, Key, Option<Lease>)>,
     /// The watch events, in index order.
     pub events: Vec<Event>,
-    /// Whether readers must keep the old view during the commit. Only a put leaves a record with
-    /// its index, so after other changes a reader could not tell which index it had seen.
+    /// Whether readers must keep the old view during the commit. A record that was put carries its
+    /// index, but after any other change, such as a delete, a reader could not tell what it had
+    /// seen.
     pub needs_isolation: bool,
 }
 
@@ -161,7 +163,7 @@ impl<'a> Transaction<'a> {
     }
 }
 
-/// The range of the keys below a name (`0` follows `/`); `None` if the name leaves no room.
+/// The range of the keys under `name/` (`0` follows `/`). `None` if the name is too long for any.
 fn below(name: &str) -> Option<(Key, Key)> {
     let bound = |last: char| Key::try_from(format!("{name}{last}").as_str()).ok();
     bound('/').zip(bound('0'))

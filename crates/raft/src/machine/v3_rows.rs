@@ -7,7 +7,7 @@ use bytes::Bytes;
 use disk::{Disk, DiskView, Space, StoreError, Writes};
 use mvcc::{Error, RowWrite, Rows, storage_error};
 
-/// The current rows of a state, for the storage thread.
+/// The current rows of the state with this number, for the storage thread.
 pub struct Current<'a>(pub &'a Disk, pub u32);
 
 impl Rows for Current<'_> {

@@ -8,8 +8,8 @@ use kv::v2::{Indexed, Page, PageBuilder, PageRequest};
 use kv::{Key, Refusal};
 use tree::Nodes;
 
-/// The bytes to read between seeks. Up to this much of each skipped subdirectory is read
-/// needlessly.
+/// The size of one scan. A scan may run into a subdirectory that the page skips, so this also
+/// bounds the bytes that are read needlessly.
 const SCAN_BYTES: usize = 8 << 10;
 
 impl State {
@@ -44,7 +44,7 @@ impl Reader<'_> {
         Ok(page.finish())
     }
 
-    /// Adds `next` and the directories after it, as far as they precede a row.
+    /// Adds `next` and the directories after it to `page`, as long as they sort before `row`.
     fn push_directories(
         &mut self,
         page: &mut PageBuilder,
@@ -61,8 +61,8 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// The stored directory with the least path at or after `from`. Rows are ordered by name,
-    /// which differs where a name is continued by a byte below the slash: `a-b/` precedes `a/`.
+    /// The stored directory with the least path (its name plus `/`) at or after `from`. Rows are
+    /// sorted by name, which is not the same order: `a` precedes `a-b`, but `a-b/` precedes `a/`.
     fn next_directory(&self, prefix: &str, from: &[u8]) -> Result<Option<Key>, StoreError> {
         let first_between = |from: &[u8], to: &[u8]| {
             let [from, to] = [from, to].map(|name| [&[DIRECTORY], name].concat());

@@ -57,7 +57,7 @@ impl State {
         self.read().is_being_replaced
     }
 
-    /// Locks the state for a reader of rows.
+    /// Takes the read lock in order to read rows. Fails while a snapshot replaces them.
     pub(super) fn read_rows(&self) -> Result<RwLockReadGuard<'_, Visible>, Refusal> {
         let why = "this replica is installing a snapshot; try again, or use another one";
         let visible = self.read();
