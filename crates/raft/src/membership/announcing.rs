@@ -10,17 +10,17 @@
 //!
 //! The replica participates once a quorum that includes it has recorded the generation, and every
 //! other member has either done so or been unresponsive for a moment. Its own log may be old, so
-//! the quorum is one of the newest membership that it or any responding member knows. Unresponsive
-//! members get the announcement later. While the log grows, the store is *marked* with a new
-//! generation about once a second. That is announced too, so a copy of a running member is
+//! the quorum is counted in the newest membership that it or any responding member knows.
+//! Unresponsive members get the announcement later. While the log grows, the store is *marked* with
+//! a new generation about once a second. That is announced too, so a copy of a running member is
 //! detected.
 //!
 //! Responses carry the known generations of all members. So a member that is new, or was down,
 //! learns what its peers know before it participates.
 //!
 //! A copy goes undetected if no member that responds before the replica participates has recorded a
-//! later generation, or if it dates from when the member was the only voter. So does the loss of
-//! writes from about one second after the copy's last mark.
+//! later generation, or if it dates from when the member was the only voter. A copy that only lacks
+//! writes made within about a second after its last mark also goes undetected.
 //!
 //! The newest data may be rejected too. A peer that is new, or was down, can record a copy's
 //! generation. The newest data has the same count if it has only been opened since the copy was
@@ -102,9 +102,9 @@ impl Replica {
             let others = members.nodes().map(|(id, _)| *id).filter(|id| *id != self.settings.id);
             let (mut aware, silent): (BTreeSet<ReplicaId>, BTreeSet<ReplicaId>) =
                 others.partition(|id| noted.get(id) == Some(&own));
-            // `aware` members have recorded this generation. If one started too late for
-            // `check_start`, check again once. Those whose history contradicts this replica's do
-            // not count.
+            // `aware` members have recorded this generation. If one of them started too late for
+            // `check_start`, repeat that check once. Members whose history contradicts this
+            // replica's (`checked.others`) do not count towards the quorum.
             let is_checked = checked.all.is_empty() || aware.is_subset(&checked.all);
             if !is_checked && !std::mem::replace(&mut has_checked_again, true) {
                 continue;
@@ -146,7 +146,7 @@ impl Replica {
             if is_due {
                 due = Instant::now() + MARK_EVERY;
                 lock(&self.log).generations.is_mark_due = true;
-                // Announce again to unresponsive members: one that lost its store finds us by this.
+                // Announces again to unresponsive members: one may have lost its store and need it.
                 let contacts = self.contacts();
                 noted.retain(|id, _| {
                     contacts.get(id).is_none_or(|contact| contact.silence < SILENCE)
@@ -191,8 +191,9 @@ impl Replica {
                 Ok(Reply::Announced { known, members: newest }) => {
                     self.hear(newest);
                     let of_this = known.get(&me).copied().unwrap_or_default();
-                    // The peer has recorded this generation, or knows one that this store does not
-                    // continue. Then the store is stale, unless the peer may be on a fork itself.
+                    // Unless the peer has recorded this generation, it may know one that this store
+                    // never had. Then the store is stale, unless the peer's own history may have
+                    // forked.
                     if of_this == own || self.is_let_in_anyway() {
                         noted.insert(id, own);
                     } else if !self.generation().continues(of_this) {
@@ -230,8 +231,9 @@ impl Replica {
         from: ReplicaId,
         Announcement { generation, members }: Announcement,
     ) -> Result<Reply, String> {
-        // Reject a sender that looks stale if this replica may be the one on a fork (`may_refute`).
-        // The query's timeout is short, because the sender proceeds without a late response.
+        // A sender may look stale only because this replica's history has forked. Then fail the
+        // call instead of declaring it stale. The query is brief, since the sender will not wait
+        // long.
         if !generation.continues(self.generations().of(from))
             && !Box::pin(self.report(from)).await.has_served
             && let Some((own, other)) =

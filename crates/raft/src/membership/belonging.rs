@@ -52,8 +52,8 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause before the other members are asked again.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
-/// How long the peers in its flags get to start, before a replica follows a cluster that lists
-/// them at other URLs.
+/// How long a replica waits for the peers in its flags to start. After that it follows a calling
+/// cluster that lists those peers at other URLs.
 const PEERS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The identity that each other member has reported, or `None` if it did not respond.
@@ -138,7 +138,7 @@ impl Replica {
         };
         let members: BTreeMap<ReplicaId, Member> =
             self.settings.members.iter().map(member).collect();
-        // Initializing begins an election.
+        // Bootstrapping starts an election, so a member with priority 0 lets the others go first.
         if self.options.priority() == 0 && members.len() > 1 {
             let has_leader = self.consensus.until_elected(|leader| leader.is_some());
             let _ = timeout(3 * self.settings.election.1, has_leader).await;
@@ -220,7 +220,7 @@ impl Replica {
         answers
     }
 
-    /// Whether this replica bootstrapped `cluster` empty, and no restore or recovery followed.
+    /// Whether this replica bootstrapped `cluster` without data, and has restored none since.
     pub(crate) fn has_bootstrapped_empty(&self, cluster: ClusterId) -> bool {
         let is_initial =
             lock(&self.log).belonging.as_ref().is_some_and(|own| !own.founders.is_empty());
@@ -243,7 +243,7 @@ impl Replica {
         join_all(asked).await
     }
 
-    /// Asks the other members, and acts on the decision of [`choose`].
+    /// Asks the peers about their cluster. Then resumes, joins or bootstraps, as `choose` says.
     async fn find_cluster(&self) -> Result<Belonging, NoCluster> {
         let me = self.settings.id;
         let mut answers = match self.settings.joins {

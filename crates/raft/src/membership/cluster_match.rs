@@ -30,12 +30,12 @@ pub enum Testimony {
     OlderRelease,
 }
 
-/// Whether the calling cluster is the replica's own.
+/// Whether the calling cluster is the replica's own. `Unknown` means that evidence is lacking.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Match {
     /// It is the replica's own cluster. No further response changes this.
     Own,
-    /// Assumed to be the replica's own: an old release cannot say, and a repair cannot wait.
+    /// Assumed to be its own cluster: an old release gives no evidence, and a repair cannot wait.
     Presumed,
     Unknown,
     Foreign(ClusterId),
@@ -62,7 +62,7 @@ impl Evidence<'_> {
         verdict
     }
 
-    /// Whether removals and moves explain all configured peers. Matching IDs alone are too common.
+    /// Whether each configured peer was removed or has moved. Matching IDs alone prove too little.
     fn explains_peers(&self, retired: &BTreeSet<ReplicaId>) -> bool {
         let has_moved = |id| self.announced.contains_key(id) && !self.has_same_initial_ids;
         self.peers().any(|id| retired.contains(id))

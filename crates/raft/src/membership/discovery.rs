@@ -76,9 +76,8 @@ impl Discovery {
         std::mem::replace(&mut lock(&self.0).are_flags_outdated, are_outdated)
     }
 
-    /// The `given` members, and those that callers have announced. Where the two differ, the
-    /// announced URL wins if it comes from the replica's `own` cluster, or if no given URL
-    /// responds.
+    /// Merges the configured (`given`) members with those that callers have announced. Where URLs
+    /// differ, the announced one wins if it is from the `own` cluster, or if no given URL responds.
     pub fn seed_members(&self, given: Urls, own: Option<ClusterId>) -> Urls {
         let learned = lock(&self.0);
         let announced = learned.announced.clone();

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use identity::ReplicaId;
 use identity::generation::Generation;
 
-/// How far an announced generation may exceed the known one. At one a second, that is 34,000 years.
+/// How far a generation may plausibly exceed the known one. At one a second, it is 34,000 years.
 const MAX_COUNTS: u64 = 1 << 40;
 
 /// The highest known generation of each member.
@@ -57,8 +57,7 @@ impl ReplicaGenerations {
         announced.iter().fold(false, |is_new, (id, one)| self.note(*id, *one) | is_new)
     }
 
-    /// Records a member's generation, unless it comes from an older copy. Returns whether it was
-    /// new.
+    /// Records a member's generation unless it is from an older copy. Returns whether it was new.
     fn note(&mut self, member: ReplicaId, announced: Generation) -> bool {
         let is_new = self.is_new(member, announced);
         if is_new {

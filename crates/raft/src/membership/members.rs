@@ -22,14 +22,14 @@ use crate::types::{Member, Membership, MembershipChange, Metrics, elapsed_since}
 use identity::ReplicaId;
 use kv::Refusal;
 
-/// The outcome of a membership change, if this replica leads.
+/// The outcome of a membership change. The outer error means that this replica does not lead.
 type ChangeResult = Result<Result<Changed, ChangeError>, NotLeader>;
 
 /// How often to check whether a member has caught up or responds.
 const TICK: Duration = Duration::from_millis(100);
 /// How long a change waits for members to respond.
 const NEWCOMER_TIMEOUT: Duration = Duration::from_secs(1);
-/// A learner counts as caught up within this many entries, which take less time than an election.
+/// A learner counts as caught up if it lacks at most this many entries, which are quick to send.
 const CAUGHT_UP_ENTRIES: u64 = 200;
 
 impl Replica {
@@ -153,7 +153,7 @@ impl Replica {
         }))
     }
 
-    /// Makes a learner a voter. It must be running: the new quorum may need it to commit that.
+    /// Makes a learner a voter. It must be running, since committing the change may need it.
     async fn promote_learner(
         &self,
         id: ReplicaId,
@@ -230,8 +230,9 @@ impl Replica {
                 return Err(NotLeader(Some(leader)));
             }
         }
-        // List pending voters as learners, so that the member list does not suggest that a member
-        // which has yet to catch up replaces the removed voter.
+        // Members that were added as voters but still catch up are now listed as learners.
+        // Otherwise the member list would suggest that one of them already replaces the removed
+        // voter.
         let pending = membership.nodes().filter(|(other, member)| {
             **other != id && !rest.contains(other) && member.admission() == Admission::Voter
         });
@@ -264,9 +265,9 @@ impl Replica {
     }
 
     /// Changes a member's address. The other voters must form a quorum until it has moved. Unless
-    /// `ignores_address` is set, the member must also be running to receive the entry: it does not
-    /// start at an address that differs from the known one, and before release 0.6.0 it looks for
-    /// that only in its own log.
+    /// `ignores_address` is set, the member must also be running, so that it receives the entry. It
+    /// would refuse to start at an address other than its registered one, and before release 0.6.0
+    /// it looks up that address only in its own log.
     async fn update(
         &self,
         id: ReplicaId,
@@ -289,7 +290,7 @@ impl Replica {
             Some(_) | None => {}
         }
         let must_learn_it = !self.options.ignores_address && members.nonces.contains_key(&id);
-        // After a mistyped URL, the member gets no entries, but runs at the corrected one.
+        // A member whose URL was mistyped gets no entries, so also probe it at the new URL.
         if must_learn_it
             && self.count_alive(&[id].into(), deadline).await == 0
             && !self.responds_at(id, peer_url).await
@@ -301,8 +302,9 @@ impl Replica {
         }
         let voters = membership.voter_ids().count();
         let rest: BTreeSet<ReplicaId> = membership.voter_ids().filter(|it| *it != id).collect();
-        // With two voters, moving either loses the quorum, so etcd's procedure accepts a pause.
-        // The change itself commits, because their leader keeps an address until a call fails.
+        // With two voters, moving either loses the quorum, and etcd's procedure accepts that
+        // outage. The change itself commits, because the leader uses the old address until a call
+        // fails.
         let is_pair = self.options.ignores_address && voters == 2 && rest.len() == 1;
         let needed = if is_pair { membership.voter_ids().collect() } else { rest };
         // A member that has just been given a new URL still gets entries at the previous one, so it

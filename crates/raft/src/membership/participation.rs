@@ -41,7 +41,7 @@ impl Participation {
         self.set_reason(reason);
     }
 
-    /// Whether its state has been up to date once, so that it may serve stale reads.
+    /// Whether the state has caught up with the cluster since the start, as stale reads require.
     pub fn has_caught_up(&self) -> bool {
         self.has_caught_up.load(Ordering::Relaxed)
     }

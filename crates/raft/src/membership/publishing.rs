@@ -1,5 +1,6 @@
 //! Appends a member's *publication*: the entry that records its name, its client URLs, and its
-//! nonce, the random number that identifies its store.
+//! nonce, the random number that identifies its store. Before the first publication, the leader
+//! commits the feature level at which the cluster was bootstrapped.
 
 use tokio::time::Instant;
 
@@ -15,19 +16,19 @@ use kv::Refusal;
 use util::lock;
 
 impl Replica {
-    /// The data that this replica records about itself in the log.
     pub(crate) fn publication(&self) -> Publication {
         let (id, profile) = (self.settings.id, self.settings.profile.clone());
         Publication { id, nonce: self.nonce(), profile }
     }
 
-    /// The level that the cluster was bootstrapped at, if this replica has not applied it yet.
+    /// The feature level at which the cluster was bootstrapped, unless it is already applied here.
     pub fn level_due(&self) -> Option<FeatureLevel> {
         let Belonging { cluster, founders } = lock(&self.log).belonging.clone()?;
         self.founding_level(cluster, &founders).filter(|level| *level > self.state.feature_level())
     }
 
-    /// Appends a member's publication to the log.
+    /// Appends a member's publication, on the leader. `NotLeader` means that it was not appended,
+    /// and `Refusal` that it failed or may have. `Published` says whether the nonce was accepted.
     pub(crate) async fn publish(
         &self,
         publication: Publication,
@@ -59,7 +60,7 @@ impl Replica {
             && members.profiles.get(&id) == Some(&self.settings.profile)
     }
 
-    /// Stops this replica, because the log has a different nonce for its ID.
+    /// Stops this replica because the log has another nonce for its ID, so it has lost its data.
     pub(crate) fn end_as_forgotten(&self) {
         if !self.forgets_nonces() && !ShortcutBug::CountsOldVote.is_planted() {
             let witness = self.leader().unwrap_or(self.settings.id);

@@ -1,5 +1,5 @@
-//! Collects the evidence on [whether a calling cluster is this replica's
-//! own](super::cluster_match), and ignores calls from a foreign cluster.
+//! Handles calls that reach an empty replica from a cluster that it may not belong to. This file
+//! asks the callers for evidence, `cluster_match.rs` judges it, and a foreign cluster is ignored.
 
 use std::time::Duration;
 
@@ -12,9 +12,9 @@ use crate::repair::reports::{RepairCall, RepairReply};
 use crate::replica::Replica;
 use identity::{FeatureLevel, ReplicaId};
 
-/// How long the calls of another cluster are ignored. The member that responded may have lagged.
+/// How long a foreign cluster's calls are ignored. Not forever: the evidence may be outdated.
 const DISREGARD_TIME: Duration = Duration::from_secs(10);
-/// How releases up to 0.5.0 reject [`RepairCall::Retired`].
+/// The error with which releases up to 0.5.0 reject [`RepairCall::Retired`].
 const UNREADABLE: &str = "not a valid peer message";
 
 impl Replica {
@@ -24,7 +24,7 @@ impl Replica {
         let (me, given, asked) = (self.settings.id, &self.settings.members, self.seed_members());
         let announced = self.discovery.announced();
         let is_given = |id: &ReplicaId| given.get(id) == asked.get(id);
-        // Flags that ask to join provide no further evidence.
+        // With `--join`, the flags do not list the initial members, so there is nothing to compare.
         if self.options.trusts_callers
             || self.settings.joins
             || self.peers.cluster().get().is_some()
