@@ -5,9 +5,10 @@
 //! 3. Once the successor has the whole log, the leader asks it to campaign.
 //!
 //! The successor has one election timeout for the rest of the log and its campaign together, or
-//! more if it is known to be distant or slow. The leader then appends the delayed entries, so a
-//! failed transfer costs no request and no election. If it has not asked yet, it returns to step 1.
-//! openraft's own transfer cannot be cancelled, which is why the leader sends the request itself.
+//! more if it is known to be distant or slow. After that the leader appends the delayed entries, so
+//! a failed transfer costs no request and no election. If it has not reached step 3, it starts
+//! over. openraft's own transfer cannot be cancelled, which is why the leader sends the request
+//! itself.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -31,8 +32,7 @@ pub struct Handover {
     election_timeout: Duration,
     consensus: Consensus,
     peers: OwnPeers,
-    /// Entries in flight hold read locks. A transfer takes the write lock to drain and delay
-    /// entries.
+    /// Each entry in flight holds a read lock. A transfer takes the write lock to pause entries.
     entries_in_flight: RwLock<()>,
     /// Allows one transfer at a time to pause entries and ask its successor to campaign, because
     /// two successors would split the vote.
@@ -122,8 +122,8 @@ impl Handover {
         }
     }
 
-    /// Waits for a round in which `to` fetches all that was committed at its start, as a new member
-    /// must (§4.2.1 of the dissertation).
+    /// Waits until `to` fetches, within one `round`, all that was committed when that round began.
+    /// This is the test that a new member must pass (§4.2.1 of the dissertation).
     async fn until_keeping_up(&self, to: ReplicaId, round: Duration) {
         loop {
             let committed = self.consensus.with_metrics(|it| it.cluster_committed);
@@ -140,7 +140,7 @@ impl Handover {
         let last = self.consensus.with_metrics(|it| matched(it, to));
         let call = Call::TransferLeader(TransferRequest::new(vote, to, last));
         match self.peers.call(to, &url, Lane::Control, call, self.election_timeout).await {
-            // A repeated request finds the successor in the next term, and gets an error.
+            // Even an error may mean success: a resent request finds `to` already in the next term.
             Ok(Reply::Transferred(_)) | Err(RpcError::MaybeDelivered(_)) => {
                 std::future::pending().await
             }

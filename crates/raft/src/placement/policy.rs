@@ -1,9 +1,9 @@
 //! Decides when a working leader should hand over, and to whom. No I/O.
 //!
-//! There are three reasons: a voter is in contact with more voters, the leader's disk is much
-//! slower than those of a majority, or a *fit* voter (well connected, caught up and not slow) has a
-//! higher priority. Contact decides which members can serve at all, so it overrides the other
-//! reasons, and an operator's choice too. These rules keep a hand-over from making things worse:
+//! There are three reasons: a voter can exchange messages with more voters than the leader can, the
+//! leader's disk is much slower than those of a majority, or a *fit* voter (well connected, caught
+//! up and not slow) has a higher priority. Connectivity decides which members can serve at all, so
+//! it overrides the other reasons and an operator's choice. These rules keep hand-overs harmless:
 //!
 //! - A reason must hold for some time. That time doubles each time that the leader's disk has been
 //!   slow again, that the preferred voter has lost the leadership again, or that a transfer to it
@@ -68,7 +68,7 @@ pub struct Voters<'a> {
     pub is_quorum: &'a dyn Fn(&BTreeSet<ReplicaId>) -> bool,
 }
 
-/// Why a leader hands over.
+/// Why a leader hands over. `Reach` means that the successor is connected to more voters.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reason {
     Reach,
@@ -80,7 +80,7 @@ pub enum Reason {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Advice {
     Stay,
-    /// Append an entry, because only that shows whether a preferred voter has become fit.
+    /// Append an entry, to measure whether a higher-priority voter's disk is now fast enough.
     Measure,
     HandOver(ReplicaId, Reason),
 }
@@ -196,7 +196,7 @@ impl Policy {
         self.failed_transfers.get(&id).copied().unwrap_or_default()
     }
 
-    /// Resets the timers of all reasons to hand over, while this member does not lead or may not.
+    /// Resets the timers of all reasons to hand over. Called unless this member can hand over.
     pub fn reset(&mut self) {
         (self.slow_since, self.outreached_since, self.preferred) = (None, None, None);
     }

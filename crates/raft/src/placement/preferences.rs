@@ -23,8 +23,8 @@ const YIELD_TIME: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Standing {
     pub priority: u32,
-    /// The number of voters it lacks two-way contact with; all of them if it is far from a
-    /// majority.
+    /// How many voters the follower lacks two-way contact with. A follower whose round trip to a
+    /// majority is too long for it to lead reports all of them.
     pub unreached: u32,
 }
 
@@ -38,7 +38,7 @@ impl Standing {
 pub struct Preferences {
     /// Each follower's latest report, and when it arrived.
     standings: BTreeMap<ReplicaId, (Standing, Instant)>,
-    /// The term that an operator has chosen this replica to lead, and when.
+    /// The term in which an operator wants this replica to lead, and when that was requested.
     pin: Option<(u64, Instant)>,
     yielded_at: Option<Instant>,
     /// This replica's last report: its receiver, its content and its time.

@@ -45,7 +45,7 @@ pub struct Placement {
     peers: OwnPeers,
     quorum: Arc<QuorumCheck>,
     thrifty: Arc<Thrifty>,
-    /// The locks of `quorum` and `thrifty` may be taken while this one is held.
+    /// Lock order: the locks of `quorum` and `thrifty` may be taken while this one is held.
     preferences: Mutex<Preferences>,
     pub handover: Handover,
 }
@@ -93,7 +93,7 @@ impl Placement {
         log::info!("replica {me}: handing leadership to replica {to} on request");
         let pin = || self.tell(to, PeerRequest::Pin(term + 1), LeadershipCall::Pin(term + 1));
         let prepare = async {
-            // Between distant members, the deadline leaves only one round trip for both calls.
+            // Probes and pins concurrently: a distant member has time for only one round trip.
             while !join(self.can_take_over(to), pin()).await.0
                 && !ShortcutBug::TransfersBlindly.is_planted()
             {
@@ -123,8 +123,7 @@ impl Placement {
         has_moved
     }
 
-    /// The round-trip time to the nearest majority, up to an election timeout; zero if none
-    /// responds.
+    /// The round trip to the nearest majority, at most an election timeout; zero if none responds.
     pub fn quorum_round_trip(&self) -> Duration {
         let members = self.state.members();
         let voters = members.membership.voter_ids();
@@ -257,8 +256,8 @@ impl Placement {
         self.with_voters(metrics, |voters| voters.successor().copied())?
     }
 
-    /// The latency of this replica's disk, or of a slower pending write, and when that was
-    /// observed.
+    /// The median sync latency of this replica's disk, or the age of a pending write if that is
+    /// longer. Also returns when the value was observed.
     fn own_append_time(&self, now: Instant) -> (Option<Duration>, Option<Instant>) {
         let log = lock(&self.log);
         let (typical, writing) = (log.sync_times.median(), log.waiting_since().map(|it| now - it));
@@ -334,7 +333,7 @@ fn peer_count(membership: &Membership) -> u32 {
     membership.voter_ids().skip(1).count() as u32
 }
 
-/// Whether a follower that has no contact with this many voters may need its leader for a majority.
+/// Whether a follower that cannot reach `unreached` voters may need `leader` to form a majority.
 fn needs_leader(membership: &Membership, leader: ReplicaId, unreached: u32) -> bool {
     membership.get_joint_config().iter().any(|voters| {
         let followers = voters.iter().filter(|id| **id != leader).count();
