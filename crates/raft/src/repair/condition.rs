@@ -10,9 +10,11 @@
 //!       diverged or rejected
 //! ```
 //!
-//! Only an intact replica campaigns. A fenced or stopped one neither votes nor acknowledges
-//! entries, and serves no client. `Stopped` is final: the process exits, or applies the [`Remedy`]
-//! and starts again in `Fenced`. The [module](super) has the safety argument.
+//! A *fenced* replica may have lost data, and a `Doubt` says why. Its *floor* is the log position
+//! that it must reach to be trusted again. Only an intact replica campaigns. A fenced or stopped
+//! one neither votes nor acknowledges entries, and serves no client. `Stopped` is final: the
+//! process exits, or applies the [`Remedy`] and starts again in `Fenced`. The [module](super) has
+//! the safety argument.
 
 use serde::{Deserialize, Serialize};
 
@@ -33,8 +35,8 @@ pub enum Remedy {
 }
 
 impl Remedy {
-    /// Converts the remedy to the input of the [plan](identity::start::plan). `cluster` is the
-    /// cluster that the store belongs to.
+    /// Converts the remedy to the input of `identity::start::plan`, which decides how the process
+    /// restarts. `cluster` is the cluster that the store belongs to.
     pub fn response(self, cluster: Option<ClusterId>) -> Response {
         match self {
             Remedy::Distrust => Response::Diverged,
@@ -86,6 +88,7 @@ pub enum Event {
     },
     /// The most complete log of all voters ends here, so the replica need not catch up further.
     FloorLowered(Option<Position>),
+    /// The log has reached the floor, so the store is trusted again.
     FloorReached,
 }
 
@@ -101,16 +104,18 @@ pub struct InitialCondition {
 /// A reason to distrust the store that persists across restarts. Variants are stored by position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StoredDoubt {
+    /// The store may lack its last writes.
     Torn,
+    /// The store is new, and replaces one that was lost or set aside.
     Emptied,
-    /// The cluster was restored from copies, without self-repair. Treated like a truncated store.
+    /// The cluster was restored from copies, without self-repair. Treated like `Torn`.
     Resumed,
 }
 
 impl StoredDoubt {
     /// Returns the reason, if any, to distrust a store that has just been opened. `is_torn` says
-    /// that the store may lack its last writes, which counts only with `heeds_tails`.
-    /// `has_admission` says that the log has the entry that admitted the store.
+    /// that it may lack its last writes, which is ignored unless `heeds_tails` is set.
+    /// `has_admission` says that the log has the entry with which a leader readmitted this store.
     pub fn at_start(
         stored: Option<StoredDoubt>,
         (is_torn, has_admission): (bool, bool),
@@ -121,7 +126,7 @@ impl StoredDoubt {
             None if is_torn => Some(StoredDoubt::Torn),
             stored => stored,
         };
-        // Turning self-repair off is how an operator accepts the risk.
+        // An operator accepts the risk of lost writes by turning self-repair (`heeds_tails`) off.
         doubt.filter(|it| heeds_tails || *it != StoredDoubt::Torn)
     }
 
@@ -192,7 +197,7 @@ impl Condition {
         }
     }
 
-    /// Whether the replica's records about other members can be trusted.
+    /// Whether the replica's records of other members' nonces and generations can be trusted.
     pub fn is_witness(&self) -> bool {
         self.may_take_part() || matches!(self, Condition::Fenced(Doubt::Torn | Doubt::Stale))
     }

@@ -1,10 +1,10 @@
 //! Decides when a member may leave for its [repair](super), after a scrub (a background check of
 //! all checksums) has found corruption in its store.
 //!
-//! The member still serves, and the repair reads all the leader's data. Corruption there would take
-//! a second member out. So the member leaves only as a follower, after a clean scrub of the leader,
-//! and with the leader's permission (the [turn](super::turns)). A leader of release 0.4.0 grants
-//! the turn without checking the other conditions, so the member checks them too.
+//! The member still serves, and its repair will read all of the leader's data. If that is corrupt
+//! too, a second member would be lost. So the member leaves only as a follower, after a clean scrub
+//! of the leader, and with the leader's permission (the [turn](super::turns)). A leader of release
+//! 0.4.0 grants the turn without checking the other conditions, so the member checks them too.
 
 use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
@@ -42,7 +42,7 @@ impl Replica {
         }
         let serves = |id: &ReplicaId| *id != me && reports.get(id).is_some_and(|it| it.takes_part);
         if reports.values().any(|it| it.doubt.is_some()) || !roster.is_quorum(serves) {
-            // The wait may be long, so request a new scrub afterwards: the result must be recent.
+            // Forgets the requested scrub: the wait may be long, and its result must be recent.
             self.repair.set_asked_to_scrub(None);
             return None;
         }

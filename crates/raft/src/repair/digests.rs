@@ -1,4 +1,5 @@
-//! Detects diverged states, which checksums cannot: members compare digests at the same log entry.
+//! Detects diverged states, which checksums cannot: members hash their states at the same log
+//! entry, and compare these *digests*.
 
 use std::io;
 use std::sync::Arc;
@@ -52,7 +53,7 @@ impl Replica {
     pub(crate) async fn compare_digests(self) {
         let mut next = self.state.next_capture().await;
         loop {
-            // Reading the corrupt data would stop a member that the others may need.
+            // Skips the digest: reading corrupt data would stop a member that the others may need.
             if self.repair.has_found_damage() {
                 drop(next);
                 next = self.state.next_capture().await;
@@ -66,12 +67,12 @@ impl Replica {
                     bytes = 0;
                 }
             };
-            // A node that stops drops this task, and then waits for the thread, which could
-            // otherwise read for minutes.
+            // Hashing is canceled when `task` is dropped. A stopping node drops it, and then waits
+            // for the hashing thread, which could otherwise read for minutes.
             let task = Arc::new(());
             let weak_task = Arc::downgrade(&task);
             let is_wanted = move || weak_task.strong_count() > 0;
-            // An unreadable store makes the process exit.
+            // No error is reported here: an unreadable store makes the process exit anyway.
             let hash =
                 self.blocking.run(move || next.hash(&is_wanted, pace).map_err(io::Error::other));
             let Ok(hash) = hash.await else { return };

@@ -93,8 +93,8 @@ impl Replica {
             return Ok(());
         };
         let has_others_url = roster.urls.iter().any(|(id, url)| *id != me && url == given);
-        // Pass if this process responded there, or if nobody did and the flags agree with the URL.
-        // If they differ, wait; then pass unless they name another member's URL. Otherwise stop.
+        // Pass if this process responded at the registered URL, or if nobody did and the flags give
+        // the same URL. If they give another, wait, and then pass unless it is another member's.
         match at_url {
             _ if ShortcutBug::TrustsDirectory.is_planted() => return Ok(()),
             Some(there) if there.life == self.settings.seed => return Ok(()),
@@ -177,8 +177,8 @@ impl Replica {
             self.tick(INTERVAL).await;
             let Suspicions { is_contradicted, other_cluster } = self.repair.take_suspicions();
             let is_behind = self.applied_position().is_some_and(|(term, _)| term < self.term());
-            // Compare only at the repair level: an earlier release would reject the request for a
-            // report, and with it the votes in the same batch.
+            // Compare only at a feature level that has repairs: an earlier release would reject the
+            // request for a report, and with it the votes in the same batch.
             if is_contradicted || (is_behind && was_behind && self.has_repair_level()) {
                 self.compare_histories(cluster, self.report_timeout()).await;
             }

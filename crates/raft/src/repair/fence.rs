@@ -32,7 +32,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 pub(super) const REPORT_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long the leader may take to serve a repair call, excluding the time to collect reports.
 pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often a member that is catching up checks whether its target is still in any voter's log.
+/// How often a member that is catching up checks that some voter's log still reaches its floor.
 const FLOOR_INTERVAL: Duration = Duration::from_secs(1);
 /// Voting for this ID uses up the replica's vote in a term.
 const NOBODY: ReplicaId = ReplicaId::MAX;
@@ -71,9 +71,10 @@ impl Replica {
         !self.peers.has_ended()
     }
 
-    /// Makes one attempt to let this replica rejoin. The error says what it is waiting for. A torn
-    /// or stale store first tries to resume, unless that would overwrite entries of its own. In all
-    /// other cases the replica asks a leader for admission.
+    /// Makes one attempt to let this replica rejoin. The error says what it is waiting for. A store
+    /// that is *torn* (may lack its last writes) or *stale* (an older copy) first tries to resume,
+    /// unless that would overwrite its own entries. Otherwise the replica asks a leader to admit
+    /// it.
     pub(crate) async fn try_fence(&self) -> Result<(), String> {
         let Condition::Fenced(doubt) = self.repair.condition() else { return Ok(()) };
         let what = doubt.describe();
@@ -126,9 +127,9 @@ impl Replica {
         admitted.map_err(|why| waits([reasons, vec![why]].concat().join("; ")))
     }
 
-    /// Asks the leader, through `helper`, to permit the repair. A stale or corrupt store is then
-    /// set aside. A new or torn one is admitted by a log entry, unless another store has replaced
-    /// it.
+    /// Asks the leader, through the member `helper`, to permit the repair. A stale or corrupt store
+    /// is then set aside. A new or torn one is admitted by a log entry, unless it has been
+    /// replaced.
     async fn seek_admission(
         &self,
         cluster: ClusterId,
@@ -164,8 +165,9 @@ impl Replica {
         self.open_fence(cluster, doubt, (term, Some((term, index))), count).await
     }
 
-    /// Lets the replica rejoin, after making `doubt` and the term durable. With a `count`, the
-    /// store's generation jumps `SKIPPED_GENERATIONS` beyond that count.
+    /// Lets the replica rejoin, after making `doubt` (why its store is distrusted) and `term`
+    /// durable. With a `count`, the store's generation jumps `SKIPPED_GENERATIONS` beyond that
+    /// count.
     async fn open_fence(
         &self,
         cluster: ClusterId,
@@ -219,7 +221,7 @@ impl Replica {
         generation: Option<Generation>,
         admission: Option<Position>,
     ) -> Result<(), String> {
-        // The storage thread first finishes the jobs that it already has.
+        // Waits, with an empty job, until the storage thread has finished its queued jobs.
         self.jobs.run(|done| Job::Note(Vec::new(), done)).await.map_err(|it| it.to_string())?;
         let disk = self.state.disk().clone();
         let doubt = doubt.map(|doubt| match (doubt, self.options.self_repair) {
@@ -268,8 +270,7 @@ impl Replica {
         REPORT_TIMEOUT.max(self.settings.election.1)
     }
 
-    /// Returns the newest known membership, and the reports of this replica and all responding
-    /// peers.
+    /// Returns the newest known membership, and the reports of this replica and responding peers.
     pub(crate) async fn gather_reports(&self, cluster: ClusterId) -> (Roster, Reports) {
         self.gather_reports_within(cluster, self.report_timeout()).await
     }
@@ -335,9 +336,9 @@ impl Replica {
     }
 }
 
-/// The member that is asked for an admission, and its URL. The one with the highest term is the
-/// most likely to know the leader. The roster may lack it, because of a removal that was never
-/// committed.
+/// Chooses the member to ask for an admission, and returns its URL. The one with the highest term
+/// most likely knows the leader. Members that `roster` lacks, as after an uncommitted removal, are
+/// skipped.
 fn choose_helper<'r>(
     own: ReplicaId,
     roster: &'r Roster,

@@ -19,9 +19,9 @@
 //!    member that has served since its start is not a copy, and [refutes](may_refute) older ones
 //!    alone.
 //!
-//! A member that has bootstrapped on an empty directory may learn only later that it belonged to a
-//! cluster, because all others were down. It then stops permanently, and deletes nothing. A few
-//! stray members must not stop a healthy cluster, so see [`is_second_cluster`] for what that takes.
+//! A member that has bootstrapped on an empty directory while all others were down may learn later
+//! that it belonged to a cluster. It then stops permanently, and deletes nothing. A few stray
+//! members must not stop a healthy cluster, so [`is_second_cluster`] demands strong evidence.
 
 use std::collections::BTreeMap;
 
@@ -60,9 +60,9 @@ pub fn contradicts(one: &Report, other: &Report) -> bool {
     excludes(first, second) || end.is_some_and(|end| end.0 != term)
 }
 
-/// Whether `witness` may declare another member's store stale. If their histories conflict, it may
-/// only once its log has changed since its start. Before that it may itself be a fork, which knows
-/// generations that the cluster has abandoned.
+/// Whether the member that sent `witness` may declare the `other` member's store stale. If their
+/// histories conflict, the witness's log must have changed since its start. Otherwise the witness
+/// may itself be a fork, which knows generations that the cluster has abandoned.
 pub fn may_refute(witness: &Report, other: &Report) -> bool {
     witness.has_served || !contradicts(witness, other)
 }

@@ -30,18 +30,18 @@
 //! A corrupt or stale store is set aside only after a leader has confirmed a quorum without the
 //! member. The leader gives one such member at a time the [turn](turns). A corrupt store is deleted
 //! once the new one has A. A stale or forked one is kept, because the quorum may itself run on
-//! copies. A member that truncated a torn tail keeps its store.
+//! copies. A member that truncated a *torn tail* (an incomplete last write) keeps its store.
 //!
 //! # Resumption
 //!
 //! After a power cut, too many members may have torn tails to admit one another. So a member also
 //! resumes once *every* voter has reported its term and log since the member started. The term and
-//! the floor are the highest of these. A vote of the previous incarnation was for a candidate that
-//! has that term on its disk, and an entry that it helped commit is on another voter too, at or
-//! below the floor. That fails only if all who held the entry lost it, and then waiting would not
-//! help. A corrupt store may still hold it, so if there is one, only a quorum of trusted stores
-//! resumes. A member whose new log has A may hold the last copy of a later entry, so after a
-//! restart it counts as torn.
+//! the floor are the highest of these. This is safe because any vote of the previous incarnation
+//! went to a candidate that has that term on its disk. Likewise, any entry that it helped commit is
+//! on another voter too, at or below the floor. That fails only if all who held the entry lost it,
+//! and then waiting would not help. A corrupt store may still hold it, so if there is one, only a
+//! quorum of trusted stores resumes. A member whose new log has A may hold the last copy of a later
+//! entry, so after a restart it counts as torn.
 //!
 //! Stale members resume in the same way, but only if the others are not a quorum or may lack what
 //! the stale ones hold, none has lost its store, none has appended an entry since it started, and

@@ -1,4 +1,5 @@
-//! How the other members serve a member that is being [repaired](super).
+//! Answers the calls of a member that is being [repaired](super): any member reports on its own
+//! store and log, and the leader permits the repair and readmits the member.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +22,7 @@ type Served = Result<(RepairReply, Option<LogPosition>), Refusal>;
 
 #[doc(hidden)]
 impl Replica {
-    /// Whether its cluster has the feature level for repairs and comparisons.
+    /// Whether the cluster has reached the feature level that repairs and state comparisons need.
     pub fn has_repair_level(&self) -> bool {
         self.repair.has_level()
     }
@@ -108,8 +109,9 @@ impl Replica {
         ShortcutBug::CountsOldVote.is_planted() && self.metrics().state.is_leader()
     }
 
-    /// Serves a call on the leader. `Confirm` and `Admit` need the member's turn to be repaired.
-    /// `Confirm` then only responds, whereas `Admit` and `Compare` are appended to the Raft log.
+    /// Serves a call on the leader. `Confirm` and `Admit` fail unless the named member may be
+    /// repaired now. `Confirm` then only responds, whereas `Admit` and `Compare` are appended to
+    /// the Raft log.
     async fn lead_repair(&self, call: RepairCall, deadline: Instant) -> Result<Served, NotLeader> {
         let failed = |why: String| Ok(Err(Refusal::Failed(why)));
         let counts_old_vote = self.counts_old_vote();

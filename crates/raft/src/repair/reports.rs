@@ -13,7 +13,7 @@ use identity::{Nonce, ReplicaId};
 /// A repaired store skips this many generations, since unresponsive members may know later ones.
 pub const SKIPPED_GENERATIONS: u64 = 1 << 20;
 
-/// The term and index of an entry. A log that ends at a higher one is more complete.
+/// The term and index of an entry. A log that ends at a higher position is more complete.
 pub type Position = (u64, u64);
 
 /// The policy for a store that may have lost data.
@@ -72,7 +72,7 @@ pub enum RepairCall {
     Report,
     /// For the leader: asks whether there is a quorum without this member, and it may be repaired.
     Confirm(ReplicaId),
-    /// For the leader, and a log entry: readmits a member, unless its nonce has changed meanwhile.
+    /// For the leader, which logs it: readmits a member, unless its nonce (store ID) has changed.
     Admit {
         /// The ID of the member to readmit.
         id: ReplicaId,
@@ -129,7 +129,7 @@ impl Roster {
 pub struct Report {
     pub(crate) doubt: Option<Doubt>,
     pub(crate) takes_part: bool,
-    /// Whether a scrub has found corruption, or may be about to.
+    /// Whether a scrub (a check of all checksums) has found corruption, or may be about to.
     pub(crate) is_suspect: bool,
     /// The run ID: a random number that identifies this run of the member's process.
     pub(crate) life: u64,
@@ -155,8 +155,8 @@ impl Report {
         self.doubt.is_none() && !self.is_suspect
     }
 
-    /// Whether its log has this entry. A purged entry is assumed to match, unless the store is
-    /// stale: a store that was rolled back and is still ahead has a history of its own.
+    /// Whether the member's log has this entry. A purged entry is assumed to match, unless the
+    /// store is stale: a store that was rolled back and is still ahead has a history of its own.
     fn may_hold(&self, (term, index): Position) -> bool {
         let Some(end) = self.term_ends.iter().find(|end| index <= end.1) else { return false };
         let is_purged = index < self.term_ends[0].1;
@@ -167,8 +167,7 @@ impl Report {
 /// The report of each member.
 pub type Reports = BTreeMap<ReplicaId, Report>;
 
-/// The term to enter and the log position to reach, for a member that rejoins with its own store
-/// and needs no leader to readmit it.
+/// The term to enter and the log position to reach, for a member that resumes without a leader.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Resumption {
     pub term: u64,
@@ -225,8 +224,8 @@ pub fn resumption(me: ReplicaId, roster: &Roster, reports: &Reports) -> Result<R
 
 /// Whether a stale member, whose generation has this `count`, may lose entries by resuming.
 ///
-/// If a copy has run in its place, the cluster may have continued without its last entries. So if
-/// the most complete log lacks them, they are not assumed to have been merely purged.
+/// If a copy has run in the member's place, the cluster may have continued without the member's
+/// last entries. In that case, entries that the most complete log lacks are not presumed purged.
 pub fn would_overwrite(me: ReplicaId, count: u64, reports: &Reports) -> bool {
     let own = &reports[&me];
     let fullest = reports.values().max_by_key(|it| it.last).unwrap_or(own);

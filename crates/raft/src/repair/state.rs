@@ -49,7 +49,6 @@ struct Memory {
     admission: Option<Position>,
     /// Whether the store was admitted since the last call of `take_admission`.
     is_newly_admitted: bool,
-    /// The newest members that others have reported.
     roster: Roster,
     /// The cluster of `roster`. A replica without a cluster may query several in turn.
     roster_cluster: Option<ClusterId>,
@@ -64,7 +63,6 @@ struct Memory {
     /// The `Instant` is when a candidate's log no longer has to reach `FirstElection::floor`.
     first_election: Option<(FirstElection, Instant)>,
     suspicions: Suspicions,
-    /// The index of the latest digest of its state, and that digest.
     digest: Option<(u64, u64)>,
     /// The index of the latest comparison that had a result, and that result.
     comparison: Option<(u64, Comparison)>,
@@ -79,7 +77,7 @@ pub struct Suspicions {
     pub other_cluster: Option<(ClusterId, StoredMembership)>,
 }
 
-/// The condition of its own store.
+/// Methods for the condition of this replica's own store.
 impl Repair {
     /// Stops the replica immediately if its initial condition is `Stopped`.
     pub fn new(
@@ -122,8 +120,8 @@ impl Repair {
 
     /// Applies an event. This is the only way in which the condition changes.
     pub fn handle(&self, event: Event) {
-        // Below the repair level a leader confirms no repair, so `Copies` acts as `Off`. `On` stays
-        // in effect, because the store may be a copy made before the level was raised.
+        // Below the feature level for repairs, no leader confirms one, so `Copies` acts as `Off`.
+        // `On` stays in effect, because the store may be a copy made before the level was raised.
         let policy = match self.policy {
             SelfRepair::Copies if !self.has_level() => SelfRepair::Off,
             policy => policy,
@@ -156,7 +154,7 @@ impl Repair {
         }
     }
 
-    /// Lets the replica participate, unless it has been fenced or stopped meanwhile (rule 6).
+    /// Lets the replica participate (rule 6), unless its store has been distrusted meanwhile.
     pub fn confirm(&self) -> bool {
         let may_take_part = self.condition().may_take_part();
         self.peers.set_confirmed(may_take_part);
@@ -180,9 +178,9 @@ impl Repair {
         std::mem::take(&mut lock(&self.memory).is_newly_admitted)
     }
 
-    /// Stops the replica because `entry` admits another store in place of its own, and returns
-    /// true. Entries up to this store's own admission are ignored: a copy that was made during a
-    /// repair is admitted again under the nonce that it had.
+    /// Handles an `entry` that admits another store in place of this one: stops the replica, and
+    /// returns true. Entries up to this store's own admission are ignored, because a copy that was
+    /// made during a repair is admitted again under the nonce that it had.
     pub fn stop_if_replaced_at(&self, entry: Position) -> bool {
         let is_replaced = Some(entry) > lock(&self.memory).admission;
         if is_replaced {
@@ -298,7 +296,7 @@ impl Repair {
         first.is_none_or(|(election, until)| last >= election.floor || Instant::now() >= until)
     }
 
-    /// The term to enter before its first campaign, if it must skip some.
+    /// The term to enter before the first campaign, if rule 2 in `history.rs` says to skip terms.
     pub fn first_term(&self) -> Option<u64> {
         lock(&self.memory).first_election.and_then(|(election, _)| election.term)
     }

@@ -10,7 +10,8 @@
 //!    take a second member out. So the leader first completes a scrub that began after the request.
 //!    If that finds corruption, it hands over.
 //!
-//! A member with a torn tail keeps its store, so only the first rule applies to it.
+//! A *scrub* checks all checksums of a store. A member that may only lack its last writes (a torn
+//! tail) keeps its store, so only the first rule applies to it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
