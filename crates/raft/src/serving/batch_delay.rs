@@ -1,5 +1,4 @@
-//! Decides whether the next entry waits for the clients of the previous entry to write again. No
-//! I/O.
+//! Decides whether the next entry waits for the previous entry's clients to write again. No I/O.
 //!
 //! A client that writes again as soon as it has its response just misses the next sync, and waits
 //! for two. On a slow disk it pays to delay that sync until such clients are back. Clients that
@@ -10,7 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Clients count as returning within this fraction of the time that their entry took.
+/// The *window* in which a client counts as returning, as a fraction of its entry's latency.
 const WINDOW_FRACTION: f64 = 2.0 / 3.0;
 /// The window never exceeds this, even after an entry that was stuck.
 const MAX_WINDOW: Duration = Duration::from_millis(5);

@@ -1,4 +1,4 @@
-//! Takes commands from the member that received them into a log entry.
+//! Carries clients' commands from the member that received them into a log entry, with retries.
 //!
 //! Commands that arrive together share one future, one timer and one channel; a lone command is a
 //! batch of one. Each keeps its own outcome, and is sent again only if it cannot take effect any
@@ -69,8 +69,8 @@ fn is_countdown(command: &Command) -> bool {
     matches!(command, Command::CountDown(_))
 }
 
-/// Whether a command may share a batch. Renewals have their own queue, rewrites their own limit,
-/// and oversized commands and membership changes their own entries.
+/// Whether a command may share a batch. Renewals have their own queue, commands that rewrite a
+/// stored value their own limit, and oversized commands and membership changes their own entries.
 fn may_share(command: &Command) -> bool {
     !command.is_renewal()
         && !command.rewrites_value()
@@ -85,8 +85,8 @@ impl Replica {
     }
 
     /// Runs the commands of a [`CommandBatch`], and waits until this replica can render their
-    /// responses or the deadline passes. A command at a position that `is_withdrawn` is not sent
-    /// again: a late delete could free the lock of the next holder.
+    /// responses or the deadline passes. `is_withdrawn(i)` says that the client of command `i` has
+    /// gone. That command is not sent again, since a late delete could free someone else's lock.
     #[doc(hidden)]
     pub fn execute_all<'a>(
         &'a self,
@@ -194,9 +194,9 @@ impl Replica {
         }
     }
 
-    /// Waits to see whether a full follower appends the entry at `index`, which holds the last of
-    /// these commands. Such a follower rejects new data while a quorum has room, and accepts a
-    /// delete only if it has all earlier entries.
+    /// Returns whether this follower, which is out of space, appends the entry at `index` in time.
+    /// That entry holds the last of `commands`. Such a follower rejects new data while a quorum has
+    /// room, and accepts a delete only if it has all earlier entries.
     async fn takes_entry(&self, commands: &[Command], index: u64, deadline: Instant) -> bool {
         let may_grow = commands.iter().any(|it| matches!(it, Command::V3(it) if it.may_grow()));
         let is_rejected = may_grow && self.full_quorum().is_none();

@@ -32,7 +32,7 @@ impl Replica {
             return None;
         }
         let (id, held) = (self.settings.id, self.peers.cluster().get());
-        // A member that awaits repair may know only peers that have since been replaced.
+        // Until it participates, a member also notes its own cluster: its peers may have changed.
         if let Some(cluster) = cluster.filter(|_| cluster != held || !self.takes_part()) {
             self.note_caller(from, cluster, call);
         }
@@ -142,7 +142,7 @@ impl Replica {
     /// Rejects a non-member only while there is a leader, because this replica's log may lack the
     /// entry that added the sender.
     fn check_membership(&self, from: ReplicaId) -> Result<(), String> {
-        // The common case first: it costs the least.
+        // `is_member` is tested first, because it is cheap and usually true.
         ensure(self.is_member(from) || !self.is_led_by_another(from), || {
             format!("replica {from} is not a member, and there is a leader")
         })
@@ -162,8 +162,7 @@ impl Replica {
         silence.is_some_and(|silence| silence < self.settings.election.0)
     }
 
-    /// Checks that a log position is in no later term than its sender, and not implausibly far
-    /// ahead.
+    /// Checks that `position` has no term above `last_term`, and is not implausibly far ahead.
     fn check_position(&self, position: Option<LogId>, last_term: u64) -> Result<(), String> {
         let Some(position) = position else { return Ok(()) };
         let (term, index) = (**position.committed_leader_id(), position.index);

@@ -2,8 +2,8 @@
 //!
 //! Such a leader still commits, because its own calls arrive, but it misses forwarded renewals. It
 //! takes several election timeouts to notice that and hand over. So before each expiry it asks the
-//! voters to call it back, and it restarts all countdowns before it hands over. Any two quorums
-//! share a member, so a client that renews through the members of a quorum keeps its lease.
+//! voters to call it back, and it restarts all lease and TTL timers before it hands over. Any two
+//! quorums share a member, so a client that renews through a quorum's members keeps its lease.
 
 use std::collections::BTreeSet;
 
@@ -51,7 +51,7 @@ impl Replica {
                 None => break,
             }
         }
-        // A deposed leader must neither cut its successor's grace period short, nor prolong leases.
+        // A deposed leader must neither expire leases that its successor spares, nor prolong them.
         let still_leads = self.term() == term && self.leader() == Some(me);
         if still_leads && has_failed && !is_enough(&callers) {
             log::warn!(

@@ -33,7 +33,7 @@ use crate::types::{Metrics, elapsed_since};
 use identity::ReplicaId;
 use util::lock;
 
-/// The state that the check keeps between rounds.
+/// The state that the quorum check keeps from one tick to the next.
 struct Looks {
     /// The term in which this replica leads, and when this check first saw it lead in that term.
     leads: Option<(u64, Instant)>,
@@ -91,7 +91,7 @@ impl Replica {
         }
     }
 
-    /// The time between probes. It is longer if all is healthy and the log ends at `probed_index`.
+    /// The time between probes. It is longer if all is healthy and the log has not grown since.
     fn probe_interval(&self, metrics: &Metrics, probed_index: Option<u64>) -> Duration {
         let (me, (shortest, longest)) = (self.settings.id, self.settings.election);
         let mut voters = metrics.membership_config.membership().voter_ids();
@@ -225,7 +225,7 @@ impl Replica {
         let is_uncalled = !cut_off.is_empty() && !reachability.is_eligible(now, membership);
         let yields = (is_uncalled || self.state.disk().rejects_growth()) && !eligible.is_empty();
         self.quorum.allow_campaigns(!yields);
-        // A successor that lacks entries would wait for them in vain, and reject the transfer.
+        // Waits for the successor to catch up: it would otherwise reject the transfer.
         let may_hand_over = is_uncalled || self.placement.is_successor_caught_up();
         if yields && self.leader() == Some(me) && now >= looks.hands_over_at && may_hand_over {
             looks.hands_over_at = now + UNREACHED_ELECTIONS * longest;

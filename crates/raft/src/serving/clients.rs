@@ -24,7 +24,7 @@ use kv::v2::{Error, Event, Failure, Indexed, Write};
 use kv::{Answer, Key, Refusal, Submission};
 
 impl Replica {
-    /// Runs a command, if it can be done before the deadline.
+    /// Runs a read or write of one key. Fails if that does not complete by the deadline.
     pub fn submit(
         &self,
         key: Key,
@@ -50,7 +50,7 @@ impl Replica {
         Box::pin(async move { to_event(self.execute(Command::Write(write), deadline).await?) })
     }
 
-    /// The command for a write that leaves its parents implicit, if the feature level permits it.
+    /// Builds the command for a v2 write that stores no parent directories, if the cluster can.
     #[doc(hidden)]
     pub fn implicit_write(&self, write: Write) -> Command {
         static WARNING: Once = Once::new();
@@ -61,8 +61,8 @@ impl Replica {
         Command::ImplicitWrite(write)
     }
 
-    /// Applies writes that each store a node, in one entry, and returns the errors of rejected
-    /// ones. The entry names no restore, so a restore uses [`Replica::restore`] instead.
+    /// Stores v2 keys and directories in one entry, and returns the errors of the rejected writes.
+    /// The entry carries no restore ID, so a restore must use [`Replica::restore`] instead.
     pub fn load(
         &self,
         writes: Vec<Write>,
@@ -99,8 +99,8 @@ impl Replica {
         Box::pin(self.change_at_leader(call, deadline).map_ok(drop))
     }
 
-    /// Raises the cluster's feature level, v2 index floor or restore mark. The caller has checked
-    /// that every member supports the feature level that this needs.
+    /// Raises the cluster's feature level, its v2 index, or its restore status. The caller must
+    /// have checked that every member supports the feature level that this needs.
     pub fn raise(
         &self,
         raise: Raise,
@@ -130,7 +130,7 @@ impl Replica {
             && self.state.members().url(self.settings.id).is_some()
     }
 
-    /// Why this member, although it has caught up, cannot yet compensate for the loss of another.
+    /// Why this member, although caught up, cannot yet help the quorum survive another's failure.
     #[doc(hidden)]
     pub fn why_not_ready(&self) -> Option<&'static str> {
         let (id, members) = (self.settings.id, self.state.members());

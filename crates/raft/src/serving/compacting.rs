@@ -42,8 +42,7 @@ impl Replica {
         }
     }
 
-    /// Trims the Raft log and compacts the store. That continues in the background after the
-    /// deadline.
+    /// Trims the Raft log and compacts the store. Compaction may go on after the deadline.
     pub fn defragment(&self, deadline: Instant) -> LocalBoxFuture<'_, ()> {
         Box::pin(async move {
             if self.retention.trim_until(Instant::now() + TRIM_TIME) {

@@ -36,7 +36,7 @@ impl Replica {
     pub fn keep_connections(self, interval: Duration) -> LocalBoxFuture<'static, ()> {
         Box::pin(async move {
             let keep = async |(id, member): (&u64, &Member)| {
-                // Renewals are forwarded on a connection of their own.
+                // `Forward` is listed twice, because renewals use a second connection of that lane.
                 for lane in [Lane::Control, Lane::Log, Lane::Read, Lane::Forward, Lane::Forward] {
                     let call =
                         self.peers.call(*id, &member.peer_url, lane, Call::Identify, interval);
@@ -54,8 +54,8 @@ impl Replica {
         })
     }
 
-    /// Waits until an entry is applied that a leader's reply has shown to be committed. To that
-    /// end, openraft gets a synthetic heartbeat with that commit index.
+    /// Waits until the entry at this position, which a leader's reply has shown to be committed, is
+    /// applied. To speed that up, it passes openraft a synthetic heartbeat with that commit index.
     ///
     /// openraft then commits by position, without comparing the entry, so this log must come from
     /// the leader of the entry's term (§5.3). A log from a later term is unsafe too: an entry of

@@ -33,7 +33,7 @@ pub type Executed = Result<Indexed<Output>, Refusal>;
 /// The result of offering a command to one leader. `Err` means that it may be sent again.
 pub type Attempt = Result<Executed, NotAppended>;
 
-/// A command may be sent again, because it will never be committed or is harmless to repeat.
+/// Why a command may be sent again: it will never be committed, or is harmless to repeat.
 #[derive(Clone)]
 pub struct NotAppended {
     /// The leader, according to the replica that was asked.
@@ -88,7 +88,7 @@ impl Replica {
             let why = format!("member {leader} is the leader, but its address is not known yet");
             return vec![Err(NotAppended::because(None, why)); count];
         };
-        // Only linearizable reads show a keep-alive, so there is no need to wait until it applies.
+        // A keep-alive need not be applied here first, because only linearizable reads see it.
         let is_visible = !commands.iter().all(Command::is_keep_alive);
         let needs_ids =
             self.state.feature_level() >= LEVEL_5 && commands.iter().all(Command::needs_id);

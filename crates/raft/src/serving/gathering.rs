@@ -1,5 +1,4 @@
-//! Delays a batch for a few turns of the event loop, so that it collects the requests that are
-//! ready.
+//! Delays a batch for a few turns of the event loop, to collect the requests that are ready.
 //!
 //! The responses to one batch release many clients together, and their next requests arrive over
 //! several turns of the event loop. Sending the first request alone would cost a message and a sync
@@ -19,7 +18,7 @@ pub async fn gather(is_full: impl Fn() -> bool) {
     }
 }
 
-/// Gathers the batches of one queue, unless its requests have been coming one at a time.
+/// Calls [`gather`] for the batches of one queue, unless its requests have been arriving singly.
 #[derive(Default)]
 pub struct Gatherer {
     lone_batches: u8,

@@ -37,7 +37,7 @@ const ENTRIES_PER_ROUND_TRIP: u32 = 10;
 type Writer = (oneshot::Sender<Vec<Written>>, usize);
 
 impl Replica {
-    /// Appends a command and applies it.
+    /// Appends a command on the leader, and waits until it is applied. A forwarded one has an `id`.
     pub(crate) async fn write(
         &self,
         command: Command,
@@ -117,8 +117,8 @@ impl Replica {
     }
 
     /// The replicas without space for entries, if the others are not a quorum. The leader then
-    /// accepts only deletes. Only a leader excludes the voters that it cannot reach, because a
-    /// voter that a follower cannot reach may still serve the leader.
+    /// accepts only deletes. On the leader, unreachable voters do not count towards that quorum. On
+    /// a follower they do, because they may still serve the leader.
     pub(crate) fn full_quorum(&self) -> Option<BTreeSet<ReplicaId>> {
         self.full_quorum_among(|id| {
             self.leader() != Some(self.settings.id)
@@ -168,9 +168,9 @@ impl Replica {
         append_groups(queue, InFlight::RENEWALS, || self.max_entry_wait(), || None, append).await;
     }
 
-    /// The longest that commands wait behind a partly filled entry that is not yet applied. It is
-    /// an election timeout, since that entry may be stuck and the leader may have changed. With a
-    /// distant quorum it is a fraction of the round trip, which the wait would otherwise add.
+    /// The longest that commands wait for the previous, partly filled entry to be applied. Usually
+    /// that is an election timeout, since the entry may be stuck after a change of leader. With a
+    /// distant quorum it is a fraction of the round trip, so as not to double the latency.
     fn max_entry_wait(&self) -> Duration {
         match self.quorum_distance() {
             Some(distance) if distance >= DISTANT => distance / ENTRIES_PER_ROUND_TRIP,
@@ -183,7 +183,7 @@ impl Replica {
         let members = self.state.members();
         let (reachability, now) = (&self.quorum.reachability, Instant::now());
         match &members.membership.membership().get_joint_config()[..] {
-            // `voter_ids` would copy the set.
+            // Avoids `voter_ids` in the common case, because that copies the set.
             [voters] => reachability.quorum_distance(now, voters.iter().copied()),
             _ => reachability.quorum_distance(now, members.membership.voter_ids()),
         }
@@ -242,8 +242,8 @@ impl Replica {
         self.pause_for(PAUSE, deadline).await;
     }
 
-    /// The replica to ask after `asked` has rejected a request: a new hint immediately, and
-    /// otherwise the known leader after a pause.
+    /// Chooses the replica to ask after `asked` has rejected a request. Returns `hint` immediately
+    /// if it names a third replica. Otherwise pauses, and returns the known leader.
     pub(super) async fn next_leader(
         &self,
         asked: Option<ReplicaId>,
@@ -287,7 +287,7 @@ fn respond(writers: Vec<Writer>, mut results: impl Iterator<Item = Written>) {
     for (writer, count) in writers {
         let written = Vec::from_iter(results.by_ref().take(count));
         assert_eq!(written.len(), count, "every command has an outcome");
-        // A writer that no longer waits has reported an unknown outcome.
+        // Sending fails if the writer has timed out, and then it has reported an unknown outcome.
         let _ = writer.send(written);
     }
 }

@@ -15,7 +15,7 @@ use crate::support::clock::Clock;
 /// The longest pause after a round with nothing to do. New leases do not wake the task.
 const IDLE_INTERVAL: Duration = Duration::from_millis(250);
 const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
-/// A round includes no further expiry once its leases have this many keys.
+/// A round stops adding expiries once the leases in it have this many keys attached.
 const ROUND_KEYS: usize = 4096;
 
 /// A handle on the countdown of all leases, for any thread.
@@ -26,7 +26,7 @@ pub struct LeaseTimers {
 }
 
 impl LeaseTimers {
-    /// Wraps a lessor. Its leases start to count down once [`LeaseTimers::expire`] runs.
+    /// Wraps the lease tracker `lessor`. Leases start to count down once `expire` runs.
     pub fn new(lessor: Lessor, clock: Clock) -> Self {
         LeaseTimers { lessor: Arc::new(Mutex::new(lessor)), clock }
     }
@@ -69,7 +69,7 @@ impl LeaseTimers {
         let max_gap = replica.election_timeout() + 2 * IDLE_INTERVAL;
         self.with(|lessor, now| {
             *lessor = std::mem::take(lessor).skipping_outages(max_gap);
-            // Leases that were loaded meanwhile have deadlines on the previous clock.
+            // Restarts the leases loaded so far, whose deadlines refer to the lessor's old clock.
             lessor.restart(now);
         });
         Box::pin(async move {
@@ -83,7 +83,7 @@ impl LeaseTimers {
         work(&mut lessor, self.clock.now())
     }
 
-    /// Lets the lessor's time pass while this replica has a quorum.
+    /// Keeps confirming the quorum to the lessor, which counts leases down only while there is one.
     async fn confirm_quorum(&self, replica: &Replica) {
         loop {
             let asked = Instant::now();
@@ -135,7 +135,7 @@ impl LeaseTimers {
     }
 }
 
-/// Leaves expiries to later rounds, so that clients' writes need not wait for all their deletes.
+/// Defers expiries beyond `ROUND_KEYS` keys, so that clients' writes need not wait for all deletes.
 fn bound_by_keys<Keys: Iterator>(due: &mut Vec<CountDown>, keys_of: impl Fn(i64) -> Keys) {
     let mut keys = 0;
     due.retain(|lease| {

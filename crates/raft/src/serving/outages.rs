@@ -19,9 +19,9 @@ use crate::planted::ShortcutBug;
 /// A leader first hands over after this many consecutive outages.
 const TOLERATED: u32 = 3;
 const MAX_DOUBLINGS: u32 = 3;
-/// An ongoing outage counts as another after this many election timeouts in which a follower could
-/// take over. Otherwise the cluster could stay stuck: one follower's disk may hang, while this
-/// leader's heartbeats keep the healthy follower from voting.
+/// An outage that goes on is counted again after this many election timeouts, if a follower could
+/// take over throughout. Otherwise the cluster could stay stuck: one follower's disk may hang,
+/// while this leader's heartbeats keep the healthy follower from voting.
 const REPEAT_ELECTIONS: u32 = 2;
 /// Outages are consecutive if fewer election timeouts than this lie between them.
 const ROW_ELECTIONS: u32 = 20;
@@ -68,7 +68,7 @@ impl Outages {
         if quiet >= MEMORY_ELECTIONS * timeout {
             self.times_replaced = 0;
         }
-        // One heartbeat waits for another, so distance alone explains two round trips of silence.
+        // Only one heartbeat is in flight at a time, so two round trips of silence are normal.
         let limit = (timeout / 2 + 2 * distance).clamp(timeout, timeout * 3 / 2);
         let next = now + REPEAT_ELECTIONS * timeout;
         match self.repeats_at {
@@ -82,7 +82,7 @@ impl Outages {
         }
         let is_due = self.in_a_row >= TOLERATED << self.times_replaced;
         self.due_since = is_due.then(|| self.due_since.unwrap_or(now));
-        // Wait for the followers' reports: they may have lost a voter too, or be just as distant.
+        // Gives the followers time to report their connectivity, which may be just as poor.
         let notice = match ShortcutBug::FallsSilentForNobody.is_planted() {
             true => Duration::ZERO,
             false => NOTICE_ELECTIONS * timeout,

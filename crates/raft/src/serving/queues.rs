@@ -23,8 +23,8 @@ pub enum WriteQueue {
     Renewals,
 }
 
-/// The term and instant at which an entry got a timestamp. Until that entry is committed, it may be
-/// lost, so the following entries get timestamps too.
+/// The term and instant at which the leader added a timestamp for the v3 history to an entry. Until
+/// that entry is committed, it may be lost, so the following entries get timestamps too.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Timed(pub u64, pub Instant);
 

@@ -1,5 +1,5 @@
-//! Raises a cluster-wide number that never falls, by committing an entry: the feature level, the
-//! floor of v2 indices, or the restore mark (the status of the latest restore).
+//! Raises a cluster-wide number that never falls, by committing an entry. That is the feature
+//! level, the *index floor* (a minimum for the v2 index), or the status of the latest restore.
 
 use tokio::time::Instant;
 

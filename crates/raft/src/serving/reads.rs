@@ -1,9 +1,9 @@
 //! The read index: the entry that a replica must have applied before it serves a linearizable read
 //! (§6.4 of the dissertation).
 //!
-//! One round asks the leader for all reads that wait. Reads that come later need another round,
-//! because that response is too old for them. If the leader is near, they wait until the round has
-//! ended. If it is distant, that would double their latency, so rounds overlap.
+//! A *round* is one request to the leader on behalf of all waiting reads. Reads that come later
+//! need another round, because that response is too old for them. If the leader is near, they wait
+//! until the round has ended. If it is distant, that would double their latency, so rounds overlap.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -33,7 +33,7 @@ const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
 /// How many read index requests overlap if the leader is distant. They start evenly spaced.
 const MAX_ROUNDS: u32 = 10;
 
-/// On the member that serves the read.
+/// Methods for the member that serves the read.
 impl Replica {
     /// Gets the position that must be applied before a read that begins now is served.
     pub(super) async fn read_index(&self, deadline: Instant) -> Result<LogPosition, Refusal> {
@@ -104,13 +104,13 @@ impl Replica {
             Err(refusal) => Err(refusal),
         };
         for read in waiting {
-            // Its client may have gone.
+            // Sending fails harmlessly if the client has gone.
             let _ = read.send(position.clone());
         }
     }
 }
 
-/// On the leader.
+/// Methods for the leader.
 impl Replica {
     /// Confirms that this replica still leads. Returns the index that must be applied before a read
     /// that began earlier is served.
@@ -129,10 +129,9 @@ impl Replica {
         self.consensus.read_index().await
     }
 
-    /// openraft has one heartbeat in flight to each follower, so a read would first wait for that
-    /// one. These heartbeats are sent immediately. A quorum that accepts this leader's vote after
-    /// the read began shows that no later leader existed then. `None` leaves the decision to
-    /// openraft.
+    /// Confirms leadership with extra heartbeats, sent immediately. openraft would first wait for
+    /// the heartbeat that is in flight. A quorum that accepts this leader's vote after the read
+    /// began shows that no later leader existed then. `None` leaves the decision to openraft.
     async fn confirm_with_own_heartbeats(&self) -> Option<LogPosition> {
         let position = self.consensus.unconfirmed_read_index().await?;
         if self.quorum.is_silent() {

@@ -59,8 +59,8 @@ impl Replica {
         Ok(SnapshotReply::Installed { vote })
     }
 
-    /// If the log already has the snapshot's last entry, the snapshot only shows that the entry is
-    /// committed, like a heartbeat. `None` if the snapshot is needed.
+    /// Commits up to the snapshot's last entry, with a synthetic heartbeat, if the log already has
+    /// that entry. Returns the reply for the leader, or `None` if the snapshot must be installed.
     async fn commit_upto(
         &self,
         vote: Vote,

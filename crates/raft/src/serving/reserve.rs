@@ -23,14 +23,14 @@ use util::lock;
 pub const REFRESH_BYTES: u32 = 1 << 20;
 /// Refreshes leave this much of the reserve to the deletes that can free the disk.
 const KEPT_FOR_DELETES_BYTES: u64 = 1 << 20;
-/// The largest put that [unblocks a compaction](Replica::unblocks_compaction).
+/// The largest put that a full member accepts to enable a compaction (`unblocks_compaction`).
 const MAX_UNBLOCKING_BYTES: usize = 16 << 10;
 /// The approximate size of an entry and its rows, excluding names and values.
 const OVERHEAD_BYTES: u64 = 256;
-/// A write with a request id rewrites its key's table, which may hold two values per request.
+/// The most that a key's table of recent requests takes. A write with a request ID rewrites it.
 const TABLE_BYTES: usize = 2 * RequestTable::MAX_REQUESTS * RequestTable::MAX_VALUE_BYTES;
 
-/// The resource cost of a command. A delete of a raw or v2 key leaves no history on Raft.
+/// The disk and memory cost of a command. Under Raft, deleting a raw or v2 key leaves no history.
 fn cost_of(command: &Command) -> Cost {
     match command {
         Command::Submit(_, submission) => Cost::of(submission.command.cost(0).effect),
@@ -174,7 +174,7 @@ impl Replica {
             Err(_) => None,
         };
         share.ok_or_else(|| match self.ends_by_itself(&room) {
-            // Clients treat a lack of space as a reason to call an operator instead of retrying.
+            // Reports overload, which clients retry. A lack of space would alarm an operator.
             true => Refusal::Overloaded,
             false => Refusal::Full(room.explain(shortage, self.settings.id)),
         })
@@ -213,7 +213,7 @@ impl Replica {
                 bytes.max(REFRESH_BYTES.into()) + KEPT_FOR_DELETES_BYTES
             }
             (Effect::FreesMany, _) => disk.deletion_bytes(),
-            // A v3 range is deleted with one row, and reclaiming waits for space.
+            // Other deletes need no extra space: a v3 range takes one row, and is reclaimed later.
             _ => 0,
         };
         let has_space = disk.has_space_for_deletes(command.size_bytes() as u64 + more_bytes);
@@ -238,8 +238,8 @@ impl Replica {
         OVERHEAD_BYTES + bytes as u64 + self.refreshed_bytes(write)
     }
 
-    /// Whether a command belongs in the leader's queue for renewals. A refresh rewrites its value,
-    /// so one of a large value would hold the others up.
+    /// Whether a command belongs in the leader's queue for renewals. A TTL refresh rewrites the
+    /// key's value, so refreshing a large value would delay the other renewals.
     pub(super) fn is_small_renewal(&self, command: &Command) -> bool {
         let is_large = |write| self.refreshed_bytes(write) > Write::MAX_RENEWAL_BYTES as u64;
         command.is_renewal() && !command.as_write().is_some_and(is_large)
@@ -303,7 +303,7 @@ impl Replica {
         let costs = costs_of(&rpc.entries[first..], |it| self.unblocks_compaction(it));
         let Some(cost) = costs.iter().copied().reduce(|sum, cost| sum + cost) else { return true };
         let disk = self.state.disk();
-        // The store bounds what a full disk takes, but a backlog could overrun an exhausted memory.
+        // Sums the cost of the committed entries. The store limits their disk use, but not memory.
         let committed = rpc.leader_commit.map(|id| id.index);
         let end = rpc.entries.partition_point(|entry| Some(entry.log_id.index) <= committed);
         let backlog = costs_of(&rpc.entries[first..end.max(first)], |_| false);
@@ -329,9 +329,9 @@ impl Replica {
         }
     }
 
-    /// Whether the leader needs this full follower because other voters are down. A voter that only
-    /// the follower cannot reach looks the same, so the commit index must also stand still for an
-    /// election timeout. A refresh adds no data, and cannot wait that long.
+    /// Whether the leader needs this full follower because other voters are down. Voters that only
+    /// this follower cannot reach look down too, so the commit index must also have stood still for
+    /// an election timeout. A TTL refresh is exempt: it adds no data, and cannot wait that long.
     fn is_needed_for(&self, rpc: &AppendRequest, cost: Cost) -> bool {
         let (now, committed) = (Instant::now(), rpc.leader_commit.map(|id| id.index));
         let seen_at = {
@@ -348,7 +348,7 @@ impl Replica {
         self.state.disk().account().takes_snapshot(total_bytes, self.own_snapshot_bytes())
     }
 
-    /// About the size of a snapshot of this replica's state. Short rows take far more in the store.
+    /// Estimates this replica's snapshot size: the store's size, less the Raft log and overhead.
     fn own_snapshot_bytes(&self) -> u64 {
         /// The store's overhead per row.
         const ROW_BYTES: u64 = 15;

@@ -10,7 +10,7 @@ use crate::machine::command::Command;
 use crate::replica::Replica;
 use crate::support::levels::LEVEL_6;
 
-/// The minimum time between timestamps. A revision takes the latest, which may be this much early.
+/// The minimum time between timestamps. So a revision's recorded time may be early by this much.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 impl Replica {

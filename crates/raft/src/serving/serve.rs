@@ -23,8 +23,8 @@ use util::lock;
 
 /// How long a deposed leader may take to respond to calls that it has already served.
 const LAST_ANSWERS: Duration = Duration::from_millis(150);
-/// A replica with a full disk records another member's store generation only if its tag has
-/// changed, or its count has advanced by more than this, which takes about ten minutes.
+/// A replica with a full disk records a peer's new generation (store version) only after the peer
+/// has restarted, or once it has skipped this many, which takes about ten minutes.
 const MARKS_MISSED: u64 = 600;
 /// How long recording a member's publication may take.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -33,10 +33,10 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
 pub const NO_LEADER: &str = "no leader with a quorum is known";
 
 impl Replica {
-    /// Serves a call that has passed validation. Clients' commands go through `serve_all` instead.
+    /// Serves a validated call, other than a client's command. `Err` is the reply that rejects it.
     pub(super) async fn answer(&self, from: ReplicaId, call: Call) -> Result<Reply, Reply> {
         let deadline = |timeout_ms: u32| Instant::now() + Duration::from_millis(timeout_ms.into());
-        // The replica keeps following its leader, and catches up once there is space.
+        // A full replica rejects the call, but keeps its leader, and catches up once it has space.
         if !self.has_space_for(from, &call) {
             let why = self.state.disk().why_full();
             if self.warnings.full_disk.is_due("") {
@@ -134,7 +134,7 @@ impl Replica {
         Ok(PeerResponse::Recorded)
     }
 
-    /// Stops delaying entries for a follower that has forwarded a write, as it waits to apply that.
+    /// Stops delaying entries to a follower that has forwarded a write, since it waits to apply it.
     pub(super) fn note_forwarder(&self, from: ReplicaId) {
         match self.state.feature_level() >= LEVEL_3 {
             true => self.thrifty.note_writer(Instant::now(), from),

@@ -11,7 +11,7 @@ use identity::ReplicaId;
 use util::lock;
 
 impl Replica {
-    /// The lag of each member, this one's disk included. It is empty unless this replica leads.
+    /// Each member's lag, including that of this leader's disk. Empty unless this replica leads.
     #[doc(hidden)]
     pub fn replication_lags(&self) -> BTreeMap<ReplicaId, ReplicationLag> {
         self.lags(Instant::now(), &self.metrics())
@@ -30,7 +30,7 @@ impl Replica {
         lags.collect()
     }
 
-    /// Samples the log, and logs when a stall begins or ends. Returns whether writes are stalled.
+    /// Records the log's progress, and reports when commits stall or resume. True while they stall.
     pub(super) fn check_stall(&self, now: Instant, metrics: &Metrics, was_stalled: bool) -> bool {
         let Some(replication) = &metrics.replication else {
             *lock(&self.quorum.append_times) = AppendTimes::default();

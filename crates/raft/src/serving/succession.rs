@@ -42,8 +42,7 @@ impl Replica {
         Box::pin(self.placement.transfer_and_pin(to, deadline))
     }
 
-    /// Reports this replica's priority while it follows, and looks for a better leader while it
-    /// leads.
+    /// Reports this replica's priority as a follower, and looks for a better leader as the leader.
     pub(crate) async fn keep_best_leader(self) {
         let mut policy = Policy::default();
         let mut measured_at = Instant::now();
