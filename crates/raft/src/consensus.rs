@@ -74,7 +74,8 @@ pub struct Committed {
     pub response: Response,
 }
 
-/// The outcome of a proposal. With [`NotLeader`], nothing was appended.
+/// The outcome of a proposal. `Err(NotLeader)` means that nothing was appended. The inner `Refusal`
+/// says that the proposal failed, or that its outcome is unknown.
 pub type Proposed = Result<Result<Committed, Refusal>, NotLeader>;
 
 /// The state that determines when this replica campaigns next.
@@ -87,7 +88,7 @@ pub struct ElectionState {
     pub voters: Vec<ReplicaId>,
 }
 
-/// Starting, and observing the state.
+/// Methods that start the algorithm and observe its state.
 impl Consensus {
     /// Must be called within [`Runtime::scope`](crate::Runtime::scope). `term` is the stored term.
     pub async fn start(
@@ -194,7 +195,7 @@ impl Consensus {
 /// Handlers for the messages of other replicas.
 impl Consensus {
     /// Responds once the vote and the entries up to the request's last one are durable. So a
-    /// heartbeat does not wait for entries that came before it.
+    /// heartbeat does not wait for the entries of earlier requests to reach the disk.
     pub async fn append_entries(&self, request: AppendRequest) -> Result<AppendResponse, Stopped> {
         let result = self.raft.append_entries(request).await.map_err(stopped)?;
         Ok(result.map_err(Into::into).into())
@@ -254,7 +255,7 @@ impl Consensus {
         self.raft.trigger().heartbeat().await.map_err(stopped)
     }
 
-    /// Starts openraft's own leadership transfer, which only a planted bug uses.
+    /// Starts openraft's own leadership transfer. Only a deliberate bug (`planted.rs`) uses it.
     pub async fn start_transfer(&self, to: ReplicaId) {
         let _ = self.raft.trigger().transfer_leader(to).await;
     }
@@ -288,8 +289,8 @@ impl Consensus {
         outcome(self.raft.change_membership(change, false), deadline).await
     }
 
-    /// Confirms leadership with a round of heartbeats. Returns the entry that a read which began
-    /// before must have applied (§6.4 of the dissertation).
+    /// Confirms leadership with a round of heartbeats. Returns the entry that must be applied
+    /// before serving any read that began before this call (§6.4 of the dissertation).
     pub async fn read_index(&self) -> Result<LogPosition, NotLeader> {
         self.read_index_by(ReadPolicy::ReadIndex).await
     }

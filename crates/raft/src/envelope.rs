@@ -24,15 +24,15 @@ const MAX_BYTES: usize = 256 << 10;
 pub enum PeerRequest {
     /// For the leader: the sender has this priority.
     Priority(u32),
-    /// For the leader's successor: an operator has chosen the receiver to lead this term.
+    /// For the leader's successor: an operator has chosen the receiver as leader of the given term.
     Pin(u64),
     /// For the leader: the sender's priority, and how many voters it lacks two-way contact with.
     Standing { priority: u32, unreached: u32 },
     /// For the leader: stop appending the sender's writes with IDs up to this one.
     Revoke(WriteId),
-    /// For a follower: try to call the leader, which checks that renewals can reach it.
+    /// For a follower: try to call the leader, who wants to know if lease renewals can reach it.
     CallBack,
-    /// For a follower: restart all countdowns, because leases and TTLs could not be renewed.
+    /// For a follower: restart the timers of all leases and TTLs, as clients could not renew them.
     RestartCountdowns,
 }
 

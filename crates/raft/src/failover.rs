@@ -3,10 +3,10 @@
 //! A follower considers its leader dead if all connections *from* the leader have closed and calls
 //! *to* it fail immediately. A proxy that restarts in front of either member causes only one of
 //! these. If the proxies of all members restart, a follower loses all its incoming connections
-//! together, and ignores that. Once the leader is dead, the follower ends the leader's lease and
-//! asks for pre-votes. Each voter makes the same check before it grants one, so an election begins
-//! only when a majority has seen the failure. Followers take turns in the order of their IDs, which
-//! avoids split votes.
+//! together, and ignores that. Once the leader is dead, the follower ends the leader's *lease* (the
+//! time for which it rejects votes after hearing from the leader) and asks for pre-votes. Each
+//! voter makes the same check before it grants one, so an election begins only when a majority has
+//! seen the failure. Followers take turns in the order of their IDs, which avoids split votes.
 //!
 //! No safety rule depends on this: the lease only shields a working leader from needless elections.
 
@@ -31,8 +31,8 @@ use crate::types::{TransferRequest, Vote, VoteResponse};
 use identity::ReplicaId;
 use util::lock;
 
-/// The pause between the two probes that must both fail before a leader counts as dead. Listeners
-/// that reopen together do so within it.
+/// The pause between the two probes that must both fail before a leader counts as dead. It is long
+/// enough for listeners that restart together to reopen.
 const RECHECK: Duration = Duration::from_millis(8);
 /// The gap between two followers' campaigns, in addition to their round trips.
 const TURN: Duration = Duration::from_millis(15);
@@ -210,7 +210,7 @@ impl Failover {
                 "replica {me}: leader {leader} has closed its connections and accepts no new ones"
             );
         }
-        // A transfer to another member ends the lease, and has no other effect here.
+        // Announcing a transfer from the leader to itself only makes openraft end the lease.
         let _ = self.consensus.handle_transfer(TransferRequest::new(vote, leader, None)).await;
     }
 }

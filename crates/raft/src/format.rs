@@ -179,7 +179,7 @@ enum TransferErrorFormat {
     },
 }
 
-/// Gives each type the format of a definition that it is copied into. A conversion back may fail.
+/// Encodes each type by converting it to its definition with `of`, and back with `restore`.
 macro_rules! converted_formats {
     ($($type:ty: $definition:ty,)+) => {$(
         impl Format for $type {

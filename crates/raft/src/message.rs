@@ -74,15 +74,15 @@ pub enum Call {
     /// Asks to join. A member that was added and has no data sends it to any member.
     Join(Publication),
     /// Asks whether the sender is still a member, when it hears no leader. A follower with watchers
-    /// also sends it, because the leader then sends it entries without delay for a while.
+    /// also sends it, which makes the leader send it new entries without delay for a while.
     Hello,
     /// Asks whether the receiver can call the sender and could lead. Voters send it periodically.
     Probe,
     /// Announces the generation of the sender's store, so that a stale copy is detected.
     Announce(Announcement),
-    /// For the leader: raises the feature level, the floor of v2 indices, or the restore status.
+    /// For the leader: raises the feature level, the v2 index, or the restore status.
     Raise {
-        /// The number and its new value.
+        /// Which of the three to raise, and its new value.
         raise: Raise,
         /// How long the client still waits, in milliseconds.
         timeout_ms: u32,

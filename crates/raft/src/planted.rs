@@ -28,7 +28,7 @@ pub enum Bug {
     EmptiedMemberIsLetIn,
     /// A replica serves members of another cluster.
     OtherClusterIsServed,
-    /// A replica without space accepts no entries, although a new leader cannot commit without it.
+    /// A full replica rejects all entries, even the first of a new leader, which reads wait for.
     FullDisksEndReads,
     /// A replica that restarts treats the TTLs on its disk as elapsed.
     RestartEndsTtls,
@@ -51,16 +51,16 @@ pub enum Bug {
     Reply(ReplyBug),
 }
 
-/// A way to break the rules by which a reply replaces a heartbeat.
+/// A bug in how the leader's reply to a follower stands in for a heartbeat (see `lib.rs`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReplyBug {
     /// The leader and any follower count as a quorum for that follower's reads.
     AnyFollowerIsQuorum,
     /// A read index counts as committed, even the first entry of a new term.
     CommitsReadIndex,
-    /// A commit is applied to the log that an earlier leader has left. openraft rejects that too.
+    /// A follower commits entries that came from an earlier leader. openraft rejects that too.
     CommitsEarlierLog,
-    /// A commit is applied to the log of a later term.
+    /// A follower commits by position although its log now comes from a later term's leader.
     CommitsLaterLog,
 }
 
@@ -73,9 +73,9 @@ pub enum ShortcutBug {
     SkipsSnapshot,
     /// The conflict of a message that overtook its predecessor is reported to openraft.
     ReportsEarlyConflicts,
-    /// A message without entries is sent, although later ones were taken while it waited.
+    /// A waiting message without entries is still sent, although newer messages have replaced it.
     SendsOlderMessage,
-    /// A member with a new store participates without an admission.
+    /// A member with a new store participates before a leader has readmitted it.
     VotesBeforeAdmission,
     /// A leader admits a member by relying on the vote of that member's previous incarnation.
     CountsOldVote,
@@ -83,7 +83,7 @@ pub enum ShortcutBug {
     RepairsTwoAtOnce,
     /// A store is set aside although no quorum of the others has confirmed that it is intact.
     DiscardsLastCopy,
-    /// A member that has truncated a torn tail participates immediately.
+    /// A member participates immediately after truncating an incomplete write from its log.
     TrustsTornTail,
     /// An empty member bootstraps although a cluster calls it.
     IgnoresCallers,
@@ -117,7 +117,7 @@ pub enum ShortcutBug {
     ForgetsFailures,
     /// A leader reports that it has revoked the IDs of writes, but still appends them.
     IgnoresRevocations,
-    /// A leader expires leases although no member can call it.
+    /// A leader expires leases although no member can call it to renew them.
     ExpiresUncalled,
     /// A leader expires leases if one voter can call it, although no quorum can.
     TrustsOneCaller,
@@ -133,11 +133,11 @@ pub enum ShortcutBug {
     DeletesStaleStores,
     /// A stale member resumes from copies although that overwrites entries which only it holds.
     ResumesOverOwnEntries,
-    /// No room is set aside for deletes, and none is ever held back.
+    /// No disk space is reserved for deletes, and no delete is ever delayed for lack of space.
     DeletesAreFree,
-    /// A response is charged to its share of memory, but not to the pool.
+    /// A response counts against its own memory limit, but not against the shared pool.
     SkipsPool,
-    /// The mode `fit` discards history for a shortage that other programs cause on one host.
+    /// The compaction mode `fit` discards history when other programs cause a shortage on one host.
     FitsAlone,
     /// A leader that keeps losing its quorum stays silent for eight election timeouts, whether or
     /// not another member can be elected.

@@ -40,8 +40,8 @@ pub struct Replica(pub(super) Arc<Inner>);
 
 /// The state that all handles of a replica share.
 ///
-/// Mutable state belongs to an owner with private fields, such as [`Repair`]. A new feature extends
-/// an owner, and adds no lock here.
+/// Mutable state lives in components with private fields, such as [`Repair`]. A new feature should
+/// extend one of them instead of adding a lock here.
 pub struct Inner {
     pub(super) settings: Settings,
     pub(super) options: Options,
@@ -67,7 +67,7 @@ pub struct Inner {
     pub(super) placement: Placement,
     /// The remaining bytes that TTL refreshes may write to a full disk.
     pub(super) refresh_bytes: tokio::sync::Semaphore,
-    /// The last commit index that this follower saw while full, and since when it has not changed.
+    /// The last commit index that this follower saw while out of space, and when it first saw it.
     pub(super) commit_seen: std::sync::Mutex<Option<(Option<u64>, tokio::time::Instant)>>,
     /// Held during a membership change, so that only one runs at a time.
     pub(super) changing: tokio::sync::Mutex<()>,
@@ -105,7 +105,7 @@ impl Replica {
         self.consensus.term()
     }
 
-    /// Whether its Raft log names other members. After a restart, the applied state may not yet.
+    /// Whether the Raft log names other members. The applied state may lag after a restart.
     #[doc(hidden)]
     pub async fn has_other_members(&self) -> bool {
         self.consensus.effective_membership().await.is_ok_and(|it| it.nodes().count() > 1)
@@ -125,7 +125,7 @@ impl Replica {
         contacts
     }
 
-    /// The bytes that have arrived of a snapshot, and its length, while one is being received.
+    /// The received and the total bytes of the snapshot that is being received, if there is one.
     #[doc(hidden)]
     pub fn snapshot_progress(&self) -> Option<(u64, u64)> {
         Some(self.incoming.progress()).filter(|(_, total_bytes)| *total_bytes > 0)
@@ -136,7 +136,7 @@ impl Replica {
         self.quorum.leader_changes.load(Ordering::Relaxed)
     }
 
-    /// The generations that this replica's store knows.
+    /// The generations (versions that expose stale copies) of this store and of the other members'.
     pub fn generations(&self) -> ReplicaGenerations {
         lock(&self.log).generations.clone()
     }
@@ -145,7 +145,7 @@ impl Replica {
     pub async fn ended(&self) -> End {
         let mut ended = self.peers.ended();
         let end = ended.wait_for(Option::is_some).await;
-        // The sender lives as long as the replica.
+        // The wait cannot fail, because the replica owns the sender.
         end.ok().and_then(|end| end.clone()).unwrap_or(End::Removed)
     }
 

@@ -38,14 +38,13 @@ use util::lock;
 
 /// The interval of a replica's background maintenance.
 const TICK: Duration = Duration::from_millis(100);
-/// How long a removed replica keeps serving, so that the others learn of the removal from their
-/// leader.
+/// How long a removed replica keeps serving, so that the others hear of the removal from a leader.
 const FAREWELL: Duration = Duration::from_millis(500);
 /// After this long without hearing a leader, a replica asks whether it is still a member.
 const LEADERLESS: Duration = Duration::from_millis(500);
 /// How long the leader may take to record a member's profile, and this replica to apply that.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
-/// How many times a replica asks whether it has moved, because its peers may be slow or starting.
+/// How often a replica asks its peers to confirm a changed address. They may be slow or starting.
 const MOVE_CHECKS: usize = 10;
 
 /// Why a replica does not start.
@@ -201,9 +200,9 @@ impl Replica {
         Err(StartError::Moved { id, own: own.clone(), known: known.peer_url.clone() })
     }
 
-    /// Whether its peers know this replica at `url`, and nobody runs as this member at the address
-    /// in its log. The entry that moves a member may never reach it, because a leader may call the
-    /// new address first. Or the entry may have reached only this member, and been overwritten.
+    /// Whether the peers know this replica at `url`, and no other process runs as this member at
+    /// `in_log`, the address in its own log. That address may be wrong: the entry that moves a
+    /// member may never reach it, or may have reached only this member and then been overwritten.
     async fn has_moved(&self, in_log: &Member, url: &str) -> bool {
         let (id, Some(cluster)) = (self.settings.id, self.peers.cluster().get()) else {
             return false;
@@ -256,7 +255,7 @@ impl Replica {
             if leader == Some(me) {
                 self.tend_members(&metrics).await;
             } else if silence > LEADERLESS.max(self.settings.election.1) {
-                // A learner never campaigns, so it keeps naming a leader that it no longer hears.
+                // Uses silence, because a learner never campaigns, and so never forgets its leader.
                 self.greet().await;
             }
             self.compact(&metrics).await;
@@ -279,7 +278,7 @@ impl Replica {
         let mut known: BTreeMap<ReplicaId, &String> = given.chain(known_urls).collect();
         known.remove(&self.settings.id);
         for (id, url) in known {
-            // Any call from a removed replica gets `Reply::Removed`.
+            // Ignores the result: `peers` itself stops this replica on `Reply::Removed`.
             let _ = self
                 .peers
                 .call(id, url, Lane::Control, Call::Hello, self.settings.election.1)

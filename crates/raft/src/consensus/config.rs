@@ -15,7 +15,7 @@ pub fn config(settings: &Settings, options: Options) -> Result<Config, String> {
         election_timeout_min: election_min.as_millis() as u64,
         election_timeout_max: election_max.as_millis() as u64,
         enable_pre_vote: Some(true),
-        // A leader that restarts may not campaign before the others have checked its store.
+        // A restarted leader must not resume leading before the others have checked its store.
         enable_leader_restore: Some(false),
         // Entries are replicated while this replica is still writing them to disk.
         broadcast_submitted_on_append: Some(true),
@@ -33,8 +33,8 @@ pub fn config(settings: &Settings, options: Options) -> Result<Config, String> {
         ..Config::default()
     };
     let config = config.validate().map_err(|error| error.to_string())?;
-    // `serving::timing` replaces openraft's timers. The two durations then only limit how long
-    // openraft waits for a heartbeat or a vote, and get the largest values that it accepts.
+    // `serving::timing` replaces openraft's timers. The heartbeat interval and minimum election
+    // timeout then only limit openraft's waits for responses, so they get the largest valid values.
     Ok(Config {
         enable_tick: false,
         enable_elect: false,

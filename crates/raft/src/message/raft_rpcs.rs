@@ -29,8 +29,8 @@ impl VoteRequest {
         VoteRequest { vote, last_log_id, leadership_transfer: false }
     }
 
-    /// Whether the leader of a voter's current vote has asked for this election, so that its lease
-    /// does not count. A successor campaigns in the next term, and a term has only one leader.
+    /// Whether the leader in the voter's `current` vote asked for this election. If so, the voter
+    /// may vote despite that leader's lease. It did if this is a transfer into the very next term.
     pub(crate) fn is_authorized_by(&self, current: Vote) -> bool {
         self.leadership_transfer
             && current.committed
