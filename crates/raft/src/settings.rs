@@ -19,7 +19,7 @@ pub struct Settings {
     pub members: BTreeMap<ReplicaId, String>,
     /// Whether a replica without data joins a running cluster, instead of bootstrapping one.
     pub joins: bool,
-    /// The name and client URLs that it publishes.
+    /// The name and client URLs that the replica publishes to the cluster.
     pub profile: Profile,
     /// The interval between a leader's heartbeats.
     pub heartbeat: Duration,
@@ -39,7 +39,7 @@ pub struct Settings {
     pub bug: Option<Bug>,
 }
 
-/// Further settings. They are separate because [`Settings`] cannot get new fields.
+/// Further settings, kept apart because a new field in [`Settings`] would break the public API.
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct Options {
@@ -48,16 +48,16 @@ pub struct Options {
     pub ignores_address: bool,
     /// What the replica does about a store that may have lost data.
     pub self_repair: SelfRepair,
-    /// Why the process distrusts the store, if it does.
+    /// Why the store may have lost data, if the process knows of a reason at startup.
     pub doubt: Option<Doubt>,
-    /// Whether it has a peer listener, where an existing cluster could call it.
+    /// Whether the replica has a peer listener, on which an existing cluster could call it.
     pub can_be_called: bool,
     /// Whether the cluster has a distinctive name, so that any caller must belong to it.
     #[doc(hidden)]
     pub trusts_callers: bool,
-    /// Whether it bootstraps in order to replace an existing cluster with a backup.
+    /// Whether the replica bootstraps a cluster into which a backup will be restored.
     pub awaits_restore: bool,
-    /// The cluster that its process has bootstrapped without data before the replica started.
+    /// The ID of the cluster that this process bootstrapped earlier, if it began without data.
     pub empty_cluster: Option<ClusterId>,
     /// The priority for leadership (default: 1). The healthy voter with the highest one leads, and
     /// a voter with 0 leads only if no other can.
@@ -71,7 +71,6 @@ pub struct Options {
 }
 
 impl Options {
-    /// The priority that the replica was given, or the default.
     pub(crate) fn priority(&self) -> u32 {
         self.priority.unwrap_or(DEFAULT_PRIORITY)
     }

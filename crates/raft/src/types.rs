@@ -51,7 +51,7 @@ pub type MembershipChange = alias::MembershipEditOf<Types>;
 pub type Metrics = openraft::RaftMetrics<Types>;
 /// Entries for a follower (§5.3). Without any, it is a heartbeat.
 pub type AppendRequest = openraft::raft::AppendEntriesRequest<Types>;
-/// The outcome of an [`AppendRequest`] in the form that earlier releases have exposed.
+/// The outcome of an [`AppendRequest`], in the type that earlier releases made part of the API.
 pub type StreamAppendResult = Result<Option<LogId>, StreamAppendError>;
 /// Why a follower has rejected an [`AppendRequest`].
 pub type StreamAppendError = openraft::raft::StreamAppendError<Types>;
@@ -98,7 +98,8 @@ pub fn position_of(id: LogId) -> Position {
 pub struct Member {
     /// The base URL of its peer listener, such as `http://10.0.0.1:12379`.
     pub peer_url: String,
-    /// An initial member's store nonce. Added members may encode [`Member::admission`] here.
+    /// For an initial member, the random number that identifies its store. For an added member,
+    /// this field may encode [`Member::admission`] instead.
     pub nonce: Option<Nonce>,
 }
 
@@ -108,7 +109,8 @@ impl Member {
         Member { peer_url, nonce: admission.to_nonce() }
     }
 
-    /// Whether the member was added to be promoted automatically. This is ignored once it votes.
+    /// Whether the member was added as a voter, or as a learner that is or is not promoted
+    /// automatically. This is ignored once it votes.
     pub fn admission(&self) -> Admission {
         Admission::from_nonce(self.nonce)
     }
@@ -137,7 +139,7 @@ pub enum Request {
     /// A starting member's nonce, name and client URLs.
     #[display("the profile of {}", _0.id)]
     Publish(Publication),
-    /// Raises the feature level, the floor of v2 indices, or the restore status.
+    /// Raises the feature level, the lower bound on future v2 indices, or the restore status.
     Raise(Raise),
     /// Commands of any state machine, in order.
     #[display("{} commands", _0.len())]
@@ -145,7 +147,7 @@ pub enum Request {
 }
 
 impl Request {
-    /// The request for these commands that needs the lowest feature level.
+    /// Wraps commands in the `Request` variant that needs the lowest feature level.
     pub(crate) fn of(commands: Vec<Command>) -> Self {
         if !commands.iter().all(|command| matches!(command, Command::Submit(..))) {
             return Request::Execute(commands);
@@ -219,8 +221,7 @@ pub struct Publication {
 pub struct Profile {
     /// The node's name.
     pub name: String,
-    /// The base URL of its client listener; empty when it has none. Several are separated by
-    /// commas.
+    /// The base URLs of its client listeners, separated by commas. It is empty if there are none.
     pub client_url: String,
 }
 

@@ -14,12 +14,13 @@ use crate::consensus::ElectionState;
 use crate::replica::Replica;
 use identity::ReplicaId;
 
-/// A member that has priority 0, is full or cannot be called skips this many campaigns, so that
-/// another can win. Then it campaigns: if the others' logs lack entries, only it can win (§5.4.1).
+/// A member skips this many campaigns if its priority is 0, its disk or memory is full, or no
+/// quorum can call it. Then it campaigns anyway, since the others' logs may lack entries (§5.4.1).
 const SKIPPED_CAMPAIGNS: u32 = 2;
 
 impl ElectionState {
-    /// How long after `since` the replica campaigns, for a `random` number in `0..1`.
+    /// How long after `self.since` the replica campaigns. `min` and `max` bound the election
+    /// timeout, and `random` is in `0..1`.
     ///
     /// Followers grant no vote until the leader's lease, `max`, has expired. They then campaign in
     /// id order, in separate time slots, so that the first attempt does not split the vote.
@@ -80,7 +81,7 @@ impl Replica {
             let is_waiting_for_disk = is_alone && standing.is_candidate;
             let is_reluctant = self.options.priority() == 0 || !self.quorum.may_campaign();
             if is_reluctant && !is_alone && skipped < SKIPPED_CAMPAIGNS {
-                // `random` stays, because a later `first_due` would begin the count again.
+                // Keep `random`: a new one could postpone `first_due`, which would reset `skipped`.
                 skipped += u32::from(self.takes_part());
             } else {
                 if !is_waiting_for_disk
@@ -106,7 +107,7 @@ impl Replica {
     /// Waits until `due`, unless this replica becomes leader first.
     async fn follow_until(&self, due: Instant) {
         let leads = self.consensus.until_leading();
-        // A process that was stalled first reads the heartbeats that arrived meanwhile.
+        // If the process was stalled past `due`, sleep so that it reads the waiting heartbeats.
         if timeout_at(due, leads).await.is_err() && due.elapsed() > self.settings.heartbeat / 2 {
             sleep(self.settings.heartbeat).await;
         }

@@ -18,7 +18,7 @@ use mvcc::Proposal;
 /// How often an idle replica looks for versions to reclaim.
 const RECLAIM_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The output of a command, its rejection by the state machine, or why neither is known.
+/// The outer error means that no outcome is known. The inner one is the state machine's rejection.
 type Executed = Result<Result<mvcc::Output, mvcc::Error>, Refusal>;
 
 impl Replica {
@@ -43,8 +43,8 @@ impl Replica {
         Box::pin(async move { to_v3_output(self.execute(Command::V3(proposal), deadline).await?) })
     }
 
-    /// The time since a quorum acknowledged this leader, or since this follower heard a leader. (A
-    /// leader without a quorum stops its heartbeats.) `None` while no leader is known.
+    /// On a leader, the time since a quorum acknowledged it. On a follower, the time since it heard
+    /// from the leader, whose heartbeats stop without a quorum. `None` while no leader is known.
     pub fn since_quorum(&self) -> Option<Duration> {
         let me = self.settings.id;
         if self.leader()? != me {
@@ -68,7 +68,7 @@ impl Replica {
     pub(crate) async fn reclaim(self) {
         loop {
             let (status, began) = (self.state.v3_status(), Instant::now());
-            // Removals take space before they free any.
+            // Check the disk space too, because removals are writes that take space at first.
             let is_due = status.reclaimed < status.compacted
                 && self.state.disk().has_space_for_deletes(0)
                 && (!self.state.is_disk_full() || self.state.has_space_for(0));

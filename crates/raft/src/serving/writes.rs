@@ -19,7 +19,7 @@ use crate::storage::log::CHUNK_BYTES;
 use kv::v2::Indexed;
 use kv::{Key, MAX_VALUE_BYTES, Refusal};
 
-/// The outcome of a command, if this replica leads.
+/// The outcome of a command: `NotLeader` if this replica does not lead, else its output or error.
 pub type Written = Result<Result<Indexed<Output>, Refusal>, NotLeader>;
 
 /// Commands that wait for an entry together.
@@ -35,7 +35,7 @@ pub struct WaitingWrite {
 }
 
 impl WaitingWrite {
-    /// Whether all its IDs are for this term, and none is revoked.
+    /// Whether all its write IDs were issued for `term`, and none is in `revoked`.
     pub fn is_valid(&self, term: Option<u64>, revoked: &Revocations) -> bool {
         self.ids.iter().flatten().all(|id| Some(id.term) == term && !revoked.contains(id))
     }
@@ -55,13 +55,13 @@ pub const MAX_COMMANDS: usize = 256;
 const KEEP_ALIVES_PER_COMMAND: usize = 16;
 /// An entry takes no more commands once they reach this many bytes.
 pub const ENTRY_BYTES: usize = 256 << 10;
-/// The largest command compares one value of a key and stores another.
+/// The size of the largest command: a compare-and-swap with a key and two values of maximum size.
 const MAX_COMMAND_BYTES: usize = Key::MAX_BYTES + 2 * MAX_VALUE_BYTES;
 /// The maximum size of the names and values in an entry, which also bounds a message with entries.
-/// Only an oversized v3 command exceeds it.
+/// Only a v3 command beyond etcd's default size limits ("oversized") exceeds it.
 pub const MAX_ENTRY_BYTES: usize = ENTRY_BYTES + MAX_COMMAND_BYTES;
 const _: () = assert!(mvcc::MAX_IMPORT_BYTES < MAX_COMMAND_BYTES && CHUNK_BYTES < MAX_ENTRY_BYTES);
-/// How many commands of an entry may rewrite a stored value, which may have 1 MiB.
+/// An entry is full with this many commands that rewrite a stored value, each of up to 1 MiB.
 const MAX_REWRITES: usize = 8;
 
 /// How many entries of one queue may be in flight.
@@ -73,15 +73,15 @@ pub struct InFlight {
 }
 
 impl InFlight {
-    /// The limits for the queue of all commands except renewals.
+    /// The limits for the main queue, which has all commands except renewals of leases and TTLs.
     pub const COMMANDS: InFlight = InFlight { entries: 12, short_entries: 1 };
     /// The limits for renewals: higher, because [`MAX_REWRITES`] small refreshes may fill an entry.
     pub const RENEWALS: InFlight = InFlight { entries: 512, short_entries: 2 };
 }
 
-/// Passes the queued commands to `append`, one entry at a time, until the queue closes. Commands
-/// wait behind a partly filled entry for at most `max_wait`. An entry that has room
-/// waits for more commands as long as `delay_until` returns a time.
+/// Passes the queued commands to `append`, one entry at a time, until the queue closes. A partly
+/// filled entry in flight holds back later commands for at most `max_wait`. An entry that is not
+/// full waits for more commands until the time that `delay_until` returns, if any.
 pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
     mut queue: mpsc::UnboundedReceiver<WaitingWrite>,
     in_flight: InFlight,
@@ -90,8 +90,8 @@ pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
     append: impl Fn(Vec<WaitingWrite>) -> Appended,
 ) {
     let entries = Arc::new(Semaphore::new(in_flight.entries));
-    // Behind an entry that had room for more, commands collect until it is applied: a nearby
-    // follower gets one message at a time anyway.
+    // A partly filled entry holds one of these permits until it is applied, so that later commands
+    // accumulate. That costs little, since a nearby follower gets one message at a time anyway.
     let short_entries = Arc::new(Semaphore::new(in_flight.short_entries));
     let (mut gatherer, mut held) = (Gatherer::default(), None);
     while let Ok(entry) = entries.clone().acquire_owned().await
@@ -100,7 +100,7 @@ pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
             next_group(&mut queue, &mut held, &mut gatherer, &delay_until).await
     {
         let short = (!is_full).then_some(short);
-        // Spawning copies a future several times, and this one is large.
+        // Box the future, because it is large and spawning would copy it several times.
         let (mut appended, max_wait) = (Box::pin(append(group)), max_wait());
         tokio::task::spawn_local(async move {
             let is_pending = timeout(max_wait, &mut appended).await.is_err();

@@ -4,7 +4,7 @@
 //! before the newest snapshot are kept, bounded in number and in bytes. The rest are purged, and a
 //! member that needs them gets the snapshot. The exceptions:
 //!
-//! - If the state is larger than what is kept, the entries that a member lacks stay until they
+//! - If the state is larger than `keep_bytes`, the entries that a member lacks are kept until they
 //!   exceed the state, their index takes too much memory, or the disk runs short.
 //! - When the store is idle, or on request, entries that no member lacks are trimmed further.
 //! - While a snapshot is being sent, the entries after it are kept. Otherwise, under load, its
@@ -24,8 +24,8 @@ use crate::settings::Settings;
 use identity::ReplicaId;
 use util::lock;
 
-/// The limits on a full disk, where the log must not hold on to deleted values. It keeps only as
-/// much as a member that filled up earlier can still fit into its reserve.
+/// The caps on `snapshot_bytes` and `keep_bytes` on a full disk, where the log must not retain
+/// deleted values. It keeps only what would fit into the disk reserve of another full member.
 const FULL_SNAPSHOT_BYTES: u64 = 1 << 20;
 const FULL_KEEP_BYTES: u64 = disk::RESERVE_BYTES / 2;
 
@@ -55,13 +55,13 @@ pub struct Retention {
     keep_bytes: u64,
     /// The last index of the snapshot that is being sent to each member.
     sent: Mutex<BTreeMap<ReplicaId, u64>>,
-    /// The last index that each member has. It needs the entries after that.
+    /// The last log index that each other member is known to have. It needs the entries after that.
     positions: Mutex<BTreeMap<ReplicaId, Option<u64>>>,
     /// Until this time, the log is trimmed as if the store were idle.
     trims_until: Mutex<Option<Instant>>,
 }
 
-/// A guard that is held while a snapshot is being sent.
+/// Keeps the entries after a snapshot from being purged, until this guard is dropped.
 pub struct Sending<'a>(&'a Retention, ReplicaId);
 
 impl Drop for Sending<'_> {
@@ -90,7 +90,6 @@ impl Retention {
         })
     }
 
-    /// The last entry that the newest snapshot has.
     fn newest(&self) -> Option<u64> {
         self.snapshots.newest_index()
     }
@@ -105,7 +104,8 @@ impl Retention {
         *positions = members.map(position).collect();
     }
 
-    /// Trims the log until `end` as if the store were idle. Returns whether that may free anything.
+    /// Trims the log as if the store were idle, until the time `end`. Returns whether the log is
+    /// large enough for that to free anything.
     pub fn trim_until(&self, end: Instant) -> bool {
         *lock(&self.trims_until) = Some(end);
         self.is_trimmed()
@@ -159,8 +159,8 @@ impl Retention {
         Some(needed.fold(upto?, u64::min)).filter(|upto| purged < Some(*upto))
     }
 
-    /// Whether a member with the log up to `matched` should get the newest snapshot instead of
-    /// entries: those it lacks exceed what is kept, and are too many or larger than the state.
+    /// Whether a member with the log up to `matched` should get the newest snapshot. It should if
+    /// the entries that it lacks are too many, or larger than both `keep_bytes` and the state.
     pub fn is_snapshot_better(&self, matched: Option<u64>) -> bool {
         let rows = self.state.row_count() as u64;
         let max_entries =

@@ -1,4 +1,5 @@
-//! The snapshot that a replica is receiving. Its rows go straight into a new state.
+//! The snapshot that a replica is receiving. Its rows go straight to disk, beside the current
+//! state.
 //!
 //! Several chunks are in flight, and may overtake one another. Each waits for those before it.
 
@@ -42,7 +43,7 @@ impl Incoming {
         Incoming { state, blocking, transfer: Arc::default(), progress: watch::Sender::new((0, 0)) }
     }
 
-    /// The bytes that have arrived of the current snapshot, and its length. Zeros without one.
+    /// The bytes received of the current snapshot and its total length, or zeros if there is none.
     pub fn progress(&self) -> (u64, u64) {
         self.progress.get()
     }
@@ -53,7 +54,7 @@ impl Incoming {
             let mut progress = self.progress.subscribe();
             let has_turn =
                 |(taken, total): &(u64, u64)| chunk.offset <= *taken || *total != chunk.total_bytes;
-            // After a timeout, the response says which chunk is missing.
+            // Ignore a timeout: the response then tells the leader which chunk is missing.
             let _ = timeout(TURN_TIMEOUT, progress.wait_until(has_turn)).await;
         }
         let mut transfer = self.transfer.clone().lock_owned().await;
@@ -111,7 +112,7 @@ fn take(
         return Ok(Received::Next(next));
     };
     let whole = whole.sink.finish().map_err(io::Error::other)?;
-    // A header that this release cannot read must not reach the storage thread, which would exit.
+    // Check the header here, because the storage thread would exit on one that it cannot decode.
     let header = whole.staged().map_or(&[][..], |staged| staged.header());
     SnapshotHeader::decode(header).map_err(io::Error::other)?;
     Ok(Received::Whole(whole))

@@ -21,8 +21,8 @@ pub enum Job {
     Append(Vec<Entry>, Flushed),
     /// Record the cluster that this replica belongs to.
     Belong(Belonging, oneshot::Sender<()>),
-    /// Record generations of other members, except those of older copies, and respond with all
-    /// known generations.
+    /// Record the generations (counters that expose a stale copy of a store) that other members
+    /// announced, ignoring those of stale copies. Respond with all known generations.
     Note(Vec<(ReplicaId, Generation)>, oneshot::Sender<KnownGenerations>),
     /// Record this replica's vote.
     SaveVote(Vote, oneshot::Sender<()>),
@@ -56,7 +56,6 @@ impl Jobs {
         (Jobs(sender), receiver)
     }
 
-    /// Queues a job.
     pub async fn send(&self, job: Job) -> io::Result<()> {
         self.0.send(job).await.map_err(|_| stopped())
     }

@@ -32,7 +32,8 @@ pub struct LogIndex {
     pub belonging: Option<Belonging>,
     /// Whether release 0.3.0 converted the store from etcd. Such a replica writes no first entry.
     pub(crate) was_converted: bool,
-    /// The generations of this store and of other members. The latter may not be durable yet.
+    /// The counters by which stale copies of a store are detected ("generations"): this store's,
+    /// and the other members', which may not be durable yet.
     pub generations: ReplicaGenerations,
     /// The vote that is durable.
     pub vote: Option<Vote>,
@@ -46,7 +47,7 @@ pub struct LogIndex {
     pub sizes: LogSizes,
     /// When the sync in progress began.
     pub writing_since: Option<Instant>,
-    /// When staging of the current write began. Staging may have to wait for disk space.
+    /// When the current unsynced write to the disk began. Such a write may wait for disk space.
     pub(crate) staging_since: Option<Instant>,
     /// The latencies of the latest syncs of entries. `synced_at` is when the last one finished.
     pub(crate) sync_times: Recent,
@@ -62,7 +63,7 @@ impl LogIndex {
         self.writing_since.into_iter().chain(self.staging_since).min()
     }
 
-    /// Whether it pays to spend CPU time on sharing and overlapping syncs.
+    /// Whether syncs are so slow that it is worth CPU time to share and overlap them.
     pub(crate) fn has_slow_disk(&self) -> bool {
         self.sync_times.median() >= Some(SLOW_SYNC)
     }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-/// The sizes of the entries that are in the log.
+/// The sizes of the entries in the log, stored as running totals so that any range is quick to sum.
 #[derive(Default)]
 pub struct LogSizes {
     /// The index of the first entry.
@@ -55,14 +55,13 @@ impl LogSizes {
         }
     }
 
-    /// The size of the entries after `after`, up to and including `upto`. `None` is the log's
-    /// start.
+    /// The bytes of the entries in `(after, upto]`. `None` stands for the start of the log.
     pub fn between(&self, after: Option<u64>, upto: Option<u64>) -> u64 {
         self.end(upto).saturating_sub(self.end(after))
     }
 
-    /// The first entry after which at most `max_bytes` remain, up to and including `upto`. Returns
-    /// `None` if the whole log up to there fits.
+    /// The index up to which entries must be purged so that the remaining ones, through `upto`,
+    /// take at most `max_bytes`. Returns `None` if they fit without a purge.
     pub fn last_beyond(&self, upto: u64, max_bytes: u64) -> Option<u64> {
         let end = self.end(Some(upto));
         let is_beyond = |before: &u64| end.saturating_sub(*before) > max_bytes;

@@ -27,7 +27,8 @@ pub struct LogStore {
     pub(crate) appended: watch::Sender<Option<u64>>,
 }
 
-// These traits are in the API since 0.2.0. The watch channel lacks them, but holds only an index.
+// Implemented by hand to keep the API of 0.2.0. That is safe: the watch channel holds only an
+// index.
 impl std::panic::UnwindSafe for LogStore {}
 impl std::panic::RefUnwindSafe for LogStore {}
 
@@ -38,13 +39,12 @@ impl LogStore {
         LogStore { log, jobs, appended }
     }
 
-    /// Reads as many entries of a range as fit in a chunk, and at least one unless the range is
-    /// empty.
+    /// Reads the start of `range`: up to `CHUNK_BYTES`, but at least one entry if there is any.
     async fn read(&self, mut range: Range<u64>) -> io::Result<Vec<Entry>> {
         loop {
             let on_disk = {
                 let log = lock(&self.log);
-                // Purged entries may still be on the disk.
+                // Skip purged entries, which may still be on the disk.
                 range.start = range.start.max(log.purged.map_or(0, |purged| purged.index + 1));
                 range.end = range.end.min(log.last.map_or(0, |last| last.index + 1));
                 if range.is_empty() {
@@ -58,7 +58,7 @@ impl LogStore {
             };
             range.start = on_disk.end;
             let entries = self.jobs.run(|answer| Job::Read(on_disk, CHUNK_BYTES, answer)).await?;
-            // The range may have been purged meanwhile.
+            // If the result is empty, those entries were purged meanwhile, so read on after them.
             if !entries.is_empty() {
                 return Ok(entries);
             }
@@ -106,7 +106,7 @@ impl RaftLogReader<Types> for LogStore {
         if entries.first().is_some_and(|first| first.index() != start) {
             entries.clear();
         }
-        // Small commands count for more in a message than they take on the disk.
+        // Limit the size again, because small commands count for more in a message than on disk.
         entries.truncate(count_fitting(entries.iter(), CHUNK_BYTES));
         Ok(entries)
     }
@@ -161,7 +161,7 @@ impl RaftLogStorage<Types> for LogStore {
         let last = entries.last().map(Entry::index);
         self.jobs.send(Job::Append(entries, callback)).await?;
         if last.is_some() {
-            // This follows the last await, since openraft sends the entries only after the return.
+            // Notify after the last await: openraft sends the entries only once this returns.
             self.appended.send_if_different(last);
         }
         Ok(())

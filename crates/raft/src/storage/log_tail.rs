@@ -53,7 +53,7 @@ impl LogTail {
         }
     }
 
-    /// Drops entries that are on the disk, until the rest fits.
+    /// Drops the oldest entries until the tail fits `max_bytes`, but none after index `durable`.
     pub fn trim(&mut self, durable: u64, max_bytes: usize) {
         let is_over = |tail: &Self| {
             tail.bytes > max_bytes

@@ -3,8 +3,8 @@
 //! The applied state on a replica's disk already serves as a snapshot. Replicas stream it
 //! ([`incoming`](super::incoming), `transport::sending`); files are for programs that ask for one.
 //!
-//! The version byte of the header is the feature level of the state. A snapshot covers one
-//! `Space::State`, so all replicated data belongs in its [rows](crate::machine::rows).
+//! The header's version byte is the state's feature level (data format version). A snapshot covers
+//! only `Space::State`, so all replicated data belongs in its [rows](crate::machine::rows).
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -47,12 +47,11 @@ pub struct SnapshotHeader {
 pub enum Blocking {
     /// On threads for blocking work, as in a node.
     OnThreads,
-    /// Inline, as in a simulation.
+    /// On the caller's thread, as in a simulation.
     AtOnce,
 }
 
 impl Blocking {
-    /// Runs `work` and returns its result.
     pub(crate) async fn run<T: Send + 'static>(
         self,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
@@ -81,7 +80,6 @@ pub struct Snapshots {
     incoming: Arc<Mutex<SnapshotReceiver>>,
 }
 
-/// A snapshot file for members that need it.
 struct Written {
     meta: SnapshotMeta,
     file: SnapshotFile,
@@ -167,7 +165,7 @@ impl Snapshots {
 
     /// Removes the written file and any partly received file, if they have been unused for a while.
     pub fn remove_unused(&self) {
-        // If the lock is held, a chunk is being written or the whole file is being read.
+        // Skip the partial file if its lock is held: it is then being written or read.
         if let Ok(mut incoming) = self.incoming.try_lock() {
             incoming.give_up_after(PARTIAL_FILE_STAYS);
         }
@@ -176,7 +174,6 @@ impl Snapshots {
         unused.iter().for_each(|unused| remove(&unused.file));
     }
 
-    /// The encoded header of a snapshot of this state.
     pub(crate) fn header(&self, summary: &Summary) -> io::Result<Vec<u8>> {
         let cluster = self.cluster.get();
         let header = SnapshotHeader {
@@ -208,7 +205,7 @@ impl Snapshots {
         Ok((meta, file))
     }
 
-    /// Removes a file that was sent or installed. Current readers still have it open.
+    /// Removes a file that was sent or installed. Readers that have it open can still finish.
     pub fn discard(&self, file: &SnapshotFile) {
         lock(&self.written).take_if(|written| written.file.path == file.path);
         remove(file);

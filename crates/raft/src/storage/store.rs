@@ -70,8 +70,8 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens the store, and durably advances its generation if that is due. `drawn` is a random
-    /// number for this run: the tag of the generation, and the nonce of a new store.
+    /// Opens the store, and durably advances its generation (the counter that exposes stale copies)
+    /// if due. `drawn` is a random number that tags the generation, and is a new store's nonce.
     pub fn open(disk: Disk, drawn: Nonce, bug: Option<Bug>) -> Result<Self, StoreError> {
         Self::open_with_clock(disk, drawn, bug, Clock::default())
     }
@@ -93,7 +93,7 @@ impl Store {
             put_fact(&mut writes, fact::STORE_GENERATION, &opened);
             disk.commit(writes, Durability::Now)?;
         }
-        // A view would keep the index of each dropped state in memory.
+        // Drop the view, or it would keep in memory the index of each state that is dropped next.
         drop(view);
         let state_number = unpacking::recover_state(&disk)?;
         let view = disk.view();
@@ -232,7 +232,7 @@ impl Store {
                     tell(answer, self.read_log(range, max_bytes)?);
                 }
                 Job::Apply(entries, done) => {
-                    // An applied entry must also be in the log after a crash.
+                    // Write the log first, so that a crash cannot leave an applied entry out of it.
                     self.stage_writes(std::mem::take(&mut group.writes))?;
                     self.apply(entries)?;
                     tell(done, ());
@@ -339,7 +339,7 @@ impl Group {
     }
 }
 
-/// Removes the rows of the cleared ranges in `fact::SWEEP`, if there are any, and then that fact.
+/// Finishes deleting the key ranges that `fact::SWEEP` lists, if any, and then removes that fact.
 fn finish_sweep(disk: &Disk, state: u32, cache: &mut Cache<Record>) -> Result<(), StoreError> {
     let Some(sweep) = read_fact::<Sweep>(&disk.view(), fact::SWEEP)? else { return Ok(()) };
     sweep.run(disk, state, cache)?;
@@ -349,11 +349,10 @@ fn finish_sweep(disk: &Disk, state: u32, cache: &mut Cache<Record>) -> Result<()
 }
 
 fn tell<T>(who: oneshot::Sender<T>, what: T) {
-    // The receiver is gone if its task has stopped.
+    // Ignore the error, which only means that the requesting task has stopped.
     let _ = who.send(what);
 }
 
-/// Reads the sizes of the entries from index `first` on.
 fn read_sizes(view: &DiskView, first: u64) -> LogSizes {
     let mut sizes = LogSizes::default();
     view.sizes(Space::Log, &key_of(first), |key, bytes| sizes.push(index_of(key), bytes as u64));

@@ -1,7 +1,7 @@
 //! A thread that runs all blocking steps of one long job.
 //!
-//! Tokio's threads for blocking work take turns, and each keeps the memory that its steps have freed.
-//! The chunks of a snapshot would leave 20 MiB on them, enough to make a nearly full leader full.
+//! Tokio would spread the steps over its blocking threads, and each thread retains the memory freed
+//! on it. A snapshot would leave 20 MiB there, which could take a leader over its memory limit.
 
 use std::sync::mpsc;
 use std::{io, thread};
@@ -25,7 +25,6 @@ impl Worker {
         Ok(Worker(Some(sender)))
     }
 
-    /// Runs `step` and returns its result.
     pub async fn run<T: Send + 'static>(
         &self,
         step: impl FnOnce() -> io::Result<T> + Send + 'static,

@@ -1,6 +1,5 @@
-//! A deterministic runtime and small utilities. Read `runtime.rs` first: `Runtime` and the channel
-//! in `watch.rs` make simulations reproducible. `Clock` times TTLs, and `levels.rs` has feature
-//! levels.
+//! A deterministic runtime and small utilities. Read `runtime.rs` first: it and `watch.rs` make
+//! simulations reproducible. `Clock` times TTLs, and `levels.rs` lists the feature levels.
 
 pub mod clock;
 pub mod levels;

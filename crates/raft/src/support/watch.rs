@@ -9,13 +9,13 @@ use openraft_rt::watch::{self, RecvError, SendError};
 use tokio::sync::Notify;
 use tokio::sync::watch as tokio_watch;
 
-/// The kind of channel, for openraft.
+/// Makes openraft use this module's channel, by implementing its `Watch` trait.
 pub struct Watch;
 
 /// The sending half of the channel.
 pub struct Sender<T> {
     value: tokio_watch::Sender<T>,
-    /// Dropped after the value, so that waiters find that the last sender is gone.
+    /// Dropped after `value`, so that the waiters which it wakes see that the last sender is gone.
     waiters: Waiters,
 }
 
@@ -95,9 +95,9 @@ impl<T> Receiver<T> {
     /// Waits for a value that it has not seen. Returns false if all senders are gone instead.
     pub async fn changed(&mut self) -> bool {
         loop {
-            // This is created before the value is read, so that no change is missed.
+            // Register for the notification before reading the value, so that no change is missed.
             let changed = self.changed.notified();
-            // This is read before the value too, because the last sender may send before it goes.
+            // Check for closure first too, because the last sender may send and then be dropped.
             let is_closed = self.value.has_changed().is_err();
             if self.value.borrow_and_update().has_changed() {
                 return true;
@@ -109,7 +109,7 @@ impl<T> Receiver<T> {
         }
     }
 
-    /// Waits for a value that `fits`. Returns false if all senders are gone instead.
+    /// Waits until `fits` returns true for the value. Returns false if all senders are gone first.
     pub async fn wait_until(&mut self, fits: impl Fn(&T) -> bool) -> bool {
         while !fits(&self.value.borrow_and_update()) {
             if !self.changed().await {

@@ -10,7 +10,7 @@ use crate::support::watch;
 use identity::ReplicaId;
 use util::lock;
 
-/// If all callers disconnect and the last two do so within this time, none counts as disconnected.
+/// If all callers disconnect, the last two within this time, the fault is presumed to be local.
 const TOGETHER: Duration = Duration::from_millis(100);
 /// Once this many callers are tracked, those without an open connection are forgotten.
 const MAX_CALLERS: usize = 256;

@@ -1,7 +1,7 @@
 //! Decides when a leader stops calling the old peer URL of a member whose URL has changed. No I/O.
 //!
 //! The process at the old URL must first receive the change, and may have to respond to the
-//! operator. Further entries would make stale the copy of its data that is to run at the new URL.
+//! operator. Calls then stop, or further entries would make the data copied to the new URL stale.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ const NOTICE: Duration = Duration::from_secs(2);
 pub struct Moves(Option<(Option<LogId>, Instant)>);
 
 impl Moves {
-    /// Whether to give up a URL that responds, but that the applied `members` no longer list.
+    /// Whether to switch from a member's old URL, which still responds, to the one in `members`.
     pub fn is_due(&mut self, now: Instant, members: &StoredMembership, is_voter: bool) -> bool {
         self.0.take_if(|(known, _)| known != members.log_id());
         let (_, since) = *self.0.get_or_insert((*members.log_id(), now));

@@ -70,8 +70,8 @@ pub struct Network {
 pub struct Way {
     network: Network,
     to: ReplicaId,
-    /// openraft keeps a client when its member's URL changes, so the client updates this itself:
-    /// after a failed call, or when [`Moves`] says so.
+    /// The target's peer URL. openraft keeps a client when the URL changes, so the client itself
+    /// switches to the new one: after a failed call, or when [`Moves`] says so.
     url: Mutex<Arc<str>>,
     lane: Lane,
     sizing: Mutex<Sizing>,
@@ -209,8 +209,8 @@ impl Way {
         let call = Call::Append(rpc);
         let bytes = call.size_bytes();
         thrifty.note_sent(&append);
-        // The timeout includes two round trips, or every message to a follower that is a second
-        // away would time out. The scene `proxies` of the long-running test `links` shows that.
+        // Add two round trips, or every message to a follower that is a second away would time out.
+        // The scenario `proxies` of the long-running test `links` covers that.
         let round_trip = self.network.quorum.reachability.distance(self.to);
         let timeout = lock(&self.sizing).timeout(began, bytes) + 2 * round_trip;
         let response = self.append(call, timeout).await;
@@ -220,7 +220,7 @@ impl Way {
         response
     }
 
-    /// Sends a heartbeat. The next one waits for it, so a lost one is abandoned early.
+    /// Sends a heartbeat. Its timeout is short, because a lost heartbeat holds up the next one.
     async fn heartbeat(
         &self,
         rpc: AppendRequest,
@@ -291,7 +291,8 @@ pub fn other_cluster(to: ReplicaId, held: Option<ClusterId>, own: Option<Cluster
     )
 }
 
-/// Omits which leader began a transfer, because the voter derives that from the candidate's term.
+/// Converts a vote request for the wire. It omits which leader began a leadership transfer, because
+/// the voter derives that from the candidate's term.
 fn to_wire(request: openraft::raft::VoteRequest<Types>) -> VoteRequest {
     let openraft::raft::VoteRequest { vote, last_log_id, leadership_transfer_from } = request;
     VoteRequest { vote, last_log_id, leadership_transfer: leadership_transfer_from.is_some() }

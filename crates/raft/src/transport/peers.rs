@@ -25,7 +25,7 @@ pub enum RpcError {
 }
 
 impl RpcError {
-    /// The caller has stopped waiting because another leader was elected.
+    /// The error for a caller that stops waiting for `leader` because another leader was elected.
     pub(crate) fn deposed(leader: ReplicaId) -> RpcError {
         RpcError::MaybeDelivered(format!("replica {leader} lost leadership before it responded"))
     }
@@ -88,8 +88,8 @@ impl OwnPeers {
         OwnPeers { peers, cluster, is_confirmed: Arc::default(), ended }
     }
 
-    /// Whether a quorum has confirmed that this replica's store is not a stale copy (rule 6). Until
-    /// then, all calls fail except the preliminary ones, such as announcing its start.
+    /// Whether a quorum has confirmed that this replica's store is not a stale copy (rule 6 in
+    /// `lib.rs`). Until then, only preliminary calls are sent, such as announcing its start.
     pub fn is_confirmed(&self) -> bool {
         self.is_confirmed.load(Ordering::Relaxed)
     }

@@ -29,12 +29,12 @@ type Request = AppendRequest;
 type Response = Result<AppendResponse, SendError>;
 type Answer = Result<StreamAppendResult, SendError>;
 
-/// The pipeline's connection to one follower.
+/// How the pipeline sends to one follower, and what it needs to know about that follower's link.
 pub trait Follower: Sync {
     /// Whether the round trip is so long that waiting for each response would delay entries.
     fn is_distant(&self) -> bool;
 
-    /// The most bytes of entries in a message, or `None` unless the follower's link is slow.
+    /// The limit on the bytes of entries in a message. It is `None` unless the link is slow.
     fn max_bytes(&self) -> Option<usize>;
 
     /// The last index that the follower got with a snapshot. `send` skips the entries up to it.
@@ -44,7 +44,7 @@ pub trait Follower: Sync {
     fn send(&self, request: Request) -> BoxFuture<'_, Response>;
 }
 
-/// The messages of one replication stream.
+/// One replication stream: takes openraft's requests for a follower, and tracks those in flight.
 pub struct Pipeline<'f, F, S> {
     to: ReplicaId,
     follower: &'f F,
@@ -114,7 +114,7 @@ impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
         }
         while self.has_room() {
             let Pipeline { requests, appended, in_flight, last_sent, .. } = self;
-            // Without new entries, openraft would offer a message with only its commit index.
+            // Wait for new entries, or openraft would offer a message with only a commit index.
             let next_entries = async {
                 let has_entries = appended.wait_until(|last| *last > *last_sent).await;
                 if has_entries { requests.next().await } else { None }
@@ -155,7 +155,7 @@ impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
         }
         let prev = request.prev_log_id;
         let last = request.entries.last().map(|entry| entry.log_id).or(prev);
-        // Measuring takes a pass over the entries, and only `has_room` needs the result.
+        // Counting takes a pass over the entries, and `has_room` needs it only if distant.
         let measured = if self.follower.is_distant() { &request.entries[..] } else { &[] };
         let bytes = measured.iter().map(sent_bytes).sum();
         let sent = Sent { prev, last, bytes, is_early: !self.in_flight.is_empty() };

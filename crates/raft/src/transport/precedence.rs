@@ -39,9 +39,9 @@ impl Precedence {
         }
     }
 
-    /// Sleeps for `head_start` once per rival that was recently granted a pre-vote for this term or
-    /// a later one. Members that wait for the same rival also count each other, so they rarely
-    /// resume together. A rival that keeps asking counts only once.
+    /// Sleeps for `head_start` once per rival that was recently granted a pre-vote for `term` or a
+    /// later one, however often it asked. A member also waits for lower IDs that are themselves
+    /// waiting, so that two members rarely resume together.
     pub async fn give_way(&self, term: u64) {
         let began = Instant::now();
         let competes =

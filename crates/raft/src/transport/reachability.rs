@@ -25,12 +25,11 @@ pub const DISTANT: Duration = Duration::from_millis(10);
 /// The results of this replica's probes of the other members.
 pub struct Reachability {
     own: ReplicaId,
-    /// A member is unreachable after this long without a response. Responses expire after it too.
+    /// How long a response stays valid, and how long a member may fail to respond yet be reachable.
     timeout: Duration,
     others: Mutex<BTreeMap<ReplicaId, Other>>,
 }
 
-/// The probe results for one other member.
 #[derive(Default)]
 struct Other {
     /// When the first probe since the member's last response was sent.
@@ -43,7 +42,7 @@ struct Other {
     earlier_round_trips: [Duration; 2],
 }
 
-/// How promptly a member responds to this replica's probes.
+/// The result of probing a member: how long it has been unresponsive, and its round-trip time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Contact {
     /// The time since the first probe after the member's last response, or zero if none was sent.
@@ -115,7 +114,7 @@ impl Reachability {
         })
     }
 
-    /// Whether a probed member has left no probe unanswered for much longer than its round trip.
+    /// Whether a member has been probed, and no response is overdue by much more than a round trip.
     pub fn is_responsive(&self, now: Instant, id: ReplicaId) -> bool {
         const MARGIN: Duration = Duration::from_millis(200);
         lock(&self.others).get(&id).is_some_and(|other| {
@@ -159,8 +158,8 @@ impl Reachability {
         self.said_lately(now, |said| said.is_full)
     }
 
-    /// Whether a quorum of reachable voters has room, or soon will. A member in `full` counts if it
-    /// recently reported being full yet eligible, which means that it can free enough space.
+    /// Whether a quorum of reachable voters has free disk and memory, or soon will. A member in
+    /// `full` counts if it reported being full yet eligible, which means that it can free space.
     pub fn has_quorum_after_freeing(
         &self,
         now: Instant,
@@ -242,8 +241,8 @@ impl QuorumCheck {
         self.is_silent.load(Ordering::Relaxed)
     }
 
-    /// False while this replica lets healthier voters campaign first: it is full, or no quorum can
-    /// call it.
+    /// False while this replica lets healthier voters campaign first, because its disk or memory is
+    /// full, or no quorum can call it.
     pub fn may_campaign(&self) -> bool {
         self.may_campaign.load(Ordering::Relaxed)
     }

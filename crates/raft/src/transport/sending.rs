@@ -1,9 +1,9 @@
 //! Sends a snapshot straight from a view of the state.
 //!
 //! Several chunks are in flight while their responses are quick. After a failed call, the leader
-//! asks the receiver where to continue. The view keeps garbage on the leader's disk, so a transfer
-//! that makes no progress, or during which that disk fills up, is given up. So is one whose view
-//! takes too much memory. openraft then starts another.
+//! asks the receiver where to continue. The view keeps obsolete data from being freed, so the
+//! leader abandons a transfer if it stalls, if the disk fills up, or if the view takes too much
+//! memory. openraft then starts another.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -29,7 +29,7 @@ use disk::{SnapshotSource, Space};
 use identity::ReplicaId;
 use util::{Throttle, lock};
 
-/// A simulated cluster has little data, which must take several chunks too.
+/// A snapshot is split into at least this many chunks, so that small simulated ones have several.
 const MIN_CHUNKS: u64 = 4;
 /// The most chunks in flight.
 const MAX_WINDOW: usize = 8;
@@ -37,9 +37,9 @@ const MAX_WINDOW: usize = 8;
 const QUICK: Duration = Duration::from_millis(500);
 /// How long a chunk may take.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the last one may take, which installs the snapshot.
+/// How long the last chunk may take. Its response comes only after the snapshot is installed.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
-/// How long it retries without progress, and how often.
+/// How long a transfer is retried without progress. `RETRY_AFTER` is the pause between attempts.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 /// How often the memory of the view is checked.
@@ -50,7 +50,7 @@ const OUTGROWN: &str = "too many keys have changed during the transfer; write le
 type Failure = SendError;
 type Caller<'a> = dyn Fn(Call, Duration) -> BoxFuture<'a, Result<Reply, Failure>> + Sync + 'a;
 
-/// What a transfer needs of the leader.
+/// The parts of the leader that a snapshot transfer to replica `to` uses.
 pub struct Sender<'a> {
     pub to: ReplicaId,
     pub state: &'a State,
@@ -71,19 +71,18 @@ struct Transfer<'a> {
     total_bytes: u64,
     /// How many bytes the receiver has confirmed, and when that number last grew.
     confirmed: (u64, Instant),
-    /// Whether this disk was full from the start, so that giving up the transfer would gain
-    /// nothing.
+    /// Whether the leader's disk was already full at the start. If so, giving up would not help.
     was_full: bool,
 }
 
 /// Why a round of chunks ended without a result.
 enum Interruption {
-    /// The transfer can continue.
+    /// A call or a chunk was lost, so the transfer may resume. `Failed` ends the transfer.
     Lost(Failure),
     Failed(String),
 }
 
-/// Sends the current state, which has all that `snapshot` covers. Returns the receiver's vote, and
+/// Sends the current state, which is at least as new as `meta`. Returns the receiver's vote, and
 /// the last entry of that state.
 pub async fn send_snapshot(
     sender: Sender<'_>,
@@ -91,7 +90,7 @@ pub async fn send_snapshot(
     meta: SnapshotMeta,
     snapshot: SnapshotRows,
 ) -> Result<(Vote, Option<LogId>), Failure> {
-    // openraft goes on with the entry after this one, whatever else was applied since.
+    // Keep the entries after `meta`: openraft resumes there, even if the state sent is newer.
     let upto = meta.last_log_id.map_or(0, |id| id.index);
     let _sending = sender.retention.note_sending(sender.to, upto);
     // Call the member first, so that no view is taken for one that is unreachable.
@@ -138,7 +137,7 @@ async fn limit_memory(state: &State, source: Arc<Mutex<Option<SnapshotSource>>>)
             CatchUpLimits::UNLIMITED => std::future::pending().await,
             _ => sleep(CHECK_INTERVAL).await,
         }
-        // A read holds the lock while it waits for the disk.
+        // Do not wait for the lock, which a read holds while it waits for the disk.
         if let Ok(mut source) = source.try_lock() {
             source.take_if(|source| source.noted_bytes() as u64 > max_bytes);
         }
@@ -160,10 +159,11 @@ async fn open(
 }
 
 impl<'a> Transfer<'a> {
-    /// Asks where to continue, and sends from there until a chunk is not taken. The question is an
-    /// empty chunk at the end of the snapshot; `next` is `None` until its response has arrived.
+    /// Asks the receiver where to continue, by sending an empty chunk at the snapshot's end. Then
+    /// sends from there until a chunk is not accepted. `next` is the next offset to send, once
+    /// known.
     async fn send_rest(&mut self) -> Result<Vote, Interruption> {
-        // Earlier releases drop a chunk that overtakes another.
+        // Before level 4, send one chunk at a time: earlier releases drop a chunk that overtakes.
         let max_window = if self.sender.state.feature_level() >= LEVEL_4 { MAX_WINDOW } else { 1 };
         let window_bytes = self.sender.state.disk().ledger().buffer_bytes(max_window * CHUNK_BYTES);
         let chunk_bytes =
@@ -213,7 +213,7 @@ impl<'a> Transfer<'a> {
         Err(Interruption::Lost(unreachable("a piece of the snapshot was not taken")))
     }
 
-    /// Sends a chunk. Gives its end, the time that it took, and the response.
+    /// Sends a chunk. Resolves to its end offset, its latency, and the response.
     fn send(
         &self,
         offset: u64,

@@ -53,7 +53,7 @@ impl Sizing {
 
     pub fn timeout(self, now: Instant, bytes: usize) -> Duration {
         let time_per_byte = match self.slow_until > Some(now) {
-            // The messages to several followers may share the link.
+            // Allow more time after each timeout, since other followers may share the link.
             true => SLOW_TIME_PER_BYTE * self.timeouts.clamp(1, MAX_FACTOR),
             false => FAST_TIME_PER_BYTE,
         };

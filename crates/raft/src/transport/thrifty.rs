@@ -3,8 +3,8 @@
 //! Three rules delay a message, so that it carries more. `docs/lab/performance.md` gives their gains.
 //!
 //! 1. **Entries.** The leader relies on the nearest followers that form a majority with it, and on
-//!    those that serve clients. Every other follower rests after each small message, and then gets
-//!    all entries that came meanwhile.
+//!    those that serve clients. Every other follower is *spare*, and *rests* (is sent no entries)
+//!    after each small message. It then gets all entries that came meanwhile.
 //! 2. **Heartbeats.** Each batch of reads needs a round of them. The followers that respond fastest
 //!    get every heartbeat, and the others rest in between.
 //! 3. **The commit index.** A message without entries waits up to [`MAX_DELAY`] for entries, unless
@@ -36,9 +36,9 @@ use util::lock;
 const MAX_DELAY: Duration = Duration::from_millis(3);
 /// How long a spare follower rests after a message.
 const REST: Duration = Duration::from_millis(9);
-/// After a message of this many bytes it does not rest, because it may be catching up.
+/// A follower does not rest after a message of this many bytes, because it may be catching up.
 const LARGE_BYTES: usize = 32 << 10;
-/// How long a read index or a forwarded write shows that a follower serves such clients.
+/// How long a follower counts as serving clients after a read index request or a forwarded write.
 const SERVES_LATELY: Duration = Duration::from_millis(100);
 /// How long a follower's report that it has watchers is valid.
 pub const WATCHES_LATELY: Duration = Duration::from_secs(2);
@@ -64,9 +64,10 @@ struct Follower {
     acknowledged: Option<u64>,
     /// The time until which the follower may rest, and the commit index in its last message.
     rest: Option<(Instant, Option<u64>)>,
-    /// A term, and how long it has taken in that term to acknowledge entries.
+    /// A term, and the follower's latest latencies for acknowledging entries in that term.
     append_times: (u64, Recent),
-    /// Until when its clients wait for entries, and for the commit index.
+    /// Until when the follower's clients need entries promptly. `needs_commits` is the same for the
+    /// commit index.
     needs_entries: Option<Instant>,
     needs_commits: Option<Instant>,
 }
@@ -90,7 +91,7 @@ impl Pace {
     }
 }
 
-/// Entries on their way to a follower.
+/// What `Thrifty` records about an AppendEntries request that is in flight.
 pub struct Append {
     to: ReplicaId,
     /// The index of the last entry, or of the preceding one if the message has none.
@@ -131,7 +132,7 @@ impl Thrifty {
         })
     }
 
-    /// Lets a follower rest before its next entries, if it may. Returns when to ask again.
+    /// Decides whether a follower's entries wait. Returns when to ask again, or `None` to send now.
     fn delay_entries(&self, now: Instant, to: ReplicaId) -> Option<Instant> {
         let due = self.entries_due(now, to);
         lock(&self.followers).entry(to).or_default().entries.is_resting = due.is_some();
@@ -143,7 +144,7 @@ impl Thrifty {
     fn entries_due(&self, now: Instant, to: ReplicaId) -> Option<Instant> {
         let is_served = |follower: &Follower| follower.needs_entries > Some(now);
         let (due, committed) = lock(&self.followers).get(&to).filter(|it| !is_served(it))?.rest?;
-        // Two followers can commit an entry while the leader's own disk is still writing it.
+        // End the rest early if the leader's disk is slow: two followers can commit without it.
         let due = (self.disk_waits_since)().map_or(due, |since| due.min(since + MAX_DELAY));
         let replaces = |other: &Follower, spare: &Follower| {
             let is_as_near = other.heartbeat_times.shortest() <= spare.heartbeat_times.shortest();
@@ -154,10 +155,10 @@ impl Thrifty {
         (now < due && self.is_quorum_without(to, replaces)).then_some(due)
     }
 
-    /// Lets a follower rest before its next heartbeat, if it may. Returns when to ask again.
+    /// Decides whether a heartbeat waits. Returns when to ask again, or `None` to send it now.
     pub fn delay_heartbeat(&self, now: Instant, to: ReplicaId) -> Option<Instant> {
         let due = lock(&self.followers).get(&to)?.last_heartbeat? + self.rest;
-        // Unlike the shortest time, the median shows that a follower often waits for its disk.
+        // Compare medians, which unlike minimums show that a follower often waits for its disk.
         let replaces = |other: &Follower, spare: &Follower| {
             other.heartbeat_times.median() <= spare.heartbeat_times.median()
                 && other.heartbeats.is_prompt(now)
@@ -187,9 +188,10 @@ impl Thrifty {
         lock(&self.followers).get(&id).is_some_and(|it| it.needs_commits > Some(now))
     }
 
-    /// The next message for a follower, once it has rested. A message without entries carries only
-    /// the commit index, and later entries would have to wait for its response. So it waits for them
-    /// instead, and is dropped if they come, because every message carries the commit index.
+    /// Returns the next message for a follower, once it has rested. A message without entries
+    /// carries only the commit index, and would hold up later entries until its response. So it is
+    /// held back briefly, and is dropped if entries come, because their message has the commit
+    /// index too.
     ///
     /// This must return the newest message that it has taken. Only that one has everything that the
     /// others had, and openraft continues after its entries.
@@ -203,7 +205,7 @@ impl Thrifty {
             sleep_until(due).await;
             has_rested = true;
         }
-        // After a rest, the commit index waits no longer.
+        // After a rest, send whatever is waiting at once, even if it has only the commit index.
         if has_rested && let Some(waiting) = messages.next().now_or_never() {
             return waiting;
         }
@@ -257,8 +259,8 @@ impl Thrifty {
         };
     }
 
-    /// How long a follower typically takes to acknowledge the entries of this term's leader, or has
-    /// owed an acknowledgement, whichever is longer.
+    /// The follower's median latency for acknowledging entries in `term`, or the age of the message
+    /// in flight to it, whichever is longer.
     pub fn append_time(&self, now: Instant, id: ReplicaId, term: u64) -> Option<Duration> {
         let followers = lock(&self.followers);
         let follower = followers.get(&id).filter(|it| it.append_times.0 == term)?;

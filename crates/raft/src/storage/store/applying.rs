@@ -75,7 +75,7 @@ impl Store {
         if is_compared {
             self.state.capture_for_comparison();
         }
-        // Before any response, so that a watch that follows a write does not report that write.
+        // Notify observers before responding, or a watch begun after a write could report it.
         if let Some(observer) = &mut self.observer {
             observer.changed(events);
             if has_skipped {

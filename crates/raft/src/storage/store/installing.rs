@@ -21,7 +21,7 @@ impl Store {
         meta: SnapshotMeta,
         file: &SnapshotFile,
     ) -> Result<(), StoreError> {
-        // This copy must not keep the old index in memory.
+        // Leave out `v3`, or this copy would keep the old v3 index in memory.
         let before = Summary { v3: mvcc::Moment::default(), ..self.state.summary() };
         if meta.last_log_id <= before.applied.last
             && !is_planted(self.bug, Bug::SnapshotOverNewerState)
@@ -61,7 +61,7 @@ impl Store {
         let restore = restore_mark(&self.disk, state_number)?;
         let summary = Summary { applied, members, state_number, level, v3, restore };
         self.state.advance(summary, |expiry, now| {
-            // The new timers need the memory of the obsolete ones.
+            // Drop the obsolete timers first, to free memory for the new ones.
             expiry.timers.retain(|node| self.resident.leases.contains_key(node));
             expiry.timers.replace(self.resident.leases(), now);
         });
@@ -75,7 +75,7 @@ impl Store {
         self.state.forwarded_writes().note_snapshot(term);
         self.state.wake_in_term(term);
         self.state.wake(meta.last_log_id.map(|id| id.index));
-        // Nobody reads the old records any more: readers hold the lock.
+        // The old state can go: its readers held the lock that `advance` has just taken.
         self.disk.drop_state(before.state_number)?;
         log::info!("the snapshot of the state up to entry {upto} is installed");
         Ok(())

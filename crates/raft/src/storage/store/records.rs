@@ -32,7 +32,7 @@ pub mod fact {
     pub const DOUBT: &str = "doubt";
     /// The position of the entry that admitted this store in place of another.
     pub const ADMISSION: &str = "admission";
-    /// The cluster that this store has bootstrapped by mistake, and the one that it belongs to.
+    /// The ID of a cluster that this store bootstrapped by mistake, and the ID of the real one.
     pub const SUPERSEDED: &str = "superseded";
 }
 

@@ -47,7 +47,7 @@ impl Store {
             let log = lock(&self.log);
             (log.last, log.vote)
         };
-        // After a snapshot, the obsolete log before it may still be there.
+        // The applied state may be ahead of the log, if a snapshot has just been installed.
         let last = written.max(self.state.summary().applied.last);
         let mut members = self.state.members().membership.membership().clone();
         self.for_each_unapplied(|entry| {
@@ -64,7 +64,7 @@ impl Store {
         let index = last.map_or(0, |last| last.index + 1);
         let raises = [Raise::FeatureLevel(FeatureLevel::NEWEST), Raise::IndexFloor(index_floor)];
         let raises = raises.map(|raise| Payload::Normal(Request::Raise(raise)));
-        // v3 revisions are a separate counter. They skip as far as the indices do, if at all.
+        // v3 revisions have a separate counter. Advance it by as much as the v2 index skips.
         let bump = index_floor.saturating_sub(self.highest_index()?);
         let skip = mvcc::Proposal::new(&mvcc::Command::Skip(bump as i64)).ok();
         let skip = skip.map(|skip| Payload::Normal(Request::Execute(vec![Command::V3(skip)])));

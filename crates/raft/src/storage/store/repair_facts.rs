@@ -1,4 +1,4 @@
-//! The stored metadata of a repair. It persists across restarts until the member has caught up.
+//! Stores why a replica's data may be incomplete (its "doubt"), until the replica has caught up.
 
 use super::{fact, put_fact, read_fact};
 use crate::membership::generations::StoredGeneration;
@@ -13,7 +13,7 @@ use identity::ClusterId;
 use identity::generation::Generation;
 
 /// Determines whether a starting replica trusts its store, whose log ends at `first_last`. A new
-/// reason for distrust, such as a truncated tail, is made durable.
+/// reason for distrust, such as a partly written ("torn") end of the store, is made durable.
 pub fn first_condition(
     disk: &Disk,
     options: Options,
@@ -45,7 +45,7 @@ pub fn first_condition(
     Ok(InitialCondition { condition, last: first_last, admission })
 }
 
-/// Durably records that the store's cluster duplicates the `first` one, and must not serve.
+/// Durably records that the store's cluster, `second`, duplicates `first` and must not serve.
 pub fn write_superseded(
     disk: &Disk,
     second: ClusterId,
@@ -56,7 +56,8 @@ pub fn write_superseded(
     disk.commit(writes, Durability::Now)
 }
 
-/// Durably sets or clears why the store is distrusted, with its generation and admission if given.
+/// Durably sets or clears why the store is distrusted. If given, `own` becomes its generation, and
+/// `admission` the position of the log entry that admitted it in place of a lost store.
 pub fn write_doubt(
     disk: &Disk,
     doubt: Option<StoredDoubt>,

@@ -23,7 +23,7 @@ pub struct Seeding {
 }
 
 impl Seeding {
-    /// Begins at the newest feature level, like any new cluster, or continues with earlier rows.
+    /// Sets the newest feature level, as for any new cluster. Rows already on `disk` are kept.
     pub fn new(disk: Disk) -> Result<Self, StoreError> {
         let mut writes = Writes::default();
         disk.stamp(FeatureLevel::NEWEST, &mut writes)?;
@@ -73,7 +73,7 @@ impl Seeding {
             (LogId::new_term_index(0, 1), Members { retired, ..Members::default() });
         applied.change(entry, membership_of(vec![voters], members).expect("voters are members"));
         put_fact(&mut self.writes, fact::MEMBERS, &applied);
-        // As in etcd, the v2 index is never 0: clients cannot watch for the changes after that.
+        // Start the v2 index at 1, like etcd: clients cannot watch for the changes after 0.
         put_fact(&mut self.writes, fact::APPLIED, &Applied { last: Some(entry), changes: 1 });
         put_fact(&mut self.writes, fact::PURGED, &Formatted(&entry));
         self.sync()

@@ -57,8 +57,8 @@ impl Syncer {
         staged.answers.extend(later.answers);
     }
 
-    /// Whether the next sync is worth passing to another thread, if entries up to `applied` are
-    /// applied. That delays it, which pays only if the disk is slow and there may be other work.
+    /// Whether to run the next sync on another thread, given the last `applied` index. The handover
+    /// delays the sync, so it pays only if the disk is slow and there may be other work meanwhile.
     pub(super) fn should_overlap(&self, applied: Option<u64>) -> bool {
         let first_appended = lock(&self.waiting).as_ref().and_then(|it| it.1.first_appended);
         let is_only_work = first_appended.is_some() && first_appended == applied.map(|it| it + 1);
@@ -72,7 +72,7 @@ impl Syncer {
         let Some((since, staged)) = lock(&self.waiting).take() else { return Ok(()) };
         self.commit_marked(Writes::default(), staged.takes_part)?;
         if let Some(purged) = staged.purged {
-            // Only after the purge is durable, because the log must not have a gap.
+            // Remove the entries only now that the purge is durable, or a crash could leave a gap.
             self.disk.remove_before(Space::Log, &key_of(purged + 1))?;
         }
         if let Some(last) = staged.last_appended {
@@ -91,8 +91,8 @@ impl Syncer {
         self.commit_marked(writes, true)
     }
 
-    /// Makes all writes durable, together with the store's next generation if one is due. That
-    /// generation may then be announced.
+    /// Makes all writes durable. With `takes_part`, it also advances the store's generation (the
+    /// counter that exposes stale copies) if that is due. Only a durable generation is announced.
     fn commit_marked(&self, mut writes: Writes, takes_part: bool) -> Result<(), StoreError> {
         let mark = takes_part.then(|| lock(&self.log).generations.next_mark()).flatten();
         if let Some(mark) = &mark {

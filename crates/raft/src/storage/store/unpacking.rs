@@ -15,13 +15,13 @@ use disk::{Disk, Durability, Space, Staged, StoreError, Writes};
 
 /// How long the readers of the old state get to finish. Slower ones keep it in memory.
 const READER_TIMEOUT: Duration = Duration::from_secs(10);
-/// The timeout if the disk may not fit another state, because readers keep the old one's space.
+/// The longer wait if the disk may not fit two states, since readers hold the old state's space.
 const TIGHT_DISK_READER_TIMEOUT: Duration = Duration::from_secs(240);
 /// Stored as the state number during unpacking. No release can decode it, so a release that cannot
 /// unpack never serves a partial state.
 const INVALID_STATE_NUMBER: &[u8] = &[u8::MAX];
 
-/// The numbers of the two states of an unfinished installation.
+/// An unfinished installation, which unpacks the state numbered `packed` into the state `target`.
 #[derive(Serialize, Deserialize)]
 struct Unpacking {
     packed: u32,
@@ -40,8 +40,7 @@ impl Unpacking {
 }
 
 impl Store {
-    /// Commits the snapshot's `facts`, and replaces the state with its rows. Returns the state
-    /// number.
+    /// Commits the snapshot's metadata `facts`, unpacks its rows, and returns the new state number.
     pub(super) fn unpack(&mut self, packed: &Staged, mut facts: Writes) -> Result<u32, StoreError> {
         log::info!("unloading the old state to make room for the snapshot; reads wait meanwhile");
         let target = Staged::create(&self.disk)?;
@@ -65,8 +64,8 @@ impl Store {
     }
 }
 
-/// Completes an installation that was decided, and drops what remains of any other. Returns the
-/// number of the only state that is left.
+/// Completes a snapshot installation that was committed before a crash, and drops the leftovers of
+/// uncommitted ones. Returns the number of the only state that is left.
 pub(super) fn recover_state(disk: &Disk) -> Result<u32, StoreError> {
     let keep_only = |kept: &[u32]| {
         let mut others = disk.states().into_iter().filter(|state| !kept.contains(state));

@@ -20,8 +20,8 @@ impl Store {
         }
     }
 
-    /// Reclaims some compacted versions. They share the fsync of their batch of jobs, so removals
-    /// never pile up.
+    /// Removes some compacted versions from the disk. `done` gets its response only after the
+    /// group's fsync, so unsynced removals never pile up.
     pub(super) fn reclaim(
         &mut self,
         done: oneshot::Sender<bool>,
