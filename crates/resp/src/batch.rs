@@ -30,13 +30,13 @@ struct Shared {
     requests: Vec<Request>,
     /// Each key state on which the proposer has tried this batch, with the cached evaluation.
     trials: Mutex<Vec<(State, Result<Evaluation, TooLong>)>>,
-    /// The states on which the batch stored a value without a TTL, each with the request behind it.
+    /// Each state on which the batch stored a value without a TTL, with the request that stored it.
     stored: Mutex<Vec<(State, Option<Origin>)>>,
     observed: Mutex<Vec<Observed>>,
     found_bytes: AtomicUsize,
 }
 
-/// The changes that the evaluation on one state reported to the observers.
+/// What the evaluation on one state reported to each request's `Observer`.
 #[derive(Debug)]
 struct Observed {
     state: State,
@@ -52,7 +52,7 @@ pub const WITHDRAWN: Reply = Reply::Error(Bytes::from_static(
 /// The result of evaluating a batch on one state.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Evaluation {
-    /// The replies to the first requests, at least one. The rest belong in another batch.
+    /// The replies to the leading requests. The other requests did not run, and need a new batch.
     pub replies: Vec<Reply>,
     /// The write that must be committed before the replies are sent.
     pub write: Option<Write>,
@@ -99,8 +99,8 @@ impl Batch {
         self.evaluate_commands(&state).write
     }
 
-    /// The CASPaxos change function for any batch. `state` has the full TTL, and `started` is the
-    /// index of the write that began its countdown. `evaluate` runs scripts on the quick budget.
+    /// The CASPaxos change function for any batch. `state` has the TTL as it was set, not the time
+    /// left. `started` is the index of the write that began its countdown. `evaluate` runs scripts.
     ///
     /// Cancellations and scripts depend on time, yet a proposer may try one state twice and later
     /// find either attempt chosen. So each state is evaluated only once, and the result is cached.
@@ -135,7 +135,7 @@ impl Batch {
     /// Returns the replies of the committed attempt, which found the key in the state `before`.
     /// Returns `None` if the batch has scripts and no successful evaluation on that state.
     pub(crate) fn replies_at(&self, before: &State) -> Option<Vec<Reply>> {
-        // The attempt that was chosen need not be the latest one.
+        // Give the observers the changes of the chosen attempt, which need not be the latest one.
         if let Some(chosen) = self.observed().drain(..).rfind(|it| is_same(&it.state, before)) {
             self.observers().zip(chosen.changes).for_each(|(it, change)| it.set(change));
         }
@@ -145,7 +145,8 @@ impl Batch {
             Some(Ok(Evaluation { replies, .. }))
                 if self.requests().iter().any(Request::reads_ttl) =>
             {
-                // The cached evaluation saw the full TTL. Only `before` has the remaining time.
+                // The cached evaluation saw the TTL as it was set, and only `before` has the time
+                // left. So evaluate again on `before`, repeating each request's earlier verdict.
                 let as_before = |position, effect| match replies.get(position) {
                     None => Verdict::Wait,
                     Some(reply) if *reply == WITHDRAWN => Verdict::Withdraw,
@@ -186,7 +187,7 @@ impl Batch {
         }
     }
 
-    /// Returns the request that stored the value left by evaluating on `before`, if it has no TTL.
+    /// The origin of the value that the batch stored when evaluated on `before`, if it has no TTL.
     fn stored_on(&self, before: &State) -> Option<Origin> {
         self.stored().iter().find(|(it, _)| is_same(it, before))?.1
     }
@@ -223,7 +224,6 @@ impl Batch {
         self.0.trials.lock().expect("a panic ends the process")
     }
 
-    /// Evaluates a batch without scripts.
     pub(crate) fn evaluate_commands(&self, state: &State) -> Evaluation {
         let decide = |position: usize, effect| self.requests()[position].verdict(effect);
         self.evaluate_with(state, None, decide).expect("only scripts have a budget")
@@ -232,14 +232,14 @@ impl Batch {
     /// Evaluates the batch, or as much of it as fits the interpreter's time for one batch.
     ///
     /// # Errors
-    /// A script exceeds a budget that is not the full one, so the caller should retry with more.
+    /// Returns `TooLong` if a script exceeds a reduced budget. Retry with the full one.
     pub fn evaluate(&self, state: &State, lua: &mut Interpreter) -> Result<Evaluation, TooLong> {
         self.evaluate_with(state, Some(lua), |position, it| self.requests()[position].verdict(it))
     }
 
     /// Runs each request on a copy of the draft, and asks `decide` about its effect. `Run` keeps
-    /// the copy, `Wait` ends the batch, and `Withdraw` drops the copy. Of a withdrawn group, the
-    /// leading requests that only give the key its first TTL may still run.
+    /// the copy, `Wait` ends the batch, and `Withdraw` drops the copy. If a group is withdrawn, its
+    /// leading requests may still run, provided that they only give the key its first TTL.
     fn evaluate_with(
         &self,
         state: &State,
@@ -334,8 +334,8 @@ fn run_member(
         None => run(request, draft, None),
         Some(lua) if request.size_bytes > lua.budget().request_bytes => Err(TooLong),
         Some(lua) => match run_scripts(request, draft, lua) {
-            // A page fault or the hypervisor may have used up the time. Retry, so that this does
-            // not put a lock's script in the queue for long-running scripts.
+            // A page fault or the hypervisor may have used up the time. Retry once, so that a short
+            // lock script does not end up in the queue for long-running scripts.
             Err(TooLong) if lua.ran_out_of_time() => run_scripts(request, draft, lua),
             reply => reply,
         },

@@ -19,7 +19,7 @@ pub(crate) enum Command {
     /// Reads the key and sets its expiry. Redis reports an invalid TTL only if the key exists.
     GetEx(Result<Expiry, Reply>),
     Type,
-    /// `MGET`, with the number of times that its one key was named.
+    /// `MGET`, with the number of times that its one key was named. `Exists` has the same count.
     MGet(usize),
     Exists(usize),
     Ttl {
@@ -115,7 +115,6 @@ impl Command {
         )
     }
 
-    /// The size of the new value that the command may store.
     pub fn value_bytes(&self) -> usize {
         match self {
             Command::Set { value, .. } => value.len(),

@@ -64,7 +64,7 @@ pub trait Register {
 
 /// A batch whose outcome is known.
 pub struct Committed {
-    /// The replies to its first requests. The others had no effect, and must be queued again.
+    /// The replies to the leading requests. The other requests had no effect, and must be requeued.
     pub replies: Vec<Reply>,
     /// The key's state after the batch.
     pub state: State,
@@ -78,8 +78,8 @@ pub struct Failed {
     pub refusal: Refusal,
 }
 
-/// Commits `batch`. `guess` is a recent state of the key. It can save an operation or replace it by
-/// a cheaper one, but no reply depends on it without validation.
+/// Commits `batch`. `guess` is a recent state of the key, which may be stale. It can save a
+/// register operation or allow a cheaper one, but is validated before any reply depends on it.
 ///
 /// # Errors
 /// The register failed, or other nodes kept changing the key.
@@ -110,7 +110,8 @@ async fn commit_together(
         Failed { requests: batch.tried(), refusal }
     };
     if !batch.has_script() {
-        // Reading first keeps clients that poll a held lock from preempting its holder's ballot.
+        // If no write is expected, only read. Clients that poll a held lock then do not preempt the
+        // ballot of its holder.
         let stays = |guess: State| batch.evaluate_commands(&guess).write.is_none();
         if batch.requests().iter().all(Request::is_read_only) || guess.is_some_and(stays) {
             let state = read(register).await.map_err(all)?;
@@ -135,7 +136,8 @@ async fn commit_together(
             None if is_current => return Ok(Committed { replies, state }),
             // The guessed state is older than the requests, and no write will check it, so read.
             None => read(register).await.map_err(all)?,
-            // Between distant nodes, a compare-and-swap on a busy key would nearly always lose.
+            // Use a change function, since a compare-and-swap on a busy key would nearly always
+            // lose between distant nodes.
             Some(ref it) if needs_change(it, &state) && register.changes_with_scripts() => {
                 batch.expect(state, Evaluation { replies, write });
                 let (before, state) = register.change(batch).await.map_err(tried)?;
@@ -169,7 +171,8 @@ async fn commit_together(
     Err(all(Refusal::Overloaded))
 }
 
-/// Whether a write stores a value, or records that a script created and then deleted the key.
+/// Whether `write` needs a change function instead of a compare-and-swap: it stores a value, or it
+/// records that a script created and then deleted the key.
 fn needs_change(write: &Write, state: &State) -> bool {
     matches!(write, Write::Set(..)) || state.value.is_none()
 }

@@ -15,8 +15,8 @@ pub struct State {
     pub ttl_ms: Option<u64>,
 }
 
-/// The pair that `WATCH` compares: whether the key exists, and its index. The index alone is not
-/// enough: an absent key reports garbage collection's index floor, which its next value may share.
+/// What `WATCH` compares: whether the key exists, and its index. The index alone is not enough: an
+/// absent key reports a lower bound set by garbage collection, which its next value may share.
 pub(crate) type Version = (bool, u64);
 
 impl State {
@@ -76,7 +76,7 @@ impl Expiry {
         matches!(self, Expiry::PAST | Expiry::Missed)
     }
 
-    /// Whether this is a deadline that arrived while the session's time was 0 (unknown).
+    /// Whether this is an absolute deadline that arrived before the node knew the current time.
     fn is_at_unknown_distance(self) -> bool {
         matches!(self, Expiry::At { unix_ms, left_ms } if left_ms == unix_ms)
     }
@@ -99,8 +99,8 @@ pub enum Write {
     Set(Bytes, Lifetime),
     /// Keeps the value, and starts a TTL of this many milliseconds.
     Renew(u64),
-    /// Removes the key. If the key is absent, the batch has created and deleted it, and its index
-    /// should change so that `WATCH` notices.
+    /// Removes the key. If the key is already absent, the batch has created and then deleted it.
+    /// Its index should then still change, so that `WATCH` notices.
     Delete,
 }
 
@@ -110,7 +110,7 @@ pub enum Write {
 pub enum Effect {
     /// No existing key is deleted, gets its first TTL, or has its TTL shortened.
     Harmless,
-    /// A key without a TTL gets one, even a deadline that has just passed. Its value is not replaced.
+    /// A key without a TTL gets one, even a deadline that just passed. Its value is not replaced.
     AddsTtl,
     /// The key gets its first TTL, but another client may have stored the value since the request
     /// was sent.
@@ -186,7 +186,6 @@ impl Draft {
         }
     }
 
-    /// Stores the result of an increment.
     pub fn set_count(&mut self, count: i64) {
         self.value = Some(count.to_string().into());
         self.origin = self.origin.or(self.writer).map(|it| Origin { is_counter: true, ..it });

@@ -21,7 +21,7 @@ pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
     }
 }
 
-/// The rest of the pattern, if its first item matches `byte`.
+/// Returns the rest of the pattern if its first item matches `byte`, and otherwise `None`.
 fn take(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     let (is_negated, mut class) = match pattern {
         [] => return None,

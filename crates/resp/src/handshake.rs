@@ -61,7 +61,6 @@ pub(crate) struct Hello {
 }
 
 impl Hello {
-    /// Parses the arguments of `HELLO`, and returns the settings and any credentials.
     pub fn parse(arguments: &[Bytes]) -> Result<(Hello, Option<Login>), Rejection> {
         let (mut hello, mut login) = (Hello::default(), None);
         let Some((version, mut options)) = arguments.split_first() else {
@@ -97,7 +96,6 @@ impl Hello {
     }
 }
 
-/// A connection's settings.
 pub(crate) struct Client {
     id: i64,
     pub protocol: Protocol,
@@ -137,7 +135,7 @@ impl Client {
                 self.name = client_name(name)?;
                 Ok(Reply::OK)
             }
-            // These fields are accepted but never displayed.
+            // Accept the library's name and version, but discard them: nothing displays them.
             (b"setinfo", [field, _]) if is(field, "lib-name") || is(field, "lib-ver") => {
                 Ok(Reply::OK)
             }

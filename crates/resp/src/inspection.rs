@@ -11,7 +11,7 @@ pub enum Inspection {
     List(Vec<ClientFilter>),
     /// Closes the connections that pass all filters, and returns their number.
     Kill(Vec<ClientFilter>),
-    /// Closes the connection from this `ip:port`, or fails.
+    /// Closes the connection from this `ip:port`, or fails if there is none.
     KillOne(Bytes),
     /// Returns at most this many slow commands.
     SlowCommands(usize),
@@ -58,7 +58,6 @@ impl Inspection {
         }))
     }
 
-    /// Parses the words after `SLOWLOG`.
     pub(crate) fn of_slow_log(subcommand: &[u8], rest: &[Bytes]) -> Result<Self, Rejection> {
         match (&subcommand.to_ascii_lowercase()[..], rest) {
             (b"get", []) => Ok(Inspection::SlowCommands(10)),

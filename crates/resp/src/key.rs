@@ -2,9 +2,9 @@
 //!
 //! Redis keys are arbitrary bytes. Each becomes one path segment below [`KEY_PREFIX`], in which
 //! `%XX` stands for a byte that is unprintable or that the v2 API would interpret: `/`, and `_` or
-//! `.` at the start. A key's prefixes escape to prefixes of its name, so roles can name them.
+//! `.` at the start. Escaping preserves prefixes, so a role can grant access to a key prefix.
 //!
-//! The keys of database `N` above 0 lie in the directory `.dbN`, which is not the name of any key.
+//! The keys of a database `N` above 0 are in the directory `.dbN`, which no key escapes to.
 
 use std::borrow::Cow;
 

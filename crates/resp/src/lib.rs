@@ -1,9 +1,9 @@
 //! Redis's protocol, commands and scripts for single keys.
 //!
-//! A [`Parser`] splits a connection's bytes into words, and a [`Session`] turns words into a
-//! reply or a [`Request`] on one key. Requests wait in [`Queues`]. Those of one key form a
-//! [`Batch`], which is evaluated in order on a copy of the value; [`commit()`] stores the result
-//! with one write. Read `session.rs` first.
+//! A [`Parser`] splits a connection's bytes into words (a command's name and arguments), and a
+//! [`Session`] turns them into a reply or a [`Request`] on one key. Requests wait in [`Queues`].
+//! One key's requests form a [`Batch`], which is evaluated in order on a copy of the value;
+//! [`commit()`] stores the result with one write. Read `session.rs` first.
 //!
 //! Replies and errors are those of Redis 7.0. Only strings exist, and a command, script or
 //! transaction has at most one key. Nothing here opens a socket. Only a session that is not given

@@ -18,7 +18,7 @@ pub(crate) const MAX_SUBSCRIPTIONS: usize = 64;
 pub(crate) const MAX_TRANSACTION_COMMANDS: usize = 1024;
 /// The most scripts in a group of pipelined requests, because each has a budget of its own.
 pub(crate) const MAX_GROUP_SCRIPTS: usize = 4;
-/// The longest TTL. Redis rejects a deadline that overflows; this allows for dates until 2109.
+/// The longest TTL. Now plus the TTL must fit an `i64`, as in Redis, which holds until 2109.
 pub(crate) const MAX_TTL_MS: i64 = i64::MAX - (1 << 42);
 
 pub(crate) const MAX_SCRIPT_BYTES: usize = 64 << 10;

@@ -8,14 +8,14 @@ use std::sync::{Arc, Mutex};
 pub enum KeyChange {
     Unchanged,
     Written,
-    /// Written with this deadline, in milliseconds since 1970, which may have passed. The node did
-    /// not know the cluster's time yet.
+    /// Written with this deadline, in milliseconds since 1970. The deadline may already have
+    /// passed, because the node did not know the cluster's time yet.
     WrittenUntil(u64),
     Deleted,
 }
 
 impl KeyChange {
-    /// Whether the key was gone after a request that arrived at this time.
+    /// Whether the request left the key deleted or expired, given that it arrived at `unix_ms`.
     pub fn is_deletion_at(self, unix_ms: u64) -> bool {
         match self {
             KeyChange::Unchanged | KeyChange::Written => false,

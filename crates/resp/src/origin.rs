@@ -5,9 +5,9 @@
 //! for all connections together, because clients reconnect and use pools. A write through another
 //! node or API changes the index, even if it stores equal bytes, and the origin is then unknown.
 //!
-//! In two cases the value itself identifies its origin, because its key would otherwise never
-//! expire: a counter that has only grown since this node wrote it, and the exact value of a write
-//! whose outcome was unknown.
+//! In two cases the value itself is taken to identify its origin, or the key would never get its
+//! TTL: a counter that has only grown since this node wrote it, and a value that equals what a
+//! write with an unknown outcome would have stored.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -38,7 +38,7 @@ pub(crate) struct Sender {
 }
 
 impl Sender {
-    /// Whether the request is known to have been sent after the one that stored a value.
+    /// Whether this request is known to have been sent after `value`, the origin of a stored value.
     pub fn follows(&self, value: Option<Origin>) -> bool {
         value.is_some_and(|it| {
             it.connection == self.origin.connection || it.started_at < self.sent_at

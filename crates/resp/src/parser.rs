@@ -59,7 +59,7 @@ pub struct Parser {
     missing: usize,
     /// The length of the next word, once its header is consumed.
     announced: Option<usize>,
-    /// How much of an inline command is known to have no line break.
+    /// How many bytes of an inline command have already been searched for a line break.
     scanned: usize,
     error: Option<ProtocolError>,
 }
@@ -185,7 +185,7 @@ fn header(input: &mut BytesMut, error: ProtocolError) -> Result<Option<i64>, Pro
     Ok(Some(number))
 }
 
-/// Whether a line looks like HTTP. Any method counts, as `SET /key HTTP/1.1` is also a command.
+/// Whether a line looks like HTTP, with any method: `SET /key HTTP/1.1` would be a valid command.
 fn is_http(line: &[u8]) -> bool {
     let words = || line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
     let first = words().next().unwrap_or_default();

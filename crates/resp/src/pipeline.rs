@@ -26,13 +26,13 @@ use self::rules::Rules;
 use self::window::{Weight, Window};
 use crate::{Reply, Request, WITHDRAWN};
 
-/// A request to commit. Its result goes to [`Pipeline::on_ended`] with its number.
+/// A request for the caller to commit, with a sequence number for [`Pipeline::on_ended`].
 pub enum Start {
     /// The request must end before another one starts.
     Alone(u64, Request),
     /// The request joins its key's queue immediately, and others may start meanwhile. A write has a
     /// `Turn`, its place in the connection's write order. The caller must await `Turn::wait` before
-    /// the write leads a batch, and call `Turn::end` with its result.
+    /// committing a batch that begins with the write, and call `Turn::end` with its result.
     Concurrent(u64, Request, Option<Arc<Turn>>),
 }
 
@@ -73,7 +73,7 @@ struct Started<Tag> {
     ended: Option<Ended>,
 }
 
-/// The commands of one connection that have no reply yet. Each carries a `Tag` of the caller.
+/// The commands of one connection that have no reply yet. The caller attaches a `Tag` to each.
 pub struct Pipeline<Tag> {
     node: Arc<Node>,
     open: Group<Tag>,
@@ -105,7 +105,7 @@ impl<Tag> Pipeline<Tag> {
         !self.open.parts.is_empty()
     }
 
-    /// Whether a group has started and has no replies yet.
+    /// Whether any started group is still waiting for its replies to be output.
     pub fn has_started(&self) -> bool {
         !self.started.is_empty()
     }
@@ -198,7 +198,7 @@ impl<Tag> Pipeline<Tag> {
         })
     }
 
-    /// The number of the request for which the next replies wait.
+    /// The sequence number of the oldest started request, if the next replies still wait for it.
     pub fn awaited(&self) -> Option<u64> {
         self.started.front().filter(|first| first.ended.is_none()).map(|_| self.first)
     }
@@ -237,8 +237,8 @@ impl<Tag> Pipeline<Tag> {
         Some(Output::Replies(Replies::new(group.parts, ended.result, took)))
     }
 
-    /// Returns the oldest group's read to run again, and drops the later reads' results on its key
-    /// so that they repeat too. Returns `None` if a later write to that key has already started.
+    /// Returns the oldest group's read, to run it again. Later reads of that key lose their
+    /// results, so that they repeat too. Returns `None` if a later write to the key has started.
     fn repeat_first(&mut self) -> Option<Request> {
         let read = self.started[0].read.take()?;
         let has_key = |group: &Started<Tag>| group.key.as_ref() == read.key();
@@ -258,8 +258,8 @@ impl<Tag> Pipeline<Tag> {
         self.rules.on_reply(result, took);
     }
 
-    /// The reply to `WAIT`: how many copies the connection's writes have besides the first, which
-    /// is `quorum - 1`. It is 0 while commands are in flight, or after an unknown outcome.
+    /// The reply to `WAIT`: the replicas that have the connection's writes, besides the first copy.
+    /// That is `quorum - 1`, or 0 while commands are in flight or after an unknown outcome.
     pub fn confirmed_replicas(&mut self, quorum: usize) -> Reply {
         let is_open =
             self.has_open_group() || self.has_started() || self.rules.report_unknown_outcome();
@@ -279,7 +279,7 @@ impl<Tag> Pipeline<Tag> {
         self.rules.on_client_gone();
     }
 
-    /// Whether `on_client_gone` has been called.
+    /// Whether the client has stopped waiting for replies, as reported to `on_client_gone`.
     pub fn has_client_gone(&self) -> bool {
         self.rules.has_client_gone()
     }

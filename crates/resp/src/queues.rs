@@ -78,8 +78,9 @@ impl<Waiter> Queues<Waiter> {
         Ok(false)
     }
 
-    /// Whether the node can queue `bytes` more for `key`. Beyond its limit there is a reserve, of
-    /// which keys with less queued may use more, so busy keys never keep out a small request.
+    /// Whether the node can queue `bytes` more for `key`. Beyond the node's limit lies a reserve.
+    /// The less a key has queued, the more of it the key may use, so busy keys cannot starve
+    /// others.
     fn has_room(&self, key: &Key, bytes: usize) -> bool {
         let excess = (self.bytes + bytes).saturating_sub(MAX_QUEUED_BYTES);
         let own = || self.keys.get(key).map_or(0, |queue| queue.bytes) + bytes;
@@ -107,7 +108,7 @@ impl<Waiter> Queues<Waiter> {
         Some(queue.waiting.drain(..count).unzip())
     }
 
-    /// Moves the last requests of the batch in flight, one per waiter, to the front of the queue.
+    /// Moves the last `waiters.len()` requests of the batch in flight back to the queue's front.
     pub fn put_back(&mut self, key: &Key, batch: &Batch, waiters: Vec<Waiter>) {
         let queue = self.keys.get_mut(key).expect("the key has a batch in flight");
         for (request, waiter) in batch.requests().iter().rev().zip(waiters.into_iter().rev()) {

@@ -120,7 +120,7 @@ impl Reply {
     }
 }
 
-/// A client's word as printable text of bounded length, for an error.
+/// Quotes a client's argument for an error message, escaped and cut to 128 bytes.
 pub(crate) fn quoted(word: &[u8]) -> String {
     format!("'{}'", word[..word.len().min(128)].escape_ascii())
 }

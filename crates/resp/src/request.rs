@@ -46,7 +46,7 @@ pub(crate) struct Eval {
     pub unmet_need: UnmetNeed,
 }
 
-/// Whether a request may have an effect now.
+/// The decision on a request, once its effect on the key is known (see `pipeline/rules.rs`).
 #[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Verdict {
@@ -88,7 +88,7 @@ pub struct Request {
 impl Request {
     pub(crate) fn new(name: &'static str, key: Option<Key>, step: Step, words: &[Bytes]) -> Self {
         let size_bytes = words.iter().map(|word| WORD_OVERHEAD_BYTES + word.len()).sum::<usize>();
-        // EVALSHA keeps its script alive, even if the cache drops it.
+        // Count the script's size too: an `EVALSHA` keeps it in memory, even if the cache drops it.
         let script_bytes = match &step {
             Step::Eval(eval) if name == "evalsha" => eval.script.source.len(),
             _ => 0,
@@ -129,7 +129,8 @@ impl Request {
         self.observer.get_or_insert_default().clone()
     }
 
-    /// Classifies setting a first TTL, by whether the value's writer is known to precede it.
+    /// The effect of giving a key its first TTL: `AddsTtl` if this request is known to follow
+    /// `value`, the origin of the stored value, and otherwise `AddsTtlToNewer`.
     pub(crate) fn first_ttl_effect(&self, value: Option<Origin>) -> Effect {
         match self.sender.as_ref().is_none_or(|sender| sender.follows(value)) {
             true => Effect::AddsTtl,
@@ -160,7 +161,7 @@ impl Request {
             return false;
         }
         let scripts = || self.members().filter(|member| member.runs_lua()).count();
-        // A limit must not separate a write from the command that gives it a TTL.
+        // Let an `EXPIRE` exceed the limits, so that a write is not separated from its TTL.
         let slack = usize::from(next.is_expire());
         let bytes = size_of::<Request>() + next.size_bytes;
         self.followers.len() + 1 < MAX_TRANSACTION_COMMANDS + slack

@@ -42,7 +42,7 @@ pub enum Action {
     Run(Request),
 }
 
-/// The action that a server takes for a command. It extends [`Action`], which is a stable API.
+/// The action that a server takes for a command. It extends [`Action`], whose variants are frozen.
 #[doc(hidden)]
 pub enum Task {
     Action(Action),
@@ -125,8 +125,8 @@ impl Session {
         }
     }
 
-    /// Sets the time of the next commands, in milliseconds since 1970. Their writes then keep
-    /// absolute deadlines, which the server reads with [`deadline_of`](crate::deadline_of).
+    /// Sets the current time for the following commands, in milliseconds since 1970. Writes then
+    /// store absolute deadlines instead of TTLs; see [`deadline_of`](crate::deadline_of).
     #[doc(hidden)]
     pub fn set_time(&mut self, unix_ms: i64) {
         self.time_ms = Some(unix_ms);
@@ -197,8 +197,8 @@ impl Session {
         Reply::OK
     }
 
-    /// Whether the client treats this node as a Sentinel: `SENTINEL` was its first command, apart
-    /// from those that Sentinels and servers have in common.
+    /// Whether the client treats this node as a Sentinel. It does if `SENTINEL` was its first
+    /// command other than `AUTH`, `HELLO`, `PING` and `INFO`.
     #[doc(hidden)]
     pub fn is_sentinel(&self) -> bool {
         self.is_sentinel
@@ -237,7 +237,7 @@ impl Session {
         } else if has(0, "client") && has(1, "tracking") && has(2, "on") {
             self.lacks = Some("CLIENT TRACKING");
         } else if has(0, "client") && has(1, "reply") && (has(2, "off") || has(2, "skip")) {
-            // Close, as a client that expects no reply would match later ones to wrong commands.
+            // Close the connection: this client expects no reply, and would mismatch later ones.
             return Task::Close(error);
         }
         error.into()

@@ -11,8 +11,8 @@ use crate::limits::MAX_TTL_MS;
 use crate::reply::{Reply, quoted};
 
 const ANY: usize = usize::MAX;
-/// For this long, a deadline that has passed may have been in the future when it was sent. An
-/// older one is meant as a deletion.
+/// A deadline that passed less than this long ago may have been in the future when the client sent
+/// it. An older deadline is taken as an intended deletion.
 const MAX_LATENESS_MS: i64 = 86_400_000;
 
 /// Each command's name, and its minimum and maximum number of words.
@@ -146,7 +146,6 @@ pub(crate) fn identify(words: &[Bytes]) -> Result<&'static str, Rejection> {
     }
 }
 
-/// The explanation given to the user for an unsupported command.
 pub(crate) fn why_unknown(name: &[u8]) -> &'static str {
     if HASH_COMMANDS.iter().any(|it| is(name, it)) {
         "this server does not support hashes, so libraries that need them, such as Redisson, do \
@@ -156,7 +155,7 @@ pub(crate) fn why_unknown(name: &[u8]) -> &'static str {
     }
 }
 
-/// Parses the words that [`identify`] has named. Returns the command and its key in `database`.
+/// Parses a command whose `name` came from [`identify`]. Returns the command and its key, if any.
 pub(crate) fn parse<'a>(
     name: &'static str,
     words: &'a [Bytes],
@@ -354,7 +353,7 @@ impl Unit {
     }
 }
 
-/// The expiry of a command that rejects a time of zero or less.
+/// Parses an expiry for the commands that reject a time of zero or less, such as `SETEX`.
 fn positive_expiry(name: &str, time: &[u8], unit: Unit) -> Result<Expiry, Rejection> {
     match expiry(name, time, unit)? {
         Expiry::PAST if integer(time)? <= 0 => Err(invalid_ttl(name)),

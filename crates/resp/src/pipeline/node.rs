@@ -27,7 +27,7 @@ pub trait Clock: Send + Sync + RefUnwindSafe {
 pub struct Pause {
     /// When the pause ended.
     pub resumed_at: Duration,
-    /// By this time, the operating system has delivered the input sent during the pause.
+    /// The time by which the operating system has delivered all input sent during the pause.
     pub settled_at: Duration,
 }
 

@@ -1,8 +1,8 @@
 //! Orders a connection's deletions after its earlier writes, while its keys commit concurrently.
 //!
-//! A client sends the writes that a lock protects before it releases the lock. Whether a
-//! script deletes is known only once it has been evaluated, so a deletion waits in its key's queue.
-//! It waits only for requests that were queued before it, which rules out a cycle.
+//! A client sends the writes that a lock protects before it deletes the lock's key, so the deletion
+//! must not overtake them. Whether a script deletes is known only after evaluation, so a deletion
+//! waits in its key's queue. It waits only for earlier requests, which rules out a deadlock.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;

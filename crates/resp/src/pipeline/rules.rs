@@ -32,8 +32,8 @@ const LEARNING_FRACTION: u32 = 3;
 /// Input that has waited unread for less than the timeout divided by this counts as just sent.
 /// Checking for input after every command would cost a system call.
 const UNREAD_FRACTION: u32 = 100;
-/// The value size from which a write gets `TRANSFER_TIME` extra, as a proposer allows. On a slow
-/// link, such a write waits for the key's previous value, and for the values of competing writers.
+/// A write of a value this large gets `TRANSFER_TIME` extra, as it does from a proposer. On a slow
+/// link, it must wait for the transfer of the key's previous value, and of competing writes.
 const LARGE_BYTES: usize = 16 << 10;
 const TRANSFER_TIME: Duration = Duration::from_secs(60);
 
@@ -47,7 +47,7 @@ struct Shared {
 /// The facts about one write that are fixed when it starts.
 struct Write {
     shared: Arc<Shared>,
-    /// The write was sent after this time. `None` if it is stale from the start.
+    /// A lower bound on when the write was sent. `None` if the write is stale from the start.
     fresh_since: Option<Duration>,
     deadline: Duration,
     is_large: bool,
@@ -103,8 +103,8 @@ pub(super) struct Rules {
     connection: u64,
     /// The earliest time at which the current input may have been sent. `None` while there is none.
     sent_at: Option<Duration>,
-    /// Input that is not in the pipeline yet was sent after this time, unless the process has been
-    /// paused. `None` while it may have waited through a pause or behind a timeout.
+    /// A lower bound on when the input that is not yet in the pipeline was sent, valid unless the
+    /// process has paused since. `None` if that input may have waited through a pause or a timeout.
     fresh_since: Option<Duration>,
     /// The number of the latest write whose unknown outcome the client knew of when it sent the
     /// input that is not in the pipeline yet.
@@ -114,8 +114,8 @@ pub(super) struct Rules {
     learning: Option<(u64, Duration)>,
     /// The number of the latest write with an unknown outcome at the time of the last `WAIT`.
     reported: u64,
-    /// The number of the latest write with an unknown outcome that the client knew of and followed
-    /// with another write. `WAIT` no longer replies 0 because of it.
+    /// The number of the latest write with an unknown outcome that `WAIT` ignores, because the
+    /// client has learned of that outcome and has written again since.
     left_behind: u64,
 }
 
@@ -151,8 +151,8 @@ impl Rules {
         }
     }
 
-    /// Whether `WAIT` must reply 0 because of an unknown outcome. The first write after such a
-    /// reply clears the condition, because a pool keeps the connection for its next user.
+    /// Whether `WAIT` must reply 0 because a write has an unknown outcome. The next write after
+    /// that reply clears the condition, because a pool hands the connection to its next user.
     pub fn report_unknown_outcome(&mut self) -> bool {
         self.reported = self.shared.order.latest_unknown();
         self.reported > self.left_behind

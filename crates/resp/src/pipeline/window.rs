@@ -19,7 +19,7 @@ const MAX_WEIGHT: usize = 1024;
 const MIN_WEIGHT: usize = 16;
 /// A command that may return a value counts as at least this many small commands.
 const READ_WEIGHT: usize = 4;
-/// The initial limit on groups that transfer a stored value of unknown size.
+/// The initial limit on "movers": groups in flight that transfer a stored value of unknown size.
 const FIRST_MOVERS: usize = 16;
 /// After this long without commands, slow start begins again, because value sizes may differ.
 const IDLE_TIME: Duration = Duration::from_secs(1);
@@ -117,7 +117,7 @@ impl Window {
         let reply = ended.result.as_ref().and_then(|result| result.as_ref().ok());
         let bytes = ended.value_bytes.max(reply.map_or(0, Reply::size_bytes));
         self.value_bytes = bytes.max(self.value_bytes - self.value_bytes / 8);
-        // A limit that is far from being reached has not been tested, and must not grow.
+        // Raise the limit only if over half of it is in use, since an unused limit is untested.
         if 2 * self.movers > self.max_movers {
             self.max_movers += 1;
         }

@@ -27,7 +27,7 @@ pub(super) fn add(lua: &Lua, host: &Table) -> mlua::Result<()> {
     Ok(())
 }
 
-/// Converts to 32 bits, rounding to even and wrapping. Adding `BIAS` puts them in the lowest bits.
+/// Converts to `i32`, rounding to even and wrapping. Adding `BIAS` puts it in the float's low bits.
 fn bits(number: f64) -> i32 {
     const BIAS: f64 = (3_u64 << 51) as f64;
     (number + BIAS).to_bits() as i32

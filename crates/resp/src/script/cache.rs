@@ -50,7 +50,7 @@ impl ScriptCache {
         cached.unwrap_or_else(|| Script { digest, source: source.clone(), is_new: true })
     }
 
-    /// Caches a script. Returns false if another has its digest, as SHA-1 collisions can be made.
+    /// Caches a script. Returns false if a different script has its digest (a SHA-1 collision).
     pub(crate) fn insert(&self, script: &Script) -> bool {
         let entries = &mut *self.lock();
         if let Some(entry) = entries.scripts.get(&script.digest) {

@@ -1,14 +1,14 @@
 //! The checks that Redis 7.0 applies to a script's command before running it.
 //!
-//! Clients act on the wording. Redisson takes a reply that begins with `ERR unknown command` to be
-//! about `EVALSHA_RO`, and resends its script forever.
+//! The wording matters to clients. For example, Redisson takes a reply that begins with `ERR
+//! unknown command` to mean that `EVALSHA_RO` is unknown, and resends its script forever.
 
 use bytes::Bytes;
 
 use crate::syntax::is;
 
-/// The reply to Redis's `COMMAND`, as `NAME:ARITY` or `NAME|SUBCOMMAND:ARITY`. A negative arity is a
-/// minimum, and `!` marks what scripts must not call.
+/// Redis's command table, with entries `NAME:ARITY` or `NAME|SUBCOMMAND:ARITY`. A negative arity is
+/// a minimum, and `!` marks the commands that scripts must not call.
 pub(super) const COMMANDS: &str = include_str!("redis-commands.txt");
 
 /// Why Redis does not run a script's command.

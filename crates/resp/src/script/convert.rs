@@ -59,8 +59,8 @@ pub(super) fn to_value(lua: &Lua, reply: &Reply) -> mlua::Result<Value> {
     })
 }
 
-/// Converts what a script returned. It runs no metamethods, and counts a table each time that it
-/// occurs, since a few shared tables can stand for an enormous reply.
+/// Converts a script's return value to a reply, without running metamethods. A table counts against
+/// the size limit each time it occurs, since a few shared tables can make a huge reply.
 pub(super) struct ReplyBuilder<'a> {
     meter: &'a Meter,
     bytes: usize,

@@ -134,7 +134,7 @@ fn reject(
 ) -> Result<Reply, Abort> {
     meter.charge_bytes(catalog::COMMANDS.len())?;
     if let Err(error) = catalog::check(words) {
-        // A later release of Redis may have the command.
+        // Treat the command as one that this server lacks, since a later Redis may have it.
         if error == CallError::Unknown {
             context.refused = Some(rejection.into_reply());
         }
@@ -157,7 +157,7 @@ fn reject(
     Ok(error)
 }
 
-/// `string.find`, except that a malformed pattern returns `false` and a message.
+/// Implements `string.find`, except that a malformed pattern returns `false` and a message.
 fn search(
     lua: &Lua,
     (text, pattern, init, is_plain): (LuaString, LuaString, i64, bool),

@@ -40,7 +40,7 @@ pub struct Interpreter {
     environment: Table,
     globals: Table,
     protected_call: Function,
-    /// Lua 5.1's parser does not protect the chunk name from collection (CVE-2025-49844).
+    /// Keeps the chunk name alive, which Lua 5.1's parser fails to do (CVE-2025-49844).
     _chunk_name: LuaString,
     compiled: HashMap<Digest, (Bytes, Function)>,
     compiled_bytes: usize,
@@ -51,7 +51,7 @@ pub struct Interpreter {
 }
 
 impl Interpreter {
-    /// Gives each request `budget`, and adds the scripts that compile to `scripts`.
+    /// Creates an interpreter that gives each request `budget`, and caches sources in `scripts`.
     pub fn new(budget: Budget, scripts: Arc<ScriptCache>, clock: fn() -> Instant) -> Interpreter {
         Self::build(budget, scripts, clock).expect("the prelude is valid")
     }
@@ -119,12 +119,10 @@ impl Interpreter {
         }
     }
 
-    /// Whether the latest request exceeded its time limit.
     pub(crate) fn ran_out_of_time(&self) -> bool {
         matches!(self.meter.check(), Err(Abort::Exhausted("time")))
     }
 
-    /// Runs `SCRIPT LOAD`.
     pub(crate) fn load(&mut self, script: &Script) -> Result<Reply, Abort> {
         Ok(self.compile(script)?.map_or_else(|error| error, |_| Reply::bulk(hex(&script.digest))))
     }
@@ -143,7 +141,8 @@ impl Interpreter {
             Err(error) => return Ok(error),
         };
         let result = self.run(function, eval, rights, draft);
-        // Unless the meter stopped the script, it may have caught and reworded the error.
+        // Report an unsupported feature to the connection. Prefer the saved error, since the script
+        // may have caught and reworded it, unless the meter stopped the script.
         let refused =
             self.context.borrow_mut().refused.take().filter(|_| self.meter.check().is_ok());
         match (&result, &refused) {
@@ -228,7 +227,7 @@ impl Interpreter {
                     return Err(Abort::Exhausted("size"));
                 }
                 self.meter.charge((script.source.len() / COMPILED_BYTES_PER_INSTRUCTION) as u64)?;
-                // Accept only source text. Lua does not verify bytecode, so it could escape.
+                // Accept only source text, since unverified bytecode could escape the sandbox.
                 let chunk = self.lua.load(&script.source[..]).set_mode(ChunkMode::Text);
                 let chunk = chunk.set_name(CHUNK_NAME).set_environment(self.environment.clone());
                 match chunk.into_function() {

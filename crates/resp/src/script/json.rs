@@ -28,7 +28,7 @@ enum Stop {
     Aborted(mlua::Error),
 }
 
-/// Adds both functions to `host`. They return their result and an error message, one of them nil.
+/// Adds `encode` and `decode` to `host`. Each returns a result and an error, one of them nil.
 pub(super) fn add(lua: &Lua, host: &Table, meter: &Rc<Meter>) -> mlua::Result<()> {
     let outcome = |result| match result {
         Ok(value) => Ok((value, None)),
@@ -105,7 +105,7 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    /// The highest key if all keys are positive integers, and otherwise 0.
+    /// The highest key if all keys are positive integers. Otherwise 0, which means an object.
     fn array_length(&self, table: &Table) -> Result<usize, Stop> {
         let (mut length, mut count) = (0, 0);
         for pair in table.pairs::<Value, Value>() {
@@ -226,7 +226,7 @@ impl Decoder<'_> {
             b"true" | b"false" => Some(Value::Boolean(word == b"true")),
             b"null" => Some(Value::NULL),
             [] | [b'.', ..] => None,
-            // Both Lua and cjson leave numbers to C's `strtod`.
+            // Let Lua parse the number: like cjson, it uses C's `strtod`.
             _ => self
                 .lua
                 .coerce_number(Value::String(self.lua.create_string(word)?))?

@@ -10,8 +10,8 @@ use crate::script::cache::{Script, parse_digest};
 use crate::syntax::{self, Rejection, is};
 
 impl Session {
-    /// The error of a script that has failed since the last call, because it needs something that
-    /// this server lacks. It is safe to log.
+    /// Takes the latest error of a script that failed because it needs a feature that this server
+    /// lacks. The text is printable and of bounded length, so it is safe to log.
     #[doc(hidden)]
     pub fn take_unmet_need(&self) -> Option<String> {
         self.unmet_need.take()

@@ -21,7 +21,7 @@ impl Session {
         self.waited(error).into()
     }
 
-    /// Completes the `WAIT` that has this result. A transaction keeps the result for `EXEC`.
+    /// Returns the reply to a `WAIT` with this result. Inside `MULTI`, it queues the result.
     #[doc(hidden)]
     pub fn waited(&mut self, result: Reply) -> Reply {
         if self.transaction.is_none() {
