@@ -29,7 +29,7 @@ pub struct Account {
     pub is_disk_full: bool,
     /// The size of the v3 data, and the operator's quota on it.
     pub quota: Usage,
-    /// The bytes that deleting all v3 keys would add to the quota usage.
+    /// The bytes of tombstones that deleting all v3 keys would add to the quota usage.
     pub tombstone_quota_bytes: u64,
     /// Whether the member runs the compaction mode `fit`, which discards history to make room.
     pub fits_history: bool,
@@ -70,8 +70,8 @@ impl Account {
 
     /// Recomputes the level of memory pressure (`stage`) from the current usage.
     ///
-    /// The stages below `Full` only slow heavy writers, so they use `claimed_bytes`, the long-term
-    /// need. The later stages stop all writers, so they use the memory that the data holds now.
+    /// The stages below `Full` only slow the clients that write most, so they use the long-term
+    /// need, `claimed_bytes`. The later stages stop all writers, so they use the memory held now.
     pub fn update_stage(&mut self) {
         let is_reached = |stage: &Stage| {
             let margin = if *stage <= self.stage { HYSTERESIS_PERCENT } else { 0 };
@@ -83,7 +83,8 @@ impl Account {
         self.stage = Stage::ALL.into_iter().rfind(is_reached).unwrap_or_default();
     }
 
-    /// Live data, the memory set aside for deleting it, and history that `fit` will not discard.
+    /// The long-term memory need: live data, the memory set aside for deleting it, and the history
+    /// that compaction in the mode `fit` will not discard.
     fn claimed_bytes(&self) -> u64 {
         let live_bytes = self.usage(Resource::Memory).live_bytes;
         live_bytes + self.memory.holdings.set_aside_bytes + self.lasting_history_bytes()
@@ -93,8 +94,9 @@ impl Account {
         if self.history_yields() { 0 } else { self.memory.holdings.history_bytes }
     }
 
-    /// Whether `fit` keeps the history's memory near its budget. Beyond halfway from the budget to
-    /// the hard limit, compaction is not keeping up, and the busiest writers must wait.
+    /// Whether compaction in the mode `fit` keeps the history's memory near its budget. It is not
+    /// keeping up once the history is halfway from there to the hard limit; heavy writers then
+    /// wait.
     pub(crate) fn history_yields(&self) -> bool {
         if !self.fits_history {
             return false;
@@ -105,7 +107,7 @@ impl Account {
         history_bytes <= budget_bytes.midpoint(limit.hard_bytes - live_bytes)
     }
 
-    /// The bytes that clients can add before the heaviest are rejected. `None` without a limit.
+    /// The bytes that can be added before the busiest writers are rejected. `None` without a limit.
     pub fn memory_room_bytes(&self) -> Option<u64> {
         self.memory.available_bytes()?;
         let percent = Stage::Tight.percent();
@@ -113,15 +115,15 @@ impl Account {
         Some(counted.min(self.memory.room_below_backstop(percent)))
     }
 
-    /// Whether data of this size may stay in memory while the snapshot that replaces it is loaded,
-    /// given the memory budget for data in transit.
+    /// Whether a state of `state_bytes` may stay in memory while the snapshot that replaces it is
+    /// loaded. `budget_bytes` is the memory budget for data in transit.
     pub fn fits_second_state(&self, state_bytes: u64, budget_bytes: u64) -> bool {
         state_bytes <= self.memory.last_reserve_bytes().min(budget_bytes / 8)
     }
 
     /// How many bytes of Raft entries a follower may apply before it checks its memory again.
     pub fn step_bytes(&self) -> u64 {
-        /// A safe bound on memory per byte of entry. A short key takes about 3 times as much.
+        /// An upper bound on the memory used per byte of an entry. For a short key it is about 3.
         const MAX_GROWTH: u64 = 8;
         let room_bytes = self.memory.room_below_backstop(Stage::Exhausted.percent());
         room_bytes.saturating_add(self.memory.last_reserve_bytes()) / MAX_GROWTH
@@ -129,9 +131,9 @@ impl Account {
 
     /// Whether a follower accepts a snapshot of this size, given the size of its own snapshot.
     ///
-    /// Values stay on disk, so the size says little about memory, and the other members' reports
-    /// are used instead. A member requests those reports while its memory is low. With exhausted
-    /// memory, it accepts only a state that is at least a quarter smaller than its own.
+    /// Values stay on disk, so a snapshot's size says little about its memory. The decision uses
+    /// the other members' memory reports instead, which a member requests while its memory is low.
+    /// With exhausted memory, it accepts only a state at least a quarter smaller than its own.
     pub fn takes_snapshot(&self, snapshot_bytes: u64, own_snapshot_bytes: u64) -> bool {
         let Memory { measurement, holdings, .. } = self.memory;
         let most_bytes = self.memory.backstop_bytes(Stage::Exhausted.percent());
@@ -143,7 +145,7 @@ impl Account {
         !is_too_large && (self.stage < Stage::Exhausted || is_smaller)
     }
 
-    /// Records the memory of each member's data. A missing report counts as unbounded.
+    /// Sets `quorum_data_bytes` from the members' reports. A missing report counts as unbounded.
     pub fn note_data(&mut self, members: impl Iterator<Item = Option<u64>>) {
         let bytes = of_majority(members.map(|bytes| bytes.or(Some(u64::MAX))));
         self.quorum_data_bytes = bytes.filter(|bytes| *bytes < u64::MAX);

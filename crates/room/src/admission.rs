@@ -119,8 +119,8 @@ impl Account {
     /// A follower accepts data until `Exhausted`, one stage longer than a leader, because a
     /// follower that falls behind also misses the deletes that would free its memory.
     ///
-    /// If no quorum has room, it also takes the data that earlier leaders have left, because a new
-    /// leader serves reads only after committing that (Raft, §8). No leader appends more of it.
+    /// If no quorum has room, it even accepts uncommitted data, which only earlier leaders can have
+    /// appended. A new leader must commit those entries before it serves reads (Raft, §8).
     fn admit_at_follower(
         &self,
         is_quorum_full: bool,
@@ -131,7 +131,8 @@ impl Account {
         if cost.adds_data() && self.stage == Stage::Exhausted && !is_left_over {
             return Err(Shortage::Memory);
         }
-        // Members with more memory keep deleting. Lagging is better than running out of memory.
+        // Reject even deletes: members with more memory may keep deleting, and it is better to lag
+        // behind them than to run out of memory.
         if cost.history_bytes > 0 && self.is_overflowing() && !is_quorum_full {
             return Err(Shortage::Memory);
         }
@@ -156,7 +157,8 @@ impl Account {
     }
 
     /// Whether the member rejects the clients that add the most data. It does if a majority is at
-    /// least `Tight`. Reports lag, so a `Tight` member also does once a majority is at least `Low`.
+    /// least `Tight`. Reports lag, so it also does if it is `Tight` and a majority is at least
+    /// `Low`.
     pub fn limits_clients(&self) -> bool {
         let majority = self.quorum_stage.unwrap_or(self.stage);
         majority >= Stage::Tight || self.stage >= Stage::Tight && majority >= Stage::Low
@@ -180,12 +182,12 @@ impl Account {
         let memory = &self.memory;
         let is_nearly_full = memory.reaches(memory.held_bytes(), Stage::Full, HYSTERESIS_PERCENT);
         if memory.holdings.history_bytes < memory.bytes_at(HYSTERESIS_PERCENT) {
-            // Freeing the history would not help.
+            // There is so little history that freeing it would not help.
             Backpressure::None
         } else if self.stage == Stage::Exhausted || memory.is_overcommitted() {
             Backpressure::All
         } else if !self.may_lag && is_nearly_full {
-            // An acceptor keeps no memory for deletes, so it slows them before they fill it.
+            // A CASPaxos acceptor reserves no memory for deletes, so slow them before it is full.
             Backpressure::Heavy
         } else {
             Backpressure::None

@@ -1,7 +1,7 @@
 //! Estimates the memory and quota that a command needs, before it is admitted.
 //!
-//! The sizes are estimates of what the indexes will allocate. They rank clients and foresee a
-//! shortage. Once a command is applied, the account counts what it has really taken.
+//! The sizes are estimates of what the indexes will allocate. They serve to rank clients and to
+//! predict a shortage. Once a command is applied, the `Account` counts what it really took.
 
 use std::ops::Add;
 
@@ -18,16 +18,16 @@ pub const SET_ASIDE_BYTES: u64 = 32;
 /// How a command changes the amount of data. Each effect needs more room than those before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effect {
-    /// It adds no data, and writes at most a few rows: a read, a delete or a v3 renewal.
+    /// The command adds no data, and writes at most a few rows: a read, a delete or a v3 renewal.
     #[default]
     Frees,
-    /// It may remove every row, and each removal is written before any space is freed.
+    /// The command may remove every row, and each removal is written before any space is freed.
     FreesMany,
-    /// It restarts a TTL by writing its key again. The previous copy is reclaimed later.
+    /// The command restarts a TTL by writing its key again. The previous copy is reclaimed later.
     Rewrites,
-    /// It is a small write whose new revision lets a compaction free the keys deleted before it.
+    /// A small write whose new revision lets a compaction free the keys deleted before it.
     Unblocks,
-    /// It may add keys, values or leases.
+    /// The command may add keys, values or leases.
     Adds,
 }
 

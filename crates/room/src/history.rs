@@ -1,15 +1,15 @@
-//! How much history the compaction mode `fit` keeps.
+//! How much history (old versions and deleted keys) the compaction mode `fit` keeps.
 //!
 //! A voter has two history budgets. Its *own* budget depends only on its limits and live data. It
-//! enforces that budget alone, because a full member could not follow the leader. Its *present*
-//! budget also subtracts what other programs use, and is enforced only as far as a majority lacks
-//! room too. A disk has no own budget, because its size may depend on other programs, as on ZFS.
-//! Neither budget depends on the traffic or on the measured memory.
+//! enforces that one regardless of the others, because a full member could not follow the leader.
+//! Its *present* budget also subtracts what other programs use, and is enforced only as far as a
+//! majority lacks room too. For the disk there is no own budget, because the disk's size may depend
+//! on other programs, as on ZFS. Neither budget depends on traffic or on measured memory.
 
 use crate::account::{Account, Usage};
 use crate::limit::{Resource, kept_bytes, limit_of, of_majority, own_budget};
 
-/// The bytes of history that fit each of [`Resource::ALL`]. `None` if the live data fills it.
+/// The history bytes that fit, for each of [`Resource::ALL`]. `None` where live data fills it.
 pub type Budget = [Option<u64>; 3];
 
 /// How much of the oldest history must go.
@@ -62,7 +62,8 @@ impl Account {
             let own = own_budget(resource, limit_bytes, live_bytes)
                 .filter(|_| resource != Resource::Disk);
             let reported = voters.iter().map(|it| it.map_or(Some(u64::MAX), |budget| budget[at]));
-            // A report may predate a deletion, which has turned live data into history.
+            // Take at least our present budget: a report may predate a deletion, which has turned
+            // live data into history.
             let shared =
                 of_majority(reported).zip(present[at]).map(|(theirs, own)| theirs.max(own));
             let budget_bytes = own.into_iter().chain(shared).min();

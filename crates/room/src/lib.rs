@@ -5,9 +5,9 @@
 //! command states its `Cost`, and `Account::admit` decides for clients, leaders and followers.
 //!
 //! Memory is *counted*: the indexes know how much they have allocated, and messages in transit
-//! reserve their size before they are built. So the account tells live data from history and from
-//! traffic, and knows what an accepted request will take. The *measured* memory of the process is
-//! only a backstop for what the counts miss. It may delay or reject, but never discards history.
+//! reserve their size before they are built. So the account distinguishes live data from history
+//! (old versions) and traffic, and knows what a request will take. The process's *measured* memory
+//! is only a backstop for what the counts miss. It may delay or reject, but never discards history.
 //!
 //! | file | job |
 //! |---|---|

@@ -4,11 +4,11 @@
 use crate::stage::Stage;
 
 const QUOTA_TARGET_PERCENT: u64 = 85;
-/// Compactions leave gaps in the allocator's pages, of up to a third of the history. With those,
-/// the process must stay below the stage that rejects clients.
+/// The target for memory. Compactions leave gaps in the allocator's pages, of up to a third of the
+/// history. Even with those, the process must stay below `Tight`, where clients are rejected.
 const MEMORY_TARGET_PERCENT: u64 = 60;
 const _: () = assert!(MEMORY_TARGET_PERCENT < Stage::Tight.percent());
-/// The rest of the disk is left for the garbage between the store's records.
+/// The target for the disk. The rest is left for the garbage between the store's records.
 const DISK_TARGET_PERCENT: u64 = 70;
 /// The most extra disk space that unpacking a snapshot needs, beyond the data and the snapshot.
 const UNPACKING_BYTES: u64 = 128 << 20;
@@ -60,8 +60,8 @@ impl Limit {
     }
 }
 
-/// The bytes of history that a compaction keeps once the budget is exceeded. The difference is
-/// room for the next writes, which would otherwise each need a compaction.
+/// The bytes of history that a compaction keeps once the budget is exceeded. This is less than the
+/// budget, so that the next writes do not each need another compaction.
 pub fn kept_bytes(budget_bytes: u64) -> u64 {
     budget_bytes - budget_bytes / 16
 }

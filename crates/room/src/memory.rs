@@ -18,8 +18,8 @@ const UNCOUNTED_PERCENT: u64 = 7;
 /// The `Exhausted` stage begins at the latest when only this percentage of the limit is free.
 const LAST_RESERVE_PERCENT: u64 = 3;
 
-/// The percentage of the limit at which the whole process triggers a stage that begins at
-/// `percent`. It is at least `Tight`'s, so that the gaps left by compactions cause no warning.
+/// The backstop, as a percentage of the limit, for a stage whose counted threshold is `percent`. It
+/// is never below the start of `Tight`, so that the gaps left by compactions cause no warning.
 fn backstop_percent(percent: u64) -> u64 {
     (percent + UNCOUNTED_PERCENT).clamp(Stage::Tight.percent(), 100 - LAST_RESERVE_PERCENT)
 }
@@ -50,7 +50,7 @@ pub struct Holdings {
     pub ttl_bytes: u64,
     /// Old versions and deleted keys, which a compaction or a garbage collection frees.
     pub history_bytes: u64,
-    /// The memory that deleting all live keys would add. It is not allocated.
+    /// The memory set aside for the tombstones of all live keys. It is not allocated yet.
     pub set_aside_bytes: u64,
 }
 
@@ -126,8 +126,8 @@ impl Memory {
         self.available_bytes().map_or(u64::MAX, |bytes| bytes / 100 * percent)
     }
 
-    /// The backstop: how much the whole process may hold before it counts as having reached a
-    /// percentage of the limit.
+    /// The backstop in bytes: the size at which the whole process reaches the stage that begins at
+    /// `percent` of the limit.
     pub(crate) fn backstop_bytes(&self, percent: u64) -> u64 {
         self.bytes_at(backstop_percent(percent))
     }
@@ -186,8 +186,8 @@ impl Memory {
         counted.min(self.room_below_backstop(Stage::Exhausted.percent())).max(self.min_pool_bytes())
     }
 
-    /// Large requests wait while others of this total size are being served. Each is copied many
-    /// times on its way to the disk and to the other members, and those copies must fit the pool.
+    /// The total size of the large requests that may be served at once; others wait. Each is copied
+    /// many times on its way to the disk and the other members, and those copies must fit the pool.
     pub fn request_bytes(&self) -> u64 {
         self.pool_bytes() / REQUEST_COPIES
     }
@@ -219,7 +219,7 @@ impl Memory {
         let kept_bytes = self.backstop_bytes(percent) - self.bytes_at(percent);
         let closable_bytes = self.traffic.connection_bytes.saturating_sub(kept_bytes);
         let is_hopeless = self.unpooled_bytes() - closable_bytes > self.bytes_at(100);
-        // One event for many watchers can double the socket buffers before the next measurement.
+        // Count socket buffers twice: one event for many watchers can double them at once.
         let expected_bytes = self.unpooled_bytes() + self.measurement.socket_bytes;
         if expected_bytes < self.backstop_bytes(percent) || is_hopeless {
             return 0;
@@ -228,8 +228,8 @@ impl Memory {
         closable_bytes.min(expected_bytes - target_bytes)
     }
 
-    /// The size up to which a response is served even if the pool is smaller. It then runs alone.
-    /// With its encoded copy, it fits the smallest pool.
+    /// The largest response that is served even if the pool is smaller, in which case it runs
+    /// alone. Such a response and its encoded copy together fit the minimum pool.
     pub fn sure_response_bytes(&self) -> u64 {
         self.min_pool_bytes() / 2
     }
@@ -241,7 +241,7 @@ impl Memory {
     /// Returns the largest consumer of memory, ignoring history that `fit` will discard.
     pub(crate) fn cause(&self, lasting_history_bytes: u64) -> Cause {
         let Holdings { key_bytes, lease_bytes, ttl_bytes, .. } = self.holdings;
-        // A key with a TTL also has the rows of an ordinary key, which are about as large.
+        // Double the TTL bytes, since such a key also has ordinary rows of about the same size.
         let kinds =
             [(key_bytes, Cause::Keys), (lease_bytes, Cause::Leases), (2 * ttl_bytes, Cause::Ttls)];
         let (_, kind) = kinds.into_iter().max().expect("there are kinds");

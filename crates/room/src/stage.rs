@@ -34,7 +34,7 @@ impl Stage {
         }
     }
 
-    /// The stage whose position in [`Stage::ALL`] is this number, or else the last.
+    /// The stage at this position in [`Stage::ALL`], or the last stage if the number is too high.
     pub fn from_number(number: u8) -> Self {
         Self::ALL.get(usize::from(number)).copied().unwrap_or(Self::Exhausted)
     }
