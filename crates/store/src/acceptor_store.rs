@@ -7,8 +7,8 @@ pub use disk::StoreError;
 
 /// The storage of one acceptor.
 pub trait AcceptorStore: Send {
-    /// Serves the calls in order, with one reply each. On return, the state that the replies report
-    /// is durable (rules 3 and 4). Each call sees the effects of earlier calls in the batch.
+    /// Serves the calls in order, with one reply each; a call sees the effects of earlier ones. On
+    /// return, the state that the replies report is durable (CASPaxos rules 3 and 4).
     fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, StoreError>;
 
     /// The reason for the latest [`Reply::Full`].

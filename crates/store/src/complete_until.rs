@@ -9,7 +9,7 @@ use disk::{Disk, Durability, OpenError, Space, StoppedStore, StoreError, Writes}
 
 const KEY: &[u8] = b"complete until";
 
-/// A time before which the store has every acknowledged write.
+/// A time such that the store has every write that was acknowledged before it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CompleteUntil(pub SystemTime);
 

@@ -28,7 +28,8 @@ const COMMIT_BYTES: usize = 8 << 20;
 /// The key under which the acceptor's cluster membership is stored in [`Space::Acceptor`].
 const MEMBERSHIP: &str = "membership";
 
-/// Precedes each key with a TTL in [`Space::Acceptor`]. Nothing else there may sort before it.
+/// The prefix of the index of keys with a TTL, in [`Space::Acceptor`]. No other row there may sort
+/// before it, because `clear` removes everything up to the end of this index.
 const LEASED: &[u8] = b"leased/";
 
 /// Sorts after every key, because UTF-8 never contains this byte.
@@ -174,12 +175,12 @@ impl EmbeddedStore {
 /// The registers on the disk, and the uncommitted changes of the current batch of calls.
 struct DiskRegisters {
     disk: Disk,
-    /// Where the disk is, for messages.
+    /// The store's directory, for error messages.
     directory: PathBuf,
     writes: Writes,
     /// Whether all commits so far are durable.
     is_durable: bool,
-    /// The feature level of a membership in `writes`, which the store's format must then reflect.
+    /// The feature level of the membership in `writes`. The next commit records it in the store.
     level_to_stamp: Option<FeatureLevel>,
     /// A cache of registers, including the changes in `writes`. Reading a register from the disk
     /// costs more than processing it.
@@ -196,7 +197,6 @@ impl DiskRegisters {
         self.disk.prefetch(Space::Registers, keys);
     }
 
-    /// Reads a register, including the group's uncommitted changes.
     fn read(&self, key: &Key) -> Result<Register, StoreError> {
         let name = key.as_str().as_bytes();
         let stored = match self.writes.get(Space::Registers, name) {
@@ -252,7 +252,6 @@ impl DiskRegisters {
         Ok(page)
     }
 
-    /// Commits the calls' changes atomically.
     fn commit(&mut self, durability: Durability) -> Result<(), StoreError> {
         if self.writes.is_empty() && durability == Durability::Later {
             return Ok(());
@@ -284,7 +283,7 @@ impl Registers for DiskRegisters {
         let was_leased = register.value.lineage.lease().is_some();
         let (written, output) = step(register);
         let Some(changed) = written else {
-            // Absent registers are not cached, because the disk's index answers for them.
+            // Cache the register unless it is absent, which the disk's index shows without a read.
             if let Some(register) = read.filter(|register| !register.is_new()) {
                 self.known.insert(key.clone(), register);
             }
@@ -334,8 +333,8 @@ impl Registers for DiskRegisters {
         Ok(Observed::Scanned(page, annotations))
     }
 
-    /// Removes all registers. A crash midway leaves some, which keep the acceptor from being
-    /// readmitted.
+    /// Removes all registers. This is not atomic, but any registers that a crash leaves behind keep
+    /// the acceptor from being readmitted.
     fn clear(&mut self) -> Result<(), StoreError> {
         self.known.clear();
         self.commit(Durability::Later)?;

@@ -1,7 +1,7 @@
 //! The stores in which CASPaxos acceptors keep their registers.
 //!
 //! Each store implements `AcceptorStore` by running the pure steps of [`caspaxos::acceptor`] on its
-//! data. It is independent of its callers. Start reading at `acceptor_store.rs` and `embedded.rs`.
+//! data. No store depends on its callers. Start reading at `acceptor_store.rs` and `embedded.rs`.
 //!
 //! | store | where | a reply is durable because |
 //! |---|---|---|

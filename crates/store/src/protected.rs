@@ -5,13 +5,14 @@ use caspaxos::{AcceptorId, Call, Planted, Reply, Request, StoreClaim};
 
 use super::acceptor_store::{AcceptorStore, StoreError};
 
-/// Where the safety copies of a kind of store go.
+/// Saves safety copies of one kind of store.
 pub trait SaveCopy<Store>: Send {
     /// Saves a copy durably, or returns a message for the operator.
     fn save(&mut self, store: &mut Store, cause: Cause) -> Result<(), String>;
 }
 
-/// Wraps a store. A call that needs a copy gets [`Reply::Full`] while none can be saved.
+/// Wraps a store, and saves a copy of it before serving a call that needs one. If the copy cannot
+/// be saved, that call gets [`Reply::Full`].
 pub struct Protected<Store, Copies> {
     id: AcceptorId,
     store: Store,
@@ -58,7 +59,7 @@ impl<Store: AcceptorStore, Copies: SaveCopy<Store>> AcceptorStore for Protected<
         if calls.iter().all(|call| announced_by(call).is_none()) {
             return self.store.serve(calls);
         }
-        // A copy must include what the earlier calls of the batch have written.
+        // Split the batch before each call that may need a copy, so that it has the earlier writes.
         let mut replies = Vec::with_capacity(calls.len());
         for mut group in calls.chunk_by(|_, next| announced_by(next).is_none()) {
             if announced_by(&group[0]).is_some() && !self.prepare_for(&group[0])? {

@@ -1,11 +1,10 @@
 //! `RedisStore`, which keeps registers in a Redis server, as the upstream Gryadka does. Each step
 //! of the acceptor is a Lua script, which Redis runs atomically and syncs before it responds.
 //!
-//! The scripts in `lua/` follow [`acceptor`](caspaxos::acceptor) line
-//! by line; ballots are fixed-width text there, since a number in Lua is a
-//! double. The calls of a batch travel as one pipeline. They are not one
-//! transaction: another proposer's steps may run between them, which is fine,
-//! since each step is atomic on its own. `redis/scripts.rs` turns calls into scripts.
+//! The scripts in `lua/` follow [`acceptor`](caspaxos::acceptor) line by line. Ballots are
+//! fixed-width text there, since a Lua number is a double. The calls of a batch travel as one
+//! pipeline, not as a transaction: another proposer's steps may run between them, which is safe
+//! since each step is atomic. `redis/scripts.rs` turns calls into scripts.
 //!
 //! Sentinel and Redis Cluster failover are not supported, because they promote
 //! replicas that may have missed acknowledged writes.
@@ -64,10 +63,10 @@ pub struct RedisStore {
     names: Names,
     scripts: Scripts,
     link: Link,
-    /// The address of the latest connection, until the acceptor has served on it.
+    /// The IP address of the latest connection, until a reply shows that server's cluster.
     unconfirmed: Option<SocketAddr>,
     timeout: Duration,
-    /// What Redis replied to the latest write that it had no room for.
+    /// Redis's error for the latest write that failed because its memory or disk was full.
     why_full: String,
     clock: ServerClock,
 }
@@ -140,8 +139,8 @@ impl RedisStore {
         connect(&self.address, self.timeout)
     }
 
-    /// Release 900dea8 stored an epoch without a cluster id, and `enrolled` as a flag. Later
-    /// releases store the admission epoch in `enrolled` and keep it through a wipe.
+    /// Fails if the data has the format of release 900dea8: an epoch without a cluster ID, and
+    /// `enrolled` as a flag. Later releases store the admission epoch there, even after a wipe.
     fn reject_old_format(&self, connection: &mut Connection) -> Result<(), RedisError> {
         let mut read = redis::cmd("HMGET");
         read.arg(self.names.membership()).arg(&["cluster", "epoch", "enrolled"]);
@@ -231,8 +230,8 @@ impl RedisStore {
         let command = |call, naming| self.scripts.command(&self.names, call, naming);
         let commands = calls.iter().map(|call| command(call, Naming::Hash));
         let mut answers = self.durability.run(connection, commands)?;
-        // Somebody flushed the scripts. Repeat only the calls that were not served, because a
-        // repeated prepare would conflict with its own promise.
+        // If the server's script cache was flushed, repeat the calls that failed for that reason.
+        // Repeat no others, because a repeated prepare would conflict with its own promise.
         let flushed: Vec<usize> =
             (0..calls.len()).filter(|&at| answers[at].as_ref().is_err_and(is_no_script)).collect();
         if !flushed.is_empty() {
@@ -267,7 +266,8 @@ impl RedisStore {
         }
     }
 
-    /// Whether a new connection is worth keeping: not if its server belongs to another cluster.
+    /// Whether to keep a new connection. False if the first reply shows that its server belongs to
+    /// another cluster.
     fn is_right_server(&mut self, calls: &[Call], replies: &[Reply]) -> bool {
         let Some((at, (call, reply))) = self.unconfirmed.zip(calls.iter().zip(replies).next())
         else {

@@ -65,8 +65,8 @@ impl From<RedisError> for StoreError {
     }
 }
 
-/// The variables with the password and user for all acceptors' Redis servers. They are kept out of
-/// the deployment file, because `/debug` and machine backups would expose it.
+/// The environment variables with the password and user for all Redis servers. Credentials are kept
+/// out of the deployment file, because `/debug` and machine backups would expose that file.
 const PASSWORD_VARIABLE: &str = "GRYADKA_REDIS_PASSWORD";
 const USER_VARIABLE: &str = "GRYADKA_REDIS_USER";
 
@@ -109,12 +109,12 @@ fn open(
     certificates: Option<TlsCertificates>,
 ) -> RedisResult<Client> {
     let server = (at.ip().to_string(), at.port()).into_connection_info()?;
-    // Without Nagle's algorithm, which would hold back the end of a batch.
+    // Disable Nagle's algorithm, which would hold back the end of a batch.
     let server = server.set_tcp_settings(TcpSettings::default().set_nodelay(true));
     let login = with_password(server.redis_settings().clone());
     let server = server.set_redis_settings(login);
     let Some(certificates) = certificates else { return Client::open(server) };
-    // The Redis client verifies the host that it connects to, so it resolves the name itself.
+    // With TLS, pass the host name instead of `at`, since the client verifies the host it is given.
     let (host, port) = (address.host.clone(), address.port);
     let secure = ConnectionAddr::TcpTls { host, port, insecure: false, tls_params: None };
     Client::build_with_tls(server.set_addr(secure), certificates)
@@ -196,7 +196,6 @@ pub fn wants_password(error: &redis::RedisError) -> bool {
     error.kind() == ErrorKind::AuthenticationFailed || error.code() == Some("NOAUTH")
 }
 
-/// The server's name in messages.
 pub fn name(address: &RedisAddress) -> String {
     format!("redis://{address}")
 }

@@ -30,7 +30,7 @@ struct Verified {
     counters: Counters,
 }
 
-/// Calls of the commands that can affect durability. The default is a server at startup.
+/// Redis's call counts for the commands that can affect durability. The default is a new server's.
 #[derive(Default)]
 struct Counters {
     /// How often a setting may have changed.
@@ -96,8 +96,8 @@ impl Durability {
         self.verify(connection).map(|()| replies)
     }
 
-    /// Checks the settings, the role and the AOF. A missing AOF resolves itself, so it is
-    /// reported as [`RedisError::Unreachable`].
+    /// Checks the settings, the role and the AOF. A missing AOF is reported as
+    /// [`RedisError::Unreachable`], which is retried, because Redis creates the file by itself.
     pub fn verify(&self, connection: &mut Connection) -> Result<(), RedisError> {
         if self.is_transient {
             return Ok(());
@@ -118,13 +118,14 @@ impl Durability {
         if number("aof_enabled") != Some(1) {
             return Ok(false);
         }
-        // With no rewrite running or scheduled, the AOF exists: a failed first one is rescheduled.
+        // If no rewrite is running or scheduled, the AOF exists: Redis retries a failed first one.
         if ["aof_rewrite_in_progress", "aof_rewrite_scheduled"].map(number) == [Some(0); 2] {
             return Ok(true);
         }
         let version: String = info.get("redis_version").unwrap_or_default();
         if matches!(version.split('.').next().map(str::parse::<u32>), Some(Ok(..7))) {
-            // Before Redis 7, SCRIPT LOAD is logged, and fills the buffer only once the AOF exists.
+            // Probe with SCRIPT LOAD. Before Redis 7 that command is written to the AOF, and it
+            // fills the AOF buffer only if the file already exists.
             let load = redis::cmd("SCRIPT").arg("LOAD").arg("return").clone();
             let (_, info) = self.run_with_info(connection, std::iter::once(load), "persistence")?;
             return Ok(info.get::<u64>("aof_buffer_length") > Some(0));

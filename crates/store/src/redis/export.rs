@@ -13,8 +13,8 @@ use super::signals::BlockedSignals;
 type Arguments = Vec<Vec<u8>>;
 
 impl RedisStore {
-    /// Writes all that the acceptor holds. Each register is as it was at some moment of the export.
-    /// Fails if another node raises the epoch meanwhile, because a repair may then have begun.
+    /// Writes all of the acceptor's data to `output`. Each register is as it was at some moment of
+    /// the export. Fails if another node raises the epoch meanwhile, since a repair may have begun.
     #[doc(hidden)]
     pub fn export(&self, output: &mut dyn Write) -> Result<(), Box<dyn Error>> {
         let _signals = BlockedSignals::new();
@@ -30,7 +30,7 @@ impl RedisStore {
         }
         // Omit Redis's `run_id`, so that the loaded store counts as a copy that must be confirmed.
         after.remove("run");
-        // The membership goes last, so that a part of the file does not pass for a store.
+        // Write the membership last, so that a truncated export is not taken for a complete store.
         let command =
             redis::cmd("HSET").arg(self.names.membership()).arg(after).get_packed_command();
         Ok(output.write_all(&command)?)

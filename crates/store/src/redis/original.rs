@@ -93,7 +93,7 @@ impl OriginalBallot {
         }
     }
 
-    /// Whether it stands for "nothing accepted yet".
+    /// Whether this is the initial ballot, which means that nothing was accepted yet.
     pub fn is_zero(&self) -> bool {
         match self {
             OriginalBallot::Tick(numbers) => *numbers == [0; 3],

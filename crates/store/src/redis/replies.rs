@@ -16,13 +16,12 @@ use identity::{BadClusterId, FeatureLevel, Nonce};
 use kv::Key;
 
 pub struct ScriptReply {
-    /// The reply to the call.
     pub reply: Reply,
     /// Whether two different values arrived under one ballot, which violates the protocol.
     pub is_alarm: bool,
 }
 
-/// Reads the answer of a script; the error says what is wrong with it.
+/// Parses a script's reply. The error describes what is wrong with it.
 pub fn parse(answer: RedisValue) -> Result<ScriptReply, String> {
     let RedisValue::Array(fields) = answer else {
         return Err(format!("a Lua script returned {answer:?} instead of a list"));
@@ -81,13 +80,13 @@ pub fn parse(answer: RedisValue) -> Result<ScriptReply, String> {
     Ok(ScriptReply { reply, is_alarm })
 }
 
-/// True when a wipe has more to remove.
+/// Whether the reply is from a wipe that has more to remove, and must be run again.
 pub fn is_wiping(answer: &RedisValue) -> bool {
     let RedisValue::Array(fields) = answer else { return false };
     fields.first() == Some(&RedisValue::BulkString(b"wiping".to_vec()))
 }
 
-/// The fields of a script's answer that are not read yet.
+/// The fields of a script's reply that have not been read yet.
 struct Fields(std::vec::IntoIter<RedisValue>);
 
 impl Fields {

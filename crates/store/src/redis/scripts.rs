@@ -12,7 +12,6 @@ use disk::encode_at;
 use identity::generation::Claim;
 use kv::Key;
 
-/// The acceptor's scripts.
 pub struct Scripts {
     prepare: LuaScript,
     accept: LuaScript,
@@ -59,7 +58,6 @@ pub struct Names {
 }
 
 impl Names {
-    /// The names for an acceptor of a cluster.
     pub fn new(cluster: &str, acceptor: &AcceptorId) -> Self {
         Names {
             registers: format!("gryadka:{{{cluster}}}:r:"),
@@ -70,7 +68,6 @@ impl Names {
         }
     }
 
-    /// The prefix of the registers' names.
     pub fn registers(&self) -> &str {
         &self.registers
     }
@@ -95,7 +92,7 @@ impl Scripts {
                 LuaScript { text, script: Script::new(text) }
             }};
         }
-        /// A script that only a confirmed member may run.
+        /// Assembles a script that runs only on a member whose store is confirmed not to be stale.
         macro_rules! serving {
             ($($file:literal),*) => {
                 step!("common", "check", "member", "confirmed", "fenced", $($file),*)
@@ -136,7 +133,7 @@ impl Scripts {
         command
     }
 
-    /// The command that runs the step of a call.
+    /// The Redis command that runs the script for `call`.
     pub fn command(&self, names: &Names, call: &Call, naming: Naming) -> Cmd {
         let step = self.step(&call.request);
         let mut command = match naming {
@@ -262,8 +259,8 @@ fn add_fence(command: &mut Cmd, fence: &Fence) {
     command.arg(if is_valid { "valid" } else { "" });
 }
 
-/// The bounds of a listing for ZRANGEBYLEX. Keys are UTF-8, in which no byte
-/// is 0xff, so all that begin with the prefix are below prefix and 0xff.
+/// The bounds of a listing for ZRANGEBYLEX. Keys are UTF-8, which never contains the byte 0xff, so
+/// every key with the prefix sorts below the prefix followed by 0xff.
 fn bounds(request: &ListRequest) -> (String, Vec<u8>) {
     let (least, is_excluded) = request.lower_bound();
     let from = format!("{}{least}", if is_excluded { '(' } else { '[' });

@@ -1,8 +1,7 @@
 //! Checks that a Redis server's settings make acknowledged writes durable.
 //!
-//! With `appendonly yes` and `appendfsync always` Redis writes and fsyncs its
-//! append-only file before it sends the replies of an event loop turn, so a
-//! reply means that the write is on disk. Everything here guards that.
+//! With `appendonly yes` and `appendfsync always`, Redis fsyncs its append-only file before it
+//! replies, so a reply means that the write is on disk. The other checks protect that guarantee.
 
 use redis::{Connection, FromRedisValue, InfoDict, RedisError as ClientError, RedisResult, Value};
 
@@ -13,7 +12,7 @@ use config::RedisAddress;
 const NEEDED: [(&str, &str, &str); 4] = [
     ("appendonly", "yes", "a restart would forget promises"),
     ("appendfsync", "always", "a crash would forget promises that were acknowledged"),
-    // While it rewrites its file, Redis would fall back to appendfsync no.
+    // With "yes", Redis would act as with `appendfsync no` while it rewrites its file.
     ("no-appendfsync-on-rewrite", "no", "a crash during a rewrite would forget promises"),
     // Required even without maxmemory, which could be set later without being noticed.
     ("maxmemory-policy", "noeviction", "a full server would drop registers"),
@@ -66,7 +65,6 @@ pub fn run_id(connection: &mut Connection, address: &RedisAddress) -> Result<Str
     run.ok_or_else(|| unreachable(address, "INFO server reports no run_id".into()))
 }
 
-/// The command that reads a section of `INFO`.
 pub fn info(section: &str) -> redis::Cmd {
     redis::cmd("INFO").arg(section).clone()
 }

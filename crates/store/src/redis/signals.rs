@@ -1,7 +1,7 @@
 //! Keeps signals from interrupting calls to Redis.
 //!
-//! The kernel does not restart a read that has a timeout, and the Redis client cannot resume
-//! one, so a signal would fail the whole batch. SIGSTOP cannot be blocked, and still does.
+//! The kernel does not restart a read that has a timeout, and the Redis client cannot resume one,
+//! so a signal would fail the whole batch. SIGSTOP cannot be blocked, so it can still fail one.
 
 use nix::sys::signal::{SigSet, SigmaskHow};
 
@@ -18,7 +18,7 @@ impl BlockedSignals {
 
 impl Drop for BlockedSignals {
     fn drop(&mut self) {
-        // It fails only for invalid arguments.
+        // Restore the signal mask. That fails only for invalid arguments.
         let _ = self.previous.map(|previous| previous.thread_set_mask());
     }
 }
