@@ -8,13 +8,13 @@ use crate::write::remove;
 use kv::Key;
 use kv::v2::{Action, Ttl};
 
-/// A replica's report that a lease has at most this much time left.
+/// A replica's report that a node's TTL (its `Lease`) has at most `remaining_ms` left.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Countdown {
     /// The kind of the node.
     pub kind: Kind,
-    /// Its name.
+    /// The node's path.
     pub key: Key,
     /// The [`Lease::index`] that was counted down.
     pub index: u64,

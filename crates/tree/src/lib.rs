@@ -13,8 +13,8 @@
 //! | automatic | a [`write()`] below it | yes | yes |
 //! | explicit | a [`write()`] that creates or updates it | yes | only by [`submit()`] |
 //!
-//! Automatic directories have a budget, beyond which parents stay implicit. A
-//! write that asks for implicit parents creates none, and removes those that it empties.
+//! Once stored directories reach a size limit, further parents stay implicit. A write that asks for
+//! implicit parents stores none, and removes the automatic directories that it leaves empty.
 //!
 //! Unlike in etcd, `a` and `a/b` may therefore both be keys. A name that is both a key and a
 //! directory means the key, unless the request says `dir` or `recursive`.

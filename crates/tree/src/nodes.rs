@@ -32,11 +32,11 @@ pub struct Lease {
     pub index: u64,
     /// The time left at that write, or at the last checkpoint.
     pub remaining_ms: u64,
-    /// The size of the node, which its expiry event carries.
+    /// The size of the node, and so about the size of the event that its expiry will emit.
     pub node_bytes: u64,
 }
 
-/// The nodes as of one index.
+/// Read access to the tree's keys and directories (its nodes), as of one index.
 pub trait Nodes {
     /// A storage failure.
     type Error;
@@ -50,7 +50,7 @@ pub trait Nodes {
     /// The stored directory of this name.
     fn directory(&self, name: &str) -> Result<Option<Directory>, Self::Error>;
 
-    /// The created index of the first key below a name, or else of the first stored directory.
+    /// The created index of the first key below `name`, or else of the first stored subdirectory.
     fn first_below(&mut self, name: &str) -> Result<Option<u64>, Self::Error>;
 
     /// The time that a node has left. Replicas differ in this, so it must never be stored.
@@ -59,8 +59,8 @@ pub trait Nodes {
 
 /// Nodes that are being changed. Reads see earlier writes.
 pub trait NodesMut: Nodes {
-    /// The record that a blind write replaces. It is only used in the event, so storage may
-    /// return the default record to save a read.
+    /// The record that a blind write (one that does not depend on the old value) replaces. It is
+    /// used only in the event, so storage may return the default record to save a read.
     fn replaced_record(&mut self, key: &Key) -> Result<Record, Self::Error>;
 
     /// Stores a record, or removes the key if the record is not live.
@@ -81,13 +81,13 @@ pub trait NodesMut: Nodes {
     /// Removes all keys, directories and leases below a name.
     fn clear_below(&mut self, name: &str);
 
-    /// The request table of a name.
+    /// The remembered results of the requests with an idempotency key on this path.
     fn requests(&self, key: &Key) -> Result<RequestTable, Self::Error>;
 
-    /// Replaces the request table of a name.
+    /// Replaces the remembered results of the requests on this path.
     fn set_requests(&mut self, key: &Key, requests: RequestTable) -> Result<(), Self::Error>;
 
-    /// Reports that a name has no key, so that its requests are eventually forgotten.
+    /// Reports that no key has this path now, so that its remembered requests eventually expire.
     fn retire_requests(&mut self, key: &Key) -> Result<(), Self::Error>;
 
     /// Completes a change: advances the index by one and reports the event.

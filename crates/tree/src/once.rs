@@ -5,10 +5,10 @@
 //! [`RequestTable`] per *name*, the path of a key or directory. A request `is_awaited` if a caller
 //! waits for this replica's result.
 //!
-//! A plain write that ended as its command would have is remembered as that command, because its
-//! retry may arrive as one: nodes send plain writes as commands until they learn that the cluster
-//! has enabled v2 writes (by raising its *feature level*). Any other write is remembered by a
-//! `Receipt`, which the table stores in place of the previous value.
+//! A plain write with the same result as its equivalent command is remembered as that command,
+//! because its retry may arrive as one: servers send plain writes as commands until they learn that
+//! the cluster has enabled v2 writes (by raising its *feature level*). Any other write is
+//! remembered by a `Receipt`, which the table stores in place of the previous value.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -21,7 +21,7 @@ use kv::{
     Answer, Command, Key, Outcome, Record, Refusal, RequestTable, Submission, Verdict, apply_once,
 };
 
-/// The reserved name whose request table holds in-order writes to the root.
+/// The reserved name whose request table remembers in-order creates (`POST`) in the root directory.
 const ROOT: &str = "\0root";
 /// The longest value or cause in a receipt; the rest is room for its indices.
 const MAX_TEXT_BYTES: usize = RequestTable::MAX_VALUE_BYTES - 64;
@@ -79,8 +79,9 @@ fn action(command: &Command) -> Action {
     }
 }
 
-/// Applies a v2 write, or returns its first result if it is a retry. Unless it `is_awaited`, the
-/// event may lack the previous node. It takes at most two indices.
+/// Applies a v2 write, which takes at most two indices, or returns its first result if it is a
+/// retry. Unless it `is_awaited`, the event may lack the previous node. The outer error is a
+/// storage failure, and the inner one is a rejection.
 pub fn write<N: NodesMut>(
     nodes: &mut N,
     write: &Write,
@@ -104,7 +105,7 @@ pub fn write_with<N: NodesMut>(
     if let Some(result) = recall(&requests, &key, write, index) {
         return Ok(result);
     }
-    // What the equivalent command would do. Nothing is stored yet.
+    // Work out what the equivalent command would do, without storing anything.
     let outcome = kv::apply(&nodes.record(&key)?, &write.command(), index + 1);
     let was_live = outcome.before.is_live();
     // Create the request table first, because removing the key schedules its table for expiry.
@@ -166,7 +167,7 @@ fn as_command(write: &Write) -> Submission {
     Submission::new(write.command(), write.request_id.clone())
 }
 
-/// A submission whose fingerprint covers all options of the write.
+/// Wraps the encoded write in a `Set` command, so that its fingerprint covers all of its options.
 fn as_opaque(write: &Write) -> Submission {
     Submission::new(Command::Set(encode(write)), write.request_id.clone())
 }
@@ -175,7 +176,7 @@ fn encode(value: &impl Serialize) -> Bytes {
     postcard::to_stdvec(value).expect("encoding into memory cannot fail").into()
 }
 
-/// The part of a result that cannot be recomputed from the write, which a retry carries again.
+/// The parts of a write's result that cannot be recomputed from the write when it is retried.
 #[derive(Serialize, Deserialize)]
 enum Receipt {
     Done {
@@ -183,7 +184,7 @@ enum Receipt {
         refresh: bool,
         created_index: u64,
         modified_index: u64,
-        /// A directory has no value; a long value is replaced by an empty one.
+        /// The previous record. A directory has no value, and a long value is stored as empty.
         previous: Option<Record>,
     },
     Rejected {

@@ -4,10 +4,10 @@ use crate::nodes::{Kind, Nodes};
 use kv::v2::{Error, ErrorCode, Node};
 use kv::{Key, Record};
 
-/// Parents below this depth stay implicit, which bounds what one write stores.
+/// Parents nested deeper than this are not stored, which bounds what one write stores.
 const MAX_STORED_DEPTH: usize = 16;
 
-/// The key of this name, or else the directory.
+/// The key with this name or, if there is none, the directory with this name.
 pub fn get<N: Nodes>(nodes: &mut N, key: &Key) -> Result<Option<Node>, N::Error> {
     let record = nodes.record(key)?;
     if record.is_live() { key_node(nodes, key, record) } else { directory(nodes, key) }
@@ -37,7 +37,7 @@ pub fn key_node<N: Nodes>(nodes: &N, key: &Key, record: Record) -> Result<Option
     Ok(Some(Node::from_record(key.clone(), record).with_ttl(nodes.ttl(Kind::Key, key)?)))
 }
 
-/// The outermost parent that is not a directory.
+/// The outermost parent path at which no directory exists.
 pub fn first_missing_parent<N: Nodes>(nodes: &mut N, key: &Key) -> Result<Option<Key>, N::Error> {
     for parent in parents(key) {
         if directory_index(nodes, parent)?.is_none() {

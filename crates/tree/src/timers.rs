@@ -1,4 +1,4 @@
-//! One replica's countdown of all leases. Times are readings of its monotonic clock.
+//! One replica's timers for all TTLs (leases). Times are readings of its monotonic clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,9 +8,9 @@ use crate::nodes::{Kind, Lease};
 use kv::Key;
 use kv::v2::Ttl;
 
-/// A lease is checkpointed after a tenth of its remaining time, but not more often than this.
+/// A lease's remaining time is stored (checkpointed) after a tenth of it, but at most this often.
 const MIN_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
-/// The approximate total size of the nodes in one round of countdowns, which bounds their events.
+/// The limit on the total node size in one call of `Timers::due`, which bounds the expiry events.
 const MAX_ROUND_BYTES: u64 = 8 << 20;
 
 /// The expiry timers of all leases.
@@ -35,7 +35,8 @@ impl Timer {
 }
 
 impl Timers {
-    /// Starts, replaces or stops a timer. A lease that is already counted keeps its progress.
+    /// Starts or replaces a node's timer, or stops it if `lease` is `None`. If the same lease
+    /// already has a timer, its deadline never moves later.
     pub fn set(&mut self, kind: Kind, key: Key, lease: Option<Lease>, now: Duration) {
         let node = (kind, key);
         let previous = self.by_node.remove(&node);
@@ -51,7 +52,7 @@ impl Timers {
         self.by_node.insert(node, Timer { lease, deadline, due });
     }
 
-    /// Counts exactly these leases from now on, as after a snapshot.
+    /// Keeps timers for exactly these `leases`, as after a snapshot. Running timers continue.
     pub fn replace(&mut self, leases: impl Iterator<Item = (Kind, Key, Lease)>, now: Duration) {
         let mut previous = std::mem::take(self).by_node;
         for (kind, key, lease) in leases {
@@ -67,7 +68,7 @@ impl Timers {
         self.queue.retain(|_, node| is_kept(node));
     }
 
-    /// Gives every lease its stored time again, after a period in which nobody could renew it.
+    /// Restarts each timer from its stored time, after a period in which nobody could renew leases.
     #[doc(hidden)]
     pub fn restart(&mut self, now: Duration) {
         for ((kind, key), timer) in std::mem::take(self).by_node {

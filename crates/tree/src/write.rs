@@ -12,7 +12,7 @@ use kv::{BadKey, Key, Record};
 /// directories would otherwise fill the memory and exceed the limit of a listing.
 const MAX_AUTOMATIC_BYTES: usize = 4 << 20;
 
-/// An event or a rejection, unless storage fails.
+/// The outer error is a storage failure. The inner result is the write's event or its rejection.
 type Written<E> = Result<Result<Event, Error>, E>;
 
 /// What a write does to the parents of its node.
@@ -48,7 +48,7 @@ pub fn apply<N: NodesMut>(
     }
 }
 
-/// The name of the node that a write changes if it takes this index.
+/// The path that a write changes. An in-order create appends `index` to its directory's path.
 pub fn target(write: &Write, index: u64) -> Result<Key, BadKey> {
     if write.operation != Operation::CreateInOrder {
         return Key::try_from(write.name.as_str());
@@ -158,8 +158,7 @@ fn delete<N: NodesMut>(
     Ok(Ok(event))
 }
 
-/// Removes empty automatic directories, innermost first. Like implicit ones, they go without an
-/// event.
+/// Removes empty automatic directories, innermost first, without emitting events.
 fn remove_empty_parents<N: NodesMut>(nodes: &mut N, key: &Key) -> Result<(), N::Error> {
     for parent in Vec::from_iter(read::parents(key)).into_iter().rev() {
         let Some(stored) = nodes.directory(parent)? else { continue };
@@ -207,8 +206,8 @@ fn store<N: NodesMut>(
     let kind = if node.dir { Kind::Directory } else { Kind::Key };
     match kind {
         Kind::Key => nodes.set_record(key, record_of(node)),
-        // Do not make the directory explicit. A plain write may have been meant for a key, whose
-        // name must stay available.
+        // Do not make the directory explicit: a plain write (one that a single-key command can
+        // express) may have been meant for a key, whose name must stay available.
         Kind::Directory if write.is_plain() => {}
         Kind::Directory => {
             nodes.set_directory(key.as_str(), Some(Directory { index, is_explicit: true }));
@@ -249,7 +248,6 @@ fn remove_key<N: NodesMut>(nodes: &mut N, key: &Key) -> Result<(), N::Error> {
     nodes.retire_requests(key)
 }
 
-/// The value and the indices of a node.
 pub fn record_of(node: &Node) -> Record {
     let (created_index, modified_index) = (node.created_index, node.modified_index);
     Record { value: node.value.clone(), created_index, modified_index }
