@@ -5,8 +5,8 @@
 
 use url::{Host, Url};
 
-/// Put before the scheme to opt out of the URL Standard's rules for `http` and `https`,
-/// which lowercase hosts, drop default ports and reject names such as `node.1`.
+/// A prefix for the scheme, added before parsing. It avoids the URL Standard's rules for `http` and
+/// `https`, which lowercase hosts, drop default ports and reject names such as `node.1`.
 const OPAQUE: &str = "x-";
 
 /// The parts of an address, as they were written.

@@ -1,4 +1,4 @@
-//! The lines of a backup that one request restores, and the response to it.
+//! `Batch`, the backup entries that one restore request carries, and `Loaded`, its response.
 
 use serde::{Deserialize, Serialize};
 

@@ -13,7 +13,7 @@ use super::item::{Item, Saved};
 use super::v3::{Count, LeaseId, SavedKey, SavedLease, SavedRevision};
 use kv::{Key, MAX_VALUE_BYTES};
 
-/// Any line but the header and the checksums.
+/// A data line of a backup: any line except the header and the checksum lines.
 #[derive(Clone, PartialEq, Debug, derive_more::Display)]
 #[doc(hidden)]
 pub enum Entry {
@@ -64,6 +64,7 @@ impl Entry {
         Ok(parsed??)
     }
 
+    /// The outer error is from decoding the JSON. The inner one means that the fields are invalid.
     fn from_json(line: &str) -> serde_json::Result<Result<Entry, &'static str>> {
         Ok(match kind_of(line)? {
             Some("v3Revision") => {
@@ -113,7 +114,7 @@ impl Entry {
         matches!(self, Entry::Node(Item { value: Some(_), .. }) | Entry::KeyValue(_))
     }
 
-    /// The size of its name and value.
+    /// The size of the entry's name and value, which counts against a batch's limit.
     pub fn size_bytes(&self) -> usize {
         match self {
             Entry::Node(item) => {
@@ -126,7 +127,7 @@ impl Entry {
         }
     }
 
-    /// A hash of its kind and name. A directory may share its name with a key.
+    /// A hash of the entry's kind and name, to find duplicates. A directory and a key never match.
     pub fn fingerprint(&self) -> u128 {
         let (name, kind) = match self {
             Entry::Node(item) => (item.key.as_str().as_bytes(), u64::from(self.is_key())),

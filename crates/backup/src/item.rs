@@ -35,7 +35,7 @@ pub struct Item {
     pub value: Option<Bytes>,
     /// The remaining time to live, rounded up to seconds. `None` if the item is permanent.
     pub ttl: Option<Duration>,
-    /// Whether U+FFFD in its name or value may stand for other bytes.
+    /// Whether the source replaced invalid UTF-8 in the name or value with U+FFFD.
     pub is_lossy: bool,
     /// The v2 index at which the key or directory was created.
     pub created_index: u64,
@@ -86,10 +86,10 @@ pub(super) struct Saved {
     created_index: u64,
     #[serde(default)]
     modified_index: u64,
-    /// Present in v2 API nodes. It duplicates `ttl`, but depends on another machine's clock.
+    /// Present in v2 API nodes, but unused: it duplicates `ttl` and depends on another clock.
     #[serde(default, skip_serializing)]
     expiration: Option<IgnoredAny>,
-    /// The children of a v2 directory. Each needs a line of its own.
+    /// The children in a v2 API directory node. They are ignored: each needs a line of its own.
     #[serde(default, skip_serializing, rename = "nodes")]
     _nodes: IgnoredAny,
 }

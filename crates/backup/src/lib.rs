@@ -188,7 +188,7 @@ pub enum BackupError {
     /// There is data after the end of the backup.
     #[error("unexpected line {0} after the end of the backup; were several backups concatenated?")]
     TooLong(u64),
-    /// A line of input without checksums is invalid, or the method cannot return a line's entry.
+    /// A line is invalid (in input without checksums), or the method called would lose its data.
     #[error("line {line}: {why}")]
     BadLine {
         /// The line number, starting at 1.
@@ -210,9 +210,9 @@ pub enum BackupError {
 pub struct Reader<R> {
     input: R,
     checksum: Xxh3,
-    /// For input without checksums, the [`Entry::fingerprint`]s so far, to reject duplicates.
+    /// The fingerprints of the entries read, to reject duplicates. `None` if there are checksums.
     seen: Option<HashSet<u128>>,
-    /// The number of lines read. The first `checked` of them have passed a checksum.
+    /// The number of lines read. Of those, the first `checked` lines have passed a checksum.
     line: u64,
     checked: u64,
     keys: u64,
@@ -278,7 +278,7 @@ impl<R: BufRead> Reader<R> {
     /// Returns the next key with its value, or `None` at the end. Keys are returned before their
     /// checksum is verified, so a later error invalidates those since the previous checksum line.
     ///
-    /// It skips directories, and fails rather than drop a TTL: see [`Reader::next_item`].
+    /// Skips directories, and fails on a key with a TTL. [`Reader::next_item`] returns both.
     pub fn next_key(&mut self) -> Result<Option<(Key, Bytes)>, BackupError> {
         while let Some(Item { key, value, ttl, .. }) = self.next_item()? {
             if ttl.is_some() {
@@ -292,8 +292,8 @@ impl<R: BufRead> Reader<R> {
         Ok(None)
     }
 
-    /// Returns the next v2 key or directory with its TTL, or `None` at the end. As with
-    /// [`Reader::next_key`], a later error may invalidate it. It fails rather than drop a v3 key.
+    /// Returns the next v2 key or directory with its TTL, or `None` at the end. Fails on a v3 key.
+    /// As with [`Reader::next_key`], a later checksum error may invalidate the returned item.
     pub fn next_item(&mut self) -> Result<Option<Item>, BackupError> {
         while let Some(entry) = self.next_entry()? {
             match entry {

@@ -1,4 +1,4 @@
-//! A segment of an archive: the v3 changes of consecutive revisions.
+//! A segment: the file in a continuous backup (archive) with the v3 changes of a revision range.
 //!
 //! A *part* is the line `gryadka-changes 1`, a [`Segment`] as protobuf, and the XXH3 of both in eight
 //! big-endian bytes. In format 1, an uncompressed file is one part. In format 2, it is a series of
@@ -37,11 +37,11 @@ pub struct Segment {
     /// The granted TTL in seconds of each lease that the changes use. Ended leases are missing.
     #[prost(btree_map = "int64, int64", tag = "5")]
     pub leases: BTreeMap<i64, i64>,
-    /// Set if the segment began while its writer was catching up, and some changes lack the
-    /// cluster's times. They may then be older than `times` say, and as old as this Unix time.
+    /// If set, the changes may be older than `times` says, and as old as this Unix time. That is so
+    /// if the writer was catching up when the segment began, and some changes lack cluster times.
     #[prost(int64, optional, tag = "6")]
     pub late_since_ms: Option<i64>,
-    /// The ID in the name of its file; 0 in format 1.
+    /// The ID that also appears in the segment's file name; 0 in format 1.
     #[prost(uint64, tag = "7")]
     pub id: u64,
     /// The number of parts before this one.
@@ -83,7 +83,7 @@ impl Segment {
         output.write_all(&bytes)
     }
 
-    /// Reads a file of format 2. An error is the last item.
+    /// Iterates over the parts in a file of format 2. The iterator ends after the first error.
     pub fn read_parts(mut input: impl Read) -> impl Iterator<Item = io::Result<Segment>> {
         let mut expected = Some(0);
         let mut revision = i64::MIN;

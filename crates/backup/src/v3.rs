@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// etcd's limit on the TTL of a lease.
 const MAX_TTL_SECONDS: i64 = 9_000_000_000;
 
-/// A positive number. The default maximum leaves room for increments without overflow.
+/// A number from 1 to `MAX`. The default `MAX` leaves room for increments without overflow.
 #[derive(Serialize, Deserialize)]
 #[serde(try_from = "i64")]
 pub struct Count<const MAX: i64 = { 1 << 60 }>(pub i64);

@@ -1,7 +1,7 @@
 //! Network fault injection inside a node, if its deployment file allows it. Start at `Chaos`.
 //!
-//! Each node holds the whole [`ConnectionMatrix`] and applies it to its outgoing calls: its row to
-//! the requests, and its column to the replies. So the called node does not need the matrix.
+//! Each node holds the whole [`ConnectionMatrix`] of drops and delays, and applies it to the calls
+//! that it makes: its row to the requests, and its column to the replies. The callee does nothing.
 //!
 //! The matrix is kept only in memory, so a restart clears all faults.
 
@@ -41,7 +41,7 @@ struct Clients {
     last: u64,
 }
 
-/// The active matrix.
+/// The active matrix, and the message counts since it was installed.
 struct Installed {
     matrix: ConnectionMatrix,
     /// The row of this node.
@@ -246,7 +246,7 @@ impl Chaos {
 const UNPOISONED: &str = "nothing panics while it holds the lock";
 
 fn end(socket: &Socket) {
-    // This fails if the connection is already closed.
+    // Ignore the error, which only means that the connection is already closed.
     let _ = socket.shutdown(Shutdown::Both);
 }
 
