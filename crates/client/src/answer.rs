@@ -58,7 +58,6 @@ const KEY_NOT_FOUND: u16 = 100;
 const COMPARE_FAILED: u16 = 101;
 const KEY_EXISTS: u16 = 105;
 
-/// The status and body of an HTTP response.
 pub(super) struct HttpAnswer<'a> {
     pub(super) status: u16,
     pub(super) body: &'a [u8],
@@ -106,7 +105,7 @@ impl HttpAnswer<'_> {
         self.written_to(false)
     }
 
-    /// Parses the response to a write of a key or, if that is expected, of a directory.
+    /// Parses the response to a write. A directory in it is an error unless `expects_directory`.
     pub(super) fn written_to(&self, expects_directory: bool) -> Result<Written, ErrorKind> {
         if matches!(self.status, 200 | 201) {
             let done: DoneBody = serde_json::from_slice(self.body)

@@ -1,4 +1,4 @@
-//! Keeps clients with several endpoints on one cluster.
+//! Checks cluster IDs, so that a client with several endpoints never switches to another cluster.
 
 use std::cell::OnceCell;
 use std::rc::Rc;
@@ -12,8 +12,8 @@ use super::error::{CLUSTER_MISMATCH, ErrorKind};
 const CLUSTER_HEADER: &str = "X-Etcd-Cluster-Id";
 const MAX_PROBE_BYTES: usize = 1 << 20;
 
-/// The cluster that a group of clients works on: the first one that any of them identifies.
-/// Clones share it.
+/// The cluster ID that a group of clients expects from every node. It is set by the first ID that
+/// any of the clients sees. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterPin(Rc<OnceCell<Member>>);
 

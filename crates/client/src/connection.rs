@@ -121,10 +121,10 @@ impl Connection {
 
     /// Adds another node of the same cluster, to fail over to.
     ///
-    /// The connection stays on the first cluster that it identifies. Before writing to a
-    /// node it asks for the cluster ID, in a separate request with its own timeout. A node
-    /// of another cluster counts as unreachable ([`ErrorKind::Connect`]), until all nodes have
-    /// failed in a row: then the [mismatch](ClientError::is_cluster_mismatch) is permanent.
+    /// The connection accepts only the first cluster ID that it sees. Before writing to a node it
+    /// asks for that node's ID, in a separate request with its own timeout. A node of another
+    /// cluster counts as unreachable ([`ErrorKind::Connect`]). Once all nodes have failed in a row,
+    /// the [mismatch](ClientError::is_cluster_mismatch) becomes a permanent error.
     ///
     /// [`ErrorKind::Connect`]: crate::ErrorKind::Connect
     pub fn with_other(mut self, url: &str) -> Connection {
@@ -155,7 +155,7 @@ impl Connection {
         self.credentials.authorization(&self.urls[self.current])
     }
 
-    /// Stays on the same cluster as all other clients that share `pin`.
+    /// Accepts only nodes with the cluster ID in `pin`, which other clients may share.
     pub fn with_pin(mut self, pin: &ClusterPin) -> Connection {
         (self.pin, self.is_verified) = (Some(pin.clone()), false);
         self
@@ -198,7 +198,7 @@ impl Connection {
         .with_credentials(self.credentials.clone())
     }
 
-    /// Moves to the node that another connection has failed over to, to avoid the same timeouts.
+    /// Switches to the node that `fork` uses, so as not to time out on nodes that it already left.
     fn follow(&mut self, fork: &Connection) {
         if self.current != fork.current {
             (self.current, self.is_verified) = (fork.current, false);
@@ -294,8 +294,8 @@ impl Connection {
 
 /// Creates an HTTP client with a single connection, which is kept until it breaks.
 ///
-/// Connecting may take nine tenths of the request timeout. So a request that times out had
-/// connected, and only then is its outcome unknown.
+/// The TCP and TLS handshakes together get nine tenths of the request timeout. A failure to connect
+/// is thus reported as such, and never as a request timeout, whose outcome would be unknown.
 fn new_client(credentials: &Credentials, request_timeout: Duration) -> awc::Client {
     let (connect, handshake) = (request_timeout / 10 * 6, request_timeout / 10 * 3);
     credentials.http_client(Bounds { connections: 1, connect, handshake, idle: Duration::MAX })

@@ -13,11 +13,12 @@ use std::time::Duration;
 use actix_tls::connect::ConnectError;
 use tokio::time::{Instant, timeout};
 
-/// Below TCP's one-second retransmission timeout, so that a lost packet is not taken for distance.
+/// The timeout for measuring a round trip. It is below TCP's one-second retransmission timeout, so
+/// that a lost packet does not make the host look distant.
 const MEASURE_TIMEOUT: Duration = Duration::from_millis(900);
-/// The longest connect timeout that a host's distance can lead to.
+/// The upper bound on the connect timeout that is derived from a host's round-trip time.
 pub const LONGEST_LIMIT: Duration = MEASURE_TIMEOUT.saturating_mul(2);
-/// More hosts than a cluster has members. If callers name more, the table is cleared.
+/// The size at which `DISTANCES` is cleared. It exceeds the number of members of any cluster.
 const MAX_HOSTS: usize = 1024;
 
 static DISTANCES: Mutex<Distances> = Mutex::new(Distances(BTreeMap::new()));
@@ -27,7 +28,7 @@ struct Distances(BTreeMap<String, Distance>);
 
 #[derive(Default)]
 struct Distance {
-    /// How long the latest connection took.
+    /// How long the latest successful attempt to connect took.
     connect_time: Duration,
     measured_at: Option<Instant>,
 }
@@ -44,7 +45,7 @@ impl Distances {
         }
     }
 
-    /// Returns whether to measure the distance now. Only one measurement of a host runs at a time.
+    /// Records a timeout. Returns whether to measure the round trip: not if that may be running.
     fn note_timeout(&mut self, now: Instant, host: &str) -> bool {
         if self.0.len() >= MAX_HOSTS {
             self.0.clear();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-/// Our nodes list directories at this depth without their contents.
+/// The depth at which gryadka's recursive listings stop: a directory there has no contents listed.
 const MAX_DEPTH: usize = 64;
 
 /// A key or a directory.

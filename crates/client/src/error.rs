@@ -132,8 +132,8 @@ impl ClientError {
     }
 
     /// True when the node belongs to a different cluster than the one that this client began with,
-    /// as after a restore or a recovery. Unless the error [may pass](Self::may_pass), no node of
-    /// the original cluster responds, and only a new connection can use the new cluster.
+    /// as after a restore or a recovery. If the error is not [transient](Self::may_pass), no node
+    /// of the original cluster responds, and only a new connection can use the new cluster.
     pub fn is_cluster_mismatch(&self) -> bool {
         match &self.kind {
             ErrorKind::Connect(message)

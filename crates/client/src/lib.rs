@@ -12,8 +12,8 @@
 //! A [`Watcher`] follows a key or a directory, and a [`Lock`] contends for a lock or an
 //! election. Both fail over between nodes. `examples/coordination.rs` uses them.
 //!
-//! Nothing else is specific to gryadka: the client also works with etcd, where it does not retry
-//! such a mutation. Only an [`Operator`] uses the admin listener of gryadka nodes.
+//! The client also works with etcd, but there it does not retry a mutation with an unknown outcome.
+//! Only an [`Operator`] uses the admin listener of gryadka nodes.
 //!
 //! [`v3`] is a separate client for the gRPC API.
 

@@ -96,7 +96,7 @@ impl Operator {
         })
     }
 
-    /// Sends a caller's `Authorization` header, if there is one, instead of the client's own.
+    /// Forwards a caller's `Authorization` header, if given, instead of sending this client's own.
     pub fn on_behalf_of(mut self, authorization: Option<&str>) -> Operator {
         self.authorization = authorization.map(str::to_owned).or(self.authorization);
         self

@@ -1,4 +1,4 @@
-//! A connection to the peer listener of another node, below HTTP.
+//! A raw byte stream (without HTTP) to the peer listener of another node.
 
 use std::io;
 use std::time::Duration;
@@ -27,8 +27,8 @@ pub struct PeerStream {
 }
 
 impl PeerStream {
-    /// Connects without TLS. An attempt ends after `nearby_limit`, unless the host is known to be
-    /// farther away. With the scheme `unix` or `unixs`, `HOST:PORT` names a socket in the working
+    /// Connects without TLS. The timeout is `nearby_limit`, or longer if the host is known to be
+    /// far away. With the scheme `unix` or `unixs`, `HOST:PORT` names a socket in the working
     /// directory.
     pub async fn connect(
         uri: &Uri,

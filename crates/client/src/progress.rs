@@ -1,8 +1,8 @@
-//! Whether the bytes of a request or of its response are still moving.
+//! Tells a slow transfer from a stalled one, so that a request times out only if it has stalled.
 //!
-//! The kernel accepts megabytes of a request immediately, so only it knows how much the other host
-//! has acknowledged. It is queried when a deadline is reached, which fast requests never do. If it
-//! provides no data, only the bytes that were read count as progress.
+//! A successful write proves nothing, because the kernel buffers megabytes. So the kernel is asked
+//! how much the other host has acknowledged. That happens only when a deadline is reached, so fast
+//! requests pay nothing. If the kernel has no statistics, only bytes read count as progress.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -20,7 +20,7 @@ use super::tcp_info::{Activity, activity};
 
 /// TCP may need this many round trips to recover from a loss.
 const RECOVERY_ROUND_TRIPS: u32 = 4;
-/// A smaller request or response fits into TCP's first window, so a slow link hardly delays it.
+/// The size from which a transfer counts as large. Anything smaller fits into TCP's first window.
 const LARGE_BYTES: usize = 8 << 10;
 /// A transfer that has been silent for this long is not advancing.
 const MAX_PAUSE: Duration = Duration::from_millis(500);
@@ -28,7 +28,8 @@ const MAX_PAUSE: Duration = Duration::from_millis(500);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 tokio::task_local! {
-    /// The request that is being polled. The HTTP client does not say which connection it uses.
+    /// The progress of the request being polled. A socket attaches itself to it on a write, because
+    /// the HTTP client does not say which connection a request uses.
     static CURRENT: Progress;
 }
 
@@ -44,7 +45,7 @@ struct State {
 }
 
 impl Progress {
-    /// Runs a request, and follows the connection that it writes to.
+    /// Wraps `request`, so that this `Progress` tracks whichever connection the request writes to.
     pub fn follow<F: Future>(&self, request: F) -> impl Future<Output = F::Output> + use<F> {
         CURRENT.scope(self.clone(), request)
     }
@@ -93,14 +94,14 @@ impl Progress {
     /// Turns on TCP keepalive until the returned guard is dropped. A host that is only slow
     /// acknowledges the probes, and one that has restarted resets the connection.
     ///
-    /// It is not always on, because an acknowledged probe would look like progress.
+    /// Keepalive is normally off, because an acknowledged probe would look like progress.
     #[doc(hidden)]
     pub fn probe_host(&self) -> impl Sized + use<> {
         let socket = self.0.socket.borrow().clone();
         if let Some(socket) = socket.upgrade() {
             let probes =
                 TcpKeepalive::new().with_time(PROBE_INTERVAL).with_interval(PROBE_INTERVAL);
-            // Without probes, the caller's timeout still ends the wait.
+            // Ignore a failure: without probes, the caller's timeout still ends the wait.
             let _ = SockRef::from(&socket.borrow().stream).set_tcp_keepalive(&probes);
         }
         Probing(socket)
@@ -123,7 +124,7 @@ impl Drop for Probing {
     }
 }
 
-/// Waits for a request. Returns `None` once `timeout` passes without progress in a large transfer.
+/// Waits up to `timeout` for a request, or returns `None`. A large transfer's progress resets it.
 pub(crate) async fn unless_stalled<F: Future>(timeout: Duration, request: F) -> Option<F::Output> {
     let progress = Progress::default();
     let (mut request, mut since) = (pin!(progress.follow(request)), Instant::now());
@@ -203,7 +204,7 @@ impl AsyncWrite for WatchedSocket {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        // Most callers do not follow their requests.
+        // This fails harmlessly outside `Progress::follow`, which most callers do not use.
         let _ = CURRENT.try_with(|progress| progress.attach(&self.handle()));
         let mut socket = self.0.borrow_mut();
         if socket.read_at.take().is_some() {

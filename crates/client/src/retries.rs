@@ -35,7 +35,6 @@ pub(super) struct Numbering {
 }
 
 impl Numbering {
-    /// Starts with a new random prefix.
     pub(super) fn new() -> Self {
         Numbering { name: format!("{:016x}", rand::random::<u64>()), last: 0 }
     }

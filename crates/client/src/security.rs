@@ -185,7 +185,7 @@ impl Security {
         prepared().source.clone()
     }
 
-    /// A token that logs in with exactly this password, to etcd's users and to a users file.
+    /// Returns a Basic token for a name and password, for etcd's users or a users file.
     #[doc(hidden)]
     pub fn login_token(name: &str, password: &str) -> String {
         // The first colon ends the name (RFC 7617).
@@ -229,8 +229,8 @@ pub fn http_client(bounds: Bounds) -> awc::Client {
     Credentials::default().http_client(bounds)
 }
 
-/// As [`http_client`], and `destination` learns which address each connection reached. A distant
-/// host gets longer to accept a connection than the bounds say.
+/// Like [`http_client`], but records in `destination` which address each connection reached. The
+/// connect timeout is extended beyond `bounds.connect` for a host that is known to be far away.
 #[doc(hidden)]
 pub fn http_client_to(destination: &Destination, bounds: Bounds) -> awc::Client {
     let nearby_limit = Some(bounds.connect);
@@ -238,7 +238,7 @@ pub fn http_client_to(destination: &Destination, bounds: Bounds) -> awc::Client 
     Credentials::default().tcp_client(bounds, destination.clone(), nearby_limit)
 }
 
-/// Returns the DNS timeout. It is just below the connect timeout, so that the error names the host.
+/// The DNS timeout: just below the connect timeout, so that a slow lookup is reported as such.
 pub(super) fn lookup_limit(connect_limit: Duration) -> Duration {
     connect_limit.min(MAX_LOOKUP_WAIT).mul_f32(0.9)
 }

@@ -17,10 +17,10 @@ use crate::{ClientError, Entry, ErrorKind, Written};
 const DIRECTORY_NOT_EMPTY: u16 = 108;
 
 impl Connection {
-    /// Lists the keys and directories inside `directory`, recursively and parents first,
-    /// without hidden names. A missing directory is empty. The read is linearizable, and fails
-    /// over to other nodes for [`Retries::within`](crate::Retries::within). A directory
-    /// that is too large or deep for one response is read with [`Connection::next_page`].
+    /// Lists the keys and directories inside `directory`, recursively and parents first. Hidden
+    /// names (which start with `_`) are left out. A missing directory is empty. The read is
+    /// linearizable, and fails over to other nodes for [`Retries::within`](crate::Retries::within).
+    /// A directory too large or deep for one response is read with [`Connection::next_page`].
     pub async fn list(&mut self, directory: &str) -> Result<Vec<Entry>, ClientError> {
         let name = normalized(directory);
         let mut entries = self.read_any_size(&name, true).await?;
@@ -102,7 +102,7 @@ impl Connection {
         Ok(entries)
     }
 
-    /// Reads a node and its children, and the position from which to watch them.
+    /// Reads the key or directory `name`. Also returns the position at which a watch should start.
     pub(super) async fn read_tree(
         &mut self,
         name: &str,

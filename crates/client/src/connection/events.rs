@@ -17,7 +17,7 @@ use super::position::Position;
 use crate::answer::HttpAnswer;
 use crate::{ErrorKind, MAX_ANSWER_BYTES};
 
-/// A frozen or unreachable node looks like a quiet one, so a quiet watch is reopened.
+/// A watch is reopened after this long without data, because its node may be frozen or unreachable.
 const MAX_SILENCE: Duration = Duration::from_secs(10);
 
 /// A line of a watch response.
@@ -35,7 +35,7 @@ pub(super) struct Events {
     /// The length of the buffer's prefix that is known to have no newline.
     searched: usize,
     has_delivered: bool,
-    /// The node's position when the watch began.
+    /// The index or cursor that the node reported when the watch began.
     pub began_at: Option<Position>,
     is_proxied: bool,
     /// Whether a proxy has sent nothing for a long time, and so may be buffering events.

@@ -17,7 +17,6 @@ use crate::answer::{HttpAnswer, Written};
 use crate::progress::unless_stalled;
 use crate::{ClientError, ErrorKind, Retries, cluster};
 
-/// The header with a request's ID.
 const NAME_HEADER: &str = "Idempotency-Key";
 /// The media type of a bare value, without JSON.
 const BYTES: &str = "application/octet-stream";
@@ -66,7 +65,7 @@ impl Connection {
         written.map_err(|kind| self.error(&request.method, kind))
     }
 
-    /// Advances to a node of the pinned cluster, trying each node once.
+    /// Fails over until the current node reports the pinned cluster ID. Tries each node once.
     async fn find_verified_node(&mut self, method: &Method) -> Result<(), ClientError> {
         let Some(pin) = self.pin.clone().filter(|_| !self.is_verified) else { return Ok(()) };
         let (mut mismatch, mut unreachable) = (None, None);
@@ -197,7 +196,6 @@ impl Connection {
     }
 }
 
-/// A node's response.
 pub(super) struct Response {
     pub(super) status: u16,
     pub(super) body: Bytes,

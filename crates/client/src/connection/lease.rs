@@ -1,17 +1,17 @@
 //! `Lease`, the period for which a client can be sure that it holds a lock.
 //!
-//! A lease counts from the moment its request was sent, which precedes the start of the
-//! server's timer. A renewal of unknown outcome extends nothing.
+//! A lease counts from the moment its request was sent, which precedes the start of the server's
+//! timer. A renewal whose outcome is unknown does not extend the lease.
 //!
-//! Time daemons slew the monotonic clock that timers use, chrony by up to 8%. So a deadline has
-//! passed as soon as either that clock or the hardware's unadjusted one says so.
+//! Time daemons speed up or slow down the monotonic clock that timers use, chrony by up to 8%. So a
+//! deadline has passed as soon as that clock or the unadjusted hardware clock says so.
 
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 use tokio::time::{Instant, sleep};
 
-/// Bounds the time until the holder notices that its key was deleted or overwritten.
+/// The longest time between renewals. A renewal is how the holder notices that its key is gone.
 const MAX_RENEWAL_INTERVAL: Duration = Duration::from_secs(2);
 
 #[cfg(target_os = "linux")]
@@ -34,7 +34,7 @@ impl Moment {
         Moment { instant: Instant::now(), raw }
     }
 
-    /// The time since this reading, by the faster clock.
+    /// The time since this reading, according to whichever of the two clocks has advanced more.
     pub fn elapsed(&self) -> Duration {
         let now = Moment::now();
         (now.instant - self.instant).max(now.raw.saturating_sub(self.raw))
@@ -84,7 +84,7 @@ impl Lease {
         (deadline - self.sent.instant).saturating_sub(self.sent.elapsed())
     }
 
-    /// Runs `work` until the lock must be reported lost.
+    /// Runs `work`, but cancels it and returns `None` when `stop_at` is reached.
     pub(super) async fn before_stop<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let stopped = async {
             while let left = self.time_to_stop()

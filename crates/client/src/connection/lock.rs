@@ -1,8 +1,8 @@
-//! Locks and leader election on one key, so they need no order across keys.
+//! Locks and leader election. Each uses a single key, so writes need no ordering across keys.
 //!
-//! The holder creates the key with a TTL and a value that is unique to it. Renewal and release
-//! compare that value, so they are safe to repeat, and a read settles an unknown creation.
-//! The key's `createdIndex` is the fencing token.
+//! The holder creates the key with a TTL and a value that is unique to it (its *claim*). Renewal
+//! and release compare that value, so they are safe to repeat. If the outcome of the creation is
+//! unknown, reading the key reveals it. The key's `createdIndex` is the fencing token.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ pub struct Leader {
 }
 
 impl From<&Entry> for Leader {
-    /// Decodes the key of a lock. A value in another format is taken as it is.
+    /// Decodes a lock's key. A value that is not a JSON `Claim` becomes `Leader::value` unchanged.
     fn from(entry: &Entry) -> Leader {
         let claim = serde_json::from_str::<Claim>(&entry.value);
         let value = claim.map_or_else(|_| entry.value.clone(), |claim| claim.holder);
@@ -47,7 +47,7 @@ impl From<&Entry> for Leader {
 /// One contender for a lock or an election. Waiting contenders are not served in order.
 ///
 /// An acquired lock is renewed by a task on the current thread, which must not be blocked.
-/// Dropping it stops the renewal and leaves the key to expire.
+/// Dropping the `Lock` stops the renewal and leaves the key to expire.
 #[derive(Debug)]
 pub struct Lock {
     /// The connection for reads and watches, which uses the caller's retry policy.
@@ -88,9 +88,9 @@ impl Connection {
 }
 
 impl Lock {
-    /// Waits until the lock is acquired. Fails if a request is rejected, or if no node serves
-    /// for [`Retries::within`](crate::Retries::within). After an error or a cancellation, call
-    /// it again or [release](Lock::release) the lock.
+    /// Waits until the lock is acquired. Fails if a request is rejected, or if no node is available
+    /// for [`Retries::within`](crate::Retries::within). After an error or a cancellation, call this
+    /// method again or [release](Lock::release) the lock.
     pub async fn acquire(&mut self) -> Result<Lease, ClientError> {
         loop {
             if let Some(lease) = self.try_acquire().await? {
@@ -151,7 +151,8 @@ impl Lock {
         written
     }
 
-    /// Returns a lease of which more than half is left, or `None` if the nodes are too slow.
+    /// Starts renewing in the background, and returns a lease of which more than half is left. If
+    /// the nodes are too slow for that, it starts nothing and returns `None`.
     async fn start_renewal(&mut self, mut lease: Lease) -> Option<Lease> {
         let limit = self.ttl / 2;
         let mut renewer = Renewer::new(&self.writer, &self.key, &self.claim, self.ttl, lease);

@@ -83,7 +83,8 @@ impl Pages {
             .map_err(|error| ErrorKind::BadBody(error.to_string()))?;
         let node = body.get("node").ok_or_else(|| ErrorKind::BadBody("missing `node`".into()))?;
         let mut entries = Entry::from_listing(node).map_err(ErrorKind::BadBody)?;
-        // Every page repeats the directory, without an index until it is known to exist.
+        // Every page starts with the directory itself, whose index is 0 until it is known to exist.
+        // Keep only the first such entry that has an index.
         let own = Entry::from_node(node);
         if own.is_directory && !own.key.is_empty() {
             match self.has_directory || own.created_index == 0 {
@@ -110,7 +111,7 @@ impl Connection {
     /// may be omitted if those imply them.
     ///
     /// Pages are separate reads, each failing over like [`Connection::list`]. A key that exists
-    /// throughout is listed exactly once. etcd and earlier releases return one page.
+    /// throughout is listed exactly once. etcd and older gryadka nodes return a single page.
     pub async fn next_page(
         &mut self,
         pages: &mut Pages,

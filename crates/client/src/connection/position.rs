@@ -1,4 +1,4 @@
-//! Positions in the changes of a key or directory.
+//! `Position`: how far a watch has got in the changes of a key or directory.
 
 use awc::http::header::HeaderMap;
 

@@ -39,7 +39,7 @@ pub(super) struct Renewer {
     /// The attempts in flight, oldest first.
     open: VecDeque<Attempt>,
     idle: Vec<Connection>,
-    /// By node: whether its last response since the last renewal came from another cluster.
+    /// For each node, whether it has reported another cluster ID since the last successful renewal.
     has_rejected: Vec<bool>,
 }
 
@@ -82,9 +82,9 @@ impl Renewer {
     fn begin_attempt(&mut self) {
         let node = self.nodes.current;
         self.nodes.current = (node + 1) % self.nodes.urls.len();
-        // Start the next attempt within a sixth of the TTL. A renewal may take half of the TTL, so
-        // two unresponsive nodes leave time for a third. Doubling the wait bounds the number of
-        // open attempts if the TTL is long.
+        // Start the next attempt within a sixth of the TTL. Then, even after two unresponsive
+        // nodes, a third still has half of the TTL to respond. The wait doubles with each open
+        // attempt, which bounds their number if the TTL is long.
         let backoff = self.nodes.request_timeout.saturating_mul(1 << self.open.len().min(31));
         self.next_attempt = Instant::now() + backoff.min(self.ttl / 6);
         let mut connection = self.connection_to(node);
@@ -102,12 +102,13 @@ impl Renewer {
             return self.idle.swap_remove(place);
         }
         let mut connection = self.nodes.fork_with_timeout(self.ttl);
-        // Asking for the cluster ID first would double the latency. The request can only affect
-        // this holder's own key, and the ID in its response is checked.
+        // Skip the request for the cluster ID, which would double the latency. That is safe: a
+        // renewal can only affect this holder's own key, and the ID in its response is checked.
         (connection.current, connection.is_verified) = (node, true);
         connection
     }
 
+    /// Handles the response to attempt `open[place]`. `Ok(None)` means that it failed: keep trying.
     fn settle(&mut self, place: usize, response: Response) -> Result<Option<Lease>, LockLost> {
         let Attempt { node, sent, .. } = self.open.remove(place).expect("it has responded");
         let is_latest = place == self.open.len();
@@ -139,7 +140,7 @@ impl Renewer {
     }
 }
 
-/// The index and the response of an attempt that has ended, which the caller must remove.
+/// Waits for any attempt to finish. Returns its index and response; the caller must remove it.
 async fn first_response(open: &mut VecDeque<Attempt>) -> (usize, Response) {
     poll_fn(|context| {
         for (place, attempt) in open.iter_mut().enumerate().rev() {

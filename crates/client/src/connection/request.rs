@@ -44,8 +44,8 @@ impl Request {
     }
 }
 
-/// Builds a PUT with its conditions in the query, where the etcd-like server of Gryadka JS expects
-/// them. `prevValue` goes in the body: that server lacks it, and it may not fit in a query.
+/// Builds a PUT with its conditions in the query, where the original JavaScript Gryadka expects
+/// them. `prevValue` goes in the body: that server does not support it, and it may be too long.
 pub fn put(key: &str, value: &[u8], parameters: Parameters) -> Request {
     let (mut form, query): (Vec<_>, Vec<_>) =
         parameters.into_iter().partition(|(name, _)| *name == "prevValue");

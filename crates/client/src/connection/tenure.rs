@@ -1,4 +1,4 @@
-//! Keeps a lock's lease renewed, independently of the protocol.
+//! Keeps a lock's lease renewed. The caller supplies the request, so it serves both v2 and v3.
 
 use tokio::sync::watch;
 
@@ -10,7 +10,7 @@ use super::lease::{Lease, LockLost};
 pub struct Tenure(Option<watch::Receiver<Result<Lease, LockLost>>>);
 
 impl Tenure {
-    /// Starts the task. `renew` waits for the renewal that follows a lease, without a time limit.
+    /// Starts the task. `renew` gets the current lease and returns the next; it needs no timeout.
     pub fn start(
         mut lease: Lease,
         mut renew: impl AsyncFnMut(Lease) -> Result<Lease, LockLost> + 'static,
@@ -23,7 +23,7 @@ impl Tenure {
                     () = state.closed() => return,
                     renewed = lease.before_stop(renew(lease)) => renewed,
                 };
-                // A lock that may have been reported lost stays lost.
+                // Discard a renewal that comes after `stop_at`: the loss may already be reported.
                 let in_time = renewed.filter(|_| !lease.time_to_stop().is_zero());
                 let renewed = in_time.unwrap_or(Err(LockLost::NotRenewed));
                 match (state.send(renewed.clone()), renewed) {

@@ -8,7 +8,7 @@ use super::request::{Request, encoded, path};
 use super::{Connection, Expected};
 use crate::{ClientError, Written};
 
-/// The API takes whole seconds. Rounding up never makes a key expire early.
+/// Rounds a TTL up to the whole seconds that the API takes, so that a key never expires early.
 pub(super) fn seconds(ttl: Duration) -> u64 {
     ttl.as_secs().saturating_add((ttl.subsec_nanos() > 0).into()).max(1)
 }

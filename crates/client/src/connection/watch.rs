@@ -40,10 +40,10 @@ pub struct Change {
 
 /// A local copy of a key or of a directory's keys, updated by [`Watcher::next`].
 ///
-/// It resumes at another node when its node fails. If the server no longer has the missed
-/// events, it reads again and reports the differences. Then, and on CASPaxos at any time,
-/// intermediate values may be skipped; the latest never is. Removing a directory is reported
-/// as one change per key.
+/// It resumes at another node when its node fails. If the server no longer has the missed events,
+/// the watcher reads the keys again and reports the differences. That can skip intermediate values,
+/// as can any watch on CASPaxos, but the latest value is never skipped. Removing a directory is
+/// reported as one change per key.
 ///
 /// Behind a proxy that buffers responses, it asks for one event at a time.
 pub struct Watcher {
@@ -108,8 +108,8 @@ impl Watcher {
     }
 
     /// Waits for the next change. Fails if the watch is rejected, if the nodes now belong to
-    /// another cluster, or if no node serves it for [`Retries::within`]. Nothing is lost by
-    /// calling it again after a cancellation or an error that [may pass](ClientError::may_pass).
+    /// another cluster, or if no node serves it for [`Retries::within`]. No change is lost by
+    /// calling it again after a cancellation or a [transient](ClientError::may_pass) error.
     pub async fn next(&mut self) -> Result<Change, ClientError> {
         let mut outage = Outage::default();
         loop {
@@ -181,12 +181,12 @@ impl Watcher {
         let path = format!("{key}?wait=true&recursive={recursive}&stream={stream}&{position}");
         let events = match Events::open(&mut self.connection, &path).await {
             Ok(events) => Some(events),
-            // A proxy may hold back the headers too.
+            // A buffering proxy may delay even the headers, so the node is not necessarily down.
             Err(ErrorKind::Timeout(_)) => None,
             Err(kind) => return Err(self.connection.error(&Method::GET, kind)),
         };
-        // The watch is in doubt if opening it timed out, or if it resumes at a node whose index is
-        // below the watcher's position. The node may be partitioned, or the cluster restored.
+        // Check the node if opening the watch timed out, or if the watch resumes at a node whose
+        // index is below the watcher's. The node may be partitioned, or the cluster restored.
         let is_behind = |at: &Position| self.position.as_ref().is_some_and(|own| at.precedes(own));
         let is_doubtful = events.as_ref().is_none_or(|events| {
             self.is_resuming && events.began_at.as_ref().is_some_and(is_behind)
@@ -208,7 +208,7 @@ impl Watcher {
     /// watcher's, the cluster was restored under the same ID and the watch would get no events. The
     /// position is then cleared, so that the keys are read again.
     async fn check_position(&mut self) -> Result<(), ClientError> {
-        // A listing could be large, and an absent key shows the index as well.
+        // For a directory, read its child `_` instead of a large listing. Even a 404 has the index.
         let key =
             normalized(&format!("{}/{}", self.name, if self.is_recursive { "_" } else { "" }));
         let request = Request::of(Method::GET, format!("{}?quorum=true", path(&key)));
@@ -233,7 +233,7 @@ impl Watcher {
         let known = self.keys.get(&entry.key);
         let removal = |entry: &Entry| Change { kind, entry: entry.clone() };
         if entry.is_directory && known.is_some() {
-            // The event does not say what became of the key with the directory's name.
+            // A directory has the name of a known key, whose fate is now unclear. Read again.
             self.position = None;
         } else if kind == ChangeKind::Set {
             let is_new = known.is_none_or(|known| known.modified_index < entry.modified_index);

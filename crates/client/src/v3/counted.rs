@@ -13,7 +13,7 @@ pub(super) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
 
 pub(super) struct Counted {
-    /// Boxed, so that HTTP/2 is compiled once for both kinds of socket.
+    /// Boxed, so that the HTTP/2 code is compiled once for both plain and TLS sockets.
     pub socket: Box<dyn Socket>,
     pub received_bytes: Arc<AtomicU64>,
 }

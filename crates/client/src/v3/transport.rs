@@ -25,8 +25,8 @@ use crate::security::AUTHORITIES_VARIABLE;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often the client pings, to detect a dead node. etcd allows one ping every five seconds.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
-/// h2 closes a connection whose unread frames, at about 256 bytes each, exceed half of this
-/// window. It is the largest possible, so only each stream's window limits unread responses.
+/// The largest possible window, so that only each stream's window limits unread responses. h2
+/// closes a connection whose unread frames, counted as about 256 bytes each, exceed half of it.
 const CONNECTION_WINDOW_BYTES: u32 = i32::MAX as u32;
 const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 
@@ -53,7 +53,7 @@ impl Transport {
             return Err("expected http://HOST:PORT or https://HOST:PORT".into());
         };
         let host = host.trim_matches(['[', ']']);
-        // A lookup gives up just before the attempt does, so that the error names the host.
+        // The DNS lookup times out before the whole attempt does, so that the error names the host.
         let socket = resolver::connect(host, port, CONNECT_TIMEOUT.mul_f32(0.9)).await?;
         if scheme == "http" {
             return Self::handshake(socket).await;
