@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The history that automatic compaction keeps.
+/// How much v3 history automatic compaction keeps.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Fields", into = "Fields")]
 #[non_exhaustive]
@@ -17,7 +17,7 @@ pub enum AutoCompaction {
     Periodic(Duration),
     /// This many revisions.
     Revision(u64),
-    /// As much as fits into the memory, the disk and the quota.
+    /// As much history as fits into the memory, the disk and the quota.
     Fit,
 }
 

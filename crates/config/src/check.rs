@@ -112,7 +112,7 @@ impl Deployment {
         Ok(())
     }
 
-    /// The listeners that other machines may use without authentication, because of `insecure`.
+    /// The listeners that other machines may use without authentication, as `insecure` allows.
     pub fn open_listeners(&self) -> Vec<SocketAddr> {
         self.open_listeners_with(NodeOptions::default())
     }

@@ -7,8 +7,8 @@ use super::deployment::{Deployment, ProposerActor};
 use super::error::{ConfigError, Problem, listed};
 use super::nodes::{Deployments, Paths};
 
-/// Applies the checks of a cluster file to the deployment files of each cluster. The error names
-/// the later of the two files that conflict.
+/// Checks that deployment files with the same cluster name agree on the proposers' configuration,
+/// and share no data directory. The error names the later of the two files that conflict.
 pub fn check_together(nodes: &[(PathBuf, Deployment)]) -> Result<(), ConfigError> {
     for (index, (file, node)) in nodes.iter().enumerate() {
         let cluster = nodes[..=index].iter().filter(|(_, other)| other.cluster == node.cluster);

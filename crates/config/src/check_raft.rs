@@ -57,7 +57,7 @@ impl Deployment {
     }
 }
 
-/// The limit on members. It is far above the size at which a majority is still fast.
+/// The maximum number of members. It is far above any practical cluster size.
 const MAX_MEMBERS: usize = 100;
 
 fn check_members(raft: &RaftActor) -> Result<(), Problem> {

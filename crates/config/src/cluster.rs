@@ -27,7 +27,6 @@ pub struct Cluster {
     acceptors: BTreeMap<AcceptorId, AcceptorPlace>,
     /// The node of each proposer, by the proposer's name.
     proposers: BTreeMap<String, String>,
-    /// The options of each node.
     options: BTreeMap<String, NodeOptions>,
 }
 
@@ -63,13 +62,13 @@ impl Cluster {
             let own = options.entry(name.clone()).or_default();
             *own = own.with_node(&document).with_node(&document["nodes"][name]);
         }
-        // These nodes are only implied by proposers and loads.
+        // Append the nodes that `nodes` does not list, but that a proposer or a load implies.
         let implied: Vec<_> = deployments.keys().filter(|name| !order.contains(name)).collect();
         order.extend(implied.into_iter().cloned());
         Ok(Cluster { name, order, deployments, redis, acceptors, proposers, options })
     }
 
-    /// The settings of a node that its [`Deployment`] does not hold.
+    /// The settings of `node` that are kept outside its [`Deployment`].
     pub fn options(&self, node: &str) -> NodeOptions {
         self.options.get(node).copied().unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! The fields of a cluster file, a superset of the format of Gryadka JS.
+//! The fields of a cluster file. It extends the format of Gryadka JS, the original implementation.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};

@@ -22,7 +22,7 @@ pub(super) const ORIGINAL_CLUSTER: &str = "gryadka";
 /// The cluster that all members of `raftkvd` belong to.
 pub(super) const RAFTKV_CLUSTER: &str = "raftkv";
 
-/// Everything a node needs to know.
+/// The configuration of one node: its name, listeners, peers and actors.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Deployment {
     /// The cluster's name. Nodes with a different cluster name are rejected.
@@ -84,7 +84,7 @@ pub struct TlsFiles {
 }
 
 impl Deployment {
-    /// Whether other clusters are likely to have the same name.
+    /// Whether the cluster has a default name, which other clusters are then likely to share.
     #[doc(hidden)]
     pub fn has_default_name(&self) -> bool {
         [ORIGINAL_CLUSTER, RAFTKV_CLUSTER].contains(&self.cluster.as_str())
@@ -237,11 +237,11 @@ pub struct ProposerActor {
     pub acceptors: Vec<AcceptorRef>,
     /// How many acceptors must agree in each phase.
     pub quorum: QuorumSizes,
-    /// The number of event loops that share the keys, 1 to 16 (default: 1). More help if cores are
-    /// idle.
+    /// The number of event loops that share the keys, 1 to 16 (default: 1). More loops raise
+    /// throughput if cores are idle.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub shards: NonZeroU32,
-    /// How it collects the registers of deleted keys.
+    /// How the proposer garbage-collects deleted keys.
     #[serde(default, skip_serializing_if = "CollectionSettings::is_default")]
     pub collection: CollectionSettings,
 }
@@ -287,12 +287,12 @@ pub struct AcceptorRef {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum AcceptorPlace {
-    /// It is the acceptor of a node: this one, or a peer.
+    /// The acceptor is embedded in a node: this one, or a peer.
     Node {
         /// The node's name.
         node: String,
     },
-    /// It is kept in a Redis server, which this node drives.
+    /// The acceptor's state is in a Redis server, which this node accesses directly.
     Redis {
         /// Where the server listens.
         storage: RedisAddress,
@@ -360,8 +360,8 @@ pub(super) fn one() -> NonZeroU32 {
     NonZeroU32::MIN
 }
 
-/// The line that a load generator prints each second. This also selects its workload: increments,
-/// or counters that clients race for.
+/// The line that a load generator prints each second. This also selects its workload: `Counters`
+/// has clients race for shared counters, and the others use increments.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LoadFormat {
@@ -421,8 +421,8 @@ impl Deployment {
 
     /// The node's client URL, or `None` if it serves no clients.
     ///
-    /// A client listener on every interface (0.0.0.0) is reached at the host
-    /// where the peers reach the node, or on this machine when that is unknown.
+    /// If the listener is bound to every interface (0.0.0.0), the URL has the host at which peers
+    /// reach this node, or else the loopback address.
     pub fn client_url(&self) -> Option<HttpUrl> {
         self.serving()?;
         self.reached_at(self.listen.client?)

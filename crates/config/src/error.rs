@@ -15,7 +15,7 @@ pub struct ConfigError {
     problem: Problem,
 }
 
-/// A [`ConfigError`] that does not know its file yet.
+/// A [`ConfigError`] without the file name, which `in_file` adds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Problem {
     /// The JSON path, such as `actors.proposer.quorum.read`. Empty for the whole document.
@@ -24,8 +24,7 @@ pub(super) struct Problem {
 }
 
 impl Problem {
-    /// The maximum length of a message in characters, since it may quote a large value from the
-    /// file.
+    /// The maximum length of a message in characters, since it may quote a large value.
     const MAX_CHARS: usize = 600;
 
     pub fn at(path: impl Into<String>, message: impl Into<String>) -> Problem {

@@ -29,25 +29,25 @@ pub struct EtcdOptions {
     pub client_urls: Vec<String>,
     /// Replaces the default interval of progress notifications.
     pub watch_progress_interval: Option<Duration>,
-    /// Replaces the daily interval of scrubs, and makes each end with a comparison of states.
+    /// Replaces the daily interval of scrubs (background checks of the stored data). If it is set,
+    /// the members also compare their states after each scrub.
     pub scrub_interval: Option<Duration>,
-    /// How often the members compare their states if there has been a compaction.
+    /// How often the members compare their states, provided that the history has been compacted.
     pub compaction_check_interval: Option<Duration>,
     /// Whether to record the duration of each gRPC method.
     pub extensive_metrics: bool,
     /// How long a token of the Auth service is valid.
     pub auth_token_ttl: Duration,
-    /// The cost of new password hashes.
+    /// The bcrypt cost factor of new password hashes.
     pub bcrypt_cost: u32,
     /// Whether the common name of a client certificate identifies a user.
     pub client_cert_auth: bool,
     /// Whether a node that replaces etcd also serves the v2 API.
     pub serves_v2: bool,
-    /// The file with root's first password. If set, only root is served while authentication is
-    /// off.
+    /// The file with root's initial password. If set, only root is served until auth is enabled.
     #[doc(hidden)]
     pub root_password_file: Option<PathBuf>,
-    /// Replaces the release of etcd that the node reports.
+    /// Replaces the etcd version that the node reports to clients.
     #[doc(hidden)]
     pub reported_version: Option<ReportedVersion>,
 }

@@ -73,7 +73,6 @@ pub(super) fn expand(file: ClusterFile) -> Result<(Deployments, RedisAcceptors),
 /// What all nodes of a cluster have in common.
 struct Common {
     cluster: String,
-    /// The directory of the certificates.
     certificates: Option<PathBuf>,
     users: Option<PathBuf>,
     insecure: bool,
@@ -140,7 +139,7 @@ fn check_addresses(
                 continue;
             }
             claim(&mut taken, &address, paths.listener(name, listener)).map_err(|problem| {
-                // A Gryadka JS file has only a port, and its proposers listen on all interfaces.
+                // Suggest `host`: Gryadka JS files lack it, as their proposers bind all interfaces.
                 match paths.listen.contains_key(name) && address.ip() == DEFAULT_HOST {
                     true => problem.and("on other machines with \"host\": \"IP\" beside the port"),
                     false => problem,
@@ -249,8 +248,7 @@ fn acceptor_refs(
     list.iter().enumerate().map(resolve).collect()
 }
 
-/// Gives each CASPaxos node the other nodes' peer URLs. Raft replicas use their member list
-/// instead.
+/// Gives each CASPaxos node the others' peer URLs. Raft replicas use their member list instead.
 fn introduce_peers(nodes: &mut Deployments) -> Result<(), Problem> {
     let url = |(name, node): (&String, &Deployment)| {
         let address = node.listen.peer?;

@@ -1,5 +1,5 @@
 //! Detects the data directories of the first release (commit 900dea8) and of etcd, which a node
-//! must neither misread nor ignore. It also keeps that release's configuration API.
+//! must neither misread nor ignore. It also has `Cluster::demo`, from that release's public API.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -61,7 +61,7 @@ impl Deployment {
         {
             return Some(OldData::Unmigrated(directory.clone()));
         }
-        // etcd's files count only without our own data, which an earlier release may have added.
+        // Report etcd's files only if gryadka has no data here; an earlier release may have run.
         if !directory.join("store").exists()
             && !directory.join("configuration.json").exists()
             && (has_store || has_proposer)
@@ -83,8 +83,8 @@ impl Deployment {
         is_misplaced.then(|| OldData::Misplaced { old, new: directory.clone() })
     }
 
-    /// Returns `data/NODE`, the old default, for a node that now defaults to `data/CLUSTER/NODE`.
-    /// Those are the nodes that a proposer's `port` implies, which have only a client listener.
+    /// Returns the first release's default, `data/NODE`, if this node uses `data/CLUSTER/NODE` now.
+    /// That applies to the nodes that a cluster file creates for a proposer that has a `port`.
     fn old_default_directory(&self) -> Option<PathBuf> {
         let root = Path::new("data");
         let is_implied = self.actors.proposer.is_some()

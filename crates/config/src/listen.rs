@@ -41,7 +41,7 @@ impl Listen {
     }
 }
 
-/// The `listen` field of a file, which has one listener more than [`Listen`].
+/// The `listen` field of a file: the listeners of [`Listen`], plus `redis`.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default, expecting = "an object with client, peer, admin and redis")]
 pub(super) struct ListenFields {

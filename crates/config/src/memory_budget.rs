@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct MemoryBudget(u32);
 
 impl MemoryBudget {
-    /// The smallest total whose shares still hold the largest request of a client or a peer.
+    /// The smallest budget that still has room for the largest request of a client or a peer.
     pub const MIN: MemoryBudget = MemoryBudget(64);
     /// 1 TiB. A larger number was probably meant as bytes.
     const MAX: MemoryBudget = MemoryBudget(1 << 20);

@@ -10,8 +10,8 @@ use super::error::Problem;
 /// The longest name of a cluster, a node or an acceptor, in bytes.
 const MAX_NAME_BYTES: usize = 64;
 
-/// Checks the name of a cluster, a node or an acceptor. It becomes a file name
-/// and a part of URLs and log lines, so it is plain, and not `.` or `..`.
+/// Checks the name of a cluster, a node or an acceptor. Names appear in file names, URLs and log
+/// lines, so only a few safe characters are allowed, and `.` and `..` are rejected.
 pub(super) fn check(name: &str) -> Result<(), String> {
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-:".contains(&byte);
     let plain = !name.is_empty() && name.len() <= MAX_NAME_BYTES && name.bytes().all(allowed);

@@ -24,11 +24,11 @@ pub(super) fn known_node<'a>(
 /// Translates JSON paths in a deployment into paths in its cluster file, for error messages.
 #[derive(Default)]
 pub(super) struct Paths {
-    /// By node: the path of its listeners.
+    /// For each node that a proposer implies, the JSON path of that proposer's `port`.
     pub listen: BTreeMap<String, String>,
-    /// By node: the name of its proposer.
+    /// The name of each node's proposer, by node name.
     pub proposer: BTreeMap<String, String>,
-    /// By node: the name of its raft replica.
+    /// The name of each node's Raft replica, by node name.
     pub replica: BTreeMap<String, String>,
 }
 

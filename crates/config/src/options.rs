@@ -1,4 +1,4 @@
-//! Settings of a node that [`Deployment`] cannot hold, because its fields are a stable API.
+//! Newer settings of a node. They are not in [`Deployment`], where a new field would break the API.
 
 use std::net::SocketAddr;
 
@@ -19,16 +19,16 @@ pub struct NodeOptions {
     pub auto_compaction: AutoCompaction,
     /// Whether a new cluster rejects clients until it is restored. Only the command line sets it.
     pub await_restore: bool,
-    /// Whether v2 writes through this replica leave their parent directories implicit, so that
-    /// these vanish with their last key. It takes effect from feature level 3.
+    /// Whether v2 writes through this replica skip creating parent directories, which then vanish
+    /// with their last key. It takes effect once the cluster has reached feature level 3.
     pub implicit_directories: bool,
     /// The replica's priority as a leader; `None` means 1. Of the voters that are well connected,
     /// caught up and not slow, the one with the highest priority leads. A voter with priority 0
     /// leads only if no other can.
     pub priority: Option<u32>,
-    /// The memory for data in transit; `None` derives it from the machine's memory.
+    /// The memory for requests, responses and events. `None` derives it from the total memory.
     pub memory_budget: Option<MemoryBudget>,
-    /// How many threads serve clients; `None` follows the available cores.
+    /// How many threads serve clients; `None` derives that from the number of cores.
     pub threads: Option<Threads>,
     /// `listen.redis`: where the node's proposer serves Redis clients.
     pub redis: Option<SocketAddr>,

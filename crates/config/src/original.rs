@@ -19,7 +19,7 @@ use super::json;
 use super::listen::Listen;
 use super::names::{self, GivenProposerId};
 
-/// The address that such a proposer listens on, unless its file has a `host`.
+/// The address that a Gryadka JS proposer listens on, unless its file has a `host`.
 pub(super) const DEFAULT_HOST: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
 #[derive(Deserialize)]

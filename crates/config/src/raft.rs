@@ -74,7 +74,7 @@ pub struct RaftSettings {
     pub snapshot_entries: NonZeroU64,
     /// A snapshot is made after this many bytes of Raft log (default: 64 MiB).
     pub snapshot_bytes: NonZeroU64,
-    /// The number of entries before a snapshot that are kept for lagging members (default: 5,000).
+    /// How many entries before a snapshot stay in the log, for lagging members (default: 5,000).
     pub keep_entries: u64,
     /// The maximum size of those entries, in bytes (default: 64 MiB).
     pub keep_bytes: u64,

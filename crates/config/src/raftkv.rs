@@ -57,8 +57,7 @@ pub struct CommandLine {
     pub users: Option<PathBuf>,
     /// `--insecure`: whether listeners that other machines can reach may lack authentication.
     pub insecure: bool,
-    /// `--data-dir`: the data directory (default: `PROGRAM-ID`). Snapshots go to its `-snap`
-    /// sibling.
+    /// `--data-dir`: the data directory (default: `PROGRAM-ID`). Snapshots go to `DIR-snap`.
     pub data_dir: Option<PathBuf>,
 }
 

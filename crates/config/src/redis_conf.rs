@@ -1,9 +1,8 @@
 //! The settings of a Redis server that keeps an acceptor.
 //!
 //! An acceptor's state must be on disk before it responds (rule 3). So the append-only file is
-//! synced before each response, nothing is evicted, and snapshots, which would be a second and
-//! older copy, are off. A transient acceptor gets the same settings: it may lose data, but need
-//! not.
+//! synced before each response, nothing is evicted, and RDB snapshots, which would be a second and
+//! older copy, are off. An `isTransient` acceptor may lose data, but gets the same settings.
 
 use std::net::IpAddr;
 

@@ -12,8 +12,7 @@ pub enum RedisOrder {
     /// All commands keep their order, so a connection commits one key at a time.
     #[default]
     Connection,
-    /// Commands on the same key keep their order. A deletion also waits for all earlier
-    /// non-deletions.
+    /// Commands on one key keep their order. A deletion also waits for earlier non-deletions.
     Key,
 }
 

@@ -10,15 +10,13 @@ use super::error::Problem;
 use super::nodes::{Deployments, Paths, known_node};
 use super::raft::{RaftActor, RaftSettings, parse_replica_id};
 
-/// A replica as the others know it.
 struct Member {
     name: String,
     url: HttpUrl,
     joins: bool,
 }
 
-/// Puts each replica on its node. Its member list has the initial members, or all members if it
-/// joins.
+/// Puts each replica on its node. A joining replica lists all members; others, the initial ones.
 pub(super) fn place_replicas(
     replicas: BTreeMap<String, ReplicaFields>,
     shared: RaftSettings,

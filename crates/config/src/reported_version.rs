@@ -2,8 +2,8 @@
 
 use std::str::FromStr;
 
-/// The minor releases that can be reported, oldest first, each with its default patch release.
-/// Kubernetes must trust the progress notifications of that patch release.
+/// The minor releases that can be reported, oldest first, each with its default patch release. Each
+/// must be a release in which Kubernetes relies on the progress notifications of watches.
 const RELEASES: [ReportedVersion; 4] = [
     ReportedVersion { minor: 4, patch: 37 },
     ReportedVersion { minor: 5, patch: 30 },
@@ -11,7 +11,7 @@ const RELEASES: [ReportedVersion; 4] = [
     ReportedVersion { minor: 7, patch: 4 },
 ];
 
-/// A release of etcd 3, by default the newest. It changes what a server says, not what it serves.
+/// The etcd version to report (default: the newest). It does not change the server's behaviour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 #[display("3.{minor}.{patch}")]
 pub struct ReportedVersion {
@@ -20,10 +20,10 @@ pub struct ReportedVersion {
 }
 
 impl ReportedVersion {
-    /// The environment variable that every server reads.
+    /// The environment variable that overrides the reported version, in every server binary.
     pub const VARIABLE: &str = "GRYADKA_REPORTED_VERSION";
 
-    /// The version of a cluster whose members have this release.
+    /// The corresponding cluster version, which has the patch number 0.
     pub fn cluster(self) -> ReportedVersion {
         ReportedVersion { patch: 0, ..self }
     }

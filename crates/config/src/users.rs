@@ -36,7 +36,7 @@ impl std::str::FromStr for Role {
     }
 }
 
-/// A user.
+/// An entry of the users file: what a user may do, and how the user authenticates.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with role, and token or keys or both")]
 pub struct User {
@@ -45,7 +45,7 @@ pub struct User {
     /// The only directory or key that the user may access (default: all keys).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<String>,
-    /// The hash of the user's token. A certificate with the user's name is accepted in any case.
+    /// The hash of the user's token. A client certificate with the user's name also logs in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<Token>,
 }
@@ -57,7 +57,7 @@ impl User {
         key.strip_prefix(own.as_str()).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 
-    /// Whether the user may access every key that a user restricted to `keys` may.
+    /// Whether the user may access the directory or key `keys`. `None` stands for all keys.
     pub fn may_use_all(&self, keys: Option<&str>) -> bool {
         keys.map_or(self.keys.is_none(), |keys| self.may_use(keys))
     }
@@ -146,8 +146,8 @@ impl Users {
         self.token_holder(token).map(|(_, user)| user)
     }
 
-    /// The name and user that a token alone authenticates. If several users share the token, that
-    /// is the user whose rights all the others also have, if there is one.
+    /// Finds the user for a token that was sent without a name. If several users share the token,
+    /// returns the least privileged, or `None` if no user's rights are a subset of all the others'.
     pub fn token_holder(&self, token: &str) -> Option<(&String, &User)> {
         spellings(token).find_map(|token| self.holder(token))
     }
