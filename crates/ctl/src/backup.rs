@@ -1,7 +1,8 @@
 //! Saves the keys of a running cluster to a file, and restores them.
 //!
-//! `download` takes a backup, `follow` maintains an archive, and `archive` reads one. For restores,
-//! start with `restoring`, which reads an `Input` into a `Plan` and then chooses a `Method`.
+//! `download.rs` takes a backup. `follow.rs` maintains an *archive* (a continuous backup), and
+//! `archive.rs` reads one. For restores, start with `restoring.rs`: it scans the file (`Input`),
+//! decides what to write (`Plan`), and chooses how to write it (`Method`).
 
 mod archive;
 mod batched;

@@ -57,7 +57,7 @@ impl Archive {
         Ok(Archive { chains: Chain::split(&files), files, directory })
     }
 
-    /// Reads, in order, the chunks of the segments that may have changes since `since`.
+    /// Reads, in order, the parts of all segments that may have changes at or after `since`.
     pub fn segments_since(
         &self,
         since: Option<When>,
@@ -87,6 +87,7 @@ impl Archive {
         }
     }
 
+    /// The highest v2 index and v3 revision in any of the archive's files.
     pub fn ceiling(&self) -> Ceiling {
         let index = |full| origin(&self.directory, full).map_or(0, |origin| origin.highest_index);
         Ceiling {

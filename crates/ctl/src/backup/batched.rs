@@ -17,7 +17,7 @@ pub struct Loader<'a> {
     keep: bool,
     /// The advice on how to resume, which is appended to error messages.
     pub how_to_go_on: &'static str,
-    /// Finds the keys with a TTL, for a server that cannot preserve them itself.
+    /// Looks up which existing keys have a TTL, if the server cannot itself avoid overwriting them.
     pub lookup: Option<Lookup>,
     batch: Batch,
     progress: Progress,
@@ -62,12 +62,11 @@ impl<'a> Loader<'a> {
             self.push_leased(input, plan).await?;
         }
         self.flush().await?;
-        // Repairs directories that expired meanwhile and were recreated by a later key.
+        // Send the directories again: one may have expired, and been recreated without a TTL.
         self.push_directories(plan).await?;
         self.finish().await
     }
 
-    /// Sends the last batch.
     pub async fn finish(mut self) -> Result<Progress, ControlError> {
         self.flush().await?;
         Ok(self.progress)
@@ -144,7 +143,7 @@ impl<'a> Loader<'a> {
         let loaded =
             response.and_then(|it| serde_json::from_value(it).map_err(|it| it.to_string()));
         let Loaded { written, skipped } = loaded.map_err(|why| {
-            // The node's message is true of this batch, but not of the batches before it.
+            // Drop "nothing was changed": that is true of this batch, but not of earlier ones.
             let why = why.replace("; nothing was changed", "");
             ControlError::NotNow(format!("{why}; {}", self.how_to_go_on))
         })?;

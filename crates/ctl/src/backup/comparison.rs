@@ -15,7 +15,7 @@ use crate::v3_data::sorter::{Keys, Sorter};
 /// A callback that receives a key as the backup has it and as the cluster has it (`None`: absent).
 type Visit<'a> = &'a mut dyn FnMut(Option<&KeyValue>, Option<&KeyValue>);
 
-/// Visits each selected key that the backup has, or that the cluster had at a revision.
+/// Calls `visit` for each selected key that is in the backup, or in the cluster at `revision`.
 pub async fn compare(
     input: &mut Input,
     nodes: &mut Nodes,

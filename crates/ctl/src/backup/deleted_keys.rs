@@ -1,6 +1,6 @@
 //! Saves the deleted v3 keys before a restore discards the history that has their only copy.
 //!
-//! A mistaken delete looks like an intended one, so every key is saved, with its last value.
+//! A mistaken delete looks like an intended one, so every deleted key is saved with its last value.
 
 use std::io;
 use std::path::Path;
@@ -29,14 +29,15 @@ pub struct DeletedKeys {
     cluster_id: String,
     /// The name prefix of this restore's files.
     name: String,
-    /// Kept open, because release 0.8.0 accepts no new watch while a restore blocks clients.
+    /// The watch that reads the history. It stays open, because release 0.8.0 accepts no new watch
+    /// while a restore blocks clients.
     watch: Option<Fragments>,
     /// The changes up to this revision have been read.
     revision: i64,
 }
 
 impl DeletedKeys {
-    /// Saves the keys that were deleted after the revision `first`. `digest` identifies the backup.
+    /// Saves the keys deleted after revision `first`, up to `last`. `digest` identifies the backup.
     pub async fn save(
         target: &ClusterHandle,
         digest: u64,
@@ -81,8 +82,7 @@ impl DeletedKeys {
                         sorter.push(pair).map_err(unspooled)?;
                     }
                 }
-                // A compaction has discarded some changes. The later deletions are still worth
-                // saving.
+                // Some changes were compacted away. Continue, to save the later deletions.
                 Err(WatchEnd::Compacted(oldest)) => {
                     (self.watch, self.revision, is_split) = (None, oldest, false);
                 }
@@ -102,8 +102,8 @@ impl DeletedKeys {
     }
 }
 
-/// A deleted key gets the revision of its deletion, by which an operator can select it. A key that
-/// exists gets version 0, which removes it from a [`Sorter`].
+/// Converts an event for the `Sorter`. A delete yields the key's last value, with the revision of
+/// the deletion, by which an operator can select it. A put yields version 0, which drops the key.
 fn to_save(event: Event) -> KeyValue {
     let is_deletion = event.r#type() == EventType::Delete;
     let KeyValue { key, mod_revision, .. } = event.kv.unwrap_or_default();

@@ -44,7 +44,8 @@ pub async fn create(
     Ok(())
 }
 
-/// Repairs directories that expired during the restore and were recreated by a later key.
+/// Reapplies the TTL of each directory that expired during the restore, and that a later key then
+/// recreated without one.
 pub async fn reapply_ttls(
     connection: &mut Connection,
     plan: &Plan,

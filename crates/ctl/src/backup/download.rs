@@ -13,7 +13,7 @@ use client::{Operator, OperatorError};
 
 /// The backup route on client and admin listeners.
 pub const ROUTE: &str = "/v2/admin/backup";
-/// The only route of earlier releases, on the admin listener.
+/// The backup route of earlier releases, which only the admin listener serves.
 const ADMIN_ROUTE: &str = "/backup";
 
 /// Saves all keys to a file, from the first of these admin or client listeners that provides

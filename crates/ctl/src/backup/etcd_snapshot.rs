@@ -35,7 +35,7 @@ pub fn to_backup(snapshot: &File, cluster_id: &str) -> io::Result<File> {
     write(Entry::of_auth(auth).chain(leases.iter().map(lease)).collect())?;
     let (mut part, mut part_bytes) = (Vec::new(), 0);
     let revision = database.live_keys(|mut pair| {
-        // etcd keeps a key forever if its lease is missing.
+        // Detach a key whose lease is missing, because etcd keeps such a key forever.
         if !leases.contains_key(&pair.lease) {
             pair.lease = 0;
         }
@@ -52,7 +52,7 @@ pub fn to_backup(snapshot: &File, cluster_id: &str) -> io::Result<File> {
     file.write_all(&writer.end(None)).and_then(|()| file.finish()).map_err(spooled)
 }
 
-/// Saves a running etcd's snapshot as a backup. Unlike a series of reads, it survives compactions.
+/// Saves a running etcd's snapshot as a backup. Unlike paged reads, no compaction can break it.
 pub async fn save(client: &Client, cluster_id: u64, path: &Path) -> Result<(), ControlError> {
     let failed =
         |status: Status| ControlError::NotNow(format!("its snapshot: {}", status.message()));

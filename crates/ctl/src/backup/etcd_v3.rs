@@ -37,7 +37,7 @@ const QUIET_TIME: Duration = Duration::from_secs(1);
 /// How long an import waits for writers to stop.
 const WRITERS_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The IDs of the leases seen so far, and whether each still existed.
+/// For each lease ID seen so far, whether the lease still existed when it was read.
 type Leases = HashMap<i64, bool>;
 
 /// All keys of the source as of `revision`.
@@ -59,7 +59,7 @@ impl Keys {
             return Ok(false);
         }
         let mut changes = Changes::open(client, prefix_range(""), self.revision + 1, true).await?;
-        // The leases whose end may have caused the events; 0 for any other cause.
+        // The lease of each deleted key, whose expiry may explain the deletion; 0 for other events.
         let mut leases = BTreeSet::new();
         while self.revision < latest {
             let response = timeout(EVENT_TIMEOUT, changes.next()).await;
@@ -97,7 +97,7 @@ struct Copied {
     leases: Leases,
 }
 
-/// A server with the etcd v3 API. It is only read.
+/// A server with the etcd v3 API, from which keys are copied. It is never written to.
 pub struct EtcdSource {
     name: String,
     client: Client,
@@ -119,8 +119,8 @@ impl EtcdSource {
         Ok(EtcdSource { name: name.into(), client })
     }
 
-    /// Saves its keys and leases as a backup. Returns the number of keys. If clients keep writing,
-    /// the file is saved as of one revision, and the result is an error.
+    /// Saves the source's keys and leases as a backup, and returns the number of keys. If clients
+    /// keep writing, the file is still saved as of one revision, but the result is an error.
     pub async fn back_up(&self, path: &Path) -> Result<u64, ControlError> {
         let mut backup = Unfinished::new(path)?;
         let mut keys = self.read().await?;

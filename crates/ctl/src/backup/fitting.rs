@@ -54,7 +54,7 @@ impl<'a> Fitting<'a> {
         Ok(())
     }
 
-    /// Fails if a member would run out of room.
+    /// Fails if a member would run out of room. `frees_history`: the restore compacts the history.
     pub fn check(&self, frees_history: bool) -> Result<(), ControlError> {
         let Some(shortage) = self.members.shortage(self.growth, frees_history) else {
             return Ok(());

@@ -1,7 +1,7 @@
-//! `gryadkactl backup --follow`: keeps an *archive* up to date, which is a directory of full
-//! backups and of *segments* (files with the v3 changes between them).
+//! `gryadkactl backup --follow` (the *follower*, not a Raft role): keeps an *archive* up to date,
+//! which is a directory of full backups and of *segments* (files with the v3 changes between them).
 //!
-//! A *timeline* is one unbroken history of the cluster, which messages call a period. If the next
+//! A *timeline* (a "period" in messages) is one unbroken history of the cluster. If the next
 //! changes cannot be read, as after a compaction or a restore, a new one starts with a full backup.
 //! A *chain* is a sequence of a timeline's files without a gap (`archive/catalog.rs`).
 //!
@@ -71,9 +71,8 @@ struct Follower<'a> {
     directory: Directory,
     retention: Retention,
     health: &'a ArchiveHealth,
-    /// When the last full backup began or failed; `None` if it succeeded. It delays the next
-    /// attempt. It is kept across sessions, because a backup that fills the disk also ends its
-    /// session, and would otherwise be repeated immediately.
+    /// When the last full backup began or failed, to delay the next attempt; `None` if it
+    /// succeeded. It outlives sessions, because a backup that fills the disk also ends its session.
     attempted: Cell<Option<Instant>>,
     /// When writes to the disk began to fail; `None` while they succeed.
     stuck: Cell<Option<Instant>>,
@@ -160,8 +159,7 @@ pub async fn follow(
 impl Follower<'_> {
     /// Follows one node. Returns `Ok` if the next session should start immediately. `is_broken`
     /// means that the archive's last timeline cannot be continued. `server` caches the kind of
-    /// server between sessions. Without a v3 keyspace, a session only takes or awaits a full
-    /// backup.
+    /// server. If there is no v3 keyspace, a session only takes or awaits a full backup.
     async fn session(
         &self,
         nodes: &mut Nodes,

@@ -71,15 +71,15 @@ pub struct Status {
     pub awaited: bool,
     /// The cluster's authentication mode; `None` if it cannot restore users.
     pub authentication: Option<Authentication>,
-    /// The restore state, which is also the ID of any current run. Old releases lack it.
+    /// The ID of the latest restore run (see `run.rs`). Old releases do not report it.
     mark: Option<RestoreMark>,
-    /// The cluster's v3 revisions. `None` without a v3 keyspace, or if the server is of an earlier
-    /// release, which would compact the history in a merge.
+    /// The cluster's v3 revisions. `None` if there is no v3 keyspace, or if the server runs an
+    /// earlier release, which would compact the history in a merge.
     pub merges: Option<Merges>,
-    /// Whether a node takes the `preserve` parameter with a batch.
+    /// Whether the node accepts a batch's `preserve` parameter (see `Preserve` in `run.rs`).
     #[serde(default, rename = "canPreserve")]
     pub can_preserve: bool,
-    /// Whether the search for a key has found none so far. It continues after `next`.
+    /// Whether the node's scan has found no key so far. An unfinished scan resumes after `next`.
     pub empty: bool,
     next: Option<String>,
 }
@@ -103,12 +103,12 @@ impl Merges {
 }
 
 impl Status {
-    /// Prepares a new restore, merge or import that follows this status, without starting it.
+    /// Prepares a new restore, merge or import from this status, without starting it.
     pub fn run(&self, target: &ClusterHandle) -> Run {
         Run::new(target, self.mark, self.unfinished)
     }
 
-    /// Asks the other nodes about merge support. During an upgrade, only some report it.
+    /// Fills in `merges` and `can_preserve` from other nodes: in an upgrade, only some report them.
     pub async fn find_merges(&mut self, target: &ClusterHandle) {
         if self.can_preserve {
             return;

@@ -35,8 +35,8 @@ pub struct Input {
 }
 
 impl Input {
-    /// `-` is standard input. A pipe is copied to a temporary file without a name, so that all
-    /// of it is checked before anything is written.
+    /// Opens `path`, where `-` is standard input. A pipe is first copied to a temporary file, so
+    /// that all of it can be checked before anything is written to the cluster.
     pub fn open(path: &Path, are_lines: bool) -> Result<Input, ControlError> {
         let open = || {
             if path == Path::new("-") {
@@ -170,7 +170,7 @@ fn from_utf16(mut file: File, order: fn([u8; 2]) -> u16) -> io::Result<File> {
 
 fn spool(mut pipe: impl Read) -> io::Result<File> {
     let start = start_of(&mut pipe)?;
-    // Endless garbage, such as /dev/zero, must not fill the disk.
+    // Check the first bytes before copying, so that input like /dev/zero cannot fill the disk.
     let is_start = |byte: &u8| byte.is_ascii_whitespace() || [b'{', ZSTD_MAGIC[0]].contains(byte);
     let has_mark = start.starts_with(UTF8_MARK) || utf16_order(&start).is_some();
     if !start.first().is_none_or(is_start) && !has_mark && !is_snapshot(&start) {

@@ -1,5 +1,5 @@
-//! Saves the past keys that a revert is restoring in a file, until the revert has finished. Any
-//! client's writes may make the cluster compact their revision, and a rerun then reads the file.
+//! A revert (`gryadkactl v3 revert`) resets keys to a past revision. This saves those past keys in
+//! a file until it has finished, so that a rerun works even if the revision has been compacted.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ use crate::v3_data::when::{Time, When};
 
 /// The file in which a revert saves the selected keys of its target revision. It need not exist.
 pub struct KeptSource {
-    /// The file name. A revert to a time appends that time, because compaction discards times too.
+    /// The file name. `save` appends the target time, if any, which compaction would also discard.
     name: String,
     cluster_id: u64,
     revision: i64,
@@ -49,8 +49,8 @@ impl KeptSource {
         saved_keys::list(&format!("revert-{cluster_id:x}-")).into_iter().filter_map(parse).collect()
     }
 
-    /// Finds the file of an earlier revert of this history. The cluster ID does not identify the
-    /// history, because etcd derives it from its flags, and data directories can be rolled back.
+    /// Finds the file of an earlier revert, and checks it against the cluster's keys. The cluster
+    /// ID is no proof: etcd derives it from its flags, and data directories can be rolled back.
     pub async fn find(
         &self,
         nodes: &mut Nodes,
@@ -96,7 +96,7 @@ impl KeptSource {
         Ok(key.map(|key| format!("the cluster's key {key} contradicts them")))
     }
 
-    /// Names a file and its age.
+    /// Describes the saved file and its age, for a message.
     pub fn describe(path: &Path) -> String {
         let age = fs::metadata(path).and_then(|it| it.modified()).ok();
         let age = age.and_then(|it| it.elapsed().ok()).map_or(String::new(), |age| {

@@ -58,7 +58,8 @@ pub async fn is_own(
     Ok(!is_contradicted)
 }
 
-/// Whether no history can have both states of a key. `saved` must not be later than `found`.
+/// Whether two states of a key cannot come from one history. Each is a revision and the key at that
+/// revision. `saved` must not be later than `found`.
 pub fn contradicts(
     (saved_revision, saved): (i64, Option<&KeyValue>),
     (revision, found): (i64, Option<&KeyValue>),

@@ -16,9 +16,9 @@ use kv::Key;
 
 /// Saves the keys of a server through its client listener, and returns their number.
 ///
-/// Our nodes stream a complete backup to administrators. Otherwise the v2 API lists the keys, and
-/// what that loses is reported on standard error. A real etcd replaces invalid UTF-8 with U+FFFD;
-/// each key that may be affected is also marked in the backup.
+/// gryadka nodes stream a complete backup to administrators. Otherwise the keys are listed through
+/// the v2 API, with a warning on standard error about what that misses. A real etcd replaces
+/// invalid UTF-8 with U+FFFD; each key that may be affected is also marked in the backup.
 pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, ControlError> {
     let mut backup = Unfinished::new(path)?;
     let server = Operator::new(endpoint.url());
@@ -43,7 +43,7 @@ pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, Con
         is_gryadka,
     };
     let first = listing.next().await?.unwrap_or_default();
-    // The header names the format before later pages are read, so it must allow for any key.
+    // The header is written before later pages are read, so its format must allow for any key.
     let least = if listing.pages.is_finished() { Format::Plain } else { Format::Extended };
     let format = first.iter().map(Item::format).fold(least, Format::max);
     let cluster_id = server.cluster_id(TIMEOUT).await?.unwrap_or_default();

@@ -46,7 +46,7 @@ impl Method {
             Some(_) if plan.is_partial() => return Ok((Method::Online, History::Stays)),
             Some(status @ Status { unfinished: Some(id), .. }) => {
                 let digest = plan.origin.digest;
-                // A restore that 0.7.0 has begun keeps any history that it finds.
+                // Release 0.7.0 did not record its choice in the ID. Keep any history that remains.
                 let is_kept =
                     plan.revision > 0 && status.can_preserve && status.history().is_some();
                 for (ids, history) in [
@@ -82,9 +82,9 @@ impl Method {
         Err(ControlError::Refused(why.into()))
     }
 
-    /// Chooses the method for an empty cluster. Its history is kept if the backup belongs to it,
-    /// because it may have the only copy of keys that were deleted by mistake. A rebuilt cluster's
-    /// history is discarded, because its clients know another one.
+    /// Chooses the method for a cluster without keys. Its v3 history is kept if the backup comes
+    /// from that history, which may have the only copy of keys that were deleted by mistake. Any
+    /// other history is discarded, because the backup's clients know different revisions.
     async fn for_empty(
         target: &ClusterHandle,
         status: &Status,
@@ -97,7 +97,7 @@ impl Method {
             return Ok((Method::Hold, History::Goes));
         };
         let (is_merge, has_v3) = (merge.is_some(), plan.revision > 0);
-        // A merge of plain key lines is a partial restore, so the lineage is not checked.
+        // Merging plain key lines counts as a partial restore, so their origin is not checked.
         let is_part = input.are_lines && is_merge;
         if has_v3 && !is_part && !lineage::is_own(input, plan, target, history, bump).await? {
             return Ok((Method::Hold, History::Goes));

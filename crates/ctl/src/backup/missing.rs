@@ -1,4 +1,4 @@
-//! Creates missing keys within a restore run, for an import that has no backup file.
+//! Creates missing keys with the batches of a restore, for an import that has no backup file.
 
 use super::batched::Loader;
 use super::hold;
@@ -9,7 +9,7 @@ use crate::handle::ClusterHandle;
 use ::backup::{Entry, Item};
 use kv::Key;
 
-/// A merge that keeps existing keys.
+/// A restore run (see `run.rs`) that keeps existing keys.
 pub struct MissingKeys(Run);
 
 impl MissingKeys {

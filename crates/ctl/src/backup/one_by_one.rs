@@ -1,4 +1,5 @@
-//! Restores through the v2 keys API: to etcd, at feature level 1, or without the admin role.
+//! Restores key by key through the v2 API, where batches are unavailable: on etcd, at feature level
+//! 1 (before a cluster upgrade), or without the admin role.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -131,7 +132,7 @@ pub async fn is_empty(target: &ClusterHandle) -> Result<bool, ControlError> {
             answer => answer?,
         };
         let Ok(entries) = Entry::from_listing(&answer["node"]) else { return Ok(false) };
-        // Deleted keys leave their directories behind, which do not count.
+        // Ignore permanent directories, which deleted keys leave behind.
         let has_keys = entries.iter().any(|it| !it.is_directory || it.ttl.is_some());
         if has_keys || entries.is_empty() {
             return Ok(!has_keys);

@@ -1,4 +1,4 @@
-//! The v3 keys of a backup, an etcd snapshot or an archive, for a revert.
+//! Reads the v3 keys that `v3 revert` restores from a backup, an etcd snapshot or an archive.
 
 use std::path::Path;
 

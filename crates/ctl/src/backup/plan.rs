@@ -25,13 +25,13 @@ pub type Directories = BTreeMap<String, Option<Duration>>;
 pub struct Plan {
     pub keys: u64,
     pub origin: Origin,
-    /// The directories that keys do not imply: those that are empty or expire.
+    /// The directories to create explicitly, because they are empty or have a TTL.
     pub directories: Directories,
     /// Directories that the target cannot store. Their keys inherit the directory's TTL.
     flattened: Directories,
     /// The highest v3 revision; 0 if there is no v3 keyspace to restore.
     pub revision: i64,
-    /// The revision of the saved keys. `revision` may be raised to cover the source's later ones.
+    /// The revision of the saved keys. `revision` starts equal to it, but may be raised.
     pub saved_revision: i64,
     /// The v3 leases with their TTLs in seconds.
     pub leases: BTreeMap<i64, i64>,
@@ -98,7 +98,7 @@ impl Plan {
         Selection { prefixes, patterns: Vec::new() }
     }
 
-    /// Whether an entry is to be restored. A Redis key matches by its own name and by its v2 name.
+    /// Whether `prefixes` selects an entry. A Redis key matches by its Redis name or its v2 name.
     pub fn selects(&self, entry: &Entry) -> bool {
         let matches = |key: &[u8]| self.prefixes.iter().any(|it| key.starts_with(it.as_bytes()));
         match entry {
@@ -114,7 +114,7 @@ impl Plan {
         }
     }
 
-    /// Whether the backup has users or leases, which a cluster accepts only while it blocks
+    /// Whether the backup has users or leases. A cluster accepts those only while it blocks
     /// clients.
     pub fn needs_hold(&self) -> bool {
         !self.leases.is_empty() || self.users.entries().next().is_some()
@@ -122,7 +122,7 @@ impl Plan {
 
     fn add(&mut self, entry: Entry) -> Result<(), ControlError> {
         if !self.selects(&entry) {
-            // A selected key must not outlive the directory that it was in.
+            // Remember an unselected directory's TTL, which the selected keys inside it inherit.
             if let Entry::Node(Item { key, value: None, ttl: ttl @ Some(_), .. }) = entry {
                 self.flattened.insert(key.as_str().into(), ttl);
             }
@@ -177,10 +177,10 @@ impl Plan {
         Ok(())
     }
 
-    /// Drops leased keys, for when v3 keys get new revisions. Locks and elections are ordered by
-    /// create revision, so a session's restored key would own a lock alongside its current holder,
-    /// and a waiter that remembers its earlier revision would find no key ahead of its own.
-    /// `may_compact` means that a compaction before the real run would let the keys be restored.
+    /// Drops the leased keys. Call it if the v3 keys get new revisions: etcd's locks are ordered by
+    /// create revision, so a restored key could give a lock two holders. It could own the lock
+    /// alongside the current holder, or a waiter with its old revision could find no key ahead of
+    /// it. With `may_compact`, the warning advises a compaction, after which they can be restored.
     pub fn without_leases(&mut self, may_compact: bool) {
         let advice = if may_compact {
             "To restore them too, run `gryadkactl v3 compact current` before the restore, which \
@@ -194,14 +194,14 @@ impl Plan {
         self.keys -= self.leased_keys;
         self.growth = self.unleased_growth;
         self.leases.clear();
-        // An unused v3 keyspace is no reason to skip revisions.
+        // Revision 1 means that v3 was never used, so the cluster's revision need not be raised.
         if self.revision == 1 && self.v3_keys == 0 {
             self.revision = 0;
         }
     }
 
-    /// Warns of everything that the target will not keep. Fails if expiring keys would become
-    /// permanent, because a restored lock would then never be released.
+    /// Reduces the plan to what the target can store, and warns of the rest. Fails if expiring keys
+    /// would become permanent, because a restored lock would then never be released.
     pub async fn fit(&mut self, target: &ClusterHandle) -> Result<(), ControlError> {
         report(self.lossy, "keys were saved with U+FFFD and may differ from the originals");
         report(self.overlong, &format!("TTLs are shortened to {MAX_TTL_SECONDS} seconds"));

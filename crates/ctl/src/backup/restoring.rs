@@ -36,7 +36,7 @@ pub struct RestoreOptions {
     pub bump: Option<u64>,
     /// A merge takes only the keys that start with one of these prefixes. Empty selects all keys.
     pub prefixes: Vec<String>,
-    /// Whether a merge also replaces keys that have a TTL or a lease now.
+    /// Whether a merge also replaces existing keys that have a TTL or a lease.
     pub replaces_expiring: bool,
     pub ignores_limits: bool,
     pub is_dry_run: bool,
@@ -143,8 +143,7 @@ struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    /// Whether existing keys with a TTL or a lease, which may be locks, are spared from
-    /// overwriting.
+    /// Whether existing keys with a TTL or a lease, which may be locks, are left as they are.
     fn keeps_expiring(&self) -> bool {
         !self.method.holds_clients()
             && self.options.merge != Some(Merge::Keep)
@@ -195,14 +194,14 @@ impl Restore<'_> {
         let authentication = status.as_ref().and_then(|status| status.authentication);
         plan.users.fit(authentication, options.merge.is_some() && !method.holds_clients())?;
         plan.fit(target).await?;
-        // A cluster that blocks clients for a restore serves no reads, and was empty before it.
+        // Skip the check if the cluster blocks clients: it serves no reads, and began empty.
         if !status.as_ref().is_some_and(Status::holds_clients) {
             directories::check(&mut connect(target, 0), plan).await?;
         }
         Ok(())
     }
 
-    /// Fails if the keys do not fit. A resumed restore has passed this check.
+    /// Fails if the keys do not fit, and returns how much history fits too. Skipped when resuming.
     async fn check_room(&self, input: &mut Input) -> Result<Extent, ControlError> {
         let is_checked = matches!(self.method, Method::Hold | Method::Online);
         let Some(status) = self.status.as_ref().filter(|_| is_checked) else {
@@ -225,8 +224,8 @@ impl Restore<'_> {
     }
 
     /// Saves the last values of deleted v3 keys to a file, because only the history has them. A
-    /// failure ends the restore, unless the whole history stays. Returns the saved keys only if the
-    /// restore compacts the history, so that later deletions can be added.
+    /// failure ends the restore, unless the whole history stays. If the restore compacts the
+    /// history, returns the `DeletedKeys`, with which `hold::begin` saves any later deletions.
     async fn save_deleted(&self, extent: Extent) -> Result<Option<DeletedKeys>, ControlError> {
         let digest = self.plan.origin.digest;
         let compacts = self.history == History::Goes && self.plan.revision > 0;
@@ -259,8 +258,8 @@ impl Restore<'_> {
     }
 
     /// Raises the v2 index and the v3 revision above the backup's, writes the keys, and reports
-    /// those that were not written. A dry run only prints a preview. `merges_v3` means that the v3
-    /// keys get new revisions, and `is_same` that the backup counts as one of this cluster.
+    /// those that were not written. A dry run only prints a preview. Below, `merges_v3` means that
+    /// the v3 keys get new revisions, and `is_same` that the backup is taken to be this cluster's.
     async fn run(mut self, input: &mut Input, extent: Extent) -> Result<u64, ControlError> {
         let RestoreOptions { merge, bump, .. } = self.options;
         let origin = &self.plan.origin;

@@ -25,11 +25,11 @@ const STILL_HELD: &str = "another restore has begun and still holds clients off;
 /// One run. Its batches have no effect once it has finished or another run has started.
 pub struct Run {
     target: ClusterHandle,
-    /// The run's ID. `None` if the server's release does not identify runs, but only backups.
+    /// The run's ID. `None` for an old server, which identifies only the backup, and not the run.
     mark: Option<RestoreMark>,
     /// The ID of the hold, if the cluster rejects client requests during this run.
     backup: Option<NonZeroU32>,
-    /// Whether the next step ends the run and enables authentication, so that a retry is denied.
+    /// Whether the next step enables authentication, so that a denied retry means it succeeded.
     pub ends_own_access: bool,
     /// Whether the run merges v3 data into the history. Earlier releases would compact it instead.
     pub merges_v3: bool,
@@ -41,13 +41,13 @@ pub struct Run {
 pub enum Preserve {
     /// The keys that have a TTL or a lease.
     Expiring,
-    /// The v3 history of a cluster that holds clients off.
+    /// The v3 history, during a restore that blocks clients.
     History,
 }
 
 impl Run {
-    /// Creates a run without starting it. `mark` is the cluster's present restore state, and
-    /// `backup` is the ID of its unfinished restore, if any.
+    /// Creates a run without starting it. `mark` is the cluster's current mark, and `backup` is the
+    /// ID of its hold, if it has one.
     pub fn new(
         target: &ClusterHandle,
         mark: Option<RestoreMark>,
@@ -75,8 +75,7 @@ impl Run {
         Ok(())
     }
 
-    /// Changes the ID of the unfinished restore to `backup`, which is greater. Clients stay
-    /// blocked.
+    /// Changes the hold's ID to `backup`, which must be greater. Clients stay blocked.
     pub async fn rename(&mut self, backup: NonZeroU32) -> Result<(), ControlError> {
         match self.mark {
             Some(run) => self.advance(RestoreStep::Rename { run, backup }).await?,
@@ -86,7 +85,7 @@ impl Run {
         Ok(())
     }
 
-    /// Ends the run, unless another has ended it already. Fails if clients are still held off.
+    /// Ends the run, unless a later run has replaced it. Fails if clients are still blocked.
     pub async fn finish(mut self) -> Result<(), ControlError> {
         match (self.mark, self.backup) {
             (Some(run), _) => match self.make(RestoreStep::Finish { run }).await?.unfinished() {
@@ -160,8 +159,8 @@ impl Run {
         format!("{ROUTE}/keys?keep={keep}{identity}{merge}{preserve}")
     }
 
-    /// Ends an attempt whose outcome is unknown. On CASPaxos a minority may have accepted some of
-    /// its writes, which the next attempt then supersedes permanently.
+    /// Changes the mark, so that a batch whose outcome is unknown can no longer take effect. On
+    /// CASPaxos a minority may have accepted some of its writes, which the retry then supersedes.
     async fn abandon_attempt(&mut self) -> Result<(), ControlError> {
         let Some(mark) = self.mark else {
             warn(
@@ -182,7 +181,7 @@ impl Run {
         Ok(())
     }
 
-    /// Asks the cluster to apply `step`, and returns the cluster's restore state afterwards.
+    /// Asks the cluster to apply `step`, and returns the cluster's mark afterwards.
     async fn make(&mut self, step: RestoreStep) -> Result<RestoreMark, ControlError> {
         let mut response = self.post_step(json!({ "run": step })).await?;
         serde_json::from_value(response["mark"].take())

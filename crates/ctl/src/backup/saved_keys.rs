@@ -1,5 +1,5 @@
-//! Files with v3 keys that the cluster's history may lose. They have the format of a backup, and
-//! are kept in a directory that only this user can write to.
+//! Saves v3 keys to local files before a restore or revert can drop them from the history. The
+//! files have the format of a backup, and are in a directory that only this user can write to.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs::{self, DirBuilder, File};
@@ -15,7 +15,7 @@ use ::backup::{Entry, Format, Writer};
 
 const PART_BYTES: usize = 128 << 10;
 
-/// The complete files whose names begin with `start`, by the rest of their names.
+/// The complete files whose names begin with `start`, keyed by the rest of the name.
 pub fn list(start: &str) -> BTreeMap<String, PathBuf> {
     files(start).filter(|(_, path)| *path != partial(path)).collect()
 }

@@ -1,7 +1,7 @@
 //! etcd's users and roles in a restore.
 //!
-//! They are sent first, but the cluster activates them only when it admits clients again. So they
-//! do not lock the restore out, and the keys of an aborted restore are still protected.
+//! They are sent first, but the cluster activates them only when it admits clients again. So the
+//! restore's own requests are not denied, and the keys of an aborted restore are still protected.
 
 use serde::Deserialize;
 

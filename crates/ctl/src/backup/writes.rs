@@ -66,8 +66,8 @@ pub async fn retrying<T>(
     }
 }
 
-/// Whether the cluster will never accept the key: its value is too large, or it conflicts with a
-/// file or directory, because etcd cannot store both `a` and `a/b`.
+/// Whether the cluster will never accept the key: its value is too large, or its path conflicts
+/// with another key or directory (etcd cannot store both `a` and `a/b`).
 pub fn is_misfit(error: &ClientError) -> bool {
     const NOT_A_FILE: u16 = 102;
     const NOT_A_DIRECTORY: u16 = 104;
@@ -96,7 +96,7 @@ pub async fn connect_v3(target: &ClusterHandle) -> Result<Nodes, ControlError> {
     Nodes::new(target, TIMEOUT).await.map_err(|it| ControlError::NotNow(it.to_string()))
 }
 
-/// Opens a connection. Consecutive numbers start at different nodes, and fail over to the others.
+/// Opens a v2 connection. `number` picks the first node to try, which spreads the connections.
 pub fn connect(target: &ClusterHandle, number: usize) -> Connection {
     let connection = target.connect(number, Duration::from_secs(5)).with_pin(target.pin());
     connection.with_retries(Some(Retries { tries: u32::MAX, within: TIMEOUT }))

@@ -1,13 +1,13 @@
 //! Derives from an archive's file names which periods can be restored and which files are obsolete.
 //!
-//! A *timeline* is one unbroken history. The *follower* (`backup --follow`) starts a new one when
-//! it cannot read the next changes: they were compacted, or the cluster was replaced or restored.
+//! A *timeline* is one unbroken history. The *follower* (`backup --follow`, not a Raft role) starts
+//! a new one if the next changes were compacted, or the cluster was replaced or restored.
 //!
 //! A file is a full backup, a *segment* of changes, or an empty *idle file*, which records that
-//! nothing had changed by its time. Except in the older format 1, each file name has a *link*, the
-//! IDs of the file's predecessors, and only linked files form a *chain*. So a directory may hold
-//! several archives, or the branches that a rollback has made, each as a chain of its own. The
-//! module does no I/O.
+//! nothing had changed by its time. Each file name has a *link*: the IDs of the file's
+//! predecessors. Files that link to each other form a *chain*. So a directory may hold several
+//! archives, or the branches that a rollback has made, each as a chain of its own. The older
+//! archive format 1 has no links, so its files are chained by revision. The module does no I/O.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
@@ -40,7 +40,7 @@ impl Chain {
         let mut ends = HashMap::new();
         for chain in &mut chains {
             chain.fulls.sort_by_key(|full| (full.link().fulls(), full.last, full.time));
-            // A rollback reuses backup numbers. In that case, sort by revision and time instead.
+            // Full backups sort by number, unless a rollback reused one. Then sort by revision.
             let is_before = |a: &FileName, b: &FileName| a.link().fulls() < b.link().fulls();
             if !chain.fulls.is_sorted_by(|a, b| a.link.is_none() || is_before(a, b)) {
                 chain.fulls.sort_by_key(|full| (full.last, full.time));
@@ -62,8 +62,8 @@ impl Chain {
         }
     }
 
-    /// Adds the format 1 files of `old` that this chain continues. Returns whether this chain
-    /// continues from the very end of `old`.
+    /// Adds the files of the format 1 chain `old` that precede this chain, if this chain continues
+    /// `old`. Returns whether that covers `old` up to its last revision.
     fn prepend(&mut self, old: &Chain) -> bool {
         let first = *self.first();
         let is_named =
@@ -89,7 +89,7 @@ impl Chain {
         self.segments.last().or(self.fulls.last()).unwrap_or(self.first())
     }
 
-    /// Returns the IDs that the next file continues: the last file's, and the newest full backup's.
+    /// The link for the next file to continue: the last file's, with the newest full backup's ID.
     pub fn link(&self) -> Link {
         let full = self.files().map(|file| file.link().full).max().unwrap_or(0);
         Link { full, ..self.tip().link() }
@@ -126,13 +126,13 @@ impl Chain {
         self.segments.windows(2).find(|pair| pair[1].after < pair[0].last)
     }
 
-    /// Whether a single follower cannot have written both this chain and then `later`.
+    /// Whether this chain and `later` are from different archives, or branches of one timeline.
     pub fn conflicts_with(&self, later: &Chain) -> bool {
         self.history() != later.history()
             || self.timeline() == later.timeline() && later.first().after <= self.last()
     }
 
-    /// The segments that lead from one revision to another.
+    /// The segments with the changes after revision `after`, up to and including revision `last`.
     pub fn between(&self, after: i64, last: i64) -> impl Iterator<Item = &FileName> {
         self.segments.iter().filter(move |it| after < last && it.last > after && it.after < last)
     }
@@ -146,7 +146,7 @@ impl Chain {
         self.idle.iter().chain(self.segments.iter().rev()).filter(is_after).copied().collect()
     }
 
-    /// The full backups after which the next full backup is missing, as a gap in the numbers shows.
+    /// The full backups whose successor is missing, as shown by a gap in their sequence numbers.
     pub fn before_missing_fulls(&self) -> impl Iterator<Item = &FileName> {
         let numbers = self.fulls.iter().skip(1).map(|it| it.link().fulls());
         let pairs = self.fulls.iter().zip(numbers.chain([self.link().fulls() + 1]));
@@ -192,7 +192,7 @@ fn linked_chains(files: &[FileName]) -> Vec<Chain> {
         let beyond = Link { previous: tip.link().id, full: u64::MAX, ..tip.link() };
         for next in Vec::from_iter(chain.segments.iter().map(FileName::link).chain([beyond])) {
             for &file in attached.get(&next.previous).into_iter().flatten() {
-                // A full backup that the next segment does not account for is on another branch.
+                // Skip a full backup of another branch, as the next segment's link shows.
                 let is_known = file.link().full == next.full || file.link().fulls() < next.fulls();
                 if is_known && revisions.contains(&file.last) {
                     chain.push(*file);
@@ -231,17 +231,16 @@ impl fmt::Display for Chain {
     }
 }
 
-/// Returns the files that no restore to `oldest` or later needs. Deleting in order opens no gap.
+/// Returns the files that no restore to time `oldest` or later needs, in a safe order to delete.
 ///
-/// The newest full backup that is at least that old always stays. So a cluster that starts again
-/// empty does not push out the backups of its predecessor until a whole period has passed. The files
-/// of another archive are never obsolete.
+/// The newest full backup from `oldest` or before always stays. So if a cluster restarts empty, its
+/// earlier backups survive a whole retention period. Another archive's files are never obsolete.
 pub fn obsolete(chains: &[Chain], oldest: Time, now: Time) -> Vec<FileName> {
     let history = chains.last().map(Chain::history);
     let own = Vec::from_iter(chains.iter().filter(|it| Some(it.history()) == history));
     let fulls =
         own.iter().enumerate().flat_map(|(at, it)| it.fulls.iter().map(move |full| (at, full)));
-    // A wrong clock neither makes a recent backup old, nor keeps all later ones forever.
+    // If a clock was wrong, skip backups dated in the future, and stop at the first recent one.
     let old = fulls.filter(|(_, full)| full.time <= now.plus(CLOCK_SKEW));
     let old = old.take_while(|(_, full)| full.time <= oldest);
     let Some((at, base)) = old.max_by_key(|(_, full)| full.time) else { return Vec::new() };

@@ -16,15 +16,15 @@ use crate::ControlError;
 use crate::v3_data::marks::{Ambiguous, Place, Search};
 use crate::v3_data::when::{Time, When};
 
-/// The longest expected delay of a change while a follower is connected.
+/// The longest expected delay until a change reaches a connected `backup --follow` (the follower).
 const MAX_LAG: Duration = Duration::from_secs(2);
 
 /// The timestamps of the revisions in one segment file.
 #[derive(Default)]
 pub struct SegmentTimes {
     pub marks: Vec<TimeMark>,
-    /// Set if the segment began while the follower was catching up, and some changes lack the
-    /// cluster's times. They may then be older than `marks` say, and as old as this time.
+    /// If set, the changes may be older than `marks` says, and as old as this time. That is so if
+    /// the follower was catching up when the segment began, and some changes lack cluster times.
     pub late_since: Option<Time>,
 }
 
@@ -37,12 +37,12 @@ pub struct Chooser<'a, 'b> {
 pub struct Choice<'a> {
     pub chain: &'a Chain,
     pub revision: i64,
-    /// Full backups. The last is the base, and each earlier one can replace a corrupt successor.
+    /// The full backups up to the base, which is last. Earlier ones are fallbacks if it is corrupt.
     pub bases: &'a [FileName],
     /// Whether the archive may end before the requested time, so that `revision` may be too old.
     pub may_be_early: bool,
-    /// Whether the base might not be the last full backup before the requested time. This does not
-    /// affect the v3 keys.
+    /// Whether the base might not be the last full backup before the requested time. This affects
+    /// users and v2 keys, which come from the base alone, but not the v3 keys.
     pub is_base_uncertain: bool,
 }
 
@@ -129,8 +129,8 @@ impl<'a> Chooser<'a, '_> {
         if others.iter().any(is_hidden) { Err(NoChoice::Replaced) } else { Ok(choice) }
     }
 
-    /// Chooses among the chains that span `time`, or else takes the last to end before it. Only the
-    /// newest chain may end too early: after any other, the time falls into a gap.
+    /// Chooses among the chains that span `time`, or else takes the last one to end before it. That
+    /// must be the newest chain: after the end of any other, `time` falls into a gap.
     fn at_time(&self, time: Time) -> Result<Choice<'a>, NoChoice> {
         let begun =
             || self.chains.iter().filter(|it| it.fulls.iter().any(|full| full.time <= time));
@@ -147,8 +147,8 @@ impl<'a> Chooser<'a, '_> {
         if choice.may_be_early && !self.chains.last().is_some_and(is_chosen) {
             return Err(NoChoice::NoTime(time));
         }
-        // A chain looks idle while another branch is being written. So the time is ambiguous if
-        // another branch has a file between the chosen files and that time.
+        // The chosen chain would also look idle while another branch was being written. So fail if
+        // another branch has a file that is dated between the chosen files and `time`.
         let known = choice.ends().map(|file| file.time).fold(Time(0), Time::max);
         let is_newer = |file: &&FileName| known < file.time && file.time <= time;
         let is_rival = |it: &&Chain| !is_chosen(it) && it.history() == choice.chain.history();

@@ -16,7 +16,7 @@ use ::backup::{ARCHIVE_FORMAT, Segment};
 const MARKER: &str = "archive.json";
 /// The name prefix of files that are still being written.
 const TEMPORARY: &str = ".tmp";
-/// In format 1, one revision has at most the size of a gRPC message.
+/// The size limit of a format 1 segment, which holds a revision of at most one gRPC message.
 const MAX_SEGMENT_BYTES: u64 = 2 << 30;
 
 #[derive(Clone)]
@@ -129,7 +129,7 @@ impl Directory {
         Ok(Box::new(std::iter::once(Segment::parse(bytes.into()).map_err(io::Error::other))))
     }
 
-    /// An empty file, which is deleted unless it is [added](Directory::add).
+    /// Creates an empty temporary file, which is deleted unless it is [added](Directory::add).
     pub fn stage(&self) -> Result<tempfile::TempPath, ControlError> {
         let file = tempfile::Builder::new().prefix(TEMPORARY).tempfile_in(&self.0);
         Ok(file.map_err(unwritten(&self.0))?.into_temp_path())

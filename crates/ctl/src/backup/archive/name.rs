@@ -7,7 +7,7 @@ use crate::v3_data::when::Time;
 
 /// An ID has twelve hexadecimal digits.
 const ID_MASK: u64 = (1 << 48) - 1;
-/// The ID of a full backup is its number, followed by this many random bits.
+/// The number of random low bits in a full backup's ID. The high bits are its sequence number.
 const RANDOM_BITS: u32 = 24;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -21,11 +21,11 @@ pub enum Kind {
 /// The IDs that link a file to its predecessors.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Link {
-    /// Random for each archive; 0 if the archive began in format 1.
+    /// The archive's random ID; 0 if the archive began in format 1.
     pub history: u64,
     /// The ID of the newest full backup, which may be this file.
     pub full: u64,
-    /// The ID of the segment before this file, or of the start of the timeline.
+    /// The ID of the segment before this file, or else the random ID that the timeline began with.
     pub previous: u64,
     /// The ID that the next file records as `previous`. Only a segment gets a new ID.
     pub id: u64,
@@ -49,7 +49,7 @@ impl Link {
         }
     }
 
-    /// How many full backups the timeline has had in format 2.
+    /// The sequence number of the timeline's newest full backup, not counting those in format 1.
     pub fn fulls(self) -> u64 {
         self.full >> RANDOM_BITS
     }
@@ -84,8 +84,7 @@ impl FileName {
         self.kind == Kind::Full
     }
 
-    /// Returns the file's link. Format 1 has no links, so the file's time then stands in for its
-    /// ID.
+    /// Returns the file's link. In format 1, which has no links, the file's time serves as its ID.
     pub fn link(&self) -> Link {
         self.link.unwrap_or(Link::start(0, self.time.0 as u64))
     }

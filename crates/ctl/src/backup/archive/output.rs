@@ -8,7 +8,7 @@ use crate::backup::output::COMPRESSION;
 use crate::v3_data::sorter::Sorter;
 use ::backup::{Entry, Format, Writer};
 
-/// The TTL that a key's lease gets if it ended before its TTL could be read.
+/// The TTL for a lease that ended before the archive could record its real TTL.
 const UNKNOWN_TTL_SECONDS: i64 = 60;
 const ENTRIES_PER_PART: usize = 64;
 

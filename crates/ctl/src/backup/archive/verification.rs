@@ -17,7 +17,7 @@ use crate::backup::input::{reading_progress, unspooled};
 use crate::output::say;
 use crate::v3_data::selection::Selection;
 
-/// Hashes a key. The XOR of all hashes identifies a keyspace, but only within one process.
+/// Hashes a key-value pair. The XOR of all hashes identifies a keyspace, within one process only.
 pub fn fingerprint(pair: &KeyValue) -> u64 {
     let hasher = BuildHasherDefault::<DefaultHasher>::default();
     hasher.hash_one((&pair.key, &pair.value, pair.mod_revision))

@@ -1,4 +1,4 @@
-//! A clock that accepts a forward jump only after a delay, so that the jump deletes no file early.
+//! A clock that accepts a forward jump only after a delay, so that no archive file expires early.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -7,8 +7,8 @@ use crate::v3_data::when::Time;
 
 pub struct CautiousClock {
     delay: Duration,
-    /// Two samples of the monotonic and wall clocks. They start equal, and are later at least
-    /// `delay` apart.
+    /// The older and the newer sample, each of the monotonic clock and the wall clock. The two
+    /// samples start out equal, and are later at least `delay` apart.
     readings: Cell<Option<[(Instant, Time); 2]>>,
 }
 
@@ -17,7 +17,7 @@ impl CautiousClock {
         CautiousClock { delay, readings: None.into() }
     }
 
-    /// Returns `time`, less any recent forward jump.
+    /// Returns the wall-clock `time` that was read at `instant`, minus any recent forward jump.
     pub fn at(&self, instant: Instant, time: Time) -> Time {
         let mut readings = self.readings.get().unwrap_or([(instant, time); 2]);
         if instant - readings[1].0 >= self.delay {

@@ -1,8 +1,8 @@
 //! The clock for an archive's timestamps, which follows the cluster's time.
 //!
-//! Changes carry the cluster's times, so all other files must too. A member reports its time only
-//! to the second, in the `Date` header, so this host's clock is used while it agrees with the
-//! members. If a proxy removes that header, the times of the changes decide which files expire.
+//! Changes carry the cluster's timestamps, so all other files must too. A member reports its time
+//! only to the second, in the `Date` header, so this host's finer clock is used while it agrees. If
+//! a proxy removes that header, the timestamp of the last change decides which files expire.
 
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant, SystemTime};
@@ -17,7 +17,7 @@ use crate::v3_data::when::Time;
 /// The timeout for reading a member's clock, so that a hung member does not delay the archive.
 const TIMEOUT: Duration = Duration::from_secs(2);
 const READ_INTERVAL: Duration = Duration::from_secs(10);
-/// How far a `Date` may be behind: it is rounded down, and servers cache it.
+/// How far a `Date` header may lag the real time: it is rounded down, and servers cache it.
 const DATE_LAG: Duration = Duration::from_secs(2);
 
 pub struct Clock {
@@ -31,7 +31,7 @@ pub struct Clock {
     was_missing: Cell<bool>,
 }
 
-/// A reading of a member's clock: at `instant`, it was between `earliest` and `earliest + error`.
+/// At `instant`, a member's clock showed a time between `earliest` and `earliest + error`.
 #[derive(Clone, Copy)]
 struct Reading {
     instant: Instant,
@@ -76,7 +76,7 @@ impl Clock {
         self.readings.replace(readings);
     }
 
-    /// Reads the time of a reachable cluster if it is unknown. Warns once if no member reports it.
+    /// Reads the members' clocks, unless one has been read before. Warns once if that fails.
     pub async fn ensure_set(&self) {
         if !self.is_set() {
             self.refresh().await;
@@ -94,7 +94,6 @@ impl Clock {
         self.change.set(Some((Instant::now(), time)));
     }
 
-    /// Whether a member has reported its time.
     fn is_set(&self) -> bool {
         !self.readings.borrow().is_empty()
     }

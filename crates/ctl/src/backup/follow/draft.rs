@@ -28,7 +28,7 @@ pub struct Draft<'a> {
     client: &'a Client,
     file: Option<(TempPath, zstd::Encoder<'static, File>)>,
     times: TimeCursor,
-    /// The header fields that every chunk of the segment repeats.
+    /// The header fields that every part of the segment repeats.
     template: Segment,
     part: Segment,
     part_bytes: usize,
@@ -59,7 +59,7 @@ impl<'a> Draft<'a> {
         if self.part_bytes >= PART_BYTES {
             self.part.has_more = true;
             self.write_part().await?;
-            // The allocator returns freed memory late, so the vector is reused.
+            // Reuse the vector, because the allocator is slow to return freed memory to the OS.
             self.part.changes.clear();
             let changes = std::mem::take(&mut self.part.changes);
             self.part = Segment { part: self.part.part + 1, changes, ..self.template.clone() };
@@ -74,8 +74,7 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
-    /// Returns the synced file, its last revision with that revision's time, and whether that time
-    /// is the cluster's.
+    /// Returns the synced file, its last revision and time, and whether that is the cluster's time.
     pub async fn finish(mut self) -> Result<(TempPath, TimeMark, bool), Stop> {
         self.write_part().await?;
         let (path, file) = self.file.expect("a part has been written");
@@ -106,7 +105,7 @@ impl<'a> Draft<'a> {
         self.part.write_part(file).map_err(disk(self.directory))
     }
 
-    /// Replaces arrival times with the cluster's times, which are also right while catching up.
+    /// Replaces arrival times, which are too late while catching up, with the cluster's times.
     async fn use_cluster_times(&mut self) -> Result<(), Status> {
         let mut marks = Vec::<TimeMark>::new();
         for change in &self.part.changes {

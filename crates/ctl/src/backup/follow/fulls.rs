@@ -68,7 +68,7 @@ impl Follower<'_> {
         }
     }
 
-    /// Distinguishes a full disk from other failures by text, which is all that `ControlError` has.
+    /// Turns a full disk into `Stop::Disk`. It matches the message, as `ControlError` has no code.
     fn stop_for(&self, error: ControlError) -> Stop {
         let why = error.to_string();
         if ![Errno::NOSPC, Errno::DQUOT].iter().any(|full| why.contains(&full.to_string())) {
@@ -78,7 +78,7 @@ impl Follower<'_> {
         Stop::Disk(error)
     }
 
-    /// The remainder of `pause` since the last unsuccessful attempt.
+    /// How much of `pause` is left, counted from the last unsuccessful full backup.
     fn rest_of(&self, pause: Duration) -> Duration {
         self.attempted.get().map_or(Duration::ZERO, |at| pause.saturating_sub(at.elapsed()))
     }
@@ -147,7 +147,7 @@ impl Follower<'_> {
             self.add_full(staged, Head::after(chain.as_ref(), revision), time)
         };
         let Err(error) = direct.await else { return Ok(()) };
-        // Expired files are deleted to make room, but only after their replacement is downloaded.
+        // Retry: download to `$TMPDIR`, and only then delete expired files to make room for it.
         let chain =
             chain.filter(|it| it.end_time() < self.oldest()).ok_or_else(|| error.clone())?;
         let spare = NamedTempFile::new().map_err(unspooled)?.into_temp_path();

@@ -1,4 +1,4 @@
-//! How far an archive is behind, for Prometheus.
+//! How far a continuous backup (archive) lags behind its cluster, as Prometheus metrics.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use crate::v3_data::when::Time;
 
-/// The lag of an archive and of its next full backup. Clones share the values, which are
-/// milliseconds since `origin`, so that wall clock jumps do not move them.
+/// The lag of an archive and of its next full backup. Clones share the values. Times are stored as
+/// milliseconds since `origin`, so that jumps of the wall clock do not move them.
 #[derive(Clone)]
 #[doc(hidden)]
 pub struct ArchiveHealth {

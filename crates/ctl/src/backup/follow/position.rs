@@ -1,4 +1,4 @@
-//! The position at which an archive continues. Before appending, the follower checks that the
+//! The position at which an archive continues. Before appending, `backup --follow` checks that the
 //! cluster still has the last archived revision unchanged, which detects a rollback.
 
 use etcd_proto::{Error, KeyValue, RangeRequest};
@@ -17,7 +17,7 @@ use crate::v3_data::times::TimeCursor;
 use crate::v3_data::when::Time;
 use client::v3::{Client, prefix_range};
 
-/// The end of a timeline, which the next file continues.
+/// The end of a timeline (one unbroken history in the archive), which the next file continues.
 #[derive(Clone, Copy, Default)]
 pub struct Head {
     pub timeline: u32,
@@ -30,7 +30,7 @@ impl Head {
         Head { timeline: chain.timeline(), link: chain.link(), revision: chain.last() }
     }
 
-    /// The start of the timeline after a chain, or of a new archive.
+    /// The head of a new timeline that follows `chain`, or that begins a new archive if `None`.
     pub fn after(chain: Option<&Chain>, revision: i64) -> Head {
         let link = Link::start(chain.map_or_else(rand::random, Chain::history), rand::random());
         Head { timeline: chain.map_or(1, |it| it.timeline().saturating_add(1)), link, revision }
@@ -49,7 +49,7 @@ pub struct Position {
     pub head: Head,
     pub cluster_id: u64,
     pub has_full: bool,
-    /// A change in the last revision. A cluster that lacks it was rolled back to another history.
+    /// A sample change from the last revision. A cluster that lacks it has been rolled back.
     pub witness: Option<KeyValue>,
     /// The cluster's timestamp of the last revision. It detects a rollback even if the same change
     /// was made again.
@@ -108,8 +108,8 @@ impl Position {
         if difference == 0 { Ok(()) } else { Err(self.contradicted()) }
     }
 
-    /// Whether a watch gets all events of the last archived revision. After a compaction at that
-    /// revision it may not, so this compares the archived change `witness` with its key instead.
+    /// Whether a watch can replay the last archived revision, to look for the change `witness`. If
+    /// a compaction prevents that, reads the witness's key instead, and fails if it differs.
     pub async fn has_events(&self, client: &Client) -> Result<bool, Stop> {
         let Some(witness) = &self.witness else { return Ok(false) };
         let read = async |revision, count_only| {

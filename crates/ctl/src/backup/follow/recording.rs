@@ -25,11 +25,11 @@ use crate::v3_data::when::Time;
 use ::backup::Segment;
 use client::v3::{Client, Code, prefix_range};
 
-/// A segment is written this long after its first change has arrived, or once it has this size.
+/// A segment is written this long after its first change arrived, or at `SEGMENT_BYTES`.
 const SEGMENT_TIME: Duration = Duration::from_secs(1);
 const SEGMENT_BYTES: usize = 16 << 20;
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Receiving this much counts as progress. The pings on a stalled connection amount to less.
+/// Receiving this many bytes counts as progress. The pings on a stalled connection amount to less.
 const PROGRESS_BYTES: u64 = 1024;
 /// The time between idle files is a quarter of the time since the last change, within these bounds.
 const MIN_IDLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -79,7 +79,6 @@ impl<'a> Recording<'a> {
         self.start.cluster_id
     }
 
-    /// The cluster's time.
     pub fn now(&self) -> Time {
         self.clock.now()
     }
@@ -88,7 +87,7 @@ impl<'a> Recording<'a> {
         self.head.get().revision
     }
 
-    /// Whether the disk has this cluster's changes up to a revision.
+    /// Whether the archive has this cluster's changes up to `revision` on disk.
     pub fn has(&self, revision: i64) -> bool {
         self.is_confirmed.get() && self.revision() >= revision
     }
@@ -147,8 +146,7 @@ impl<'a> Recording<'a> {
             let template = Segment { cluster_id, after, id, late_since_ms, ..Segment::default() };
             let mut draft = Draft::new(self.directory, &self.client, template);
             let mut deadline = None;
-            // A revision may be split over several responses, and a segment must not end inside
-            // one.
+            // A revision may be split over several responses. Never end a segment inside one.
             let mut is_split = false;
             while is_split
                 || draft.bytes < SEGMENT_BYTES && deadline.is_none_or(|it| Instant::now() < it)
@@ -197,10 +195,10 @@ impl<'a> Recording<'a> {
         }
     }
 
-    /// Measures the lag, and detects a node that hangs or is partitioned. `goal` is a revision that
-    /// the cluster had at some time. Once the archive has it, the archive is complete up to that
-    /// time. If neither the goal nor more data arrives for `EVENT_TIMEOUT`, the watch has stalled.
-    /// While the archive has caught up, this writes idle files at growing intervals.
+    /// Measures the lag, and detects a node that hangs or is partitioned. The local `goal` holds a
+    /// time and the cluster's revision at that time. Once the archive has that revision, it is
+    /// complete up to that time. If it is not reached and no data arrives for `EVENT_TIMEOUT`, the
+    /// watch has stalled. While the archive is current, this writes idle files, ever more rarely.
     pub async fn check(&self, health: &ArchiveHealth) -> Result<Infallible, Stop> {
         let mut goal = None;
         let mut progressed = Instant::now();

@@ -12,7 +12,7 @@ pub struct Summary {
     pub cluster_id: u64,
     /// The backup's v3 revision; 0 if it has no v3 data.
     pub revision: i64,
-    /// The XOR of the hashes of the backup's v3 keys.
+    /// The XOR of the hashes of the backup's v3 keys and values.
     pub digest: u64,
 }
 
