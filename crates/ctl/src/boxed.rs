@@ -1,7 +1,7 @@
 //! The entry point of `gryadkactl`: this crate's commands as boxed futures.
 //!
 //! An `async fn` is compiled by each crate that awaits it, at that crate's optimization level.
-//! These wrappers compile it here, at a lower level. The wrapped functions keep their signatures.
+//! Boxing the futures compiles them in this crate instead, whose level is lower.
 
 use std::path::Path;
 use std::time::Duration;

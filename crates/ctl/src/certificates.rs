@@ -12,7 +12,7 @@ pub async fn reload_certificates() {
     loop {
         tokio::time::sleep(RELOAD_INTERVAL).await;
         let Some(tls) = Security::tls_of_process() else { continue };
-        // A slow volume must not stall the event loop.
+        // Reload on another thread, so that a slow disk does not stall the event loop.
         if let Ok(Some(Err(error))) =
             tokio::task::spawn_blocking(move || tls.reload_if_changed()).await
         {

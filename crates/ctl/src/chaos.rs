@@ -1,8 +1,8 @@
 //! Injects network and node faults into a running cluster.
 //!
-//! Every node holds the whole connection matrix. A change starts from the newest matrix on any
-//! node, and is sent to all nodes with a higher version. A restarted node gets the matrix with the
-//! next change.
+//! Every node holds the whole connection matrix: the drop rate and delay for each pair of nodes. A
+//! change starts from the newest matrix on any node, and is sent to all nodes with a higher
+//! version. A restarted node gets the matrix with the next change.
 
 use std::path::Path;
 use std::time::Duration;
@@ -94,7 +94,7 @@ impl ChaosControl {
         self.newest_in(&self.open().await?).await
     }
 
-    /// Opens a handle for one operation. It is not reused, because nodes are killed and revived.
+    /// Opens a new handle for each operation, because a handle remembers which nodes were down.
     async fn open(&self) -> Result<ClusterHandle, ControlError> {
         let names = self.nodes.iter().map(|node| node.name.clone());
         ClusterHandle::of(names.zip(self.admins.iter().cloned())).checked().await
@@ -128,7 +128,7 @@ impl ChaosControl {
         ConnectionMatrix::healthy(version, self.nodes.clone()).map_err(bad)
     }
 
-    /// Applies a change to the matrix on all nodes. The message has the new version.
+    /// Applies a change to the matrix on all nodes. Returns a message with the new version.
     pub async fn change(&self, change: impl Fn(&mut ConnectionMatrix)) -> Done {
         self.change_in(&self.open().await?, change).await
     }
@@ -232,7 +232,7 @@ impl ChaosControl {
         let revive =
             async |admin: &Node| admin.post("/chaos/revive", &nothing, Self::TIMEOUT).await;
         let revived = cluster.ask_all(revive).await;
-        // Return this error only after the revival, which a dead node must not prevent.
+        // Report a failure to heal only now, so that an unreachable node does not prevent revivals.
         let done = healed?;
         revived.into_iter().try_for_each(|answer| answer.map(drop).map_err(refused))?;
         Ok(done)
@@ -255,7 +255,7 @@ impl ChaosControl {
     /// the node's process instead.
     pub async fn kill(&self, node: &str, process: bool) -> Done {
         let place = self.place(node)?;
-        // Check first: afterwards, an unreachable node is indistinguishable from a killed one.
+        // Check that the node responds first, because silence after the kill counts as success.
         Self::matrix_of(&self.admins[place]).await.map_err(explain).map_err(refused)?;
         let kill = json!({ "process": process });
         match self.admins[place].post("/chaos/kill", &kill, Self::TIMEOUT).await {

@@ -1,6 +1,6 @@
 //! Explains whether a login is missing or wrong, in the same words for every API.
 //!
-//! If the user lacks only a permission, the node says which one, so that message stays as it is.
+//! Permission errors stay as they are, because the node already names the missing permission.
 
 use etcd_proto::Error;
 

@@ -1,5 +1,5 @@
-//! The output files of tools. `-` is standard output, and an existing file is overwritten only by
-//! a file of the same kind.
+//! Guards the output files of commands against mistyped paths: an existing file is overwritten only
+//! by a file of the same kind. `-` is standard output.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
@@ -86,7 +86,7 @@ impl FileKind {
         let directory = tempfile::tempdir().map_err(|error| failed("$TMPDIR", error))?;
         let staged = directory.path().join("output");
         let saved = save(&staged).await;
-        // An import from a busy etcd fails although it leaves a usable file.
+        // Send the file even after an error: a backup of a busy etcd fails, but is still usable.
         if saved.is_ok() || staged.exists() {
             let mut file = File::open(&staged).map_err(|error| failed("$TMPDIR", error))?;
             drop(directory);

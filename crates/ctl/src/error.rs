@@ -33,7 +33,7 @@ impl ControlError {
     }
 }
 
-/// Converts a request's error, and makes a denied login or permission final so it is not retried.
+/// Converts a request's error. A 401 or 403 becomes `Refused`, so that it is not retried.
 pub(super) fn final_if_denied(error: OperatorError) -> ControlError {
     if is_denied(&error) { ControlError::Refused(error.to_string()) } else { error.into() }
 }

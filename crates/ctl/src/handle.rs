@@ -1,7 +1,7 @@
 //! The connection layer through which every command reaches its cluster.
 //!
 //! A [`ClusterHandle`] checks that the nodes are one cluster, remembers which of them hang, and
-//! chooses the node for each request.
+//! chooses the node for each request. Start here, at `ask_any`; `handle/node.rs` tracks each node.
 
 mod identity;
 mod listener;
@@ -65,7 +65,7 @@ pub struct ClusterHandle {
 struct Identity {
     /// The cluster ID that the first responding node reported. HTTP clients reject any other.
     pin: ClusterPin,
-    /// The expected cluster ID, including an ID that etcd reports only over gRPC.
+    /// Like `pin`, but also set by the gRPC check, for an etcd that reports its ID only there.
     any_pin: ClusterPin,
     id: OnceCell<String>,
     is_checked: Cell<bool>,
@@ -252,8 +252,8 @@ impl ClusterHandle {
         .await
     }
 
-    /// Tries the nodes in turn while errors are retryable (`may_pass`), until `within` has passed
-    /// and every node was tried. A hung node is tried only as a last resort.
+    /// Tries the nodes in turn while errors are retryable (`may_pass`), until the time `within` is
+    /// up and every node was tried. A hung node is tried only as a last resort.
     pub(crate) async fn ask_any<T>(
         &self,
         within: Duration,

@@ -1,8 +1,8 @@
 //! Imports the keys of Gryadka JS, the upstream JavaScript project.
 //!
-//! Its acceptors are read directly, while none of its proposers may run. For each key, the import
-//! takes the value with the highest ballot in a quorum, as a Gryadka JS proposer would. Only absent
-//! keys are written, so an import can be repeated.
+//! Its acceptors are read directly from Redis, so its proposers must be stopped. For each key, the
+//! import takes the value with the highest ballot in a quorum, as a Gryadka JS proposer would. Only
+//! absent keys are written, so an import can be repeated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -226,7 +226,7 @@ async fn write(
     Ok(compare(nodes, name, value).await?.map(|()| false))
 }
 
-/// Checks that a key has this value.
+/// Checks that a key has this value. The inner error skips the key; the outer ends the import.
 async fn compare(
     nodes: &mut Connection,
     name: &str,

@@ -12,7 +12,7 @@ pub fn is_journal(stream: impl AsFd) -> bool {
     })
 }
 
-/// Puts the prefix before each line, because each becomes an entry of its own.
+/// Puts the level's prefix before each line, because the journal makes each line an entry.
 pub fn with_priority(level: Level, text: &str) -> String {
     let prefix = match level {
         Level::Error => "<3>",

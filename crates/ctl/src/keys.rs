@@ -52,7 +52,7 @@ impl KeyError {
 }
 
 impl From<crate::ControlError> for KeyError {
-    /// Use this only for errors of work that has changed nothing.
+    /// Use this only if the command has changed nothing, because `Failed` says so to the user.
     fn from(error: crate::ControlError) -> Self {
         match error {
             crate::ControlError::NotNow(why) => KeyError::Failed(why),
@@ -162,7 +162,7 @@ impl Keys {
 
     fn time_left(&self) -> Duration {
         let left = self.deadline.saturating_duration_since(Instant::now());
-        // Rounded, because it appears in messages.
+        // Round to milliseconds, because the value appears in messages.
         Duration::from_millis(left.as_millis() as u64)
     }
 

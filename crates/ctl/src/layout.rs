@@ -22,7 +22,7 @@ pub struct ProposerAt {
 /// The addresses of a cluster's acceptors and proposers.
 pub struct Layout {
     file: PathBuf,
-    /// In the admin API's form: `{"id", "peer"}` or `{"id", "host", "port"}`.
+    /// Each acceptor's address, as the admin API takes it: `{id, peer}` or `{id, host, port}`.
     acceptors: BTreeMap<AcceptorId, Value>,
     /// The proposers, sorted by name. Never empty.
     pub proposers: Vec<ProposerAt>,

@@ -1,9 +1,9 @@
 //! The commands of `gryadkactl`: membership changes, keys, backups, status and fault injection.
 //! Start with `handle.rs`, through which commands reach a cluster; `boxed.rs` lists the commands.
 //!
-//! The nodes enforce the safety of acceptor changes: they reject a step that could hide a value,
-//! and a proposer that missed a step is rejected by the acceptors and learns the step from them.
-//! So this crate is not needed for safety. It takes the steps in order and reports progress.
+//! The nodes, not this crate, make changes of CASPaxos acceptors safe. They reject a step that
+//! could lose a value, and a proposer that missed a step learns it when the acceptors reject its
+//! requests. This crate only takes the steps in order and reports progress.
 //!
 //! - [`plan`] and [`single`] are pure: they compute the next acceptor lists from the current ones.
 //! - [`Layout`] has the addresses of acceptors and proposers, from the cluster file.

@@ -35,7 +35,7 @@ impl std::str::FromStr for KeyFormat {
     }
 }
 
-/// Filters a listing down to its keys and the directories that are empty or expire.
+/// Drops from a listing the directories that their contents imply: non-empty ones without a TTL.
 #[derive(Default)]
 pub struct ImpliedDirectories {
     /// A directory whose contents may follow on the next page.

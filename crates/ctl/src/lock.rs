@@ -1,7 +1,7 @@
 //! `gryadkactl lock` and `elect`: holds a lock while a command runs, or until a signal. Start at
 //! `contend`. Three helper processes supervise the command. The *guard* stops it when the lease
-//! ends, the *launcher* becomes the command, and the *witness* shows whether a signal went to the
-//! whole process group, so that it need not be forwarded.
+//! ends, the *launcher* `exec`s it, and the *witness* shows whether a signal went to the whole
+//! process group, so that it need not be forwarded.
 
 mod contender;
 mod guard;
@@ -58,11 +58,11 @@ pub fn run_if_lock_guard() {
 /// Acquires the lock at `key`, waiting at most `wait` for another holder, and runs `command`.
 /// Without a command it prints the fencing token and waits for a signal. Returns the exit code.
 ///
-/// If a signal for this process ends the wait or kills the command, the process dies of it after
-/// the release, as flock(1) would. Only then does a shell stop its script after Ctrl-C.
+/// If a signal to this process ends the wait or kills the command, the lock is released and the
+/// signal re-raised, as flock(1) would die of it. Only then does a shell script stop on Ctrl-C.
 ///
-/// It takes over the signals and children of the process, which must have no other thread, so it
-/// is for `gryadkactl` only.
+/// Only `gryadkactl` should call this: it takes over the signals and children of the process, which
+/// must have no other thread.
 #[doc(hidden)]
 pub fn hold_lock(
     lock: LocalBoxFuture<'_, Result<Lock, KeyError>>,
@@ -81,7 +81,7 @@ pub(crate) fn contend(
     command: &[OsString],
 ) -> Result<i32, KeyError> {
     let mut signals = Signals::block().map_err(|error| failure(key, error))?;
-    // Dropping the runtime would wait for any DNS lookup that is still in progress.
+    // Never drop the runtime, because that would wait for any DNS lookup still in progress.
     let system = std::mem::ManuallyDrop::new(actix::System::new());
     let exit = system.block_on(async {
         actix::spawn(crate::reload_certificates());
@@ -92,7 +92,7 @@ pub(crate) fn contend(
             }
         };
         let result = hold(&mut lock, key, wait, command, &mut signals).await;
-        // Only a new signal interrupts the release.
+        // Discard pending signals, so that only a new one interrupts the release.
         while signals.take_any().is_some() {}
         match release(lock, &mut signals).await {
             Ok(Some(Signal::SIGINT)) if is_in_foreground() => Ok(Exit::Signal(Signal::SIGINT)),
@@ -164,7 +164,7 @@ async fn supervise(
     signals: &mut Signals,
     witness: &mut Witness,
 ) -> io::Result<Exit> {
-    // A stream keeps queries to the witness from delaying a renewal or being canceled by one.
+    // Use a stream, so that a query to the witness neither delays a renewal nor is canceled by one.
     let mut arrivals = pin!(
         stream::unfold((signals, witness), |(signals, witness)| async move {
             let signal = signals.next().await.ok()?;
@@ -212,7 +212,7 @@ async fn release(
         }
         Ok(signal) = signals.next() => (None, Some(signal)),
     };
-    // A key that expired during a slow release was still held while the command ran.
+    // If the lease ran out during a slow release, a missing key does not mean that it was revoked.
     let is_valid = !lease?.time_valid().is_zero();
     match released {
         Some(false) if is_valid => return Err(LockLost::Revoked),

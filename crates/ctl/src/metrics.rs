@@ -71,7 +71,7 @@ impl Sample {
     }
 }
 
-/// The text up to the closing quote, and what follows that.
+/// Unescapes a label value up to its closing quote. Also returns the text after that quote.
 fn unquote(quoted: &str) -> Option<(String, &str)> {
     let (mut text, mut characters) = (String::new(), quoted.chars());
     loop {

@@ -44,12 +44,12 @@ pub struct Pace {
 }
 
 impl Pace {
-    /// The page size: the number of keys in a tenth of a second.
+    /// The number of keys per request: as many as the rate allows in a tenth of a second.
     pub(super) fn page(self) -> Option<u32> {
         self.keys_per_second.map(|rate| rate.div_ceil(10))
     }
 
-    /// The minimum time that this many keys take.
+    /// The minimum time in which the rate limit allows `keys` keys.
     pub(super) fn time_of(self, keys: u64) -> Duration {
         match self.keys_per_second {
             None => Duration::ZERO,
@@ -143,7 +143,7 @@ impl AcceptorControl {
                 }
                 let made = self.make(proposer, lists, &step, false, &describe(lists, &step)).await;
                 made.map_err(|error| match (error, newcomer) {
-                    // The step's error does not include the address that was tried.
+                    // Add the new acceptor's address, which the step's error lacks.
                     (ControlError::NotNow(why), Some(new)) => {
                         let place = at(&self.layout.describe(new));
                         ControlError::NotNow(format!("{why}; {new} is configured at {place}"))
@@ -281,7 +281,7 @@ impl AcceptorControl {
     ) -> Result<(), ControlError> {
         let all = proposer.admin.get("/acceptors", Self::STATUS_TIMEOUT).await?;
         let all = all.as_array().map(Vec::as_slice).unwrap_or_default();
-        // A cluster has no members until it is bootstrapped.
+        // Before bootstrap no acceptor is a member, and that does not mean that any lost its data.
         let has_members = all.iter().any(|it| it["status"]["isMember"] == true);
         let is_lost = |it: &Value| it["id"] == json!(id) && it["status"]["isMember"] == false;
         match has_members && all.iter().any(is_lost) {
@@ -324,8 +324,8 @@ impl AcceptorControl {
         }
     }
 
-    /// Checks that the named acceptors are in the cluster file. A leaving one may be only listed
-    /// in the active configuration.
+    /// Checks that the named acceptors are in the cluster file. For an acceptor that is leaving,
+    /// being in the active configuration is enough.
     async fn check_names(&self, operation: &Operation) -> Result<(), ControlError> {
         if let Some(new) = operation.newcomer() {
             self.layout.acceptor(&new.to_string())?;

@@ -1,5 +1,5 @@
-//! Looks for a missing key in the other keyspace. This is only a hint, so every failure counts as
-//! "not there".
+//! Suggests the v3 keyspace if a v2 key is missing, and the reverse. This is only a hint, so every
+//! failure counts as "not there".
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use client::{Connection, Operator, Pages};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Says where a missing v2 key or directory exists in v3, in which names often start with a slash.
+/// Returns a hint if a missing v2 key or directory exists in v3, with or without a leading slash.
 pub async fn hint_at_v3(cluster: &ClusterHandle, key: &str) -> Option<String> {
     let bare = key.trim_matches('/');
     let (names, prefixes) = (
@@ -48,7 +48,7 @@ pub async fn hint_at_v3(cluster: &ClusterHandle, key: &str) -> Option<String> {
     .await
 }
 
-/// Says that a missing v3 key exists in v2.
+/// Returns a hint if a missing v3 key exists in v2.
 pub async fn hint_at_v2(cluster: &ClusterHandle, key: &str) -> Option<String> {
     let name = Some(key.trim_matches('/')).filter(|name| !name.is_empty())?;
     ask(cluster, async |url| {
@@ -103,7 +103,8 @@ async fn has_v2_key(connection: &mut Connection, name: &str, is_prefix: bool) ->
     Some(false)
 }
 
-/// The hint of the first node that responds. `look` returns `None` if its node does not.
+/// The hint of the first node that responds. `look` returns `None` for no response, and
+/// `Some(None)` for no hint.
 async fn ask(
     cluster: &ClusterHandle,
     look: impl AsyncFn(&str) -> Option<Option<String>>,

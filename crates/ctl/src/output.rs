@@ -32,8 +32,8 @@ pub(super) fn redraw(lines: &[String]) {
     say(&lines.join("\n"));
 }
 
-/// Prints a value in the simple format. Text gets a newline; other values are escaped on a
-/// terminal and exact elsewhere.
+/// Prints a value in the `simple` format. Text gets a newline. Binary data is escaped on a
+/// terminal, and otherwise written unchanged.
 pub(super) fn print_value(value: &[u8]) {
     let is_binary = |c: char| c.is_control() && !"\t\n\r".contains(c);
     match str::from_utf8(value) {

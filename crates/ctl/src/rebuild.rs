@@ -58,8 +58,8 @@ pub enum RebuildError {
 type Members = BTreeMap<ReplicaId, String>;
 
 /// Replaces a member with an empty one: removes the member, deletes its data, and adds a member
-/// with an unused ID at the same URL. `known` lists the members on its command line, and `cluster`
-/// is any other member.
+/// with an unused ID at the same URL. `known` has the members from the old member's command line,
+/// and `cluster` is a client for any other member.
 ///
 /// Returns the new member's ID and all members. Calling it again resumes an interrupted run.
 pub async fn replace_member(
@@ -113,12 +113,12 @@ impl RebuildPlan {
         self.added().map_or(next..=next.saturating_add(MAX_IDS), |id| id..=id)
     }
 
-    /// The members once the successor has joined as `id`.
+    /// The members once the replacement has joined as `id`.
     pub fn members_with(&self, id: ReplicaId) -> Members {
         self.members.clone().into_iter().chain([(id, self.url.clone())]).collect()
     }
 
-    /// Performs the remaining steps. Returns the successor's id and all members.
+    /// Performs the remaining steps. Returns the replacement's ID and all members.
     pub async fn execute(
         &self,
         cluster: &Operator,
@@ -127,7 +127,7 @@ impl RebuildPlan {
         if let Some(id) = self.added() {
             return Ok((id, self.members.clone()));
         }
-        // Even if the member is gone, this checks the permission to add one before deleting data.
+        // Send this even if the member is gone, to check permissions before any data is deleted.
         match cluster.delete(&format!("/{}", self.old_id), TIMEOUT).await {
             Ok(_) | Err(OperatorError::Refused { status: 404, .. }) => remove_data()?,
             Err(error) => return Err(error.into()),
@@ -151,7 +151,7 @@ pub fn write_members(members: &Members) -> String {
 
 /// Reads the members of a cluster, including all membership changes that have completed.
 async fn members(cluster: &Operator) -> Result<Members, RebuildError> {
-    // A member lists what it has applied, and it catches up before it responds to `/readyz`.
+    // Wait for `/readyz` first, which makes the member catch up: it lists only what it has applied.
     cluster.get("/readyz", TIMEOUT).await?;
     let answer = cluster.get("/v2/members", TIMEOUT).await?;
     let member = |member: &Value| {

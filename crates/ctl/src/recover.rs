@@ -23,7 +23,7 @@ acknowledged or not, and an unacknowledged write may take effect. Nodes of the p
 are rejected permanently: remove their data and add them as new members. If a majority of
 them can come back, start them instead";
 
-/// Says from when writes may be lost, if the node is a stopped learner that has recorded it.
+/// For a stopped Raft learner that recorded how current it was, describes which writes may be lost.
 #[doc(hidden)]
 pub fn describe_loss(deployment: &Deployment) -> Option<String> {
     deployment.actors.raft.as_ref()?;
@@ -85,7 +85,7 @@ pub fn recover(
     if let Some((id, store, floor)) = acceptor {
         let address = deployment.peer_url().map(|url| url.to_string()).unwrap_or_default();
         let address = AcceptorAddress(address.as_str().into());
-        // The node's proposer starts from this file. The old one goes first, so that a crash
+        // The node's proposer starts from this file. Remove the old one first, so that a crash
         // cannot leave it next to an acceptor of the new cluster.
         let path = deployment.data_dir.join("configuration.json");
         match fs::remove_file(&path) {
@@ -120,7 +120,7 @@ fn verify(deployment: &Deployment, directory: &Path) -> Result<(), Box<dyn Error
     }
 }
 
-/// Locks a deployment's store, if there is one. It may be corrupt, but not another node's.
+/// Opens and locks a node's store, if any. Accepts a corrupt store, but not another node's.
 #[doc(hidden)]
 pub fn lock_own_store(deployment: &Deployment) -> Result<Option<StoppedStore>, Box<dyn Error>> {
     let directory = deployment.data_dir.join("store");

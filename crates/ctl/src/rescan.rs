@@ -61,7 +61,7 @@ impl AcceptorControl {
             return Ok(());
         }
         let step = NextLists { prepare: lists.prepare.clone(), accept: lists.accept.clone() };
-        // The rescan may have been slow, and the first proposer may have gone down meanwhile.
+        // Survey again, because the first proposer may have gone down during a long rescan.
         let survey = Survey::agreed(&self.cluster).await?;
         let (index, _) = survey.up().next().expect("one answered");
         self.make(&self.proposers()[index], lists, &step, true, &words).await

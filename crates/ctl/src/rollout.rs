@@ -2,7 +2,8 @@
 //!
 //! A Helm hook (a job that Helm runs) reads [`Facts`], asks [`next_step`], executes that step, and
 //! repeats. It stores nothing, so another hook resumes where one was killed. Members are identified
-//! by their pod's ordinal. A pod is *outdated* if it runs an earlier pod template.
+//! by their pod's ordinal. A pod is *outdated* if it runs an earlier pod template. Start at
+//! `next_step`; `rollout/checks.rs` rejects unsafe changes, and `removal.rs` orders removals.
 //!
 //! Members are removed last, because everything before that can still fail. Until then the
 //! StatefulSet keeps their pods.
@@ -39,7 +40,7 @@ pub struct Wanted {
     pub kind: Kind,
     pub replicas: Ordinal,
     pub min_ready: Duration,
-    /// The release for which the hook finishes the upgrade, by raising the feature level.
+    /// Once all members run this release, the hook finishes the upgrade (raises the feature level).
     pub finished_release: String,
 }
 
@@ -62,7 +63,7 @@ pub struct Pod {
     pub is_healthy: bool,
     /// For how long this hook has seen the same container with the same health.
     pub since: Duration,
-    /// Its release and wire version, if it has responded.
+    /// The pod's release and peer protocol version, if it has responded.
     pub version: Option<(String, u64)>,
     /// The ID of its cluster, if it has reported one.
     pub cluster: Option<String>,
@@ -98,6 +99,7 @@ pub enum Step {
     Wait(String),
     Fail(String),
     Scale(Ordinal),
+    /// Gives up the hook's ownership of the field `replicas`; see `Facts::owns_replicas`.
     DisownReplicas,
     /// Adds a pod to the clients' Service, or takes it out.
     Serve(Ordinal, bool),
@@ -123,11 +125,11 @@ pub enum Reason {
     IsDown,
     /// The pod is outdated and no pod is ready, so the restart cannot disrupt any client.
     NoneIsReady,
-    /// The pod is not a member, and may run on stale data that only a restart sets aside.
+    /// The pod is not a member yet, and may have stale data that only a restart sets aside.
     HasLeftovers,
     /// The restart moves its clients to other pods. A stopping server closes connections cleanly.
     MovesClients,
-    /// The pod is outdated. With `evicts`, it is evicted rather than deleted. That respects the
+    /// The pod is outdated. With `evicts`, it is evicted rather than deleted. Eviction respects the
     /// disruption budget, so it never coincides with the drain of a Kubernetes node.
     Update { evicts: bool },
 }
@@ -188,7 +190,7 @@ pub fn next_step(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Step {
 
 fn scale(wanted: &Wanted, facts: &Facts) -> Option<Step> {
     let (members, target) = (&facts.members, wanted.replicas.max(facts.needed_replicas()));
-    // A tool has deleted members' pods. Recreate them, unless only their removal is left to do.
+    // If a deployment tool scaled away members' pods, recreate them, unless only removal remains.
     let is_last_step = members.are_confirmed
         && facts.outdated(wanted).is_empty()
         && (0..wanted.replicas).all(|n| members.all.contains(&n));
@@ -216,7 +218,7 @@ fn await_quorum(facts: &Facts) -> Option<Step> {
         return None;
     }
     // If every pod has started but none is ready, their old settings may be at fault, so update
-    // them. An update that keeps a server from starting then stops after one pod.
+    // them. Requiring `has_started` stops this after one pod if the update keeps it from starting.
     let is_stuck = |n| facts.pod(n).has_started && !facts.pod(n).is_ready;
     let is_due = |n: &Ordinal| facts.pod(*n).is_outdated && facts.pod(*n).since >= GRACE_PERIOD;
     Some(match (0..facts.replicas).find(is_due).filter(|_| (0..facts.replicas).all(is_stuck)) {
@@ -225,8 +227,8 @@ fn await_quorum(facts: &Facts) -> Option<Step> {
     })
 }
 
-/// Returns the next check that a CASPaxos pod has loaded the users: each has its own copy. This
-/// runs after the updates, because an outdated pod may be unable to confirm them.
+/// Returns the next check that a CASPaxos pod has loaded its own copy of the users. This runs after
+/// the updates, because an outdated pod may be unable to confirm them.
 fn confirm_users(wanted: &Wanted, tried: &Tried) -> Option<Step> {
     let pending = (0..wanted.replicas).map(Step::ConfirmUsers).find(|it| !has_done(tried, it));
     pending.filter(|_| wanted.kind.has_users && !wanted.kind.is_raft)
@@ -256,7 +258,8 @@ fn add(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
     let missing = Vec::from_iter((0..wanted.replicas).filter(|n| !members.all.contains(n)));
     let has_leftovers = |n: &&Ordinal| {
         let pod = facts.pod(**n);
-        // A Raft pod that waits to be added has no server yet, whereas a new acceptor must run first.
+        // A waiting Raft pod runs no server, so a started one has old data. A new acceptor always
+        // runs, so it is suspect only after an attempt to add it.
         let runs_alone =
             if is_raft { pod.has_started } else { tried.contains_key(&Step::Add(**n)) };
         (pod.is_outdated || pod.has_restarted || runs_alone)
@@ -269,7 +272,7 @@ fn add(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
     if !(if is_raft { pod.is_running } else { pod.has_started && pod.version.is_some() }) {
         return wait(&n, "does not start, so it was not added");
     }
-    // Acceptors must not be added between releases, so the members are updated first.
+    // Do not add an acceptor whose release differs from the members'; update them first.
     let has_other_release = facts.versions().iter().any(|it| Some(*it) != pod.version.as_ref());
     if !is_raft && has_other_release && !facts.outdated(wanted).is_empty() {
         return None;
@@ -306,7 +309,7 @@ fn update(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
     }
     // An unhealthy pod goes first: no other may stop while it is down, and the update may fix it.
     let next = *outdated.iter().find(|n| !facts.pod(**n).is_healthy).or(outdated.last())?;
-    // A pod with the new template is not considered lost, because the update may keep it down.
+    // Only an outdated or missing pod counts as lost: a new one may be down due to the update.
     let is_lost = |pod: &Pod| (pod.is_outdated || !pod.exists) && pod.since >= GRACE_PERIOD;
     let is_in_the_way = |n: &&Ordinal| **n != next && !facts.pod(**n).is_healthy;
     Some(match members.iter().find(is_in_the_way) {
@@ -316,8 +319,8 @@ fn update(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
             Step::Wait(format!("{name}-{next} is not replaced while another member is unhealthy"))
         }
         None => {
-            // An unready non-member pod exhausts the disruption budget, so delete instead of
-            // evicting. Drains are blocked in that case too.
+            // Delete instead of evicting if an unready non-member pod has used up the disruption
+            // budget. That blocks drains too, so none can coincide with the deletion.
             let evicts = (0..facts.replicas).all(|n| members.contains(&n) || facts.pod(n).is_ready);
             Step::Replace(next, Reason::Update { evicts })
         }

@@ -44,7 +44,7 @@ impl Members {
         self.find(|member| member.shortage(growth, frees_history))
     }
 
-    /// Whether the writes make the `fit` retention mode discard any history.
+    /// Whether the writes make a member in retention mode `fit` (keep what fits) discard history.
     pub fn discard(&self, growth: Growth) -> bool {
         self.0.iter().any(|(_, member)| member.discards(growth))
     }

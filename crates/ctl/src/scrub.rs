@@ -1,4 +1,4 @@
-//! Has all nodes verify their stores, and Raft members compare their states.
+//! `gryadkactl scrub`: every node verifies its stored data, and Raft members compare their states.
 
 use std::time::{Duration, Instant};
 
@@ -84,6 +84,8 @@ async fn names(cluster: &ClusterHandle) -> Vec<String> {
     cluster.nodes().iter().zip(versions).map(name).collect()
 }
 
+/// Polls a node until its scrub, and any comparison at log `index`, has ended. Describes the
+/// result.
 async fn wait(node: &Operator, index: Option<u64>, timeout: Duration) -> Result<String, String> {
     let began = Instant::now();
     loop {

@@ -95,8 +95,8 @@ async fn show(
         let waits_for = Vec::from_iter(away.map(|it| it.node.as_str()));
         let is_settling = settling_polls < SETTLING_POLLS && summary::has_problems(&statuses);
         settling_polls += u32::from(waits_for.is_empty() && is_settling);
-        // A health check of one node ignores repairs and corruption. Failing it may stop a node
-        // that still serves, and that the quorum needs.
+        // With one node and no `--wait`, this is a health check, which ignores repairs and
+        // corruption. Failing it may stop a node that still serves, and that the quorum needs.
         let is_health_check = statuses.len() == 1 && within.is_zero();
         let mut checked = statuses.iter().filter(|_| !is_health_check);
         let is_repairing = checked.clone().any(|it| it.status.repair.is_under_way);
@@ -278,7 +278,7 @@ async fn complete(
         true => alarm_of_probe(client, timeout).await,
         false => body["v3"]["alarms"].clone(),
     };
-    // A node that rejects writes for an alarm or for lack of room is still ready if it serves reads.
+    // A node that rejects writes due to an alarm or lack of space is ready if it serves reads.
     let is_read_only = own_health.as_ref().map_or(body.is_null() && !alarms.is_null(), |it| {
         it.serves_reads && (it.lack_of_space().is_some() || it.has(Cause::CorruptAlarm))
     });

@@ -10,8 +10,7 @@ use store::{OpenError, Space, StoppedStore, decode};
 /// How much of a value is shown when all keys are listed.
 const SHOWN_CHARS: usize = 40;
 
-/// Prints all records, or only those of the client key `wanted`. Returns false if there is no
-/// store.
+/// Prints all records, or only those of the client key `wanted`. False if there is no store.
 pub fn show_store(directory: &Path, wanted: Option<&str>) -> Result<bool, OpenError> {
     StoppedStore::open(directory)?.dump(|space, key, value| {
         if wanted.is_none_or(|wanted| holds_keys(space) && wanted.as_bytes() == key) {

@@ -1,4 +1,4 @@
-//! Reads the active configuration of each proposer.
+//! Reads each CASPaxos proposer's active configuration: its prepare and accept lists of acceptors.
 
 use std::time::{Duration, Instant};
 
@@ -18,9 +18,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const AGREE_WITHIN: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(50);
 
-/// The responses of all proposers.
 pub struct Survey {
-    /// Each proposer's parsed lists and raw response, in the layout's order.
+    /// Each proposer's parsed lists and raw response, in the order of `Layout::proposers`.
     pub answers: Vec<Result<(Lists, Value), OperatorError>>,
 }
 
@@ -60,8 +59,8 @@ pub fn parse(answer: &Value) -> Option<Lists> {
 }
 
 impl Survey {
-    /// Queries all proposers. Each first reads from its acceptors, so that it learns any step that
-    /// it missed.
+    /// Queries all proposers. Each is first made to read from its acceptors (`/readyz`), so that it
+    /// learns any change of configuration that it missed.
     pub async fn of(proposers: &ClusterHandle) -> Survey {
         let answers = proposers.ask_all(async |proposer| {
             // Without a quorum this returns an error, but the configuration is still useful.

@@ -20,8 +20,8 @@ struct Figures {
     done: f64,
     /// Requests that failed, were rejected, or have an unknown outcome.
     undone: f64,
-    /// The cumulative latency histogram. Keys are the bits of the upper bound in seconds, because
-    /// positive floats sort like their bits.
+    /// The cumulative latency histogram. Each key is a bucket's upper bound in seconds, as
+    /// `f64::to_bits`, which preserves the order of positive floats.
     within: BTreeMap<u64, f64>,
     /// CPU time, in seconds.
     processor: f64,
@@ -162,7 +162,7 @@ impl Figures {
 
 fn line(node: &str, before: &Figures, now: &Figures, passed: Duration) -> Vec<String> {
     let passed = passed.as_secs_f64();
-    // A restarted node's counters start from zero.
+    // Clamp at zero, because a restarted node's counters start again from zero.
     let rate = |before: f64, now: f64| format!("{:.0}", (now - before).max(0.0) / passed);
     let time = |share: f64| {
         let time = now.quantile(before, share);

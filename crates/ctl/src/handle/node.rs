@@ -26,11 +26,12 @@ pub struct Node {
     contact: Rc<RefCell<Contact>>,
 }
 
+/// The result of the latest request to the node.
 enum Contact {
     /// The node has not been contacted yet, or could not be reached.
     None,
     Responded,
-    /// A request has timed out. The task ends when the node no longer hangs.
+    /// A request timed out with this error. The task polls the node until it no longer hangs.
     Hung(OperatorError, JoinHandle<()>),
 }
 
@@ -60,6 +61,7 @@ impl Node {
         self.confirmed.set(Some(Instant::now()));
     }
 
+    /// Forgets the confirmation, so that the cluster ID is checked before the next request.
     pub(super) fn doubt(&self) {
         self.confirmed.set(None);
     }

@@ -52,8 +52,7 @@ impl Keys {
         is_confirmed: bool,
     ) -> Result<(), KeyError> {
         let name = directory.trim_matches('/');
-        // Nodes normalize empty, `.` and `..` path components, which would select another
-        // directory.
+        // Reject empty, `.` and `..` components: nodes would resolve them to another directory.
         if !name.is_empty() && name.split('/').any(|part| matches!(part, "" | "." | "..")) {
             let why = format!("{directory:?} has a part that is empty, \".\" or \"..\"");
             return Err(KeyError::Arguments(why));
@@ -185,10 +184,10 @@ pub async fn confirm(question: String) -> Result<(), KeyError> {
         return refused("stdin is not a terminal; pass --yes to confirm");
     }
     let asked = question.clone();
-    // A blocking read on this thread would keep Ctrl-C from being noticed.
+    // Read on another thread, so that Ctrl-C is still noticed.
     let answer = tokio::task::spawn_blocking(move || {
         let mut answer = String::new();
-        // The question must be seen even if standard error goes to a file.
+        // Write to the terminal, so that the question is seen even if stderr is redirected.
         let mut terminal: Box<dyn Write> = match File::options().write(true).open("/dev/tty") {
             Ok(terminal) if !stderr().is_terminal() => Box::new(terminal),
             Ok(_) | Err(_) => Box::new(stderr()),

@@ -27,7 +27,7 @@ use client::Lease;
 pub const NAME: &str = "gryadka-lock-guard";
 /// The time from SIGTERM to SIGKILL when processes are stopped ahead of the deadlines.
 const GRACE: Duration = Duration::from_secs(2);
-/// Timers stand still while the machine is suspended, so the clock is read this often.
+/// The longest sleep between checks of the deadlines, since timers stop during a system suspend.
 const MAX_SLEEP: Duration = Duration::from_millis(100);
 /// A process can fork while it is being killed, so SIGKILL is repeated.
 const KILL_INTERVAL: Duration = Duration::from_millis(10);
@@ -47,14 +47,14 @@ struct Deadlines {
     kill: Duration,
 }
 
-/// The hardware's clock, which time daemons do not slew, plus the time spent suspended.
+/// The time since boot by the hardware clock, which time daemons do not adjust, including suspends.
 fn since_boot() -> Duration {
     let read = |id| Duration::try_from(clock_gettime(id)).expect("the clock is not negative");
     loop {
         let [before, boot, raw, after] =
             [ClockId::Monotonic, ClockId::Boottime, ClockId::MonotonicRaw, ClockId::Monotonic]
                 .map(read);
-        // A pause between the readings would look like a suspension.
+        // Retry if the readings were interrupted, because the pause would look like a suspend.
         if after - before < Duration::from_millis(1) {
             return (raw + boot).saturating_sub(before);
         }
@@ -85,7 +85,8 @@ impl Guard {
             .env("GRYADKA_FENCING_TOKEN", lease.token.to_string())
             .envs(variables)
             .spawn()?;
-        // The guard has inherited the caller's SIGCHLD setting, and waits for its first message.
+        // Install a SIGCHLD handler (it outlives the dropped stream), so that the guard's exit can
+        // be awaited. This comes after the spawn, so that the guard inherits the caller's setting.
         drop(catch_exits()?);
         let mut guard = Guard { child, pipe: Some(writer), _reader: reader };
         guard.extend(lease);
@@ -120,7 +121,7 @@ impl Guard {
         if let Some(code) = status.code() {
             return Ok(Exit::Code(code));
         }
-        // The guard blocks these signals, and dies of one only to report that the command did.
+        // The guard blocks these signals, so it re-raised one that killed the command.
         if let Some(exit @ Exit::Signal(signal)) = status.signal().map(Exit::of_signal)
             && is_forwarded(signal)
         {
@@ -212,7 +213,7 @@ impl Job {
                 if let Some((pid, signal)) = self.command.zip(Signal::from_named_raw(signal))
                     && !(has_reached_group && getpgid(Some(pid)) == Ok(self.group))
                 {
-                    // This fails only for a command that runs as another user.
+                    // Ignore the error, which only occurs for a command that runs as another user.
                     let _ = kill_process(pid, signal);
                 }
             }

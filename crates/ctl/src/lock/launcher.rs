@@ -1,7 +1,7 @@
-//! The launcher: the process that becomes the command.
+//! The launcher: the helper process of `gryadkactl lock` that `exec`s the user's command.
 //!
-//! It is started with the caller's signal settings, and waits until the guard has changed its
-//! own. Then it unblocks what `gryadkactl` blocked, and replaces itself with the command.
+//! It starts with the caller's signal settings, and waits until its parent (`guard.rs`) is ready.
+//! Then it unblocks the signals that `gryadkactl` blocked, and replaces itself with the command.
 
 use std::convert::Infallible;
 use std::ffi::{OsStr, OsString};

@@ -42,7 +42,7 @@ pub fn this_program(name: &str) -> process::Command {
     command
 }
 
-/// The path at which a child can open this pipe, so the standard streams stay free for the command.
+/// The path at which a child can open this pipe, which leaves stdin and stdout to the command.
 pub fn path_of(pipe: &PipeReader) -> String {
     format!("/proc/{}/fd/{}", process::id(), pipe.as_raw_fd())
 }

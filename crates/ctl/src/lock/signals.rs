@@ -39,7 +39,7 @@ pub fn is_forwarded(signal: Signal) -> bool {
 /// The signals that are passed on to a command.
 pub struct Signals {
     queue: SignalFd,
-    /// The signals that the caller had not blocked already.
+    /// The signals that `block` blocked, excluding those that were blocked when the process began.
     pub blocked_here: Vec<Signal>,
     /// The signals that were read from `queue`, but not yet returned to the caller.
     pending: SigSet,
@@ -102,8 +102,8 @@ impl Signals {
     }
 }
 
-/// Makes the exits of children observable. If SIGCHLD is ignored, the kernel discards them.
-/// Children that are started later no longer inherit the caller's setting.
+/// Installs a SIGCHLD handler, because the kernel discards exit statuses if SIGCHLD is ignored.
+/// Children that are started later no longer inherit the caller's SIGCHLD setting.
 pub fn catch_exits() -> io::Result<unix::Signal> {
     let exits = unix::signal(SignalKind::child())?;
     SigSet::from(Signal::SIGCHLD).thread_unblock()?;
@@ -124,7 +124,7 @@ pub fn die_of(signal: Signal) -> ! {
 #[doc(hidden)]
 pub fn pass_on_ctrl_c() {
     if is_in_foreground() {
-        // Safe code can remove a handler only by replacing the process image.
+        // Re-execute this binary to drop the handler, which safe Rust cannot otherwise remove.
         let _ = this_program(INTERRUPTED).exec();
     }
 }

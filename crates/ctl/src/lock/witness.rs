@@ -1,7 +1,7 @@
 //! The witness: an idle process in the caller's process group.
 //!
 //! A signal does not say whether it was sent to one process or to its whole group, as Ctrl-C and
-//! `kill %1` are. If the witness got it too, so did the command, and it must not be forwarded.
+//! `kill %1` are. If the witness got it too, so did the command, and `lock` must not forward it.
 
 use std::io::{self, Read, Write};
 use std::process::Stdio;
@@ -46,7 +46,7 @@ impl Witness {
 
     pub async fn stop(&mut self) {
         if let Some(mut child) = self.0.take() {
-            // Killing fails only if the process has already exited.
+            // Ignore the error, which only means that the process has already exited.
             let _ = child.kill().await;
         }
     }

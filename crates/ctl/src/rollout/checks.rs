@@ -18,7 +18,7 @@ pub struct Change {
     /// The replica count in the new manifest. It can exceed the wanted count if the tool that
     /// rendered the manifest could read the running StatefulSet.
     pub rendered_replicas: Ordinal,
-    /// Whether other values change too, in a manifest rendered without reading the StatefulSet.
+    /// Whether the manifest was rendered without reading the StatefulSet, and other values change.
     pub changes_more: bool,
 }
 

@@ -2,7 +2,7 @@
 
 use super::{Facts, GRACE_PERIOD, Ordinal, Reason, Step, Tried, Wanted, has_done};
 
-/// The next step towards a cluster without the members from the ordinal `from` on.
+/// Returns the next step in removing the members whose ordinal is `from` or higher.
 pub fn next_removal(wanted: &Wanted, from: Ordinal, facts: &Facts, tried: &Tried) -> Option<Step> {
     let members = &facts.members;
     let leaving = Vec::from_iter(members.all.range(from..).rev().copied());
@@ -15,7 +15,8 @@ pub fn next_removal(wanted: &Wanted, from: Ordinal, facts: &Facts, tried: &Tried
         return Some(Step::Serve(*n, false));
     }
     let has_moved = |n| has_done(tried, &Step::Replace(n, Reason::MovesClients));
-    // Neither of two members may restart, so move the second leaver's clients while three remain.
+    // With only two members left, neither may restart. So if two of three leave, move the clients
+    // of the second to leave while all three are still members.
     let moves_early = members.all.len() == 3 && leaving.len() == 2;
     // A member that is down goes first, so that the others keep a quorum at every step.
     let down = leaving.iter().copied().find(|n| !facts.pod(*n).is_healthy);

@@ -3,9 +3,9 @@
 use ::room::Resource;
 use etcd_proto::KeyValue;
 
-/// The size of a version or a tombstone besides its key and value, in the quota and on disk.
+/// The bytes that a key version or tombstone takes on top of its key and value (quota and disk).
 const STORED_OVERHEAD_BYTES: i64 = 64;
-/// The memory per key besides two copies of its name, and the memory per further version.
+/// The memory for a key, on top of two copies of its name. The next constant is per extra version.
 const KEY_MEMORY_BYTES: i64 = 128;
 const VERSION_MEMORY_BYTES: i64 = 40;
 

@@ -1,4 +1,4 @@
-//! Measures the history that must stay for a revision to be readable: the changes after it.
+//! Measures the changes after a revision, which the history must keep for it to stay readable.
 
 use client::v3::Status;
 use etcd_proto::event::EventType;

@@ -48,7 +48,8 @@ impl Member {
         // For a while, each value is in the Raft log too.
         let log_bytes = if resource == Resource::Disk { change.total_bytes() } else { 0 };
         match self.account(resource) {
-            // On disk, the hard limit reserves room for a snapshot; live data may exceed it.
+            // Use the free disk space: the hard limit sets aside room for a snapshot, and live data
+            // may exceed that limit.
             Some(account) if resource == Resource::Disk => {
                 let left = self.room(resource)?.saturating_add(account.history_bytes);
                 Some((left, change.live_bytes + log_bytes))
@@ -76,7 +77,7 @@ impl Member {
             let change = growth.of(resource);
             let mut needed = since.of(resource).history_bytes;
             if resource == Resource::Memory {
-                // The name of a deleted key leaves the history when the key returns.
+                // Recreating a deleted key moves its name from the history back to live data.
                 needed = (needed - change.live_bytes.max(0)).max(0);
             }
             let needed = (needed + change.history_bytes).max(0) as u64;
@@ -101,7 +102,7 @@ impl Member {
         (history_bytes > budget).then(|| kept_bytes(budget))
     }
 
-    /// Returns `None` unless the member has this limit, runs `fit`, and is newer than 0.7.0.
+    /// Reads the usage of a limit. `None` without that limit or `fit`, or up to release 0.7.0.
     fn account(&self, resource: Resource) -> Option<Account> {
         let get = |part| self.gauge(part, resource);
         Some(Account {
@@ -127,8 +128,7 @@ impl Member {
         }
     }
 
-    /// The size of the whole history. Valid only if the cluster has no keys, so all data is
-    /// history.
+    /// The size of the whole history. Valid only without keys, when all stored data is history.
     fn all_history(&self, resource: Resource) -> u64 {
         let stored = self.get("etcd_mvcc_db_total_size_in_use_in_bytes");
         let stored = stored.filter(|_| resource != Resource::Memory);

@@ -30,7 +30,7 @@ pub async fn describe(node: &Operator, timeout: Duration) -> Result<NodeStatus, 
 }
 
 /// Fills each field of the status from the Prometheus metric that mirrors it. `role` is the Raft
-/// role from `/v2/stats/self`. Only a Raft member reports a term, which tells it from an acceptor.
+/// role from `/v2/stats/self`. A node that reports a term is a Raft member, not an acceptor.
 fn from_metrics(metrics: &Metrics, role: Option<&str>) -> NodeStatus {
     let get = |name: &str| Some(metrics.get(name)? as i64);
     let is_set_for =

@@ -44,8 +44,7 @@ fn is_dead(status: &Report) -> bool {
     status.ready == Some(false) && status.protocol.is_none()
 }
 
-/// Whether [`lines`] seems to count an unresponsive node as serving, which happens just after a
-/// crash.
+/// Whether [`lines`] still seems to count an unresponsive node as serving, as just after a crash.
 pub fn counts_dead_node(statuses: &[Report]) -> bool {
     let Some(Redundancy { members, .. }) = cluster_view(statuses) else { return false };
     let live = statuses.iter().filter(|status| !is_dead(status)).count();
@@ -53,8 +52,8 @@ pub fn counts_dead_node(statuses: &[Report]) -> bool {
     missed < statuses.len() - live && live < members.len() - missed
 }
 
-/// If one node does not respond and one member does not serve, that is nearly always one event.
-/// The node's line then also names the member, and the other lines about that member are removed.
+/// Merges the lines about a crash: one unresponsive node and one member that does not serve are
+/// nearly always the same. The node's line then names the member, whose other lines are removed.
 pub fn join_lines_of_dead_node(statuses: &[Report], lines: &mut Vec<String>) {
     let dead = Vec::from_iter(statuses.iter().filter(|status| is_dead(status)));
     let ([dead], [(member, name, problem)]) = (&dead[..], &problems(statuses)[..]) else { return };
@@ -95,8 +94,8 @@ pub fn about(member: &str, name: Option<&str>, rest: &str) -> String {
     }
 }
 
-/// Describes an active alarm or a lack of space. With `has_waited`, only CORRUPT is reported,
-/// because a script that waits for the nodes may be about to free space.
+/// Describes an active alarm or a lack of space. With `has_waited` (`--wait`), only CORRUPT is
+/// reported, because a script that waits for the nodes may be about to free space.
 pub fn why_writes_fail(statuses: &[Report], has_waited: bool) -> Option<String> {
     let full = statuses.iter().find(|it| it.status.is_disk_full());
     let full = full.map(|it| format!("the disk of {} is full", it.node));
@@ -172,7 +171,7 @@ fn redundancy(statuses: &[Report]) -> Option<Vec<String>> {
         |(member, name, problem): (String, _, _)| about(&member, name, &format!(": {problem}"));
     let mut lines = Vec::from_iter(problems(statuses).into_iter().map(line));
     let spare = view.fault_tolerance?;
-    // A node may count members that respond but do not serve, as when their disks stall.
+    // Subtract members that respond but report no quorum themselves, as when their disks stall.
     let counted = members.iter().filter(|(_, member)| spare >= 0 && member.problem.is_none());
     let idle = counted.filter(|(id, _)| reports_no_quorum(statuses, id)).count();
     let verdict = match spare - idle as i64 {
@@ -193,7 +192,7 @@ fn reports_no_quorum(statuses: &[Report], id: &str) -> bool {
     own.and_then(|it| it.status.health()).is_some_and(|health| health.has(Cause::NoQuorum))
 }
 
-/// Returns the member health according to the most pessimistic node that has a quorum. A
+/// Returns the members' health as seen by the most pessimistic node that has a quorum. A
 /// partitioned node knows little about the rest, so its report is the last resort.
 fn cluster_view(statuses: &[Report]) -> Option<&Redundancy> {
     let views = statuses.iter().flat_map(|it| &it.status.redundancy);
