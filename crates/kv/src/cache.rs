@@ -79,8 +79,8 @@ impl<V: Weighed> Cache<V> {
         }
     }
 
-    /// Drops the least recently used entries, up to the first that has not expired. Entries that
-    /// linger keep the allocator from returning the pages around them.
+    /// Evicts entries, least recently used first, and stops at the first that has not expired. This
+    /// lets the allocator return memory pages that a few old entries would otherwise pin.
     #[doc(hidden)]
     pub fn evict_expired(&mut self, is_expired: impl Fn(&V) -> bool) {
         while self.by_key.peek_lru().is_some_and(|(_, value)| is_expired(value)) {

@@ -11,7 +11,8 @@ use serde_json::value::RawValue;
 /// end, gated by a new `identity::FeatureLevel`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Command {
-    /// Reads the record. The `read` and `id` functions of Gryadka JS both map to this command.
+    /// Reads the record. The `read` and `id` functions of Gryadka JS (the JavaScript implementation
+    /// of CASPaxos) both map to this command.
     Get,
     /// Writes the value unconditionally, and resets the key's created index.
     Set(Bytes),
@@ -39,7 +40,7 @@ impl Command {
         matches!(self, Command::Get)
     }
 
-    /// The space that the command needs, for a key name of this length.
+    /// Estimates the memory and quota that the command needs, for a key of `name_bytes` bytes.
     #[doc(hidden)]
     pub fn cost(&self, name_bytes: usize) -> Cost {
         match self {
@@ -99,7 +100,7 @@ struct StoredPair<'a> {
 }
 
 impl VersionedJson {
-    /// The value that `read` returns for an absent key.
+    /// The value that the `read` function of Gryadka JS returns for an absent key.
     pub const ABSENT: &'static str = r#"{"ver":0,"val":0}"#;
 
     /// The `ver` field of a stored value, or `None` if the value is not in this format.

@@ -6,8 +6,8 @@ use derive_more::Display;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-/// The name of a record. Slashes inside it make the implicit directories of
-/// the v2 API; there is none at the front.
+/// The name of a record. A key has no leading slash, and the v2 API treats the slashes inside it as
+/// separators of implicit directories.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
 #[serde(try_from = "SmolStr")]
 pub struct Key(SmolStr);

@@ -30,13 +30,13 @@ pub use record::Record;
 pub use request::{BadRequestId, RequestId, Submission};
 pub use request_table::RequestTable;
 
-/// The longest value that a client may store, in bytes. It is checked when a request arrives,
-/// since no command stores more than it carries.
+/// The longest value that a client may store, in bytes. Checking it when a request arrives is
+/// enough, because no command stores a longer value than the request contains.
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
 
 /// The maximum size of a listing, in bytes ([`Listed::entry_bytes`]).
 pub const MAX_LISTING_BYTES: usize = 32 << 20;
 
-/// How far indices jump by default after a restore or a recovery. It must exceed the number of
-/// changes that were lost, since clients may still hold their indices.
+/// How much is added to the modified index by default after a restore or a recovery. It must exceed
+/// the number of lost changes, whose indices clients may still hold.
 pub const DEFAULT_INDEX_BUMP: u64 = 1_000_000_000;

@@ -78,7 +78,7 @@ impl RequestId {
         &self.0
     }
 
-    /// Client and number of a numbered request.
+    /// Splits an ID of the form `NAME:NUMBER` into its parts. Returns `None` for any other ID.
     pub fn client_and_number(&self) -> Option<(&str, u64)> {
         let (client, digits) = self.0.rsplit_once(':')?;
         let is_decimal = digits.bytes().all(|byte| byte.is_ascii_digit());
@@ -86,7 +86,7 @@ impl RequestId {
         number.map(|number| (client, number))
     }
 
-    /// The client of a numbered request.
+    /// The `NAME` of an ID of the form `NAME:NUMBER`, or `None` for any other ID.
     pub fn client(&self) -> Option<&str> {
         self.client_and_number().map(|(client, _)| client)
     }

@@ -12,20 +12,18 @@ use super::{Command, Outcome, Record, RequestId, Submission, Verdict, apply};
 /// numbers its requests has only one entry.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct RequestTable {
-    /// The remembered requests, oldest first.
     requests: Vec<Remembered>,
 }
 
-/// An applied request and the record before it. The record after it is recomputed from the
-/// command, which a retry carries again.
+/// An applied request and the key's record before it. The resulting record is not stored: a retry
+/// contains the command again, so the result can be recomputed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct Remembered {
     id: RequestId,
     /// A hash of the command, which detects a reused ID.
     fingerprint: u64,
     verdict: Verdict,
-    /// The record before; a value beyond [`RequestTable::MAX_VALUE_BYTES`] is
-    /// replaced by an empty one.
+    /// The previous record. A value longer than [`RequestTable::MAX_VALUE_BYTES`] is left empty.
     before: Record,
     /// The modified index after the request.
     modified_index: u64,
@@ -119,9 +117,9 @@ impl Remembered {
     }
 }
 
-/// Returns a command with the same effect but no comparison, because the value to compare with may
-/// not have been kept. A command whose result depended on a long previous value would need its
-/// result stored instead.
+/// Returns a command with the same effect but no comparison, which could fail on replay because the
+/// table does not keep long previous values. For the same reason, a command that computed its
+/// result from a long value could not be replayed: the table would have to store that result.
 fn without_condition(command: &Command, before: &Record) -> Command {
     match command {
         Command::CompareAndSwap(_, value) => Command::Update(value.clone()),
@@ -140,7 +138,6 @@ fn without_condition(command: &Command, before: &Record) -> Command {
     }
 }
 
-/// A hash that distinguishes a command from other commands.
 fn fingerprint(command: &Command) -> u64 {
     let bytes = postcard::to_stdvec(command).expect("encoding into memory cannot fail");
     xxh3_64(&bytes)

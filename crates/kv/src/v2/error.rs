@@ -40,12 +40,12 @@ pub struct Error {
     pub index: u64,
     /// The replica's position in the Raft log. `None` if the protocol has no log.
     pub position: Option<LogPosition>,
-    /// The modified index of the key that failed a condition, for its entity tag.
+    /// The modified index of the key that failed a condition, for the HTTP `ETag` header.
     pub found_index: Option<u64>,
 }
 
 impl Error {
-    /// An error with any cause.
+    /// Creates an error with `cause` as its text. `index` is the highest visible modified index.
     pub fn new(code: ErrorCode, cause: impl Into<String>, index: u64) -> Self {
         Error { code, cause: cause.into(), index, position: None, found_index: None }
     }

@@ -153,7 +153,7 @@ impl Listing {
     }
 }
 
-/// A position in the changes below a prefix, for protocols that do not order keys together. It is
+/// The point from which a prefix watch resumes, if the protocol has no order across keys. It is
 /// opaque to clients: at most [`Cursor::MAX_BYTES`] of `A-Z a-z 0-9 - _ .`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Cursor(std::sync::Arc<str>);

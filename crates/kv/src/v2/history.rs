@@ -13,7 +13,7 @@ pub struct History {
     bytes: usize,
     /// Every event above this index is present.
     cleared_index: u64,
-    /// The index ranges that were skipped by raising the index floor, oldest first.
+    /// The ranges of indices that `skip_to` jumped over, which no event has used. Oldest first.
     gaps: VecDeque<RangeInclusive<u64>>,
 }
 
@@ -57,7 +57,7 @@ impl History {
 
     /// The events at or above `index`, or error 401 if some are no longer kept.
     pub fn since(&self, index: u64) -> Result<impl Iterator<Item = &(Event, SystemTime)>, Error> {
-        // An index in a skipped range comes from changes that this cluster has lost, so it fails.
+        // A client can only have an index inside a gap from changes that this cluster has lost.
         let gap = self.gaps.iter().find(|gap| *gap.start() < index && index <= *gap.end());
         let cleared_index = self.cleared_index.max(gap.map_or(0, |gap| *gap.end()));
         if index <= cleared_index {

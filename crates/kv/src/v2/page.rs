@@ -1,8 +1,8 @@
 //! Listing a directory of any size, one bounded page at a time.
 //!
-//! A node's *path* is its name relative to the listed directory, followed by a slash if it is a
-//! directory. Pages are in the byte order of paths, so a directory directly precedes its contents.
-//! The cursor is the last path that a page covers. Any node can continue from it at any time.
+//! A *node* is a key or directory. Its *path* is its name relative to the listed directory, plus a
+//! slash if it is a directory. Pages are in the byte order of paths, so a directory directly
+//! precedes its contents. The cursor is a page's last path; any server can resume from it any time.
 
 use super::Node;
 use crate::Key;
@@ -19,7 +19,7 @@ pub struct PageRequest {
     pub recursive: bool,
     /// Whether to list names that start with an underscore.
     pub hidden: bool,
-    /// The maximum number of keys, or of children if it is not recursive.
+    /// The maximum number of keys in a recursive listing, or of direct children in any other.
     pub limit: usize,
     /// The page ends after examining this many bytes of nodes, whether or not they are listed.
     pub max_bytes: usize,
@@ -48,7 +48,7 @@ impl PageRequest {
         !(node.dir && self.recursive)
     }
 
-    /// The part of a path at which the listing stops descending, if any.
+    /// Truncates `path` after the first component that the listing does not descend into, if any.
     fn cut<'a>(&self, path: &'a str) -> Option<&'a str> {
         let mut end = 0;
         let last = path.split_inclusive('/').find(|segment| {
@@ -79,7 +79,7 @@ pub struct Page {
 
 /// Fills a [`Page`] from nodes in path order.
 pub struct PageBuilder {
-    /// The rest of the request. Its cursor, limit and size are updated as the page fills.
+    /// The part of the request that is still to be served. `push` advances its cursor and limits.
     rest: PageRequest,
     prefix: String,
     page: Page,
@@ -102,7 +102,7 @@ impl PageBuilder {
         self.page.next.is_some()
     }
 
-    /// Adds the next node, unless the page is full or has passed it.
+    /// Adds the next node, unless the page is full or its cursor is already past the node.
     pub fn push(&mut self, node: Node) {
         let path = [&node.key.as_str()[self.prefix.len()..], if node.dir { "/" } else { "" }];
         let path = path.concat();
@@ -163,7 +163,7 @@ impl PageBuilder {
         self.rest.after.ends_with('/') && self.rest.cut(&self.rest.after).is_some()
     }
 
-    /// The directory at `path` that `content` implies, or `None` for the root.
+    /// Makes a node for the directory at `path` from `content`, a node in it. `None` for the root.
     fn implied_directory(&self, path: &str, content: &Node) -> Option<Node> {
         let name = format!("{}{path}", self.prefix);
         let key = Key::try_from(name.trim_end_matches('/')).ok()?;

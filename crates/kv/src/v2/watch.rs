@@ -27,8 +27,8 @@ pub struct Watch {
     pub stream: bool,
     /// The point in the history from which the watch reports changes.
     pub since: Since,
-    /// Identifies the client's connection; 0 if unknown. If indices are per key, it determines
-    /// which listing or event [`Since::Index`] refers to.
+    /// The ID of the client's connection; 0 if unknown. Under CASPaxos, where indices are per key,
+    /// [`Since::Index`] is looked up among the listings and events sent on this connection.
     pub connection: u64,
 }
 

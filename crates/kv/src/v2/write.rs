@@ -89,7 +89,7 @@ pub struct Write {
 }
 
 impl Write {
-    /// The maximum size of a [renewal](Write::is_renewal).
+    /// The largest [`Write::size_bytes`] with which a TTL refresh still counts as a renewal.
     pub const MAX_RENEWAL_BYTES: usize = 4 << 10;
 
     /// A write without options.
@@ -118,7 +118,7 @@ impl Write {
         self.refresh && matches!(self.operation, Set | Update | CompareAndSwap(_))
     }
 
-    /// The space that the write needs.
+    /// Estimates the memory and quota that the write needs.
     #[doc(hidden)]
     pub fn cost(&self) -> Cost {
         if self.only_refreshes() {
@@ -130,7 +130,7 @@ impl Write {
         self.operation.command(Bytes::new()).cost(self.name.len())
     }
 
-    /// Whether it is a refresh that is small enough for the capacity reserved for renewals.
+    /// Whether it is a *renewal*: a TTL refresh small enough for the capacity reserved for those.
     pub fn is_renewal(&self) -> bool {
         self.only_refreshes() && self.size_bytes() <= Self::MAX_RENEWAL_BYTES
     }
