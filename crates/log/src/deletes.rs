@@ -1,9 +1,9 @@
-//! A *deletes file* is what remains of a segment that was cleaned while older segments exist.
+//! A *deletes file* keeps the deletes of a segment that cleaning (compaction) has removed.
 //!
-//! Those may hold puts that its deletes cancel. So the deletes keep their position in the log,
-//! along with the links of the frame chain, until all older segments are gone. The file has the
-//! format of an index file without puts, with the magic `GLD1`. It gets its name only once it is
-//! durable. From then on it replaces the segment, and an invalid file means corruption.
+//! Older segments may still hold puts that those deletes cancel. So the file takes the segment's
+//! position in the log, and in the chain of frame checksums, until all older segments are gone. It
+//! has the format of an index file without puts, with the magic `GLD1`. It is renamed into place
+//! only once it is durable, so an invalid deletes file means corruption.
 
 use crate::files::Directory;
 use crate::segment_index::{self, Indexed, Unindexed, Writer};

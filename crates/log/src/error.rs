@@ -22,8 +22,7 @@ pub enum Error {
         /// The operating system's message.
         why: String,
     },
-    /// There is no space for another segment. Nothing was written, and it may be tried
-    /// again.
+    /// There is no space for another segment. Nothing was written, so the operation may be retried.
     #[display("there is no space for {}: {why}", path.display())]
     Full {
         /// The file that could not be created or extended.
@@ -59,7 +58,6 @@ impl fmt::Display for Damage {
 impl std::error::Error for Error {}
 
 impl Error {
-    /// Wraps an I/O error on a file.
     pub(crate) fn io(path: PathBuf, what: &'static str, error: &io::Error) -> Error {
         Error::Failed { path, what, kind: error.kind(), why: error.to_string() }
     }

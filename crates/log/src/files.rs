@@ -52,7 +52,7 @@ pub trait Directory: Send + Sync + 'static {
     /// A file's path, for messages.
     fn path(&self, name: &str) -> PathBuf;
 
-    /// The bug that is planted in this log, for tests that must find it.
+    /// The deliberate bug, if any, that a test has enabled to check that it gets detected.
     fn bug(&self) -> Option<Bug> {
         None
     }
@@ -66,7 +66,7 @@ pub trait File: Send + Sync + 'static {
     /// Fills a buffer from the bytes at an offset.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
 
-    /// Fills a buffer from an offset, but returns false if it can tell that it would have to wait.
+    /// Like `read_at`, but returns false instead if the bytes are known not to be in the cache.
     #[doc(hidden)]
     fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<bool> {
         self.read_at(buffer, offset).map(|()| true)
@@ -169,7 +169,7 @@ pub fn inherit_owner(file: &fs::File, path: &Path) -> io::Result<()> {
     if rustix::process::geteuid().is_root() {
         let parent = fs::metadata(path.with_file_name("."))?;
         if parent.uid() != 0 {
-            // Some containers and network file systems forbid it. Root can use the file anyway.
+            // Ignore failure: some containers and network file systems forbid `chown` even to root.
             let _ = fchown(file, Some(parent.uid()), Some(parent.gid()));
         }
     }
@@ -184,7 +184,7 @@ fn disable_copy_on_write(file: &fs::File) {
     }
 }
 
-/// The pauses before a failed read is tried again. Unlike a failed sync, it has changed nothing.
+/// The pauses between retries of a failed read. Unlike a sync, a read is safe to retry.
 const READ_PAUSES: [Duration; 3] =
     [Duration::from_millis(10), Duration::from_millis(200), Duration::from_secs(1)];
 
@@ -221,7 +221,7 @@ impl File for fs::File {
     }
 
     fn prefetch(&self, offset: u64, bytes: u64) {
-        // The actual read reports any error.
+        // Ignore an error, because the read that follows will report it.
         let _ = rustix::fs::fadvise(self, offset, bytes.try_into().ok(), Advice::WillNeed);
     }
 

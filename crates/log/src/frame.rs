@@ -1,4 +1,4 @@
-//! Frames, the units that are written and synced at once.
+//! Frames. A frame is a batch of records that goes to disk with one write and one sync.
 //!
 //! A frame begins at a sector of its segment and fills whole sectors:
 //!
@@ -40,8 +40,8 @@ pub struct Header {
     pub segment: u32,
     /// The length of the frame's body, without padding.
     pub body_bytes: u32,
-    /// How many of the frame's sectors were written as all zeros. More than that shows a torn
-    /// write.
+    /// How many of the frame's sectors were all zeros when it was written. Finding more zero
+    /// sectors on disk shows that the write was torn (only partly persisted).
     pub zero_sectors: u32,
     /// The header checksum of the previous frame.
     pub previous: u32,
@@ -96,7 +96,7 @@ impl Header {
         sum
     }
 
-    /// The bytes of the whole frame.
+    /// The size of the whole frame, including the header and the padding.
     pub fn frame_bytes(&self) -> usize {
         frame_bytes(self.body_bytes as usize)
     }
@@ -142,7 +142,7 @@ impl FirstSector {
     }
 }
 
-/// The bytes of a frame with a body of this size.
+/// The size of a frame with a body of `body_bytes`, including the header and the padding.
 pub fn frame_bytes(body_bytes: usize) -> usize {
     (HEADER_BYTES + body_bytes).next_multiple_of(SECTOR)
 }

@@ -1,9 +1,9 @@
 //! The in-memory `Index`, which maps each key to its newest record. Start reading in this file.
 //!
-//! A *place* is the position of a record in the log. A *view* is a read snapshot of the store. It
-//! copies nothing: while it is open, the index saves the previous place of each key that changes.
-//! Views that begin between the same two commits share a token, and the next commit checks whether
-//! anybody still holds it. So beginning and ending a view do not change the index.
+//! A *place* is the position of a record in the log, and a *space* is one of the store's ordered
+//! maps. A *view* is a read snapshot, which copies nothing: while it is open, the index saves the
+//! previous place of each key that changes. Views that begin between the same two commits share one
+//! `Arc` (a *token*). Commits check its count, so opening or closing a view needs no write lock.
 
 mod builder;
 mod packed_key;
@@ -44,7 +44,7 @@ pub struct Index {
     names: Interner,
     /// The size of the live records, by segment.
     live_bytes: BTreeMap<u32, u64>,
-    /// The length of all keys.
+    /// The total length of all live keys, in bytes.
     key_bytes: u64,
     /// The views that began before the latest commit.
     views: BTreeMap<ViewId, Before>,
@@ -52,7 +52,8 @@ pub struct Index {
     current_view: Arc<ViewId>,
 }
 
-/// The memory that the index has allocated, in total and for one space.
+/// The memory that the index has allocated, in total and for one space (one map of the store).
+/// *Packed* keys are stored as table rows, with the user's key (the *name*) interned separately.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct IndexMemory {
     /// The total for all spaces, interned key names and views.
@@ -87,7 +88,7 @@ pub struct Removed {
 }
 
 impl Garbage {
-    /// Frees the garbage, and passes the amounts to subtract from the index in small batches.
+    /// Frees the entries, and passes their sizes and name references to `subtract` in batches.
     pub fn free(self, mut subtract: impl FnMut(Removed)) {
         let mut removed = Removed::default();
         for (key_bytes, place) in self.places.iter().flat_map(|places| places.sizes()) {
@@ -114,7 +115,7 @@ impl Garbage {
     }
 }
 
-/// The earlier state that a view sees, where the index has changed since.
+/// What a view must see instead of the current index: the old state of all that changed since.
 struct Before {
     token: Arc<ViewId>,
     /// The previous position of each changed key, by space; [`Place::ABSENT`] if it is new.
@@ -182,7 +183,7 @@ impl Index {
 
     fn replace(&mut self, space: u32, key: &[u8], place: Option<Place>) -> Option<Place> {
         let places = self.spaces.entry(space).or_insert_with(|| {
-            // No open view has seen this space, so none needs its keys' previous places saved.
+            // No open view has seen this space, so give each an empty copy instead of saving keys.
             self.views.values_mut().for_each(|view| _ = view.dropped.entry(space).or_default());
             Places::default()
         });
@@ -262,7 +263,7 @@ impl Index {
         self.key_bytes + (keys * RECORD_BYTES) as u64
     }
 
-    /// How many keys of average length fit in this many bytes.
+    /// How many keys of the current average length fit in `bytes`.
     pub fn keys_within(&self, bytes: usize) -> usize {
         let keys: usize = self.spaces.values().map(Places::len).sum();
         bytes / (self.key_bytes as usize / keys.max(1)).max(1)
@@ -302,8 +303,8 @@ impl Index {
         })
     }
 
-    /// Examines about `budget` keys from a position in a space on, and adds those whose records are
-    /// in a segment to `found`. Returns where to continue.
+    /// Examines about `budget` keys, starting at `position` in `space`, and adds those whose
+    /// records are in `segment` to `found`. Returns where to continue, or `None` at the end.
     pub fn search(
         &self,
         segment: u32,
@@ -351,14 +352,14 @@ impl Index {
         open.map_or(self.current_view(), |(id, _)| *id)
     }
 
-    /// Where the record of a key is, now or for a view.
+    /// Finds the record of `key` as `view` sees it, or in the current state if `view` is `None`.
     pub fn get(&self, view: Option<ViewId>, space: u32, key: &[u8]) -> Option<Place> {
         let (now, before) = self.seen_by(view, space);
         let noted = before.and_then(|before| before.get(key, &self.names));
         noted.or_else(|| now?.get(key, &self.names)).filter(Place::is_present)
     }
 
-    /// Finds the records of several keys for a view. Nearby ascending keys need no new search.
+    /// Like `get` for several keys. It is fastest if the keys ascend and lie close together.
     pub fn get_many(
         &self,
         view: ViewId,
@@ -378,7 +379,7 @@ impl Index {
         self.get(None, *space, key) == Some(*place)
     }
 
-    /// The places of a range of keys in their order, now or for a view.
+    /// Iterates over the keys within `bounds` and their places, in order. `view` is as in `get`.
     pub fn range<'a>(
         &'a self,
         view: Option<ViewId>,
@@ -393,7 +394,7 @@ impl Index {
         merge(entries(now), entries(before)).filter(|(_, place)| place.is_present())
     }
 
-    /// The place of the highest key, now or for a view.
+    /// The highest key in `space` and its place. `view` is as in `get`.
     pub fn last(&self, view: Option<ViewId>, space: u32) -> Option<Entry<'_>> {
         let (now, before) = self.seen_by(view, space);
         let is_unchanged = |key: &[u8]| before.and_then(|it| it.get(key, &self.names)).is_none();

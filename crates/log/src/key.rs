@@ -1,4 +1,4 @@
-//! Keys as the index holds them.
+//! `IndexKey`, the in-memory form of a key, which avoids an allocation for short keys.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -71,7 +71,6 @@ impl Borrow<[u8]> for IndexKey {
     }
 }
 
-/// Keys are ordered by their bytes.
 impl Ord for IndexKey {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {

@@ -41,9 +41,9 @@
 //!
 //! # Layouts
 //!
-//! A new log has the layout that release f643916 reads, in which only the oldest segment can be
-//! cleaned. [`Log::upgrade`] allows cleaning in any order, a manifest that survives a torn 4 KiB
-//! sector, and [shared values](Log::commit_sharing).
+//! A new log has the original on-disk layout, which old builds (commit f643916) can read, and in
+//! which only the oldest segment can be cleaned. [`Log::upgrade`] allows cleaning in any order, a
+//! manifest that survives a torn 4 KiB sector, and [shared values](Log::commit_sharing).
 //!
 //! # What it does not protect against
 //!

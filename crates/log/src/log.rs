@@ -36,8 +36,8 @@ use crate::worker::Worker;
 /// The part of the reserve that deletes must not use: half, plus a margin for deletes in flight.
 const KEPT_BY_DELETES_BYTES: u64 = RESERVE_BYTES / 2 + RESERVE_BYTES / 8;
 
-/// Writers count as quiet if they commit at most `segment_bytes / QUIET_SHARE` between two periodic
-/// updates of the manifest. The log is cleaned more thoroughly while they are.
+/// Writers count as quiet if they commit at most `segment_bytes / QUIET_SHARE` bytes between two
+/// calls of `Log::mark`. While writers are quiet, the log is cleaned more thoroughly.
 const QUIET_SHARE: u64 = 1024;
 
 /// A log that is open. Clones share it; any thread may read and write.
@@ -51,9 +51,9 @@ pub struct Log {
 }
 
 impl Log {
-    /// Opens the log in a directory, or creates one with segments of `segment_bytes` and the random
-    /// ID `new_id`. Also returns a torn final write, which it removes. If opening fails, the stored
-    /// data is unchanged.
+    /// Opens the log in `directory`, or creates one with segments of `segment_bytes` and the random
+    /// ID `new_id`. If a crash left the last write incomplete, that write is removed and described
+    /// in the returned `TornTail`. If opening fails, the stored data is unchanged.
     ///
     /// # Panics
     ///
@@ -84,7 +84,7 @@ impl Log {
             room: (last, offset),
             link,
             durable: link.sequence,
-            // The last segment's first frame may have been torn.
+            // If the last segment has no intact frame, the newest durable frame is before it.
             durable_segment: if offset > 0 { last } else { last - 1 },
             ..State::default()
         };
@@ -227,8 +227,8 @@ impl Log {
         self.shared.readable().index.deletion_bytes()
     }
 
-    /// Whether deletes may write this many bytes now, even if the disk [is full](Log::is_full).
-    /// They must leave enough for the cleaning in progress and for writes that cannot be rejected.
+    /// Whether deletes may write `bytes` now, even if the disk [is full](Log::is_full). Deletes
+    /// must leave enough space for the cleaning in progress and for writes that cannot be rejected.
     pub fn has_space_for_deletes(&self, bytes: u64) -> bool {
         let free_bytes = self.free_bytes();
         let state = self.shared.lock();
@@ -256,10 +256,10 @@ impl Log {
         self.shared.cleaning_bytes.load(Ordering::Relaxed)
     }
 
-    /// Whether the disk has this many bytes free, plus half of [`RESERVE_BYTES`]. Without that
-    /// half, nothing at all should be committed. If the space is lacking, the log is cleaned as on
-    /// a nearly full disk. Otherwise the bytes are set aside until the next call: no index file may
-    /// use them.
+    /// Whether the disk has `bytes` free, plus half of [`RESERVE_BYTES`]. Without that half,
+    /// nothing at all should be committed. The call has side effects. If it returns false,
+    /// maintenance starts cleaning as on a nearly full disk. If it returns true, `bytes` are set
+    /// aside until the next call, so that maintenance does not use them for index files.
     pub fn has_space_for(&self, bytes: u64) -> bool {
         let needed = bytes.saturating_add(RESERVE_BYTES / 2);
         let is_short = self.shared.directory.free_bytes().is_ok_and(|free| free < needed);
@@ -330,7 +330,7 @@ impl Log {
         View::begin(&self.shared)
     }
 
-    /// Performs one step of background maintenance. Returns false if it could take none.
+    /// Performs one step of background maintenance. Returns false if all work is done or blocked.
     pub fn tidy(&self) -> Result<bool, Error> {
         lock(&self.maintenance).tidy().map(|done| done.is_step())
     }
@@ -343,15 +343,15 @@ impl Log {
 
 #[doc(hidden)]
 impl Log {
-    /// Arms a record on disk for the next torn tail (an incomplete last write) that opening
-    /// removes. [`Log::was_torn`] is then true after every opening, until this call clears the
-    /// record. If the disk has no space to arm it, only the opening that removes the tail reports
-    /// it.
+    /// Clears the on-disk flag behind [`Log::was_torn`], and prepares the file that holds it. When
+    /// a later `open` removes an incomplete last write, it sets the flag, which then survives
+    /// restarts until this is called again. If the file cannot be created, as on a full disk, the
+    /// error is ignored, and only the `open` that removes the write reports it.
     pub fn guard_tail(&self) {
         let _ = tail_guard::arm(&*self.shared.directory);
     }
 
-    /// Whether opening the log removed an incomplete write, now or as recorded by `guard_tail`.
+    /// Whether this `open` removed an incomplete write, or an earlier one did since `guard_tail`.
     pub fn was_torn(&self) -> bool {
         self.was_torn
     }
@@ -410,7 +410,7 @@ impl Log {
         self.shared.lock().sizes.values().map(|it| it.used_bytes + it.index_bytes).sum()
     }
 
-    /// The memory that the index has allocated, with the details of one space.
+    /// The memory that the index has allocated, in total and for `space`.
     pub fn index_memory(&self, space: u32) -> crate::index::IndexMemory {
         self.shared.readable().index.memory(space)
     }
@@ -427,7 +427,6 @@ pub struct Usage {
     pub live_bytes: u64,
 }
 
-/// Creates an empty log.
 fn create(directory: &dyn Directory, segment_bytes: u32, log_id: u64) -> Result<Recovered, Error> {
     create_segment(directory, 1, segment_bytes)?;
     let manifest = Manifest { segment_bytes, log_id, first: 1, last: 1, ..Manifest::default() };

@@ -1,4 +1,5 @@
-//! Reads of an open log: records are found under the shared lock, and read without it.
+//! Reads of an open log. A read finds its records under the index lock, and releases the lock
+//! before it touches the disk. A *view* is a read snapshot; `None` means the current state.
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -99,7 +100,7 @@ impl Shared {
         last.map(|(key, place)| Ok((key, self.value(readable, place)?))).transpose()
     }
 
-    /// The values of puts in segments that cannot be removed meanwhile.
+    /// Reads the values at `places`. The caller must ensure that their segments are not removed.
     pub fn read(&self, places: impl Iterator<Item = Place>) -> Result<Vec<Vec<u8>>, Error> {
         let puts = Vec::from_iter(places.zip(0..));
         let mut values = vec![Vec::new(); puts.len()];
@@ -109,14 +110,14 @@ impl Shared {
         Ok(values)
     }
 
-    /// Releases the lock under which a put was found, and reads its value.
+    /// Releases `readable`, the lock under which `place` was found, and then reads the value.
     fn value(&self, readable: Guard<'_>, place: Place) -> Result<Vec<u8>, Error> {
         let source = readable.source(place);
         drop(readable);
         self.reader(&source, &|| ()).value(place).map_err(|error| self.fail_read(error))
     }
 
-    /// Releases the lock and reads several puts. `take` gets each number and value, in any order.
+    /// Releases the lock and reads `puts`. `take` gets each put's `usize` and value, in any order.
     fn values(
         &self,
         readable: Guard<'_>,
@@ -146,6 +147,7 @@ impl Shared {
         SegmentReader { directory: &*self.directory, source, on_miss }
     }
 
+    /// Fails the whole log, unless the error is only a cache miss in a non-blocking read.
     fn fail_read(&self, error: Error) -> Error {
         if cold::has_given_up() { error } else { self.fail(error) }
     }

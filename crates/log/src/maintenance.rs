@@ -1,7 +1,7 @@
-//! Background maintenance: it preallocates space, writes index files, and cleans
-//! segments with little live data. Start reading at `Maintenance::tidy`.
+//! Background maintenance: it preallocates space (*room*), writes index files, and *cleans*
+//! segments: it copies out their live records and removes them. Start at `Maintenance::tidy`.
 //!
-//! A removed segment's file is renamed, filled with zeros and reused for a later segment.
+//! A removed segment's file (the *spare*) is filled with zeros and reused for a later segment.
 //! Allocating or freeing a file's space costs a commit of the file system's journal, which delays
 //! every sync: by up to 7 ms, and by 40 ms for a whole segment.
 
@@ -34,11 +34,11 @@ use crate::shared::{Shared, Work};
 /// that cleaning moves, and for startup.
 pub const RESERVE_BYTES: u64 = 32 << 20;
 
-/// How many zeros are synced at once. A writer's sync of the same file waits for them too.
+/// How many bytes of zeros are synced per step. Few, because a writer's sync waits for them too.
 const ROOM_BYTES: u32 = 512 << 10;
 
-/// The zeros for one write. Linux caches a file in folios as large as the writes that created them,
-/// and each later write and sync examines all blocks of its folio.
+/// The buffer for one write of zeros. It is small because Linux caches a file in folios (groups of
+/// pages) as large as the first writes, and each later write and sync examines its whole folio.
 static ZEROS: [u8; 32 << 10] = [0; _];
 
 /// How much space is preallocated at once when frames are large.
@@ -80,7 +80,6 @@ struct Spare {
     zeros_end: u32,
 }
 
-/// An index file that is being made.
 struct Indexing {
     search: Search,
     writer: Writer,
@@ -146,7 +145,7 @@ impl Maintenance {
         // Preallocation goes first, because writers block when the space runs out.
         let room = self.make_room(false);
         self.is_urgent = self.census().is_urgent();
-        // A fast writer always needs room, which must not starve urgent cleaning.
+        // Stop after preallocating unless cleaning is urgent, or a fast writer would starve it.
         if room == Ok(Done::Step) && !self.is_urgent {
             return room;
         }
@@ -184,7 +183,7 @@ impl Maintenance {
     fn check_fullness(&mut self) -> Result<(), Error> {
         self.shared.cleaning_bytes.store(self.cleaning_bytes(), Ordering::Relaxed);
         let reserved_bytes = self.reserved_bytes();
-        // Removing a file delays syncs, which matters only under load.
+        // Give up the spare file if space is short, or if idle, when a delay of syncs is harmless.
         if self.free_bytes() < reserved_bytes || self.shared.lock().is_idle() {
             self.remove_spare()?;
         }
@@ -228,7 +227,7 @@ impl Maintenance {
         Ok(true)
     }
 
-    /// Makes room for a writer that has none. Before it gives up, it frees what it can.
+    /// Preallocates space for a blocked writer. On a full disk, it first frees what it can.
     pub fn make_room_for_writer(&mut self) -> Result<(), Error> {
         loop {
             let room = self.make_room(true);
@@ -247,7 +246,7 @@ impl Maintenance {
         self.shared.directory.free_bytes().unwrap_or(u64::MAX)
     }
 
-    /// Preallocates space for later writes, if little is left or more `is_needed`.
+    /// Preallocates one step's worth of space, if little is left or `is_needed` is true.
     pub fn make_room(&mut self, is_needed: bool) -> Result<Done, Error> {
         let state = self.shared.lock();
         let (mut segment, mut offset) = state.room;
@@ -331,7 +330,6 @@ impl Maintenance {
         Ok(Done::Step)
     }
 
-    /// Removes the spare segment to free its space.
     fn remove_spare(&mut self) -> Result<(), Error> {
         let directory = &*self.shared.directory;
         let removed = self.spare.take().map_or(Ok(()), |_| directory.remove(SPARE));
@@ -359,8 +357,8 @@ impl Maintenance {
         if durable > self.manifest.durable { self.write_manifest() } else { Ok(()) }
     }
 
-    /// Records in the manifest which segments exist. An upgraded log can start from either slot, so
-    /// both slots are written.
+    /// Records in the manifest which segments exist. The manifest has two copies (*slots*), and an
+    /// upgraded log may start from either one, so both are written then.
     fn write_segment_range(&mut self) -> Result<(), Error> {
         self.write_manifest()?;
         if self.manifest.is_upgraded { self.write_manifest() } else { Ok(()) }

@@ -75,8 +75,8 @@ impl Manifest {
         file.sync()
     }
 
-    /// Reads the newer slot, and whether the other one is valid. The error says what is wrong
-    /// with the file, and where.
+    /// Returns the newer valid slot, and whether both slots are valid. An error has the offset and
+    /// a description of the corruption.
     pub fn read(file: &dyn File) -> Result<(Manifest, bool), (u64, String)> {
         let failed = |error: io::Error| (0, format!("read failed: {error}"));
         let size_bytes = file.size_bytes().map_err(failed)?;

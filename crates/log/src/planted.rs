@@ -1,7 +1,7 @@
 //! Bugs that a simulated directory can plant, to show that the tests find them. A real directory
 //! never plants any.
 
-/// A way to break a rule of this crate.
+/// A deliberate bug, which breaks one of this crate's durability or integrity rules.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Bug {
     /// A frame is synced before it is written.
@@ -12,7 +12,7 @@ pub enum Bug {
     RemovedTooEarly,
     /// An index file is completed before the changes that replaced its omitted puts are durable.
     IndexedTooEarly,
-    /// A spare segment takes its place before its zeros are durable.
+    /// A recycled file becomes a new segment before the zeros written over it are durable.
     SpareNotSynced,
     /// The directory is not synced when a segment is made.
     DirectoryNotSynced,
@@ -20,7 +20,7 @@ pub enum Bug {
     TornRuleInverted,
     /// Startup does not rewrite the last frame, although that frame's sync may have failed.
     LastFrameNotWrittenAgain,
-    /// A frame may follow any other one.
+    /// Recovery does not check that a frame follows the previous one by number and checksum.
     ChainNotChecked,
     /// A segment's deletes are dropped although older segments remain.
     DeletesDropped,

@@ -1,4 +1,5 @@
-//! What readers share with the writer: the index, the segment files, and the unwritten frames.
+//! What readers share with the writer: the index, the segment files, and the frames (batches of
+//! records) that are not yet on disk.
 //!
 //! Readers lock it only to find their records, and read them afterwards. The writer locks it only
 //! to publish records that are already encoded. So no reader waits for a file that another thread
@@ -59,12 +60,12 @@ impl FrameBytes {
 /// because a file that is still held is not reused.
 pub struct Source {
     file: Arc<dyn File>,
-    /// Consecutive frames that follow what the file is known to hold.
+    /// The segment's newest frames, which are read from memory as the file may not have them yet.
     unwritten: Vec<Arc<FrameBytes>>,
 }
 
 impl Source {
-    /// A segment whose frames are all in its file.
+    /// Creates the source for a segment that is completely on disk.
     pub fn written(file: Arc<dyn File>) -> Self {
         Source { file, unwritten: Vec::new() }
     }
@@ -74,8 +75,8 @@ impl Source {
         self.file.prefetch(place.offset.into(), place.bytes.into());
     }
 
-    /// Fills a buffer, and calls `on_miss` before it waits for the disk. What follows the last
-    /// record is unspecified.
+    /// Fills `buffer` from `offset`, and calls `on_miss` before it waits for the disk. Any bytes
+    /// past the segment's last record are unspecified.
     pub fn read_at(&self, buffer: &mut [u8], offset: u32, on_miss: &dyn Fn()) -> io::Result<()> {
         let distance = |frame: &FrameBytes| frame.offset.saturating_sub(offset) as usize;
         let in_file = self.unwritten.first().map_or(usize::MAX, |it| distance(it));

@@ -29,7 +29,7 @@ pub struct SegmentReader<'a> {
 impl SegmentReader<'_> {
     /// The value of a put.
     pub fn value(&self, place: Place) -> Result<Vec<u8>, Error> {
-        // This stays within the file: a reference is only written where its value would fit.
+        // `place.bytes` may exceed the stored length, but the writer checked that it fits the file.
         let first_bytes = place.bytes.min(FIRST_READ_BYTES);
         let mut bytes = vec![0; first_bytes as usize];
         self.read(place, &mut bytes, place.offset)?;
@@ -45,8 +45,8 @@ impl SegmentReader<'_> {
         Ok(bytes)
     }
 
-    /// Passes the value of each put to `take`, with its number. Neighbors are read together, so
-    /// `puts` must be in the order of their offsets.
+    /// Passes the value of each put to `take`, with the `usize` that accompanies it in `puts`.
+    /// Neighbors are read together, so `puts` must be sorted by offset.
     pub fn values(
         &self,
         mut puts: &[(Place, usize)],
@@ -116,7 +116,7 @@ impl SegmentReader<'_> {
     }
 }
 
-/// How many leading puts one read covers, and its length. The count is 0 if the first is large.
+/// Returns how many of the first `puts` can share one read (0 if the first is large), and its size.
 fn run(puts: &[(Place, usize)]) -> (usize, usize) {
     let start = puts[0].0.offset;
     let (mut count, mut end) = (0, start);

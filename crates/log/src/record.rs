@@ -63,7 +63,7 @@ impl<'a> Change<'a> {
         }
     }
 
-    /// The bytes that it takes in a frame.
+    /// The size of the change's record in the log, including its header.
     pub fn size_bytes(&self) -> usize {
         let (_, _, key, value) = self.parts();
         RECORD_BYTES + key.len() + value.len()
@@ -90,7 +90,7 @@ impl<'a> Change<'a> {
         Self::write_parts((REFERRING, space, key, &reference.encode()), to, segment, offset);
     }
 
-    /// Writes a removal for an index file, with `note` as its value. `Change::read` skips the note.
+    /// Encodes a removal for an index file, with `note` in the value field. `read` ignores it.
     pub(crate) fn write_noted(&self, note: &[u8], to: &mut Vec<u8>) {
         let (kind, space, key, _) = self.parts();
         Self::write_parts((kind, space, key, note), to, 0, 0);

@@ -81,9 +81,9 @@ pub enum Reading {
     Full,
 }
 
-/// Reads a log. `None` when there is none, or one that was being created. It reads the manifest,
-/// sets apart the leftover files, replays the segments, and checks that no frame that the manifest
-/// records as durable is missing.
+/// Reads the manifest, lists the leftover files, replays the segments, and checks that no frame
+/// that the manifest records as durable is missing. Returns `None` if the directory has no log, or
+/// only one whose creation was interrupted.
 pub fn recover(directory: &dyn Directory, reading: Reading) -> Result<Option<Recovered>, Error> {
     let failed = |error| Error::io(directory.path(""), "reading the directory", &error);
     let names = directory.names().map_err(failed)?;
@@ -300,7 +300,6 @@ impl Recovered {
         Err(Error::Damaged(Damage { path, offset: 0, sequence, why: why.into() }))
     }
 
-    /// Reads every frame of a segment.
     fn scan_segment(
         &mut self,
         file: &dyn File,

@@ -1,7 +1,7 @@
 //! References: a value stored as a pointer to earlier bytes, plus the bytes around them.
 //!
-//! A reference never leaves its segment, so its target exists as long as it does, even once the
-//! target's own key is deleted. Cleaning copies the whole value.
+//! The earlier bytes are the *target*. They are always in the same segment, so they exist as long
+//! as the reference, even if their own key is deleted. Cleaning the segment copies the whole value.
 //!
 //! | bytes | field |
 //! |---|---|

@@ -1,7 +1,7 @@
-//! The removals in a segment, which its index file and its deletes file must list.
-//!
-//! A compaction fills whole segments with them. So memory holds only their positions, and their
-//! keys are read from the segment while such a file is written.
+//! The removal records of a segment, which must be copied into its index file (a summary for
+//! startup) and its deletes file (what remains once the segment is cleaned). An MVCC compaction
+//! fills whole segments with removals. So memory holds only their positions, and their keys are
+//! read back from the segment while such a file is written.
 
 use std::ops::Range;
 
@@ -14,7 +14,7 @@ use crate::segment::Flaw;
 
 /// The approximate maximum size of one read. A single record may exceed it.
 const RUN_BYTES: u32 = 128 << 10;
-/// A larger gap between two removals is not read.
+/// Two removals that are further apart than this are fetched with separate reads.
 const GAP_BYTES: u32 = 8 << 10;
 /// Stands for an unknown range of segments.
 const UNKNOWN: Range<u32> = u32::MAX..u32::MAX;
@@ -22,7 +22,7 @@ const UNKNOWN: Range<u32> = u32::MAX..u32::MAX;
 /// A record that removes one key or many.
 pub struct Removal {
     pub place: Place,
-    /// The segments that may hold the puts which it cancels, if they are known.
+    /// The segments that may hold earlier puts of the removed key, if they are known.
     pub cancelled: Option<Range<u32>>,
 }
 

@@ -22,7 +22,7 @@ pub fn scrub(log: &Shared, tasks: &Mutex<Maintenance>, pace: &dyn Fn(u64)) -> Re
 
 fn scrub_segment(log: &Shared, segment: u32, pace: &dyn Fn(u64)) -> Result<(), Error> {
     let state = log.lock();
-    // Holding the file keeps cleaning from reusing it.
+    // Hold the file open, so that cleaning does not recycle it during the scan.
     let Some(_held) = state.segments.get(&segment).cloned() else { return Ok(()) };
     let end = state.durable_bytes(segment);
     drop(state);
@@ -43,7 +43,7 @@ fn scrub_segment(log: &Shared, segment: u32, pace: &dyn Fn(u64)) -> Result<(), E
         (scan.end == end).then_some(()).ok_or((scan.end, "frames are missing".into()))
     };
     match verify() {
-        // Cleaning may have removed it meanwhile.
+        // Report an error only if the segment still exists: cleaning may have removed it.
         Err((offset, why)) if log.lock().segments.contains_key(&segment) => {
             let path = log.directory.path(&name);
             Err(Error::Damaged(Damage { path, offset: offset.into(), sequence: None, why }))

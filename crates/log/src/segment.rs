@@ -1,4 +1,5 @@
-//! Scans a segment frame by frame, and verifies the chain of frames.
+//! Scans a segment file frame by frame (a frame is one synced batch of records), and verifies that
+//! each frame names the sequence number and checksum of the previous one.
 
 use std::io;
 
@@ -60,7 +61,7 @@ pub struct Expected {
     pub segment: u32,
     /// The frame before the next one that is read, if that is known.
     pub before: Option<FrameLink>,
-    /// A planted bug that weakens the checks.
+    /// A deliberate bug that weakens the checks; only tests set one.
     pub bug: Option<Bug>,
 }
 
@@ -126,7 +127,7 @@ pub fn scan(
         last_begin = at as u32;
         at += header.frame_bytes();
     }
-    // Later sectors of a torn frame may have been written even if its first is zero.
+    // Look for an incomplete frame. Its later sectors may be on disk even if its first is zero.
     let torn_bytes = reader.used_bytes(at, log_id)?;
     let (before, last) = (first.unwrap_or_default(), link.unwrap_or_default());
     Ok(Scan { before, last, last_begin, end: at as u32, torn_bytes })
@@ -169,8 +170,8 @@ impl Reader<'_> {
         Ok(&self.bytes[offset - self.begin..][..length])
     }
 
-    /// The length of the partly written data from `from` on, where the last intact frame ends.
-    /// Fails if another frame follows.
+    /// Returns the length of the partly written data that starts at `from`, the end of the last
+    /// intact frame. Fails if another frame follows.
     fn used_bytes(&mut self, from: usize, log_id: u64) -> Result<u32, Flaw> {
         let mut used_bytes = 0;
         let mut at = from;

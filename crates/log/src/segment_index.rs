@@ -17,8 +17,8 @@
 //! | 36..48 | its last frame: sequence number, checksum |
 //! | 48.. | for each record: offset, length, and the record with an empty value |
 //!
-//! The removal of one key may have eight bytes as its value: the range of the segments that may
-//! hold the puts which it cancels. Once they are gone, no [deletes file](crate::deletes) needs it.
+//! The removal of one key may have an 8-byte value: the range of segments that may hold earlier
+//! puts of that key. Once those segments are gone, [deletes files](crate::deletes) can omit it.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -34,11 +34,11 @@ use crate::segment::{Flaw, FrameLink, Scan};
 
 const MAGIC: &[u8; 4] = b"GLI1";
 const HEADER_BYTES: usize = 48;
-/// What precedes a record: its offset and its length.
+/// The size of the offset and length that precede each record.
 const PLACE_BYTES: usize = 8;
-/// The value of a removal that names the segments of the puts which it cancels.
+/// The size of a removal's optional value, the range of segments that may hold puts of its key.
 const NOTE_BYTES: usize = 8;
-/// How much of a file is read at once. It is more than the longest record.
+/// How much of a file is read at once. This exceeds the longest record, so any record fits.
 const READ_BYTES: usize = 128 << 10;
 
 pub fn name(segment: u32) -> String {
@@ -92,7 +92,7 @@ impl Unindexed {
         }
     }
 
-    /// Keeps only the removals that may cancel a put in a segment that `remains`.
+    /// Keeps only the removals whose range of segments is unknown or satisfies `remains`.
     pub fn retain_removals(&mut self, remains: impl Fn(Range<u32>) -> bool) {
         let mut kept = Removals::default();
         for Removal { place, cancelled } in self.removals.iter() {
@@ -120,7 +120,7 @@ pub struct Sizes {
     pub index_bytes: u64,
 }
 
-/// Forgets the puts of all but the newest segments.
+/// Drops the in-memory lists of puts of all but the newest segments, to bound their memory.
 pub fn limit_memory(unindexed: &mut BTreeMap<u32, Unindexed>) {
     const MAX_PUT_LISTS: usize = 16;
     unindexed.values_mut().rev().skip(MAX_PUT_LISTS).for_each(|segment| segment.puts = None);
@@ -153,7 +153,7 @@ fn take_record<'a>(bytes: &mut &'a [u8], segment: u32) -> Option<Listed<'a>> {
     Some((change, place, cancelled.filter(|it| it.start <= it.end)))
 }
 
-/// Visits the records of a file, and returns its size. Only the end shows whether it is intact.
+/// Visits a file's records and returns its size. The checksum is verified only after all visits.
 fn read_records(
     file: &dyn File,
     header: &[u8; HEADER_BYTES],
@@ -279,7 +279,7 @@ pub struct Indexed {
     /// Where the last of its records ends in the segment.
     records_end: u32,
     has_puts: bool,
-    /// The range of frames in the segment.
+    /// The segment's end offset, and the links to its preceding frame and to its last frame.
     pub scan: Scan,
 }
 
@@ -313,7 +313,7 @@ impl Indexed {
         self.records_end.max(self.scan.end) <= segment_bytes
     }
 
-    /// Whether it lists values, which a deletes file must not.
+    /// Whether the file lists any put. A valid deletes file has none.
     pub fn has_puts(&self) -> bool {
         self.has_puts
     }

@@ -1,8 +1,8 @@
 //! The shared state of an open log, and its append and sync paths.
 //!
-//! Changes collect in a frame while the previous frame is written. A thread that needs durability
-//! writes all frames up to its own, unless another thread is already doing so. This is group
-//! commit: one write and one sync serve all waiting threads.
+//! Changes collect in a *frame*, a batch for one write and sync, while the previous frame is being
+//! written. A thread that needs durability writes all frames up to its own, unless another thread
+//! is already doing so. This is group commit: one write and one sync serve all waiting threads.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -51,7 +51,7 @@ pub struct Shared {
     pub state: Mutex<State>,
     /// The data that readers need. Lock it after `state`; only the holder of `state` may change it.
     pub readable: RwLock<Readable>,
-    /// The error after which nothing is served.
+    /// The first fatal error. Once it is set, reads and commits return it.
     pub failure: OnceLock<Error>,
     /// Notified when a frame has been written.
     pub written: Condvar,
@@ -69,9 +69,9 @@ pub struct Shared {
     pub wants_upgrade: AtomicBool,
     /// Whether the upgraded layout is durable.
     pub is_upgraded: AtomicBool,
-    /// How many writers wait for the lock of background maintenance, to get more space.
+    /// How many writers are out of preallocated space and waiting for the maintenance lock.
     pub blocked_writers: AtomicUsize,
-    /// Whether anybody has read since the worker last looked.
+    /// Whether there was a read since the maintenance thread last checked.
     pub has_readers: AtomicBool,
     /// Recently written bytes that later values may refer to. Lock it before `state`.
     pub offers: Mutex<Offers>,
@@ -111,15 +111,15 @@ pub struct State {
     pub unindexed: BTreeMap<u32, Unindexed>,
     /// The frames that are not durable yet, oldest first. Only the last one may be open.
     pub frames: VecDeque<Frame>,
-    /// The segment of the next frame, and its offset. While the last frame is open, the offset is
-    /// that frame's.
+    /// Where the next frame goes: at `offset` in `segment`. While the last frame is still open to
+    /// more changes, they give that frame's position.
     pub segment: u32,
     pub offset: u32,
     /// The segment and offset up to which space is preallocated.
     pub room: (u32, u32),
-    /// The last frame that is closed.
+    /// The sequence number and checksum of the last closed frame, for the next frame's header.
     pub link: FrameLink,
-    /// The newest frame that is durable, and its segment.
+    /// The sequence number of the newest durable frame, which is in `durable_segment`.
     pub durable: u64,
     pub durable_segment: u32,
     /// A moving average of the frames' sizes.
@@ -127,7 +127,7 @@ pub struct State {
     pub is_writing: bool,
     /// How many threads wait for a write. Notifying when there are none would waste a system call.
     pub waiting: usize,
-    /// The memory of a frame that was written, for the next one.
+    /// The buffer of a frame that is already written, kept for reuse by the next frame.
     pub buffer: Vec<u8>,
 }
 
@@ -304,7 +304,7 @@ impl Shared {
         self.readable.write().expect("nothing panics in the middle of a change")
     }
 
-    /// Atomically publishes to readers the appended records that `enter` puts into the index.
+    /// Makes new frames visible to readers and runs `enter` to update the index, under one lock.
     pub fn publish(&self, state: &State, enter: impl FnOnce(&mut Index, &mut Garbage)) {
         let (mut readable, mut garbage) = (self.readable_mut(state), Garbage::default());
         let new_frames = state.frames.iter().skip(readable.unwritten.len());
@@ -314,8 +314,8 @@ impl Shared {
         garbage.free(|removed| self.readable_mut(state).index.subtract(removed));
     }
 
-    /// Publishes appended changes, and records them for the index file. `enter` adds a change to
-    /// the index, and returns what [`Index::apply`] returns.
+    /// Makes appended changes visible to readers, and records them for the index file. `prepare`
+    /// runs once, and then `enter` adds each change to the index, as [`Index::apply`] does.
     pub fn publish_appended(
         &self,
         state: &mut State,
@@ -353,7 +353,8 @@ impl Shared {
         (self.log_id, self.segment_bytes)
     }
 
-    /// Waits until a frame, by default the newest, is durable. Writes it unless another thread is.
+    /// Waits until frame `sequence` (default: the newest) is durable. The calling thread writes the
+    /// pending frames itself, unless another thread is writing.
     pub fn sync(&self, sequence: Option<u64>) -> Result<(), Error> {
         let mut state = self.lock();
         let sequence = sequence.unwrap_or(state.newest());
@@ -423,7 +424,7 @@ impl Shared {
         self.lock().unwritten_bytes() > MAX_UNWRITTEN_BYTES
     }
 
-    /// Fails once the log has failed.
+    /// Returns the log's fatal error, if it has one.
     pub fn check(&self) -> Result<(), Error> {
         self.failure.get().cloned().map_or(Ok(()), Err)
     }

@@ -13,12 +13,12 @@ use crate::reference::Reference;
 
 /// Shorter parts are not worth a reference.
 const MIN_PART_BYTES: usize = 64;
-/// How much the lengths of a part and a matching value may differ.
+/// The largest difference in length between an offered part and a value that matches it.
 const MAX_REST_BYTES: usize = 1024;
 /// How many offers are remembered, and their total size.
 const MAX_OFFERS: usize = 256;
 const MAX_OFFERED_BYTES: usize = 16 << 20;
-/// For one value: how many positions are tried, and how many of them are compared in full.
+/// Limits on the search for one value: the offsets tried, and the full comparisons among them.
 const MAX_POSITIONS: usize = 16 << 10;
 const MAX_COMPARISONS: usize = 16;
 
@@ -57,8 +57,8 @@ impl Offers {
         }
     }
 
-    /// Finds the puts whose value contains an offered part, or is a slice of nearly all of one, in
-    /// order. Values of which `new_parts` are slices are left out: they must be stored in full.
+    /// Finds, in order, the puts whose value contains an offered part or is nearly all of one.
+    /// Skips values that contain one of `new_parts`, since later references need them in full.
     pub fn take_matches(&mut self, changes: &[Change<'_>], new_parts: &[Bytes]) -> Vec<Match> {
         let mut matches = Vec::new();
         let Some(shortest) = self.parts.iter().map(|(part, _)| part.len()).min() else {
@@ -81,8 +81,8 @@ impl Offers {
         matches
     }
 
-    /// Returns the number of a part that matches `value`, and the offset of the shorter of the two
-    /// within the longer. It tries the newest first, because unused parts collect at the front.
+    /// Returns the index of a part that matches `value`, and the offset of the shorter of the two
+    /// within the longer. Newer parts are tried first, because the old ones are those never used.
     fn find(&self, value: &[u8]) -> Option<(usize, usize)> {
         let candidates = self.parts.iter().enumerate().rev().flat_map(|(number, (part, _))| {
             let (long, short) =

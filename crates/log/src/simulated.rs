@@ -17,7 +17,7 @@ pub type Dice<'a> = &'a mut dyn FnMut(usize) -> usize;
 #[derive(Clone, Default)]
 pub struct SimulatedDirectory {
     disk: Arc<Mutex<Disk>>,
-    /// The run of the simulated process that this handle belongs to.
+    /// Which simulated process owns this handle. After a crash, handles with an older ID fail.
     run_id: u64,
     bug: Option<Bug>,
 }
@@ -26,9 +26,9 @@ pub struct SimulatedDirectory {
 struct Disk {
     /// The files by number, open or not.
     files: Vec<Content>,
-    /// The number of each file, as the running system sees it.
+    /// Maps each name to its index in `files`, as the running system sees the directory.
     names: BTreeMap<String, usize>,
-    /// The number of each file as of the last directory sync.
+    /// The same map as of the last directory sync.
     durable_names: BTreeMap<String, usize>,
     run_id: u64,
     /// How many writes and syncs succeed before one fails.
@@ -46,7 +46,7 @@ struct Content {
     bytes: Vec<u8>,
     /// The contents as of the last sync.
     durable: Vec<u8>,
-    /// The sectors that were written since, in order: number and content.
+    /// The sectors written since the last sync, in order, each with its number and content.
     written: Vec<(usize, Vec<u8>)>,
     /// Whether a sync failed and forgot what it should have written.
     has_forgotten: bool,
@@ -88,9 +88,9 @@ impl SimulatedDirectory {
         SimulatedDirectory { disk: self.disk.clone(), run_id: disk.run_id, bug: self.bug }
     }
 
-    /// As [`SimulatedDirectory::cut_power`], on a disk that destroys the 4 KiB physical sector
-    /// that it is writing, including data that was durable. That happens to one sector of each
-    /// file that has unsynced writes and whose name `is_affected`.
+    /// Like [`SimulatedDirectory::cut_power`], but also fills a 4 KiB physical sector that was
+    /// being written with random bytes, destroying even its durable data. This hits one sector of
+    /// each file that has unsynced writes and whose name satisfies `is_affected`.
     pub fn cut_power_tearing(
         &self,
         is_affected: impl Fn(&str) -> bool,
@@ -178,7 +178,7 @@ impl Disk {
         self.names.values().map(|number| self.files[*number].bytes.len()).sum()
     }
 
-    /// Counts a call that changes something.
+    /// Counts a write or sync against `healthy_calls`, and fails once they are used up.
     fn call(&mut self) -> io::Result<()> {
         match &mut self.healthy_calls {
             Some(0) => Err(io::Error::other("the disk is broken")),
@@ -234,7 +234,6 @@ impl Content {
     }
 }
 
-/// A file of a [`SimulatedDirectory`].
 struct SimulatedFile {
     directory: SimulatedDirectory,
     number: usize,

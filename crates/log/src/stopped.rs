@@ -52,8 +52,8 @@ pub fn dump(
     Ok(true)
 }
 
-/// Removes the files of a log, and no others. If it is interrupted, what remains is rejected as
-/// damaged or holds nothing, and it can be repeated.
+/// Removes a log's files, and no other files. An interrupted call can be repeated. What it leaves
+/// behind is either rejected as corrupt or holds no data.
 pub fn destroy(directory: &dyn Directory) -> io::Result<()> {
     let names = directory.names()?;
     let stages: [fn(&str) -> bool; 3] = [

@@ -11,7 +11,8 @@ use crate::files::Directory;
 const ARMED: &str = "tail-guard";
 const TRIPPED: &str = "tail-torn";
 
-/// Durably records a torn tail if the guard is armed. Returns whether one is or was found.
+/// Durably records `is_torn` if the guard is armed. Returns whether a torn tail was found, now or
+/// at an earlier start since the guard was armed.
 pub fn note(directory: &dyn Directory, is_torn: bool) -> io::Result<bool> {
     let names = directory.names()?;
     let exists = |name| names.iter().any(|it| it == name);

@@ -1,4 +1,4 @@
-//! Slows writers while cleaning is behind.
+//! Slows writers while cleaning (the compaction of segment files) cannot keep up with them.
 //!
 //! Writers spend credit that cleaning earns, so their rate follows its progress, not the amount
 //! of garbage: a large delete does not stall them. Each delay is far below an election timeout,

@@ -1,4 +1,4 @@
-//! Reads that see one state of a log.
+//! `View`, a read snapshot that sees the log's contents as of one moment.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -39,8 +39,8 @@ impl View {
         self.shared.get(Some(*self.id), space, key)
     }
 
-    /// The values of keys. Neighbors on the disk are read together, and keys are found fastest
-    /// in ascending order. The values may share their memory.
+    /// Reads the values of `keys`, which is fastest if the keys ascend. Values that are adjacent on
+    /// disk are read together, and small values may share one allocation.
     #[doc(hidden)]
     pub fn get_many(&self, space: u32, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, Error> {
         self.shared.get_many(*self.id, space, keys)

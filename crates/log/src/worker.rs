@@ -28,7 +28,7 @@ impl Worker {
         let run = move || {
             let mut marked = Instant::now();
             while !ends.load(Ordering::Acquire) {
-                // The lock is not fair: back-to-back steps would starve a writer.
+                // Let blocked writers take the lock first. It is unfair, so they could starve.
                 while shared.blocked_writers.load(Ordering::Relaxed) > 0 {
                     thread::sleep(Duration::from_micros(100));
                 }
@@ -61,7 +61,7 @@ impl Worker {
                     }
                 }
             }
-            // If this fails, the manifest only records an earlier frame as durable.
+            // Record the log's durable end once more. A failure only leaves the older record there.
             let _ = lock(&tasks).mark();
         };
         let thread = thread::Builder::new().name("log upkeep".into()).spawn(run)?;
@@ -74,7 +74,7 @@ impl Worker {
     }
 }
 
-/// The pause after a step, as a multiple of its time. Clients need the disk and the processor too.
+/// How long to pause after a step, as a multiple of its duration, to leave disk and CPU to clients.
 fn pause_factor(state: &State, has_readers: bool) -> u32 {
     let has_writers = state.idle_marks == 0;
     match has_readers {
@@ -89,7 +89,7 @@ impl Drop for Worker {
     fn drop(&mut self) {
         self.is_ending.store(true, Ordering::Release);
         self.wake();
-        // The thread stops after its current step, and has already reported any error.
+        // Wait for the current step to end. The thread has already reported any error.
         let _ = self.thread.take().map(JoinHandle::join);
     }
 }

@@ -7,9 +7,9 @@ use super::{Garbage, Index, Place, Places};
 use crate::key::IndexKey;
 use crate::record::Change;
 
-/// Builds an index at startup, where it dominates the time for a large store. Changes are sorted
-/// and merged in bulk, which is three times as fast as inserting each. Packed keys are inserted
-/// directly, since they mostly arrive in order.
+/// Builds the index at startup, which is most of a large store's startup time. Changes are sorted
+/// and merged in bulk, which is three times as fast as inserting each. Keys that begin with a
+/// number (see `packed_key.rs`) are inserted directly, since they mostly arrive in order.
 #[derive(Default)]
 pub struct Builder {
     /// The index so far. Its totals of live bytes are computed only in `finish`.
@@ -23,7 +23,7 @@ impl Builder {
     const MIN_PENDING: usize = 1 << 15;
     const KEYS_PER_PENDING: usize = 7;
     /// A longer key goes straight into the index. Each pending change has its own copy of the key,
-    /// and those of long keys could take more memory than a nearly full member has left.
+    /// and copies of long keys could exhaust the memory of a node that is near its limit.
     const MAX_PENDING_KEY_BYTES: usize = 256;
 
     /// Takes the next change of the log.

@@ -1,9 +1,9 @@
-//! Keys that begin with a number, as the records of a packed table.
+//! Packs keys that begin with a number into fixed-size rows of integers, to save index memory.
 //!
-//! Most keys of a large store are Raft's log indices and the row keys of `mvcc`. The key of a history
-//! row is a *head* with its position, the user's key as a length-prefixed *name*, and a *tail* with a
-//! few numbers. A record has the head and the tail, and refers to the name, which is stored once for
-//! all versions. Any key comes back exactly, so a wrong guess at its shape only costs memory.
+//! Most keys of a large store are Raft log indices and row keys of `mvcc`. A history row's key has
+//! a *head* (its first 14 bytes, with the revision), a *name* (the user's key, length-prefixed) and
+//! a *tail* (a few numbers). A `Record` holds the head, the tail and the ID of the name, which is
+//! stored once for all versions. Packing is lossless, so misjudging a key only costs memory.
 
 use packed::{Interner, read_varints, write_varint};
 
@@ -28,7 +28,7 @@ type Tail = [u64; TAIL_FIELDS];
 const TAIL_FIELDS: usize = SEGMENT - TAIL;
 
 const HEAD_BYTES: usize = 14;
-/// The first bytes of the row keys of leases, history and times.
+/// The tag bytes with which `mvcc` begins the keys of its lease, history and time rows.
 const LEASE_ROW: u8 = 0xf6;
 const HISTORY_ROW: u8 = 0xf7;
 const TIME_ROW: u8 = 0xfa;
@@ -49,14 +49,14 @@ fn padded<const N: usize>(bytes: &[u8]) -> [u8; N] {
     })
 }
 
-/// A history row's revision has a field of its own, so that its varying bytes are adjacent.
+/// Splits off the first byte, so that a history row's 8-byte revision fills exactly one field.
 pub fn head_of(key: &[u8]) -> Head {
     let head: [u8; HEAD_BYTES] = padded(key);
     [head[0].into(), u64::from_be_bytes(padded(&head[1..])), u64::from_be_bytes(padded(&head[9..]))]
 }
 
-/// A put's tail repeats its revision, doubled by the encoding. This XORs the revision out, so that
-/// it takes no space. A second call restores it.
+/// XORs the revision out of a put's tail, where it appears again multiplied by two, so that the
+/// field packs into fewer bits. A second call restores the tail.
 fn toggle_revision(head: &[u64], mut tail: Tail) -> Tail {
     let is_put = head[0] == u64::from(HISTORY_ROW) && head[2] as u32 == 0;
     if is_put {
@@ -66,7 +66,7 @@ fn toggle_revision(head: &[u64], mut tail: Tail) -> Tail {
 }
 
 impl<'a> PackedKey<'a> {
-    /// Returns `None` for a key whose head would not distinguish it from its neighbors.
+    /// Packs `key`. Returns `None` if it is too long, or not of a kind that begins with a number.
     #[inline]
     pub fn new(key: &'a [u8]) -> Option<Self> {
         let is_numbered =
@@ -101,7 +101,7 @@ impl<'a> PackedKey<'a> {
             && name_id(record).map_or(self.name.is_empty(), |id| names.get(id) == self.name)
     }
 
-    /// A new record, which holds a reference to the name.
+    /// Builds the record for this key at `place`, and acquires a reference to its name in `names`.
     pub fn to_record(&self, place: Place, names: &mut Interner) -> Record {
         let name = if self.name.is_empty() { 0 } else { 1 + u64::from(names.acquire(self.name)) };
         let mut record = [0; FIELDS];

@@ -5,11 +5,11 @@
 pub struct Place {
     /// The number of the segment.
     pub segment: u32,
-    /// Where in the segment it begins.
+    /// The record's offset in the segment, in bytes.
     pub offset: u32,
-    /// The record's length, including any bytes that it refers to instead of containing them.
+    /// The record's length. If its value is stored as a reference, the value counts in full.
     pub bytes: u32,
-    /// The oldest segment that may hold a put of the key since it was last absent; 0 if unknown.
+    /// The oldest segment that may hold a put made since the key was last created; 0 if unknown.
     pub(super) since: u32,
 }
 

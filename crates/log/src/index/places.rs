@@ -17,7 +17,7 @@ use super::packed_key::{
 use super::place::Place;
 use crate::key::IndexKey;
 
-/// How many keys a finder steps over before it falls back to a search.
+/// How many keys `Places::finder` steps over before it falls back to a tree search.
 const NEAR_KEYS: usize = 4;
 /// How many keys a full node of a `BTreeMap` has.
 const NODE_KEYS: usize = 11;
@@ -25,7 +25,8 @@ const NODE_KEYS: usize = 11;
 pub type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 pub type Entry<'a> = (Cow<'a, [u8]>, Place);
 
-/// The index of one space. Its packed keys hold name references, which its owner must release.
+/// The index of one space (one map of the store). Dropping it does not release the interned names
+/// that its packed keys refer to: the owner must release `name_ids`.
 #[derive(Default)]
 pub struct Places {
     whole: BTreeMap<IndexKey, Place>,
@@ -79,7 +80,7 @@ impl Places {
         record.map(|it| place_of(&it)).or_else(|| self.whole.get(&IndexKey::from(key)).copied())
     }
 
-    /// Looks up several keys. One that closely follows the previous key needs no search.
+    /// Returns a lookup function, which skips the search if a key closely follows the previous one.
     pub fn finder(&self, names: &Interner) -> impl FnMut(&[u8]) -> Option<Place> {
         let mut packed = self.packed.finder();
         let mut following = btree_map::Range::<IndexKey, Place>::default();
@@ -172,7 +173,7 @@ impl Places {
         Some(place_of(&record))
     }
 
-    /// Removes and returns the keys before this one.
+    /// Removes and returns all keys that are less than `key`.
     pub fn remove_before(&mut self, key: &[u8], names: &Interner) -> Places {
         let head = head_of(key);
         let mut packed = self.packed.remove_before(head);
@@ -226,7 +227,7 @@ impl Places {
         self.packed.iter().filter_map(|record| name_id(&record))
     }
 
-    /// Examines up to `budget` keys, and visits those in a segment. Returns where to continue.
+    /// Examines up to `budget` keys, and visits those stored in `segment`. Returns where to resume.
     pub fn search(
         &self,
         segment: u32,

@@ -18,7 +18,7 @@ use crate::segment::{self, Expected, Flaw};
 use crate::segment_index::{self, Unindexed, Writer};
 use crate::shared::NoRoom;
 
-/// The bytes that are moved per step. They share a frame with commits, which wait for them.
+/// The most bytes copied per step. Commits share a synced write with the copies, and wait for them.
 const MOVED_BYTES: usize = 128 << 10;
 
 /// Urgent cleaning syncs only after this many bytes.
@@ -27,8 +27,8 @@ const URGENT_SYNC_BYTES: usize = 1 << 20;
 /// How many records are looked up under one lock, which blocks writers.
 const MAX_LOOKED_AT: usize = 1_000;
 
-/// The records found are moved once there is one per this many bytes of the segment. That bounds
-/// their memory, and they are then close enough to be read together.
+/// The search pauses to move its finds once it has `segment_bytes / SEGMENT_BYTES_PER_FOUND`
+/// records. That bounds their memory, and they then lie close enough to be read together.
 const SEGMENT_BYTES_PER_FOUND: u32 = 4 << 10;
 /// The records found are moved sooner if their keys reach this total size.
 const MAX_FOUND_KEY_BYTES: usize = 1 << 20;
@@ -73,7 +73,7 @@ impl Maintenance {
         }
     }
 
-    /// The free space needed to clean the fullest sealed segment.
+    /// The free space needed to clean the sealed (no longer written) segment with most live data.
     pub fn cleaning_bytes(&self) -> u64 {
         let state = self.shared.lock();
         let index = &self.shared.readable().index;
@@ -98,7 +98,7 @@ impl Maintenance {
     fn begin_cleaning(&mut self) -> Result<Done, Error> {
         let census = self.census();
         let Some(segment) = census.choose() else {
-            // A caller that still needs the space will ask again.
+            // Nothing can be cleaned, so drop any request for space. `has_space_for` may renew it.
             self.shared.wanted_bytes.store(0, Ordering::Relaxed);
             let requested = census.thorough_upto;
             let done = self.seal_if_due(census)?;
@@ -167,7 +167,7 @@ impl Maintenance {
         Ok(Done::Step)
     }
 
-    /// Ends the active segment early if it is to be cleaned.
+    /// Seals the active segment early, so that it can be cleaned, if the policy asks for that.
     fn seal_if_due(&mut self, census: Census) -> Result<Done, Error> {
         // Count only free disk space: sealing gives up the active segment's preallocated room.
         let Some(available_bytes) = self.free_bytes().checked_sub(RESERVE_BYTES / 4) else {
@@ -181,7 +181,7 @@ impl Maintenance {
         }
         state.seal(&self.shared);
         drop(state);
-        // A segment counts as sealed once a frame of the next one is durable.
+        // Write an empty frame: a segment counts as sealed once the next one has a durable frame.
         self.append_copies(&[], &[])?;
         self.shared.sync(None).map(|()| Done::Step)
     }
@@ -270,7 +270,7 @@ impl Maintenance {
         self.shared.sync(Some(sequence))
     }
 
-    /// Appends those puts that nobody has replaced meanwhile, and returns their frame.
+    /// Appends those `puts` that are still live, and returns their frame's sequence number.
     fn append_copies(&mut self, puts: &[Put], values: &[Vec<u8>]) -> Result<u64, Error> {
         loop {
             let mut state = self.shared.lock();

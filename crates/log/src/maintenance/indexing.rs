@@ -1,5 +1,6 @@
-//! Writes index files in chunks, taking their puts from the in-memory index. Rereading the whole
-//! segment would take a tenth of a second, on all nodes of a cluster at the same moment.
+//! Writes index files, which list a segment's keys so that startup need not read the segment. The
+//! keys come from memory, and are written in chunks. Rereading the whole segment would take a tenth
+//! of a second, on all nodes of a cluster at the same moment.
 
 use std::io;
 use std::sync::atomic::Ordering;
@@ -30,7 +31,7 @@ impl Maintenance {
         if let Err(error) = self.index_some(segment) {
             // If the log itself has failed, report that error.
             self.shared.check()?;
-            // An index file only saves time. Without it, the next start reads the segment.
+            // Remove the partial file. It only saves time: without it, startup reads the segment.
             let name = segment_index::name(segment);
             let _ = self.shared.directory.remove(&name);
             if !is_full(&error) {
@@ -49,7 +50,7 @@ impl Maintenance {
         let is_sealed_alone = state.segments.range(..state.durable_segment).nth(1).is_none();
         drop(state);
         self.check_space().ok()?;
-        // Skip a sole sealed segment that is about to be cleaned. At worst, a start reads it.
+        // Skip the only sealed segment if it will soon be cleaned. At worst, startup must scan it.
         (!is_sealed_alone || !self.census().has_excess_garbage()).then_some(segment)
     }
 
@@ -69,8 +70,8 @@ impl Maintenance {
                 writer.push(&Change::Put { space, key: &key, value: &[] }, place);
             }
         } else {
-            // The file omits replaced puts. Their replacements must be durable, and their loss
-            // must be detected, or a key could revert to a value from before this segment.
+            // Sync the log and update the manifest first. The file omits overwritten puts, so if
+            // their replacements were lost unnoticed, a key could revert to an even older value.
             if self.shared.directory.bug() != Some(Bug::IndexedTooEarly) {
                 self.shared.sync(None).and_then(|()| self.mark()).map_err(io::Error::other)?;
             }

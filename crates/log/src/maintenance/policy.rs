@@ -12,7 +12,7 @@
 
 use crate::segment_index::Sizes;
 
-/// How many deletes files there may be per segment.
+/// With more deletes files than this per sealed segment, the oldest segment is due for cleaning.
 const DELETES_FILES_PER_SEGMENT: usize = 16;
 
 /// A segment that holds frames.
@@ -51,9 +51,9 @@ pub struct Census {
     pub deletes_files: usize,
     pub deletes_bytes: u64,
     pub pressure: Pressure,
-    /// How much cleaning can write.
+    /// How many bytes cleaning may write, in free disk space and preallocated space together.
     pub available_bytes: u64,
-    /// The part of that which a deletes file can use: what is not preallocated in a segment.
+    /// The free disk space. A deletes file can use only this, not space preallocated in a segment.
     pub free_bytes: u64,
     /// Whether segments other than the oldest can be removed.
     pub is_upgraded: bool,
@@ -66,9 +66,9 @@ pub struct Census {
 }
 
 impl Census {
-    /// The segment to clean now, among those whose copies fit on the disk. If garbage or a lack of
-    /// space makes cleaning due, it is the cheapest or the oldest. Otherwise it is the emptiest of
-    /// those that thorough cleaning covers.
+    /// Picks the segment to clean now, among those whose copies fit on the disk. If garbage or a
+    /// lack of space makes cleaning due, it picks the cheapest or the oldest segment. Otherwise it
+    /// picks the segment with the least live data among those due for thorough cleaning.
     pub fn choose(&self) -> Option<u32> {
         let oldest = self.sealed.first()?;
         let candidates = if self.is_upgraded { &self.sealed[..] } else { &self.sealed[..1] };
@@ -94,8 +94,8 @@ impl Census {
         cost <= self.available_bytes && cost - segment.live_bytes <= self.free_bytes
     }
 
-    /// Whether a segment has enough garbage for thorough cleaning. The minimum gain exceeds the
-    /// padding of the copied frames.
+    /// Whether thorough cleaning covers `segment` and would gain enough. The minimum gain exceeds
+    /// the padding that copying adds.
     fn is_wasteful(&self, segment: &Segment) -> bool {
         let min_gain_bytes = (self.segment_bytes / 64).max(8 << 10).min(self.segment_bytes / 2);
         Some(segment.number) <= self.thorough_upto
@@ -196,13 +196,13 @@ impl Census {
         }
     }
 
-    /// Whether the next writes may still replace most of the only sealed segment.
+    /// Whether to wait, because the next writes may still overwrite most of the one sealed segment.
     fn awaits_overwrites(&self) -> bool {
         self.sealed.len() == 1 && self.active.sizes.used_bytes < 2 * self.live_bytes
     }
 
-    /// Nearly empty segments are cleaned early. Two may wait until their file can be reused,
-    /// which is cheaper than removing it.
+    /// Whether there are nearly empty segments to clean early. While a removed segment's file
+    /// awaits reuse, two are left alone: reusing their files later is cheaper than deleting them.
     fn has_cheap_segments(&self) -> bool {
         let is_cheap =
             |it: &&Segment| self.cost(it) <= self.segment_bytes / 32 && self.is_worthwhile(it);

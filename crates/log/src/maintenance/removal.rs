@@ -1,7 +1,7 @@
 //! Removes a segment that has no live records, without resurrecting the keys that it deleted.
 //!
-//! The oldest segment leaves the manifest, along with the deletes files that follow it: no older
-//! put remains. Any other segment is replaced by its [deletes file](crate::deletes).
+//! The oldest segment is dropped from the manifest, with the deletes files directly after it, since
+//! no older put remains. Any other segment is replaced by a [file of its deletes](crate::deletes).
 
 use std::collections::BTreeSet;
 use std::io;
@@ -24,7 +24,7 @@ impl Maintenance {
         // replace the segment's puts is detected.
         self.mark()?;
         let directory = &*self.shared.directory;
-        // A segment leaves this list only once its removal is durable.
+        // Keep only deletes that cancel a put in a segment whose removal is not yet durable.
         let older =
             BTreeSet::from_iter(self.shared.lock().segments.range(..segment).map(|it| *it.0));
         content.retain_removals(|segments| older.range(segments).next().is_some());

@@ -1,5 +1,5 @@
-//! Finds the live records of a sealed segment: among its puts if those are known, or else by
-//! going through the whole index.
+//! Finds the live records of a sealed (no longer written) segment. If the list of the segment's
+//! puts is known, each put is looked up in the index. Otherwise the whole index is scanned.
 
 use crate::index::{Put, SearchPosition};
 use crate::shared::Shared;
@@ -41,8 +41,8 @@ impl Search {
 
     /// The next live records, which may be none.
     pub fn advance(&mut self, log: &Shared) -> Vec<Put> {
-        // Lock the state, so that a commit waits there. At the index lock, readers would queue
-        // behind it.
+        // Hold the state lock, so that a commit waits for that and not for the index lock, where
+        // readers would queue behind the commit.
         let _state = log.lock();
         let index = &log.readable().index;
         // Scale the step with the segment size, so that tests' small segments take several steps.

@@ -12,9 +12,9 @@ use crate::segment_index::{Unindexed, Writer};
 /// A segment that is being cleaned.
 pub struct Cleaning {
     pub segment: u32,
-    /// The space that it will free.
+    /// The disk space that removing the segment will free.
     pub gain_bytes: u64,
-    /// Its deletes, if older segments remain.
+    /// The summary from which its deletes file is written. `None` if it is the oldest segment.
     pub deletes: Option<Unindexed>,
     pub stage: Stage,
 }
@@ -26,6 +26,7 @@ pub enum Stage {
     Moving(Search, IntoIter<Put>),
     /// The segment has no live records, but views older than this one may still read it.
     Emptied(ViewId),
+    /// The segment's deletes are being written to a file that will replace it.
     SavingDeletes(DeletesFile),
     Removable,
 }

@@ -6,7 +6,8 @@ use crate::error::{Damage, Error};
 use crate::manifest::{self, Manifest};
 
 impl Maintenance {
-    /// Verifies the first deletes file from a segment on. Returns its segment and size, if any.
+    /// Verifies the next deletes file whose segment number is at least `from`. Returns that number
+    /// and the file's size, or `None` if there is no such file.
     pub fn verify_deletes(&self, from: u32) -> Result<Option<(u32, u64)>, Error> {
         let Some((&number, &bytes)) = self.deletes.range(from..).next() else { return Ok(None) };
         let directory = &*self.shared.directory;
@@ -18,7 +19,7 @@ impl Maintenance {
         })
     }
 
-    /// Writes both slots of the manifest again, and checks that a start would find them.
+    /// Rewrites both copies of the manifest, and checks that the file can be read back.
     pub fn renew_manifest(&mut self) -> Result<(), Error> {
         self.write_manifest()?;
         self.write_manifest()?;
