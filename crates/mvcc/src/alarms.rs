@@ -9,7 +9,7 @@ use crate::rows::{ALARMS, RowWrite, Rows, corrupt};
 /// The limit on active alarms, which is needed because clients may raise them for any member ID.
 const MAX_ALARMS: usize = 1024;
 
-/// The active alarms, oldest first. Their row is absent while there are none.
+/// The active alarms, oldest first. Nothing is stored while there are none.
 #[derive(Clone, PartialEq, Message)]
 pub struct Alarms {
     /// The active alarms, without duplicates.

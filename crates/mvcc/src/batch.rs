@@ -1,5 +1,6 @@
 //! `Batch` applies commands. Each is fully checked before its first change, so none is rolled back.
-//! The caller runs `Batch::apply` for each command, and commits the rows that `finish` returns.
+//! The caller runs `Batch::apply` for each command, and commits the *rows* (entries of the
+//! underlying store) that `finish` returns. Read this file first, then `batch/dispatch.rs`.
 
 mod access;
 mod dispatch;
@@ -20,7 +21,7 @@ use crate::machine::Machine;
 use crate::query::{Query, over_budget};
 use crate::rows::{Meta, Position, RowWrite, Rows, write_lease};
 
-/// The bytes that a batch may read and copy for events. Beyond that, observers read the history.
+/// The most bytes of watch events that a batch builds. Beyond it, watchers must read the history.
 const MAX_EVENT_BYTES: usize = 8 << 20;
 /// The store's approximate overhead per row.
 const ROW_BYTES: usize = 32;
@@ -61,7 +62,7 @@ impl<R: Rows> Rows for Pending<R> {
 }
 
 impl<'a, R: Rows> Batch<'a, R> {
-    /// Begins a batch. With `has_previous`, its events carry `prev_kv`.
+    /// Begins a batch on the committed `rows`. If `has_previous`, its events include `prev_kv`.
     pub fn new(machine: &'a mut Machine, rows: R, has_previous: bool) -> Self {
         Batch {
             before: machine.meta,
@@ -104,7 +105,7 @@ impl<'a, R: Rows> Batch<'a, R> {
         Query { index: &self.machine.index, rows: &self.rows, budget_bytes, spare_work_bytes: 0 }
     }
 
-    /// Adds the row of the change at the next position.
+    /// Adds the history row of one change, and advances `next` within the current revision.
     fn append(&mut self, (row, value): RowWrite) {
         self.row_bytes += ROW_BYTES + row.len() + value.as_ref().map_or(0, Bytes::len);
         self.rows.history.push((row, value));
@@ -132,8 +133,8 @@ impl<'a, R: Rows> Batch<'a, R> {
         self.changes.leases.push((id, lease));
     }
 
-    /// Records an event, unless the events have become too large. The writer does not wait for the
-    /// disk to get a `prev_kv`: observers that need one then read the history.
+    /// Adds a watch event, or drops all events if they have become too large. The `bool` asks
+    /// `event` for `prev_kv`. If that needs the disk, it is omitted, and watchers read the history.
     fn emit(
         &mut self,
         event: impl Fn(&mut Query, bool) -> Result<Event, Error>,

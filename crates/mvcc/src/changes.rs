@@ -1,4 +1,4 @@
-//! Notifications from the state machine to watchers and the lessor.
+//! Notifications from the state machine to watchers and to the lessor, which expires leases.
 
 use etcd_proto::Event;
 
@@ -33,7 +33,7 @@ pub trait Observer: Send + Sync {
     /// Reports that the entire state was loaded or replaced.
     fn reset(&mut self, revision: i64, compacted: i64, leases: Vec<Lease>);
 
-    /// Like `reset`, but avoids copying all leases, for which a full member has no memory.
+    /// Like `reset`, but avoids copying all leases, which a member short of memory cannot afford.
     #[doc(hidden)]
     fn reset_from(
         &mut self,

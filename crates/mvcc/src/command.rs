@@ -1,7 +1,7 @@
 //! A `Command` changes the v3 keyspace, a `Proposal` is its validated encoding for the Raft log,
 //! and an `Output` is its result. The encoding may start with extra protobuf fields, in this order:
-//! the *principal* (the user who sent it), a *tag* by which its proposer recognizes it, and
-//! `OVERSIZED`.
+//! the *principal* (the user who sent it), a *tag* by which its proposer recognizes it, and the
+//! `OVERSIZED` marker of a command that exceeds the default request limits.
 
 use bytes::Bytes;
 use etcd_proto::request_op::Request;
@@ -22,7 +22,7 @@ use crate::validation::{
 
 /// The longest TTL, as in etcd.
 const MAX_TTL_SECONDS: i64 = 9_000_000_000;
-/// An import's allowance beyond the largest key and value, for their revisions and some leases.
+/// How much larger than a write request an import may be, to fit revisions and some leases.
 const IMPORT_OVERHEAD_BYTES: usize = 256 << 10;
 /// The size limit of an import under the default request limits.
 pub const MAX_IMPORT_BYTES: usize = MAX_REQUEST_BYTES + IMPORT_OVERHEAD_BYTES;
@@ -74,7 +74,7 @@ pub enum Command {
     /// Adds data from another store.
     #[prost(message, tag = "9")]
     Import(Import),
-    /// Skips this many revisions, which a recovery may have lost, and compacts.
+    /// Advances the revision by this many, past any that a recovery lost, and compacts history.
     #[prost(int64, tag = "10")]
     Skip(i64),
     /// Changes users or roles.
@@ -83,12 +83,12 @@ pub enum Command {
     /// Raises or clears an alarm.
     #[prost(message, tag = "12")]
     Alarm(AlarmRequest),
-    /// Gives the following revisions this time, in milliseconds since the Unix epoch.
+    /// Records this as the wall-clock time of the next revisions, in Unix milliseconds.
     #[doc(hidden)]
     #[prost(int64, tag = "16")]
     Time(i64),
-    /// Makes the next write skip the revisions up to this one. Unlike a [`Command::Skip`], it keeps
-    /// the history, and the current revision always has an event.
+    /// Makes the next write get a revision above this one. Unlike [`Command::Skip`], it compacts
+    /// nothing and leaves the current revision unchanged, so that revision still has its event.
     #[doc(hidden)]
     #[prost(int64, tag = "17")]
     Floor(i64),
@@ -131,8 +131,8 @@ pub struct CountDown {
     pub remaining_ms: u64,
 }
 
-/// Keys that retain their revisions, versions and leases. They have no events: the import
-/// compacts, so that watchers list again.
+/// Keys from another store, which retain their revisions, versions and leases. An import emits no
+/// watch events. It compacts the history instead, so that watchers must list the keys again.
 #[derive(Clone, PartialEq, Message)]
 pub struct Import {
     /// Leases to grant unless they exist. Stamps are ignored; `remaining_ms` 0 means the full TTL.
@@ -197,7 +197,7 @@ impl Command {
         )
     }
 
-    /// The command's memory cost. Lookups through `lease_of` can only lower it.
+    /// Estimates the command's memory cost. Each existing key that `lease_of` finds may lower it.
     #[doc(hidden)]
     pub fn cost(&self, lease_of: LeaseOf) -> Cost {
         match self {
@@ -260,7 +260,7 @@ impl Proposal {
         Proposal::within(command, RequestLimits::DEFAULT)
     }
 
-    /// As [`Proposal::new`], with a member's own limits, which must not exceed the highest.
+    /// Like [`Proposal::new`], but checks `limits`, which must not exceed `RequestLimits::HIGHEST`.
     #[doc(hidden)]
     pub fn within(command: &Command, limits: RequestLimits) -> Result<Self, Error> {
         let size_bytes = command.encoded_len();
@@ -292,8 +292,8 @@ impl Proposal {
         tagged.command().map(|_| tagged)
     }
 
-    /// Adds the identity whose permissions apply, with no cryptography. Call it after `tagged`.
-    /// Without it, a proposal is anonymous.
+    /// Attaches the user whose permissions apply; there is no cryptographic signature. Call it
+    /// after `tagged`. A proposal without a principal is anonymous.
     pub fn signed(&self, principal: &Principal) -> Self {
         let principal = principal.encode_length_delimited_to_vec();
         Proposal {
@@ -364,7 +364,7 @@ impl Proposal {
         self.may_grow
     }
 
-    /// The proposal's effect and quota cost. Changes of users cost no quota.
+    /// Whether the proposal adds data, and the quota that it needs. Auth changes need no quota.
     #[doc(hidden)]
     pub fn cost(&self) -> Cost {
         match self.may_grow {

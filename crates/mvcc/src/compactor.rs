@@ -45,8 +45,8 @@ impl Compactor {
         self.period / SAMPLES
     }
 
-    /// Takes the time since the start and the current revision. Returns the revision that should
-    /// be compacted by now, which it repeats so that a failed compaction is retried.
+    /// Takes the time since startup and the current revision, and returns the revision to compact.
+    /// Later calls return the same revision until the next is due, so that a failure is retried.
     pub fn tick(&mut self, now: Duration, revision: i64) -> Option<i64> {
         self.samples.push_back((now, revision));
         let old = self.samples.partition_point(|(at, _)| now - *at >= self.kept_time);

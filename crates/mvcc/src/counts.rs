@@ -1,10 +1,10 @@
 //! Counts the keys that a range had at a position in history, without reading each key.
 //!
 //! A tree divides the keyspace into subranges. Each node has the number of live keys in its
-//! subrange, and that number's values before its latest changes. Only creations and deletions
-//! change it, and larger nodes remember more changes. If a node has forgotten a position, its
-//! children are used; if a leaf has too, its keys are scanned. So a count takes logarithmic time,
-//! plus work in proportion to the creations and deletions in its range since that position.
+//! subrange, and a short log of earlier values of that number, which is longer in larger nodes.
+//! Only creations and deletions change the number. If a node's log does not reach back to the
+//! position, its children are asked, and a leaf's keys are scanned. So a count takes logarithmic
+//! time, plus work in proportion to the creations and deletions in its range since that position.
 
 use std::collections::VecDeque;
 
@@ -14,7 +14,7 @@ use crate::key_range::Span;
 use crate::rows::Position;
 use crate::work;
 
-/// A leaf with more live keys is split, and so is a node with more children.
+/// A leaf is split above `LEAF_KEYS` live keys, and an inner node above `CHILDREN` children.
 const LEAF_KEYS: usize = if cfg!(test) { 4 } else { 256 };
 const CHILDREN: usize = if cfg!(test) { 4 } else { 32 };
 /// A node remembers `MIN_CHANGES` changes, plus one for every `KEYS_PER_CHANGE` of its keys.
@@ -30,7 +30,7 @@ pub struct Counts {
     live: usize,
     /// The node's latest changes, oldest first, each with the value of `live` before it.
     changes: VecDeque<(Position, usize)>,
-    /// The node knows all of its changes after this position, but not necessarily earlier ones.
+    /// The newest position that `changes` may lack. All later changes are in it.
     forgotten: Position,
     children: Vec<Counts>,
 }
@@ -72,7 +72,7 @@ impl Counts {
         tally
     }
 
-    /// Forgets the changes before `floor`, and the nodes that have been empty since `floor`.
+    /// Drops the logged changes before `floor`, and the nodes that have been empty since `floor`.
     pub fn compact(&mut self, floor: Position) {
         while let Some((position, _)) = self.changes.pop_front_if(|(at, _)| *at < floor) {
             self.forgotten = position;

@@ -50,8 +50,8 @@ impl RangeCursor {
 }
 
 impl Reader {
-    /// The next part, and the rest unless it is the last. Only the last part has a header, `more`
-    /// and `count`, so that merging all parts gives the response of [`Reader::range`].
+    /// Returns the next chunk, and a cursor if more follow. Only the last chunk has a header,
+    /// `more` and `count`, so that merging all chunks gives the response of [`Reader::range`].
     pub fn range_part(
         &self,
         cursor: &RangeCursor,

@@ -1,8 +1,8 @@
-//! Deletes key ranges, and later finds the keys that a deletion removed, which its row omits.
+//! Deletes key ranges, and later finds the keys that a deletion removed: only the range is stored.
 //!
-//! The index records a deletion's keys in chunks, called *parts*. A full member must be able to
-//! delete, so a large deletion copies almost no keys: where its tombstones are dense, a part keeps
-//! only their range, and finds them in the index again.
+//! The index records a deletion's keys in chunks, called *parts*. Deleting must work even when
+//! memory is short, so a *dense* part, where a large share of adjacent keys was deleted, keeps only
+//! its first and last key. The keys between them are found again by their tombstones in the index.
 
 use std::sync::Arc;
 
@@ -52,7 +52,7 @@ impl Part {
     }
 }
 
-/// The keys that a deletion removed, in order. It locks the index while it advances.
+/// Iterates over the keys that a deletion removed, in order. `next` may lock the index.
 pub struct DeletedKeys {
     index: SharedIndex,
     position: Position,
@@ -76,8 +76,8 @@ impl Iterator for DeletedKeys {
 }
 
 impl SharedIndex {
-    /// Adds a tombstone to each live key of a span; with a lease, only to the keys attached to
-    /// it. Returns their number. `position` must be later than all versions.
+    /// Adds a tombstone to each live key in `span`, or only to those attached to `lease` if given.
+    /// Returns the number of keys deleted. `position` must be later than all existing versions.
     pub fn delete(&self, span: Span, lease: Option<i64>, position: Position) -> usize {
         let keys: &mut dyn Iterator<Item = Key> = match lease {
             Some(lease) => &mut (self.attached(lease).map(Key::from_vec))
@@ -102,7 +102,7 @@ impl SharedIndex {
         count
     }
 
-    /// The keys from `from` on that the stored deletion of `span` at a position removed.
+    /// Lists the keys that the deletion of `span` at `position` removed, starting at key `from`.
     pub fn deleted_from(&self, span: Span, position: Position, from: &[u8]) -> DeletedKeys {
         let is_single = span.end.is_empty();
         let parts = (!is_single).then(|| self.read().range_deletions.get(&position).cloned());

@@ -1,4 +1,4 @@
-//! Hashes of the readable history. They do not depend on what a replica has reclaimed.
+//! Hashes of the readable history, which do not depend on how far physical compaction has got.
 
 use etcd_proto::{Error, HashKvResponse, ResponseHeader};
 use xxhash_rust::xxh3::Xxh3;
@@ -22,7 +22,7 @@ impl Reader {
         Ok(HashKvResponse { header, hash: hash.digest() as u32, compact_revision, hash_revision })
     }
 
-    /// Passes the readable contents of its [history rows](crate::HISTORY_ROWS) to a hash function.
+    /// Feeds the readable contents of the [history rows](crate::HISTORY_ROWS) to `update`.
     pub fn hash_history(&self, update: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
         self.hash_history_while(&|| true, update)
     }

@@ -1,9 +1,9 @@
 //! Past events, for watchers that lag.
 //!
-//! There are two ways to find the changes of a range. The *rows* (the stored changes) are in order,
-//! but include all other keys. The in-memory index has only the range, but every key in it must be
-//! visited for each page. Both searches advance in turn and the first to finish wins, so a page
-//! costs about as much as the cheaper one.
+//! There are two ways to find the changes of a range. The *rows* (the stored changes) are in
+//! revision order, but include all other keys. The in-memory index can be limited to the range, but
+//! each page must visit every key in it. Both searches advance in turn and the first to finish
+//! wins, so a page costs about as much as the cheaper search.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -53,8 +53,8 @@ impl Found {
 }
 
 impl Reader {
-    /// The events of a range from a revision on. The page ends with the revision in which its
-    /// events exceed `max_bytes`.
+    /// Returns a page of the events in `range`, starting at revision `from`. A page holds whole
+    /// revisions, and ends with the one that takes it past `max_bytes`.
     ///
     /// Events at the compacted revision are included, but have no `prev_kv`.
     pub fn history(
@@ -67,7 +67,7 @@ impl Reader {
         self.events(&self.find(range, from, max_bytes)?, from, with_previous, max_bytes)
     }
 
-    /// Finds the changes of a page.
+    /// Finds the changes for one page of `history`, without reading their values.
     pub(crate) fn find(
         &self,
         range: &KeyRange,
@@ -99,7 +99,7 @@ impl Reader {
         }
     }
 
-    /// Reads a page from `found`, which must cover `from`. Another reader may have found it.
+    /// Builds a page of events from `found`, which must cover `from` and may be another reader's.
     pub(crate) fn events(
         &self,
         found: &Found,
@@ -125,7 +125,7 @@ impl Reader {
     }
 }
 
-/// Fills a page with changes that arrive in order.
+/// Collects changes, which must arrive in revision order, until they fill a page.
 struct Collector {
     found: Found,
     max_bytes: usize,
@@ -216,7 +216,7 @@ impl Heads {
         }
     }
 
-    /// Follows the keys through their versions, in the order of the changes.
+    /// Fills `page` by merging the version lists of the collected keys into revision order.
     fn merge(self, index: &SharedIndex, mut page: Collector) -> Result<Found, Error> {
         let revisions = &mut page.found.revisions;
         revisions.end = self.end.revision.max(revisions.start);

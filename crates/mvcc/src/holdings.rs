@@ -5,10 +5,10 @@ use room::{Holdings, SET_ASIDE_BYTES};
 use crate::machine::Moment;
 use crate::rows::Position;
 
-/// The memory per key in the tree of counts.
+/// The approximate memory per key of the tree that counts keys by range (`counts.rs`).
 const COUNT_BYTES: u64 = 4;
-/// When many leases end, their key attachments leave gaps that the allocator can neither return
-/// nor fill with tombstones. The attachments' size divided by this is set aside for those gaps.
+/// When many leases end, their key lists leave heap gaps that can neither be returned to the system
+/// nor hold tombstones. The lists' size divided by this number is reserved for those gaps.
 const ATTACHMENT_PARTS: u64 = 4;
 
 /// The memory that the store's index has allocated for the rows of the keyspace.

@@ -25,7 +25,7 @@ pub const CHUNK_KEYS: usize = if cfg!(test) { 3 } else { 512 };
 /// A copy of a key. A short one needs no allocation.
 pub type Key = SmallVec<[u8; 24]>;
 
-/// A chunk of the keys that one range deletion removed. All but its last have `CHUNK_KEYS` keys.
+/// A chunk of the keys that one range deletion removed: `CHUNK_KEYS`, or fewer in the last chunk.
 pub struct Part {
     /// The keys in order. If `is_dense`, only the first and the last key are stored.
     pub keys: KeyList,
@@ -49,7 +49,7 @@ pub struct Index {
     /// All keys, each with its encoded latest version ([`Latest`]).
     pub keys: PrefixMap,
     pub older: OlderVersions,
-    /// How many keys are and were live, by range.
+    /// The number of live keys in each key range, now and at recent positions in history.
     pub counts: Counts,
     /// The position of the latest tombstone.
     last_deletion: Position,
@@ -79,7 +79,7 @@ impl Index {
         name_bytes + keys * Version::default().size_bytes(&[])
     }
 
-    /// Appends the version that `next` derives from the latest attributes, and returns it.
+    /// Adds a version of `key`, whose attributes `next` computes from the previous ones.
     pub fn push(
         &mut self,
         key: &[u8],
@@ -132,7 +132,7 @@ impl Index {
         self.keys.get(key).map(|stored| self.older.of(stored))
     }
 
-    /// Forgets the oldest version of a key. That must not be the latest one of a live key.
+    /// Removes `oldest`, a key's oldest version. It must not be the current value of a live key.
     pub fn remove_oldest(&mut self, key: &[u8], latest: Latest, oldest: Version) {
         work::count(1);
         self.version_count -= 1;

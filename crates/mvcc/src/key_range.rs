@@ -61,7 +61,7 @@ impl<'a> Span<'a> {
         }
     }
 
-    /// Whether a key precedes the end of a range.
+    /// Whether `key` is below the range's end, ignoring its start. Not for single-key spans.
     pub fn reaches(self, key: &[u8]) -> bool {
         self.end == OPEN || key < self.end
     }

@@ -27,7 +27,7 @@ fn attachment(id: i64, key: &[u8]) -> Vec<u8> {
 #[derive(Default)]
 pub struct Leases {
     table: Table<1, 4>,
-    /// Each live key that has a lease, preceded by the lease's ID.
+    /// The set of attached keys. Each entry is a lease's ID followed by one of its live keys.
     attachments: PrefixMap,
 }
 
@@ -57,7 +57,7 @@ impl Leases {
         leases
     }
 
-    /// The lease with the next ID, or without an ID the first one.
+    /// The lease with the lowest ID above `id`, or the first lease if `id` is `None`.
     pub fn after(&self, id: Option<i64>) -> Option<Lease> {
         let first = id.map_or(Some(0), |id| pack_id(id).checked_add(1))?;
         self.table.ascending([first]).next().map(unpack)

@@ -7,8 +7,9 @@
 //! the expiry.
 //!
 //! Only time with a quorum counts, because clients cannot renew without one. So a lease leaves an
-//! outage with the time that it had when the outage began. Elections do not restart TTLs, and the
-//! grace periods of successive leaders do not add up, so they do not keep abandoned leases alive.
+//! outage with the time that it had when the outage began. Elections do not restart TTLs. A new
+//! leader briefly spares leases that have just expired (the *grace period*), but these delays do
+//! not add up, so repeated elections do not keep abandoned leases alive.
 
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use crate::{CountDown, Lease};
 /// A checkpoint stores a lease's remaining time, so that a restarted replica continues from it.
 /// One is due after a tenth of the remaining time, but not more often than this.
 const MIN_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
-/// The most proposals per round. It spreads a mass expiry, so that writes and watchers keep up.
+/// The most proposals per call of `round`. It spreads out a mass expiry, so that writes keep up.
 const MAX_PER_ROUND: usize = 256;
 
 /// One replica's countdown of all leases.
@@ -72,7 +73,7 @@ impl Lessor {
         Lessor { grace, bug, ..Lessor::default() }
     }
 
-    /// Counts only the time between confirmations of a quorum that are at most `max_gap` apart.
+    /// Stops the countdowns during outages: gaps above `max_gap` between `confirm_quorum` times.
     pub fn skipping_outages(mut self, max_gap: Duration) -> Self {
         let counts_outages = is_planted(self.bug, Bug::OutagesCountAgainstLeases);
         self.clock.max_gap = (!counts_outages).then_some(max_gap);
@@ -135,8 +136,8 @@ impl Lessor {
         counted.min(Duration::from_millis(lease.remaining_ms))
     }
 
-    /// The expiries to propose, and then the checkpoints. Each stays due until it is applied.
-    /// `leads` is false if this replica is not the leader or its last round failed.
+    /// Returns the expiries and then the checkpoints to propose. Each is returned again until it is
+    /// applied. Pass false for `leads` if this replica is not the leader or its last round failed.
     pub fn round(&mut self, leads: bool, now: Duration) -> Vec<CountDown> {
         self.leads_since = leads.then(|| self.leads_since.unwrap_or(now));
         let Some(since) = self.leads_since else { return Vec::new() };
@@ -155,9 +156,9 @@ impl Lessor {
         self.timers.expired(cutoff).chain(checkpoints).take(MAX_PER_ROUND).map(count_down).collect()
     }
 
-    /// How long to wait after an empty round: until a lease is due, but at most `longest`.
-    /// A follower waits until it could expire the lease as a new leader, because a long pause could
-    /// miss every short term that it gets.
+    /// How long to sleep after an empty round: until a lease is due, but at most `longest`. A
+    /// follower sleeps until the time at which it could expire that lease if newly elected. If it
+    /// slept longer, it could miss each of its terms as leader when terms are short.
     #[doc(hidden)]
     pub fn pause(&self, longest: Duration, now: Duration) -> Duration {
         let delay = if self.leads_since.is_some() { Duration::ZERO } else { self.grace };

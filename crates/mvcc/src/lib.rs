@@ -1,8 +1,8 @@
 //! The etcd v3 keyspace as a pure state machine: no clock, no I/O, no randomness.
 //!
-//! Every change appends a row at its *position*: its revision and its number within that
-//! revision. An index in memory lists the versions of each key; values stay in the rows. A range
-//! deletion is one row however many keys it deletes, so every command fits into one atomic commit.
+//! Every change appends a *row*, an entry in the underlying store, at its *position*: its revision
+//! and its number within that revision. An in-memory index lists the versions of each key; values
+//! stay in the rows. A range deletion is always one row, so every command fits into one commit.
 //!
 //! One thread applies [`Command`]s to the [`Machine`] in a [`Batch`], commits the rows, and
 //! publishes a [`Moment`], which is a point-in-time view. [`Reader`]s on other threads share the

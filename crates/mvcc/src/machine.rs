@@ -55,9 +55,9 @@ pub struct Status {
 }
 
 impl Status {
-    /// Takes a `revision` that was computed as the current revision minus a number of revisions to
-    /// keep, and lowers it so that those which `Command::Floor` skipped do not count as kept. The
-    /// result may be too low while the kept revisions include such a gap.
+    /// Adjusts a compaction target, `revision`, computed as the current revision minus the number
+    /// to keep. Revisions that `Command::Floor` skipped were never used, so the target is lowered
+    /// by their number. It may end up lower than needed while the kept range includes such a gap.
     #[doc(hidden)]
     pub fn discount_skipped(&self, revision: i64) -> i64 {
         let pending = (self.floor - self.revision).max(0);
@@ -113,17 +113,18 @@ impl fmt::Debug for Moment {
     }
 }
 
-/// The state that one writer keeps in memory beside the rows.
+/// The in-memory state of the keyspace. One writer owns it, and keeps it in step with the store.
 pub struct Machine {
     pub(crate) index: SharedIndex,
     pub(crate) meta: Meta,
     pub(crate) controls: Controls,
     /// Only the counts of operations are kept here.
     pub(crate) counters: Status,
-    /// The compacted revisions of the views that readers may still hold, oldest first.
+    /// One `Arc` per compacted revision, oldest first. Each `Moment` holds a clone, which keeps
+    /// physical compaction from going past that revision.
     pins: VecDeque<Arc<i64>>,
     reclaimed: i64,
-    /// No change before this position leaves anything to reclaim.
+    /// Where the next physical compaction starts: earlier changes have no obsolete rows left.
     reclaims_from: Position,
     pass: Option<Pass>,
     bug: Option<Bug>,
@@ -195,7 +196,7 @@ impl Machine {
         Ok(())
     }
 
-    /// The current state. Readers may have it once the rows of all batches are committed.
+    /// Returns a view of the current state. Give it to readers only once all batches are committed.
     pub fn moment(&mut self) -> Moment {
         let Meta { revision, compacted, floor, skipped, .. } = self.meta;
         if self.pins.back().is_none_or(|pin| **pin != compacted) {
@@ -226,8 +227,8 @@ impl Machine {
         self.reclaim_within(rows, true)
     }
 
-    /// Like `reclaim`, for a member that may lack memory to rewrite rows. Without `has_memory`, the
-    /// values that the compacted revision has deleted stay until the next compaction.
+    /// Like `reclaim`, but if `has_memory` is false, it skips the rewrites that strip the values of
+    /// keys deleted exactly at the compacted revision. The next compaction removes those values.
     #[doc(hidden)]
     pub fn reclaim_within(
         &mut self,

@@ -5,9 +5,9 @@
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Bug {
-    /// A snapshot moves a watcher that was ahead of its member back (etcd issue 15271).
+    /// Installing a snapshot rewinds a watcher that was ahead of its member (etcd issue 15271).
     SnapshotRewindsWatchers,
-    /// Events that a starved stream has not taken are dropped (etcd issue 17529).
+    /// Events that a slow stream has not yet received are dropped (etcd issue 17529).
     SlowStreamLosesEvents,
     /// A restart derives the revision from the versions that compaction left (etcd issue 17780).
     RestartLowersRevision,
@@ -21,11 +21,11 @@ pub enum Bug {
     OutagesCountAgainstLeases,
     /// Every new leader delays the expiry of all leases for a while, however overdue they are.
     ElectionsKeepLeases,
-    /// A page of a backlog has the newest revision in its header, as in etcd.
+    /// A response with old events has the newest revision in its header, as in etcd.
     HeaderOvertakesBacklog,
-    /// A failed Lock call withdraws its key only if it knows that its put was applied.
+    /// A failed Lock call deletes its lock key only if it knows that its put was applied.
     ForgetsUnknownLockPut,
-    /// A failed Lock call withdraws the key with which an earlier call holds the lock.
+    /// A failed Lock call deletes the lock key through which an earlier call holds the lock.
     WithdrawsHeldLock,
     /// The second attempt of a renewal is answered from the member's own state.
     RetriesRenewalLocally,

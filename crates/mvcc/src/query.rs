@@ -109,7 +109,7 @@ impl Query<'_> {
         self.put_event(kv, with_previous)
     }
 
-    /// The response, without its header, as of just before a position.
+    /// Reads `range` as of just before the position `before`. The response has no header.
     pub fn range(
         &mut self,
         range: &RangeRequest,
@@ -117,7 +117,7 @@ impl Query<'_> {
     ) -> Result<RangeResponse, Error> {
         let limit = usize::try_from(range.limit).ok().filter(|it| *it > 0).unwrap_or(usize::MAX);
         let order = Order::of(range);
-        // One more key shows whether there are more.
+        // Fetch one key beyond the limit, to find out whether to set `more`.
         let wanted = limit.saturating_add(1);
         let (mut found, count) = if range.count_only {
             self.find(range, before, 0, 0)?
@@ -134,7 +134,7 @@ impl Query<'_> {
         Ok(RangeResponse { header: None, kvs: self.key_values(found)?, more, count })
     }
 
-    /// The key-value pairs that the stored deletion of a span at a position removed.
+    /// Reads the key-value pairs that the deletion of `span` at `position` removed.
     pub fn deleted(&mut self, span: Span, position: Position) -> Result<Vec<KeyValue>, Error> {
         let (index, mut found) = (self.index, Vec::new());
         for key in index.deleted_at(span, position, span) {
@@ -152,8 +152,8 @@ impl Query<'_> {
         Ok(kvs.collect())
     }
 
-    /// The first `wanted` keys that pass the filters, and the number of all keys in the range.
-    /// It gives up as soon as the values of the first `returned` are known to exceed the budget.
+    /// Returns the first `wanted` keys that pass the filters, and the number of keys in the range.
+    /// The caller will read the first `returned` values, so this fails early if they are too large.
     fn find(
         &mut self,
         range: &RangeRequest,
@@ -232,7 +232,7 @@ impl Query<'_> {
             });
             self.charge_work(scanned.unwrap_or(0) * SCAN_BYTES + read_bytes)?;
             let is_over = held_bytes > self.budget_bytes;
-            // Sorting for only a few keys would take quadratic time.
+            // Trim only once many keys can be dropped, or the repeated sorts take quadratic time.
             let least_count = wanted.saturating_add(if is_over { wanted / 4 } else { wanted });
             if found.len() > least_count {
                 order.keep_first(&mut found, wanted, self.rows)?;

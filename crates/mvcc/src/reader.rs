@@ -30,13 +30,13 @@ impl Reader {
         self.budget_bytes = bytes.min(MAX_BUDGET_BYTES);
     }
 
-    /// Makes the budget limit only what a read holds, and not the keys that it passes over.
+    /// Gives scanning a separate 2 GiB allowance, so that the budget limits only a read's memory.
     #[doc(hidden)]
     pub fn allow_long_scans(&mut self) {
         self.spare_work_bytes = MAX_BUDGET_BYTES;
     }
 
-    /// Fails as a read of this size would, if that exceeds the budget.
+    /// Fails with `over_budget` if `bytes` exceeds the budget.
     #[doc(hidden)]
     pub fn check_budget(&self, bytes: usize) -> Result<(), Error> {
         self.query().charge(bytes)
@@ -52,12 +52,12 @@ impl Reader {
         self.moment.status().compacted
     }
 
-    /// A lease. Leases have no history, so this may be newer than the moment.
+    /// Looks up a lease. Leases are not versioned, so the result may be newer than this reader.
     pub fn lease(&self, id: i64) -> Option<Lease> {
         self.moment.index().lease(id)
     }
 
-    /// All leases, as recent as [`Reader::lease`].
+    /// All leases. As with [`Reader::lease`], they may be newer than this reader.
     pub fn leases(&self) -> Vec<Lease> {
         self.moment.index().read().leases.to_vec()
     }
@@ -69,7 +69,7 @@ impl Reader {
         std::iter::successors(after(None), move |lease| after(Some(lease.id)))
     }
 
-    /// The keys of a lease in order, as recent as [`Reader::lease`].
+    /// The keys of a lease, in order. They may be newer than this reader, like the lease itself.
     pub fn lease_keys(&self, id: i64) -> Vec<Bytes> {
         self.iter_lease_keys(id).map(Bytes::from).collect()
     }
@@ -86,12 +86,12 @@ impl Reader {
         self.moment.index().read().times.find(request, self.compacted(), self.revision())
     }
 
-    /// The users and roles of its moment.
+    /// The users and roles as of this reader's point-in-time view.
     pub fn auth(&self) -> &Auth {
         self.moment.auth()
     }
 
-    /// The users and roles that go with [`Reader::export`].
+    /// The users and roles as of the same state that [`Reader::export`] reads.
     pub fn export_auth(&self) -> Result<AuthData, Error> {
         Ok(Auth::load(&*self.rows, Slot::Active)?.data())
     }

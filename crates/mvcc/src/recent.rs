@@ -1,8 +1,8 @@
-//! The changes of a range, newest revision first, with a fixed bound on the work of a call.
+//! Lists the changes of a key range, newest revision first, with bounded work per call.
 //!
-//! A small range is read from the index. For a large one, the search walks back through windows of
-//! rows, which can only be listed forward. Either way, the changes within a revision come in the
-//! order of their events, and a call can stop between any two of them.
+//! A small range is read from the in-memory index. A large one is read from the stored changes
+//! (*rows*), which can only be listed forward, so the search steps back one window of revisions at
+//! a time. Either way, a revision's changes come in event order, and a call can stop after any one.
 
 use std::collections::BinaryHeap;
 
@@ -16,7 +16,7 @@ use crate::reader::Reader;
 use crate::rows::{Change, HistoryRow, Position, Rows, Version, corrupt};
 use crate::work;
 
-/// A call ends with the step that reaches this much work. Passing a short row or key is one unit.
+/// A call stops once it has done this many units of work. Scanning a short row or key costs one.
 const MAX_WORK: usize = if cfg!(test) { 60 } else { 1 << 18 };
 /// A range is small if its keys, including the deleted ones, take no more work than this.
 const SMALL_RANGE_WORK: usize = if cfg!(test) { 12 } else { 1 << 13 };
@@ -40,7 +40,7 @@ pub struct RecentQuery {
     /// A page ends with the revision that reaches this many listed keys. Each revision counts as at
     /// least one key, even if it lists none.
     pub page_keys: usize,
-    /// Finds only deletions of ranges and leases, without passing over the other changes.
+    /// Whether to find only deletions of ranges and leases, which avoids scanning other changes.
     pub only_range_deletions: bool,
 }
 
@@ -136,7 +136,7 @@ enum Stop {
     Failed(Error),
 }
 
-/// Keys, each with the revision of its newest unread change.
+/// A max-heap of keys, ordered by the revision of each key's newest unread change.
 type Heads = BinaryHeap<(i64, Key)>;
 
 struct Search<'a> {
@@ -171,7 +171,7 @@ impl Search<'_> {
         }
     }
 
-    /// Moves to a row, and stops there if the page is full.
+    /// Moves the cursor to `position`. Returns `Stop::Full` if the page or the work limit is full.
     fn enter(&mut self, position: Position) -> Result<(), Stop> {
         if position.revision != self.at.revision && self.page_keys >= self.query.page_keys {
             self.at = RecentCursor::at(position.revision);
@@ -269,9 +269,9 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Walks back through windows of revisions. A window that reaches `WINDOW_ROWS` rows lacks its
-    /// newest ones, so it is retried with one revision, which is then read in parts. Otherwise the
-    /// next window is sized to be half full, and skips the revisions without rows.
+    /// Walks back through windows of revisions. A listing that reaches `WINDOW_ROWS` may lack the
+    /// window's newest rows, so it is retried with one revision, in several listings if need be.
+    /// Otherwise the next window is sized to be half full, and skips revisions without rows.
     fn walk_rows(&mut self) -> Result<(), Stop> {
         // How many revisions the next window has. It is 1 within a revision.
         let mut width = 1;
@@ -301,7 +301,7 @@ impl Search<'_> {
         }
     }
 
-    /// The first row keys from a position to the end of the current revision.
+    /// Lists up to `limit` row keys, from `from` to the end of the cursor's revision.
     fn list(&mut self, from: Position, limit: usize) -> Result<Vec<(Position, Vec<u8>)>, Error> {
         let end = Position::after(self.at.revision);
         let rows = self.rows.keys(&from.prefix(), &end.prefix(), limit);

@@ -1,11 +1,11 @@
-//! Physical compaction: removing the rows that no readable revision needs.
+//! Physical compaction: removes the *rows* (stored changes) that no readable revision needs.
 //!
 //! A pass first removes obsolete puts, each key's oldest first, and only then the deletions that
 //! hid them. So the rows load to the same readable state wherever a crash or a snapshot cuts the
 //! pass short, and no progress needs to be stored.
 //!
-//! A version becomes obsolete through a later change of its key. So a pass visits only the keys
-//! that the history names since the previous one.
+//! Only a later change of its key makes a version obsolete. So a pass visits only the keys that
+//! have changed since the revision of the previous pass.
 
 use bytes::Bytes;
 use etcd_proto::Error;
@@ -131,8 +131,8 @@ impl Step {
             let (mut oldest, successor) = versions.oldest();
             let successor = successor.filter(|it| it.position.revision <= revision);
             let horizon = revision + i64::from(drops_deletes && !oldest.is_live());
-            // A deletion at the compacted revision stays watchable. Its row does not list its
-            // keys, so their last puts remain, without values.
+            // Watchers can still read a deletion at the compacted revision. Its row does not list
+            // its keys, so keep their last puts, without values, to identify them.
             let keeps_key = !drops_deletes
                 && successor.is_some_and(|it| !it.is_live() && it.position.revision == revision);
             let stays_as_it_is = oldest.attributes.value_bytes == 0 || self.keeps_values;
@@ -175,7 +175,7 @@ impl Step {
             self.bytes += stored.size_bytes();
             if matches!(stored.change()?, Change::Delete { .. }) {
                 self.writes.push((stored.row, None));
-                // The deletion's key list is freed only after the lock is released.
+                // Bind the key list, so that it is freed after the lock is released.
                 let parts = index.write().remove_range_deletion(stored.position);
                 self.examined += parts.map_or(0, |parts| parts.len());
             }

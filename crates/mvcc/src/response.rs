@@ -1,4 +1,4 @@
-//! Rendering responses. Their headers carry only the revision.
+//! Builds the responses to v3 requests from the history. Their headers carry only the revision.
 
 use std::slice::Iter;
 
@@ -17,7 +17,7 @@ use crate::rows::Position;
 use crate::txn::{Plan, branch};
 use crate::validation::{RequestLimits, check_range, count_reads, is_read_only};
 
-/// The largest response to several reads. They may overlap, and so return far more than is stored.
+/// The response limit for a transaction with several reads, which may return the same data often.
 const MAX_COMBINED_BYTES: usize = if cfg!(test) { 32 << 20 } else { 256 << 20 };
 
 impl Reader {
@@ -45,8 +45,8 @@ impl Reader {
 
     /// The response to an applied transaction.
     ///
-    /// If the response contains keys, this reader must include the transaction, and the history
-    /// must not be reclaimed: hold a [`Moment`](crate::Moment) from before proposing it.
+    /// Any keys in the response are read from history. So this reader must include the transaction,
+    /// and you must hold a [`Moment`](crate::Moment) from before proposing it, to delay compaction.
     pub fn txn_response(&self, txn: &TxnRequest, output: &Output) -> Result<TxnResponse, Error> {
         let mut replay = self.replay(output);
         if count_reads(txn) > 1 {
@@ -85,7 +85,7 @@ fn header(revision: i64) -> Option<ResponseHeader> {
     Some(ResponseHeader { revision, ..ResponseHeader::default() })
 }
 
-/// Follows an applied command through history, and reads what each operation saw.
+/// Rebuilds an applied command's response, by reading from history what each operation saw.
 struct Replay<'a> {
     query: Query<'a>,
     is_applied: bool,

@@ -1,7 +1,7 @@
 //! Finds the revision to compact in order to free a given amount of memory, disk or quota.
 //!
-//! The search passes over the oldest changes, which the compaction will visit too. It keeps no
-//! state, so neither a restart nor skipped revisions change its result.
+//! The search scans the oldest changes, which the compaction would visit anyway. It keeps no state,
+//! so neither a restart nor skipped revisions change its result.
 
 use etcd_proto::Error;
 use room::{Excess, Resource};
@@ -11,8 +11,8 @@ use crate::key_range::Span;
 use crate::reader::Reader;
 use crate::rows::{Change, Position, Version, history};
 
-/// Upper bounds on the memory of one version, and of one deleted key besides the copies of its
-/// name. An overestimate frees too little, which the next compaction corrects.
+/// Upper bounds on the memory of a version, of a deleted key and of a range deletion, excluding key
+/// bytes. An overestimate frees too little, which the next compaction corrects.
 const VERSION_MEMORY_BYTES: u64 = 64;
 const KEY_MEMORY_BYTES: u64 = 128;
 const RANGE_MEMORY_BYTES: u64 = 512;
@@ -22,13 +22,13 @@ const RANGE_MEMORY_BYTES: u64 = 512;
 struct Freed {
     /// Freed by a compaction at the change's revision.
     at_once: u64,
-    /// Freed by a later compaction: a deletion at the compacted revision stays watchable.
+    /// Freed only by a later compaction, since watchers can read deletions at the compacted one.
     later: u64,
 }
 
 impl Reader {
-    /// The lowest revision at which a compaction frees the excess, or else the current one. `None`
-    /// if that is compacted already.
+    /// The lowest revision at which a compaction frees `excess.bytes`, or the current revision if
+    /// none does. Returns `None` if the current revision is already compacted.
     #[doc(hidden)]
     pub fn revision_freeing(&self, excess: Excess) -> Result<Option<i64>, Error> {
         let (query, compacted) = (self.query(), self.compacted());

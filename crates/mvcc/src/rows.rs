@@ -9,9 +9,9 @@
 //! | `0xf9` | the alarms |
 //! | `0xfa`, `t`, revision, time | nothing; see `times.rs` |
 //!
-//! The store keeps row keys in memory, so loading the index and filtering history read nothing
-//! from disk. A change that is too long for a row key precedes the value instead. The store knows
-//! the shapes of these keys and packs them (`crates/log/src/index/packed_key.rs`).
+//! The store keeps row keys in memory, so loading the index and filtering history read nothing from
+//! disk. If an encoded `Change` is too long for a row key, it goes at the front of the row's value.
+//! The store relies on these key formats to save memory (`crates/log/src/index/packed_key.rs`).
 
 use std::fmt::Display;
 use std::ops::Range;
@@ -29,7 +29,7 @@ const HISTORY: u8 = 0xf7;
 pub const AUTH: u8 = 0xf8;
 pub const ALARMS: u8 = 0xf9;
 pub const TIMES: [u8; 2] = [0xfa, b't'];
-/// The rows that differ between replicas until each has reclaimed what is compacted.
+/// The range of history rows. Replicas differ in them until all have physically compacted.
 pub const HISTORY_ROWS: Range<&[u8]> = &[HISTORY]..&[HISTORY + 1];
 
 const PREFIX_BYTES: usize = 1 + 8 + 4;
@@ -51,7 +51,7 @@ pub trait Rows {
     /// The first `limit` row keys in `from..to`.
     fn keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>>;
 
-    /// Runs reads that fail rather than wait for a disk. Returns false if one did.
+    /// Runs `read` in a mode where reads fail instead of waiting for disk. False if any failed so.
     #[doc(hidden)]
     fn without_waiting(&self, read: &mut dyn FnMut()) -> bool {
         read();
@@ -94,10 +94,11 @@ pub struct Meta {
     /// The number given to the latest lease grant or renewal (`Lease::stamp`).
     #[prost(uint64, tag = "3")]
     pub stamp: u64,
-    /// New revisions are above this.
+    /// The next write gets a revision above this one, as set by `Command::Floor`.
     #[prost(int64, tag = "4")]
     pub floor: i64,
-    /// How many revisions up to the floor are unused, apart from gaps that were compacted before.
+    /// How many revisions `Command::Floor` has skipped. Gaps that were already compacted when the
+    /// floor last rose are not counted.
     #[prost(int64, tag = "5")]
     pub skipped: i64,
 }
@@ -186,7 +187,7 @@ pub enum Change<'a> {
     Delete { key: &'a [u8], end: &'a [u8], lease: Option<i64> },
 }
 
-/// The same encoding as that of a slice, but in one copy rather than byte by byte.
+/// Serializes `key` as a slice would be, but with one copy rather than byte by byte.
 fn as_bytes<S: Serializer>(key: &&[u8], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(key)
 }
@@ -244,7 +245,7 @@ impl Version {
     }
 }
 
-/// The values of versions. Their rows are read together, in the order in which they were written.
+/// Reads the values of the versions in `found`, in batches, in the order they were written.
 pub fn values(rows: &dyn Rows, found: &[(impl AsRef<[u8]>, Version)]) -> Result<Vec<Bytes>, Error> {
     if let [(key, version)] = found {
         return Ok(vec![version.value(key.as_ref(), rows)?]);
@@ -263,7 +264,7 @@ pub fn values(rows: &dyn Rows, found: &[(impl AsRef<[u8]>, Version)]) -> Result<
     Ok(values)
 }
 
-/// Groups items whose [`values`] are best read together.
+/// Splits `items` into batches of a suitable count and size for one call of [`values`].
 pub fn pages<T>(
     mut items: impl Iterator<Item = T>,
     value_bytes: impl Fn(&T) -> usize,
@@ -286,7 +287,7 @@ pub fn pages<T>(
 pub struct HistoryRow {
     pub row: Vec<u8>,
     pub position: Position,
-    /// The value of the row, if the change is stored there.
+    /// The row's value, if the change was too long for the row key and is encoded there instead.
     overflow: Option<Bytes>,
 }
 

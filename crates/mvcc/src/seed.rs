@@ -1,4 +1,4 @@
-//! Turns etcd's history into the rows of a new keyspace.
+//! Converts etcd's history into the *rows* (store entries) of a new keyspace, for a migration.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,8 +13,8 @@ use crate::validation::RequestLimits;
 
 /// The largest key with its value that replicas can send to each other in a snapshot.
 const MAX_RECORD_BYTES: usize = RequestLimits::HIGHEST.bytes;
-/// How many of the latest revisions get a digest. The last two members of an etcd cluster stop
-/// fewer revisions apart than this, so they have a revision in common to compare.
+/// How many of the latest revisions get a digest. When an etcd cluster is shut down, its last two
+/// members end fewer revisions apart than this, so they have a revision in common to compare.
 const RECENT_REVISIONS: usize = 1000;
 
 /// The digests that members compare before they serve their converted data.
@@ -26,7 +26,7 @@ pub struct Digests {
     pub recent: BTreeMap<u64, u64>,
 }
 
-/// Builds the rows from etcd's records in order, including any left by an unfinished compaction.
+/// Builds a keyspace from etcd's records, in order. They may include compacted leftovers.
 pub struct Seed {
     meta: Meta,
     /// The version of each live key and the digest of its row, by the hash of the key.
@@ -105,9 +105,9 @@ impl Seed {
         }
     }
 
-    /// Returns a dummy put for a key deleted at the compacted revision: that deletion stays
-    /// watchable, but needs a key to delete. The put is in revision 0, which has no changes and is
-    /// not readable.
+    /// Returns a dummy put for a key that was deleted at the compacted revision, after etcd has
+    /// dropped its last put. Watchers can still read that deletion, and loading it needs a key to
+    /// delete. The put is in revision 0, which has no real changes and is not readable.
     fn placeholder(&mut self, key: &[u8]) -> RowWrite {
         self.placeholders += 1;
         let attributes = Attributes { version: 1, ..Attributes::default() };
@@ -115,7 +115,7 @@ impl Seed {
         Change::Put { key, attributes }.write(position, Bytes::new())
     }
 
-    /// Adds leases, by ID with their TTLs in seconds, and the counters to `rows`.
+    /// Appends the metadata and `leases` (TTL in seconds by ID) to `rows`, and returns the digests.
     pub fn finish(
         mut self,
         leases: &BTreeMap<i64, i64>,

@@ -9,7 +9,7 @@ use crate::rows::{self, Rows, Version};
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Order {
     pub target: SortTarget,
-    /// A descending response is the reverse of the ascending one, also among equals.
+    /// If set, the response is the exact reverse of the ascending one, including the order of ties.
     pub descends: bool,
 }
 

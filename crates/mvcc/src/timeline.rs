@@ -15,7 +15,7 @@ use crate::rows::{
 };
 use crate::versions::Versions;
 
-/// How many keys from before the compaction one pass over the index puts in order.
+/// The batch size for sorting versions older than the compaction. Each batch takes one index scan.
 const SORTED_KEYS: usize = if cfg!(test) { 2 } else { 1 << 19 };
 
 /// How many rows are skipped in sequence to reach the next wanted row before a search is used.
@@ -34,7 +34,7 @@ pub struct Record {
 
 /// A reader's whole history, for export to etcd. It may be newer than [`Reader::revision`].
 pub struct Timeline<'a> {
-    /// The current revision. It has no record if it is the compacted one.
+    /// The current revision. It may have no record if it is also the compacted revision.
     pub revision: i64,
     /// The oldest readable revision; -1 before the first compaction.
     pub compacted: i64,
@@ -53,8 +53,8 @@ impl Reader {
 }
 
 impl Timeline<'_> {
-    /// Yields the records, which do not depend on how much has been reclaimed. Without
-    /// `with_values`, zeros stand in for the values, and no value is read.
+    /// Yields the records, which do not depend on how far physical compaction has got. If
+    /// `with_values` is false, each value is replaced by as many zeros, and none is read from disk.
     pub fn records(&self, with_values: bool) -> impl Iterator<Item = Result<Record, Error>> {
         let rows = self.reader.query().rows;
         let recent =
@@ -133,7 +133,7 @@ impl Timeline<'_> {
         std::iter::from_fn(next_batch).flatten().map(|(_, position)| position)
     }
 
-    /// The keys that each row changes, with the revision of each record.
+    /// Expands each stored change in `page` into the keys that it changed, with their revisions.
     fn changes(
         &self,
         page: Vec<Result<HistoryRow, Error>>,

@@ -1,4 +1,4 @@
-//! When each lease expires and is next checkpointed.
+//! When each lease expires, and when its remaining TTL is next saved (a *checkpoint*).
 
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ impl Timers {
         self.by_id.get([pack_id(id)]).map(unpack)
     }
 
-    /// The timer with the next ID, or without an ID the first one.
+    /// The timer with the lowest lease ID above `id`, or the first timer if `id` is `None`.
     pub fn after(&self, id: Option<i64>) -> Option<Timer> {
         let first = id.map_or(Some(0), |id| pack_id(id).checked_add(1))?;
         self.by_id.ascending([first]).next().map(unpack)

@@ -1,8 +1,8 @@
 //! The wall-clock times of revisions.
 //!
-//! A few times a second, the leader logs its time before a write. That stores a *mark*: a revision
-//! and a time, which applies to all revisions up to the next mark. Each mark is the key of a row,
-//! so loading them reads no value.
+//! A few times a second, the leader puts its clock's time in the Raft log before a write. Applying
+//! that stores a *mark*: a revision and a time, which holds for all revisions up to the next mark.
+//! A mark is encoded entirely in a key of the store, so loading the marks reads no values.
 
 use bytes::Bytes;
 use etcd_proto::Error;

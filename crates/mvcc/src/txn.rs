@@ -18,7 +18,8 @@ const MAX_COMPARED_BYTES: usize = if cfg!(test) { 4 << 20 } else { 256 << 20 };
 /// The bytes charged against that limit for each live key, in addition to a compared value.
 const COMPARED_KEY_BYTES: usize = 32;
 
-/// The path through a transaction. As in etcd, nested comparisons also see the state before it.
+/// The branches that a transaction takes. As in etcd, even nested comparisons see only the state
+/// from before the transaction.
 #[derive(Default)]
 pub struct Plan<'a> {
     /// Whether the comparisons held, for each transaction on the path.

@@ -20,20 +20,20 @@ const MAX_TXN_DEPTH: usize = 32;
 pub struct RequestLimits {
     /// The size of an encoded put, deletion or transaction.
     pub bytes: usize,
-    /// The most comparisons, or operations per branch. Nested transactions share it with ancestors.
+    /// The most comparisons, or operations per branch. Nested transactions get what parents leave.
     pub ops: usize,
 }
 
 impl RequestLimits {
-    /// etcd's default limits. A replica below feature level 4 applies nothing larger.
+    /// etcd's default limits. Replicas below feature level 4 reject any larger request.
     pub const DEFAULT: Self = RequestLimits { bytes: MAX_REQUEST_BYTES, ops: 128 };
     /// The highest configurable limits. The rows of such a request still fit into one commit.
     pub const HIGHEST: Self = RequestLimits { bytes: 10 << 20, ops: 1 << 16 };
 
     /// Rejects a transaction that is malformed, is too long, or writes a key twice.
     pub fn check_txn(self, txn: &TxnRequest) -> Result<(), Error> {
-        // Limits the number of range scans, which occupy every replica's writer. It cannot limit
-        // the keys scanned: those include deleted keys, whose number differs between replicas.
+        // Limit the number of range scans, since they block every replica's writer. The keys that
+        // they scan cannot be limited, because replicas hold different numbers of deleted keys.
         let max_scans = self.ops.max(Self::DEFAULT.ops);
         let max_total = (MAX_TXN_DEPTH * max_scans).min(3 * Self::HIGHEST.ops);
         require(check_nested(txn, self.ops, 1)? <= max_total, Error::TooManyOps)?;
@@ -117,7 +117,7 @@ fn check_compare(compare: &Compare) -> Result<(), Error> {
     }
 }
 
-/// The keys that a branch may write.
+/// The keys that a branch may write, collected to reject a branch that writes a key twice.
 ///
 /// Like etcd, this permits a put within an open-ended deletion, and a nested put that a later
 /// nested transaction deletes. Such operations take effect in order.
@@ -197,7 +197,7 @@ pub fn is_read_only(txn: &TxnRequest) -> bool {
     !any_operation(txn, |request| !matches!(request, Request::RequestRange(_)))
 }
 
-/// The highest revision that any of its ranges names, or zero.
+/// The highest `revision` in any range request of `txn`, including nested ones; 0 if none has one.
 pub fn highest_revision(txn: &TxnRequest) -> i64 {
     let revision = |request: &Request| match request {
         Request::RequestRange(range) => range.revision,
@@ -207,7 +207,7 @@ pub fn highest_revision(txn: &TxnRequest) -> i64 {
     requests(&txn.success).chain(requests(&txn.failure)).map(revision).fold(0, i64::max)
 }
 
-/// Whether it asks only for serializable ranges. Bare comparisons are linearizable.
+/// Whether all operations are serializable ranges. With no operations, `txn` is linearizable.
 pub fn is_serializable(txn: &TxnRequest) -> bool {
     any_operation(txn, |_| true)
         && !any_operation(txn, |it| !matches!(it, Request::RequestRange(it) if it.serializable))

@@ -1,7 +1,7 @@
-//! The versions of a key, packed.
+//! The compact in-memory encoding of the versions of a key.
 //!
-//! The latest version is stored beside the key. The older ones of all keys share one table, ordered
-//! by a number for the key and by position. Neighbors there differ in only a few bytes.
+//! The latest version is stored with the key. The older versions of all keys share one table,
+//! ordered by the key's `HistoryId` and then by position, so that adjacent entries compress well.
 
 use packed::{Table, read_varints, write_varint};
 
@@ -13,7 +13,7 @@ pub const LATEST_BYTES: usize = 8 * 10;
 /// Identifies the older versions of one key on this replica. Zero stands for none.
 type HistoryId = u64;
 
-/// A packed version: history ID, position and attributes. `toggle_revisions` zeroes usual values.
+/// A version as integers: its history ID, position and attributes, in the order given by `pack`.
 type Record = [u64; 8];
 
 /// The value that the index stores for each key.
@@ -113,7 +113,7 @@ impl OlderVersions {
         self.table.remove(key_of(of.history, position));
     }
 
-    /// The versions of the key that has this [encoded](Latest::encode) value.
+    /// Returns the versions of a key, given the index's [encoded](Latest::encode) value for it.
     #[inline]
     pub fn of(&self, encoded: &[u8]) -> Versions<'_> {
         Versions { latest: Latest::decode(encoded), older: self }

@@ -18,7 +18,7 @@ pub enum AuthChange {
     /// Enables or disables authentication.
     #[prost(bool, tag = "1")]
     SetEnabled(bool),
-    /// Sets the key that signs tokens, unless there is one.
+    /// Sets the key that signs tokens. It has no effect if a key is already set.
     #[prost(bytes = "bytes", tag = "2")]
     OfferTokenKey(Bytes),
     /// Adds a user, without roles.
@@ -54,7 +54,7 @@ pub enum AuthChange {
     Stage(AuthData),
 }
 
-/// An [`AuthChange`] as a message.
+/// A protobuf message that wraps an [`AuthChange`], since a `oneof` cannot be encoded alone.
 #[derive(Clone, PartialEq, Message)]
 pub struct AuthCommand {
     /// The change to apply. A command without one is rejected as invalid.
@@ -181,7 +181,7 @@ fn has_range(permission: &Permission, key: &[u8], range_end: &[u8]) -> bool {
     permission.key == key && permission.range_end == range_end
 }
 
-/// A copy that does not keep the buffer of its log entry alive.
+/// Deep-copies `message`, so that it does not keep the buffer of its Raft log entry alive.
 fn detached<M: Message + Default>(message: &M) -> M {
     M::decode(&message.encode_to_vec()[..]).expect("it was just encoded")
 }

@@ -49,7 +49,7 @@ impl Auth {
             return Err(invalid(format!("the auth revision {revision} exceeds {MAX_REVISION}")));
         }
         let mut next = self.clone();
-        // A restore that continues after an interruption sends its chunks again.
+        // Keep the header if this chunk has none, because a resumed restore resends its chunks.
         if enabled || revision > 0 {
             next.header = Header { is_enabled: enabled, revision, ..Header::default() };
         }

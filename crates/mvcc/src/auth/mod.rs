@@ -1,8 +1,8 @@
 //! etcd's users, roles and permissions. The main type is `Auth`, in `state.rs`.
 //!
-//! A proposal names its [`Principal`], and every replica checks it when it applies the command.
-//! A read is checked against the state that it reads. So no member acts on a revoked permission,
-//! however far it lags. Passwords arrive hashed, and tokens are verified elsewhere.
+//! A proposal names its [`Principal`] (its sender), whose rights every replica checks when it
+//! applies the command. A read is checked against the state that it reads. So no member acts on a
+//! revoked permission, even if it lags. Passwords arrive hashed; tokens are verified elsewhere.
 //!
 //! The state is immutable between batches. A change copies the maps, but shares their entries.
 

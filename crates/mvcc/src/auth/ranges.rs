@@ -55,7 +55,7 @@ fn first(key: &[u8]) -> &[u8] {
     if key.is_empty() { b"\0" } else { key }
 }
 
-/// Whether the sets together contain every key that a range can hold.
+/// Whether `sets` together contain all of the range `key..end`, given in etcd's notation.
 pub fn cover<'a>(sets: impl Iterator<Item = &'a Ranges> + Clone, key: &[u8], end: &[u8]) -> bool {
     let reach = |key: &[u8]| sets.clone().filter_map(|set| set.end_after(key)).max();
     let mut reached = reach(first(key));

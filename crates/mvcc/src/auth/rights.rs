@@ -14,7 +14,7 @@ pub struct Principal {
     /// The user name, which is empty for an anonymous client.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// The [`Account::epoch`] of the password that it logged in with; 0 for a certificate.
+    /// The version of the password used to log in ([`Account::epoch`]); 0 for a certificate login.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
     /// Whether the request comes from a cluster member itself, which may do everything.
@@ -26,7 +26,7 @@ pub struct Principal {
 #[derive(Clone, Copy)]
 pub struct Rights<'a> {
     auth: &'a Auth,
-    /// `None` for a member, while authentication is off, and for a certificate without a user.
+    /// The user. `None` for a member, if auth is off, or if a certificate names an unknown user.
     account: Option<&'a Account>,
     is_root: bool,
 }

@@ -31,7 +31,7 @@ impl Auth {
     pub(crate) fn load(rows: &dyn Rows, slot: Slot) -> Result<Auth, Error> {
         let mut auth = Auth::default();
         for row in keys(rows, vec![AUTH, slot as u8], vec![AUTH, slot as u8 + 1]) {
-            // Copied, so that it keeps no buffer of the store alive.
+            // Decode from a slice, which copies, so that no buffer of the store is kept alive.
             let value = &read(rows, &row)?[..];
             let loaded = match row.get(2) {
                 None => Header::decode(value).ok().map(|header| auth.header = header),

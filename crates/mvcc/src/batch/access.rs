@@ -1,4 +1,4 @@
-//! Checking commands against permissions and alarms, and changing both.
+//! Checks commands against permissions and alarms, and applies changes to users, roles and alarms.
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ use crate::validation::require;
 use crate::work;
 
 impl<R: Rows> Batch<'_, R> {
-    /// Activates the users and roles that a restore has staged. Call it when the cluster admits
-    /// clients again: until then, the restoring tool must not be locked out.
+    /// Activates the users and roles that a restore has uploaded. Call it only when the cluster
+    /// admits clients again, because activating them earlier could lock out the restoring tool.
     pub fn end_restore(&mut self) {
         let controls = &mut self.machine.controls;
         let staged = std::mem::take(&mut controls.staged);

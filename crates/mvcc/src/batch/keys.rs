@@ -12,12 +12,12 @@ use crate::rows::{Attributes, Change, Position, Rows, Version};
 use crate::txn::Plan;
 use crate::validation::require;
 
-/// The most bytes that one command copies for `ignore_value`. It bounds the size of a commit.
+/// The most bytes of old values that one command may rewrite by `ignore_value`, to bound a commit.
 const MAX_REWRITTEN_BYTES: usize = 3 << 20;
 
 impl<R: Rows> Batch<'_, R> {
     pub(super) fn txn(&mut self, txn: &TxnRequest, output: &mut Output) -> Result<(), Error> {
-        // No read budget: the work differs between replicas, but the result must not.
+        // Use no read budget: replicas scan different numbers of keys, but must get one result.
         let plan = Plan::new(txn, &mut self.query(usize::MAX), output.base)?;
         let mut rewritten_bytes = 0;
         for operation in &plan.operations {
@@ -41,7 +41,7 @@ impl<R: Rows> Batch<'_, R> {
         Ok(())
     }
 
-    /// The version, from before the command, whose value or lease a put keeps.
+    /// For a put with `ignore_value` or `ignore_lease`, the key's version before the command.
     fn inherited(&self, put: &PutRequest) -> Result<Version, Error> {
         if !put.ignore_value && !put.ignore_lease {
             return Ok(Version::default());
@@ -78,7 +78,7 @@ impl<R: Rows> Batch<'_, R> {
         self.delete(Span::new(&delete.key, &delete.range_end), None)
     }
 
-    /// Deletes keys with one row, and returns their number.
+    /// Deletes the keys in `span` (only those of `lease`, if given), and returns their number.
     pub(super) fn delete(&mut self, span: Span, lease: Option<i64>) -> Result<i64, Error> {
         let at = self.next;
         let count = self.machine.index.delete(span, lease, at);

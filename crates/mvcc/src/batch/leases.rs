@@ -1,4 +1,4 @@
-//! Granting, renewing and ending leases. Time is measured elsewhere and arrives in commands.
+//! Grants, renews and ends leases. It reads no clock: expiries arrive as `CountDown` commands.
 
 use etcd_proto::{Error, LeaseGrantRequest};
 
@@ -10,8 +10,8 @@ use crate::validation::require;
 
 /// Shorter TTLs are raised to this, as by etcd with its default election timeout.
 const MIN_TTL_SECONDS: i64 = 2;
-/// Up to this size, revoking a lease writes one deletion row per key. Beyond it, one row covers a
-/// range with all of the lease's keys, which bounds the size of the commit.
+/// If a revoked lease's keys total at most this size, each gets its own deletion row. Otherwise one
+/// row deletes the lease's keys within a range, which bounds the size of the commit.
 const MAX_LISTED_BYTES: usize = if cfg!(test) { 80 } else { 32 << 10 };
 /// The longest start or end key of such a range deletion. A longer one widens the range instead.
 const MAX_BOUND_BYTES: usize = 400;

@@ -1,7 +1,7 @@
-//! Applies requests from etcd's log as etcd would.
+//! Replays the tail of etcd's log, as etcd would, when etcd's data directory is converted.
 //!
-//! etcd may have acknowledged them. So its rules decide whether they take effect, and where one of
-//! our own limits would reject a request, the whole replay fails.
+//! etcd may have acknowledged these requests, so its rules decide whether they take effect. If one
+//! of our own limits would reject a request, the whole replay fails.
 
 use std::sync::Arc;
 
@@ -90,8 +90,8 @@ impl Replay {
 }
 
 impl<R: Rows> Batch<'_, R> {
-    /// Recent releases of etcd are strict: they also check the permissions for nested transactions,
-    /// and for the leases and previous values of a transaction's puts.
+    /// Checks alarms and permissions as etcd does. `is_strict` selects recent releases, which also
+    /// check nested transactions, and the leases and previous values of a transaction's puts.
     fn admit_as_etcd(&self, request: &Logged, is_strict: bool) -> Result<(), Error> {
         let Logged { command, user, auth_revision } = request;
         let may_grow = match command {

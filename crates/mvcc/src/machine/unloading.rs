@@ -7,7 +7,7 @@ use crate::index::SharedIndex;
 
 #[doc(hidden)]
 impl Machine {
-    /// Whether any reader still holds a moment, which keeps the index alive.
+    /// Whether any reader still holds a `Moment` (a point-in-time view), keeping the index alive.
     pub fn has_readers(&self) -> bool {
         self.pins.iter().any(|pin| Arc::strong_count(pin) > 1)
     }

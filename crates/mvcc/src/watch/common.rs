@@ -1,4 +1,4 @@
-//! State shared by the hubs of one replica, so that their limits hold for all of them together.
+//! The counters that a replica's watch hubs (up to one per thread) share to enforce joint limits.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicUsize;
@@ -13,10 +13,10 @@ use super::selector::Selector;
 /// Bounds the total size of the watched ranges.
 const MAX_SELECTOR_BYTES: usize = 64 << 20;
 /// An event is compared with every selector (range and filters) under its prefix, so their number
-/// is bounded. Only ranges that are neither a key nor a prefix can reach this.
+/// is bounded. Only ranges that are neither a single key nor a whole prefix can reach this limit.
 const MAX_SELECTORS_PER_PREFIX: usize = 4096;
 
-/// Hubs that are given clones of one value share their [`Limits`](super::Limits).
+/// State shared between hubs, which enforce [`Limits`](super::Limits) jointly through its clones.
 #[derive(Clone, Debug, Default)]
 pub struct Common {
     totals: Arc<Totals>,
@@ -63,7 +63,7 @@ impl Common {
     pub(super) fn try_add_selector(&self, selector: &Selector) -> bool {
         let Selectors { hubs, per_prefix } = &mut *self.selectors();
         if !hubs.contains_key(selector) {
-            // A copy, because the entry may outlive this selector's longer key.
+            // Copy the prefix, because a slice would keep the selector's whole key alive.
             let count = per_prefix.entry(Bytes::copy_from_slice(&selector.prefix)).or_default();
             if *count == MAX_SELECTORS_PER_PREFIX {
                 return false;
@@ -85,8 +85,8 @@ impl Common {
         self.totals.selectors.lock().expect("nothing panics while it holds the lock")
     }
 
-    /// The share of `max_bytes` for a hub that holds `own_bytes`: whatever the others leave, and at
-    /// least an equal share. The others drop their excess when they receive the next changes.
+    /// How many bytes of events a hub that holds `own_bytes` may buffer: what other hubs leave of
+    /// `max_bytes`, but at least an equal share. The others shrink when they next receive changes.
     pub(super) fn retention_bytes(&self, own_bytes: usize, max_bytes: usize) -> usize {
         let others_bytes = self.totals.retained_bytes.load(Relaxed) - own_bytes;
         let retainers = self.totals.retainers.load(Relaxed) + usize::from(own_bytes == 0);
@@ -104,7 +104,7 @@ impl Common {
     }
 }
 
-/// Returns whether the count has reached zero, which removes it.
+/// Decrements the count of `key`. If that makes it zero, removes the entry and returns true.
 fn count_down<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K) -> bool {
     let count = counts.get_mut(key).expect("it was counted");
     *count -= 1;

@@ -1,4 +1,4 @@
-//! Reading a page of history for a lagging watcher.
+//! Reads a page of past events from the store, for a watcher that is behind the in-memory buffer.
 
 use std::ops::Range;
 
@@ -24,7 +24,7 @@ pub struct Fetch {
     pub(super) part: Option<PartStart>,
 }
 
-/// Where a chunk of a revision's events begins: at a change, and within a deletion at a key.
+/// Where a chunk of one revision's events begins: at `position`, and in a range deletion at `key`.
 #[derive(Clone, Debug)]
 pub(super) struct PartStart {
     pub position: Position,
@@ -52,7 +52,7 @@ pub(super) enum Contents {
 }
 
 impl Page {
-    /// Stands for a page that is too large to be read. It cancels its watcher.
+    /// Creates the result for a page that is too large to read. The hub then cancels the watcher.
     #[doc(hidden)]
     pub fn refused(reason: String) -> Page {
         Page(Contents::Refused(reason))
@@ -68,7 +68,7 @@ impl Page {
         }
     }
 
-    /// Keeps `guard` alive for as long as the last event.
+    /// Keeps `guard`, such as a memory reservation, alive until the page's last event is dropped.
     pub fn attach(&mut self, guard: impl Send + 'static) {
         if let Contents::Events { events, .. } | Contents::Part { events, .. } = &mut self.0
             && let Some((_, last)) = events.last_mut()

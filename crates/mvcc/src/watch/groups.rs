@@ -95,7 +95,7 @@ impl Groups {
 
     fn insert(&mut self, selector: Selector, since: i64) -> GroupId {
         self.last_id += 1;
-        // A copy, because the entry may outlive this selector's longer key.
+        // Copy the prefix, because a slice would keep the selector's whole key alive.
         let prefix = Bytes::copy_from_slice(&selector.prefix);
         self.by_prefix.entry(prefix).or_default().push(self.last_id);
         let (idle, events) = Default::default();
@@ -103,7 +103,7 @@ impl Groups {
         self.last_id
     }
 
-    /// Removes a watcher, and the group with its last one.
+    /// Removes a watcher from group `id`, and removes the group if that was its last watcher.
     pub fn leave(&mut self, id: GroupId, watcher: (StreamId, WatchId)) {
         let group = self.by_id.get_mut(&id).expect("a group outlives its watchers");
         group.idle.remove(&watcher);
@@ -189,8 +189,8 @@ impl Groups {
     }
 }
 
-/// The groups indexed under any prefix of `key`. Each lookup finds one such prefix, or shortens the
-/// key to what it shares with its predecessor.
+/// Finds the groups indexed under any prefix of `key`. Each step looks up the greatest indexed
+/// prefix that is at most the key, and then shortens the key to the part that can still match.
 fn candidates(index: &BTreeMap<Bytes, Vec<GroupId>>, key: &[u8]) -> impl Iterator<Item = GroupId> {
     let mut length = Some(key.len());
     let lookups = std::iter::from_fn(move || {

@@ -62,7 +62,7 @@ impl Hub {
         Hub { shared: Shared { limits, bug, ..Shared::default() }, streams: Streams::default() }
     }
 
-    /// An empty hub that shares its limits with the others of `common`.
+    /// Creates an empty hub whose `limits` apply jointly to all hubs with a clone of `common`.
     pub fn sharing(limits: Limits, common: Common) -> Self {
         let shared = Shared { limits, groups: Groups::new(common), ..Shared::default() };
         Hub { shared, streams: Streams::default() }

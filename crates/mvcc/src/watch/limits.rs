@@ -1,6 +1,6 @@
 //! The limits on a replica's watchers, buffered events and response sizes.
 
-/// The bounds of a replica's hubs. Tests shrink them to reach the rare paths.
+/// The limits that all of a replica's watch hubs share. Tests lower them to reach rare paths.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Limits {
@@ -8,9 +8,9 @@ pub struct Limits {
     pub watchers: usize,
     /// The memory for recent events.
     pub recent_bytes: usize,
-    /// A delivery or page ends with the revision that reaches this size. Must be positive.
+    /// A batch of events ends with the revision that takes it to this size. Must be positive.
     pub delivery_bytes: usize,
-    /// The size of the events in a fragment.
+    /// The size of events above which a response is split, if the watcher accepts fragments.
     pub fragment_bytes: usize,
 }
 

@@ -1,7 +1,7 @@
-//! Reads a page that would exceed the memory budget. A single deletion may have more events than
-//! the memory holds.
+//! The fallback for reading past events when a normal read would exceed the memory budget, as the
+//! events of a single range deletion can.
 //!
-//! This search passes over all rows and is not shared between watchers, but it holds only the
+//! It scans all stored changes and shares no results between watchers, but it holds only the
 //! encoded events that the watcher wants. It can stop mid-revision if the watcher takes fragments.
 
 use super::fetch::{Contents, Fetch, PartStart};

@@ -44,8 +44,8 @@ impl Response {
         message
     }
 
-    /// Adds the responses for whole revisions of events. Only the last has this header; each
-    /// earlier one has the revision of its own last event.
+    /// Splits `events`, which must be whole revisions, into responses and appends them. The last
+    /// response has the header of `self`; each earlier one has the revision of its own last event.
     ///
     /// A response ends before the event that would make it larger than `max_bytes`. The fragments
     /// of a revision include no later one, because clients merge them under the first header.

@@ -11,7 +11,7 @@ use crate::{Error, KeyRange, Reader};
 
 /// How many results are kept.
 const MAX_RESULTS: usize = 64;
-/// A result whose range is longer than this is not kept.
+/// A result is not cached if the start and end keys of its range total more bytes than this.
 const MAX_RANGE_BYTES: usize = 4 << 10;
 /// A result that would take more memory than this is not kept.
 const MAX_RESULT_BYTES: usize = 128 << 10;

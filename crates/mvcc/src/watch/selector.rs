@@ -21,7 +21,7 @@ pub(super) struct Selector {
 impl Selector {
     /// Fails with the reason to send to the client.
     pub fn new(request: &WatchCreateRequest) -> Result<Self, &'static str> {
-        // Copies, so that a watcher does not keep a connection's read buffer alive.
+        // Copy the keys, so that a watcher does not keep a connection's read buffer alive.
         let key = Bytes::copy_from_slice(if request.key.is_empty() { &[0] } else { &request.key });
         let end = Bytes::copy_from_slice(&request.range_end);
         let prefix = match &*end {
