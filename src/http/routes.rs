@@ -220,7 +220,9 @@ pub fn add_all(routes: &[Route], config: &mut web::ServiceConfig) {
     config.service(web::resource("/").guard(Options()).to(HttpResponse::Ok));
     for route in routes {
         match route.handlers {
-            At(resource) => _ = config.service(resource(route.path)),
+            At(resource) => {
+                config.service(resource(route.path));
+            }
             Custom(add) => add(config),
             Earlier => {}
         }
@@ -231,7 +233,7 @@ fn add_raw_keys(config: &mut web::ServiceConfig) {
     config.default_service(web::to(raw::key));
 }
 
-/// Builds the routes below `/v2`. It uses scopes, which match by prefix, so that requests for v2
+/// Adds the routes below `/v2`. It uses scopes, which match by prefix, so that requests for v2
 /// keys and for paths outside `/v2` need no regex search.
 fn add_v2(config: &mut web::ServiceConfig) {
     let scope = web::scope("/v2")

@@ -47,8 +47,13 @@ pub(super) struct Discovery {
 
 impl Discovery {
     pub fn new(identity: Identity, peers: Arc<Peers>, service: Service) -> Discovery {
-        let (asked, refused_at) = Default::default();
-        Discovery { identity, peers, service, asked, refused_at }
+        Discovery {
+            identity,
+            peers,
+            service,
+            asked: Mutex::default(),
+            refused_at: Mutex::default(),
+        }
     }
 
     pub async fn sentinel(&self, query: Sentinel, via: &Stream) -> Reply {

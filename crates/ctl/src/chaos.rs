@@ -209,12 +209,12 @@ impl ChaosControl {
         };
         let groups: Vec<Vec<usize>> = groups.split('/').map(names).collect::<Result<_, _>>()?;
         for (place, node) in self.nodes.iter().enumerate() {
-            let groups = match groups.iter().flatten().filter(|each| **each == place).count() {
+            let found = match groups.iter().flatten().filter(|each| **each == place).count() {
                 1 => continue,
                 0 => "no group",
                 _ => "two groups",
             };
-            return Err(ControlError::Arguments(format!("{} is in {groups}", node.name)));
+            return Err(ControlError::Arguments(format!("{} is in {found}", node.name)));
         }
         self.change(|matrix| matrix.partition(&groups)).await
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::error::Error;
-use crate::index::{Bounds, ViewId};
+use crate::index::ViewId;
 use crate::record::RECORD_BYTES;
 use crate::shared::{Pair, Shared};
 
@@ -51,14 +51,19 @@ impl View {
     pub fn scan(
         &self,
         space: u32,
-        bounds: Bounds<'_>,
+        bounds: (Bound<&[u8]>, Bound<&[u8]>),
         limit_bytes: usize,
     ) -> Result<Vec<Pair>, Error> {
         self.shared.scan(Some(*self.id), space, bounds, limit_bytes)
     }
 
     /// The first `limit` keys in a range, in order. Reads nothing from the disk.
-    pub fn keys(&self, space: u32, bounds: Bounds<'_>, limit: usize) -> Vec<Vec<u8>> {
+    pub fn keys(
+        &self,
+        space: u32,
+        bounds: (Bound<&[u8]>, Bound<&[u8]>),
+        limit: usize,
+    ) -> Vec<Vec<u8>> {
         let readable = self.shared.readable();
         let found = readable.index.range(Some(*self.id), space, bounds);
         found.take(limit).map(|(key, _)| key.into_owned()).collect()

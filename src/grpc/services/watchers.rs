@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use super::Result;
 use bytes::Bytes;
 use etcd_proto::{Error, WatchCreateRequest, WatchResponse};
 use mvcc::{Auth, KeyRange, Principal};
 use requests::clients::Grant;
 use requests::context::context;
+
+use super::Result;
 
 /// The watch ID of a progress notification for the whole stream.
 const WHOLE_STREAM: i64 = -1;

@@ -20,7 +20,7 @@ const METRICS: Route = open("/metrics", At(|path| readable(path, figures::all)))
 /// The part of `/v2` that `gryadkactl` needs when the v2 API is off: `/members` and `/admin`.
 const V2_TOOLS: Route = route("/v2/*", Admin, Admin, Custom(add_v2_tools));
 
-const NOTHING: Route = open("/*", Custom(|config| _ = config.default_service(web::to(not_found))));
+const NOTHING: Route = open("/*", Custom(add_not_found));
 
 /// The routes of a client listener, in addition to the v3 gateway.
 pub const V3_ROUTES: &[Route] =
@@ -62,6 +62,10 @@ pub const V2_DASHBOARD_ROUTES: &[Route] = &[
 fn add_v2_tools(config: &mut web::ServiceConfig) {
     let scope = web::scope("/v2").service(readable("/members", members::all));
     config.service(with_v2_admin(scope).default_service(web::to(v2_is_off)));
+}
+
+fn add_not_found(config: &mut web::ServiceConfig) {
+    config.default_service(web::to(not_found));
 }
 
 async fn v2_is_off() -> Result<(), ApiError> {

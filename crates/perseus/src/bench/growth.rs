@@ -262,13 +262,17 @@ impl Growth {
         figure: Figure,
         written: Option<f64>,
     ) {
-        let is_it = |it: &Point| (it.dimension, it.at, it.subject) == (dimension, at, subject);
-        let place = self.points.iter().position(is_it).unwrap_or(self.points.len());
-        if place == self.points.len() {
-            self.points.push(Point { dimension, at, subject, figures: vec![], written: vec![] });
+        let is_it = |it: &&mut Point| (it.dimension, it.at, it.subject) == (dimension, at, subject);
+        match self.points.iter_mut().find(is_it) {
+            Some(point) => {
+                point.figures.push(figure);
+                point.written.extend(written);
+            }
+            None => {
+                let (figures, written) = (vec![figure], Vec::from_iter(written));
+                self.points.push(Point { dimension, at, subject, figures, written });
+            }
         }
-        self.points[place].figures.push(figure);
-        self.points[place].written.extend(written);
     }
 
     fn point(&self, dimension: Dimension, at: u64, subject: Subject) -> Option<&Point> {

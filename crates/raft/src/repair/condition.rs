@@ -82,10 +82,7 @@ pub enum Event {
     QuorumConfirmed,
     /// A leader has readmitted the replica, or the reports of all voters let it return without one.
     /// It has durably entered the required term.
-    Admitted {
-        doubt: Doubt,
-        floor: Option<Position>,
-    },
+    Admitted { doubt: Doubt, floor: Option<Position> },
     /// The most complete log of all voters ends here, so the replica need not catch up further.
     FloorLowered(Option<Position>),
     /// The log has reached the floor, so the store is trusted again.

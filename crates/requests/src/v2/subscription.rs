@@ -119,8 +119,13 @@ pub struct Subscriptions {
 
 impl Subscriptions {
     pub fn new(context: Arc<Context>) -> Arc<Self> {
-        let (queues, next_id, events, dropped) = Default::default();
-        Arc::new(Self { context, queues, next_id, events, dropped })
+        Arc::new(Self {
+            context,
+            queues: Mutex::default(),
+            next_id: 0.into(),
+            events: 0.into(),
+            dropped: 0.into(),
+        })
     }
 
     /// Adds a watcher, which ends after one event unless `is_stream`.

@@ -58,9 +58,15 @@ pub(super) struct Hints {
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(super) enum Input {
-    Publish { changes: Arc<Changes>, bytes: usize },
+    Publish {
+        changes: Arc<Changes>,
+        bytes: usize,
+    },
     /// Advances to a revision without its events.
-    SkipTo { revision: i64, compacted: i64 },
+    SkipTo {
+        revision: i64,
+        compacted: i64,
+    },
     Open(StreamId, mpsc::UnboundedSender<Batch>, Requester),
     Request(StreamId, RequestUnion),
     Reject(StreamId, String),
