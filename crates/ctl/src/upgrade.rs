@@ -1,4 +1,5 @@
-//! Shows and raises a cluster's feature level, and raises the minimum index of its later changes.
+//! Shows and raises a cluster's feature level. Also raises its index floor: later changes get v2
+//! indices above that number.
 
 use serde_json::json;
 
@@ -16,7 +17,6 @@ struct Release {
     supports: FeatureLevel,
 }
 
-/// The release of each node, or why it is unknown.
 async fn releases(cluster: &ClusterHandle) -> Vec<Result<Release, String>> {
     let versions = cluster.ask_all(async |node| node.get("/version", REQUEST_TIMEOUT).await).await;
     let releases = versions.into_iter().map(|shown| {
@@ -94,8 +94,8 @@ pub(super) async fn reached_index(server: &Operator) -> Result<Option<u64>, Oper
     }
 }
 
-/// Makes all later changes get indices above `index`. Warns if the server is etcd or a release
-/// that cannot do so, or if it rejects the request and the indices are its own (`is_same_cluster`).
+/// Makes all later changes get indices above `index`. Only warns if the server cannot do so (etcd
+/// or an old release), or if it rejects the request but issued those indices (`is_same_cluster`).
 pub(super) async fn raise_index_floor(
     cluster: &ClusterHandle,
     index: u64,

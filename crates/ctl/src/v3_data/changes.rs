@@ -15,7 +15,8 @@ use client::v3::{Client, Duplex, Status};
 /// How long a watch may send nothing although it has pending events.
 pub const EVENT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The client and the request for a watch whose revisions may be of any size.
+/// Builds a watch request that allows fragments, so that a revision may be of any size. Returns it
+/// with the client on which to send it.
 pub(super) fn prepare_watch(
     client: &Client,
     (key, range_end): (Bytes, Bytes),
@@ -57,7 +58,7 @@ impl WatchEnd {
 /// revision always has an event, unless it is the compacted revision.
 pub struct Changes {
     stream: Duplex<WatchRequest>,
-    /// The events of an incomplete revision. Fragmenting saves memory on the node.
+    /// The events so far of a revision that arrives in fragments, which save memory on the node.
     fragments: Vec<Event>,
 }
 
@@ -106,7 +107,7 @@ pub fn event_of(pair: KeyValue) -> Event {
     Event { r#type: kind.into(), kv: Some(pair), prev_kv: None }
 }
 
-/// The header of a linearizable read, which needs the permission for `key`.
+/// Reads `key` linearizably, which needs the permission for it, and returns the response header.
 pub async fn header(client: &Client, key: &Bytes) -> Result<ResponseHeader, Status> {
     let probe = RangeRequest { key: key.clone(), count_only: true, ..Default::default() };
     Ok(client.call(probe).await?.header.unwrap_or_default())

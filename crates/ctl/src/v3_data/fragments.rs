@@ -31,7 +31,7 @@ pub struct Fragment {
     compact_revision: i64,
     #[prost(string, tag = "6")]
     cancel_reason: String,
-    /// Whether its last revision may continue in the next response.
+    /// Whether the last revision in `events` may continue in the next response.
     #[prost(bool, tag = "7")]
     pub is_split: bool,
     #[prost(bytes = "bytes", repeated, tag = "11")]

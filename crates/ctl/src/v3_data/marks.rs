@@ -11,7 +11,8 @@ use super::when::{CLOCK_SKEW, Time};
 
 /// Clocks that differ by no more than this are both right.
 const TOLERANCE_MS: i64 = 1000;
-/// Away from the target time, rising timestamps are thinned to about one per this period.
+/// `push` keeps about one mark per period of this length, except around the time being searched for
+/// and where the times go backwards.
 const SAMPLE_MS: i64 = 10_000;
 const MAX_CANDIDATES: usize = 8;
 
@@ -81,6 +82,7 @@ impl Search {
         Err(Ambiguous { time, candidates })
     }
 
+    /// Returns how many leading marks are at or before the time, whichever clock was wrong.
     fn count_certainly_before(&self, now: Time) -> usize {
         let mut later_jumps_ms = vec![0; self.marks.len() + 1];
         for (at, mark) in self.marks.iter().enumerate().rev() {
@@ -102,6 +104,7 @@ impl Search {
         count
     }
 
+    /// Returns the position from which all marks are after the time, whichever clock was wrong.
     fn first_certainly_after(&self, now: Time) -> usize {
         let mut earliest_ms = now.plus(CLOCK_SKEW).0;
         let mut first = self.marks.len();

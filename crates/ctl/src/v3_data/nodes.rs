@@ -17,7 +17,7 @@ use client::v3::{Client, Code, Status, Unary};
 #[derive(Clone)]
 pub struct Nodes {
     cluster: ClusterHandle,
-    /// The node in use.
+    /// The position in `cluster` of the node in use.
     index: usize,
     client: Option<Client>,
     timeout: Duration,
@@ -63,7 +63,7 @@ impl Nodes {
         self.try_read(range).await.map_err(|status| self.failure(&status))
     }
 
-    /// The current revision, read with the permission for `key`.
+    /// Returns the current revision. Finding it needs the permission to read `key`.
     pub async fn revision(&mut self, key: &Bytes) -> Result<i64, KeyError> {
         Ok(self.header(key).await?.revision)
     }
@@ -74,7 +74,7 @@ impl Nodes {
         header.map_err(|status| self.failure(&status))
     }
 
-    /// Sends a write to a node that has just shown, by reading `key`, that it has a quorum.
+    /// Reads `key` to find a node that has a quorum, and then sends the write to that node, once.
     pub async fn write<Q: Unary>(
         &mut self,
         key: &Bytes,
@@ -84,6 +84,7 @@ impl Nodes {
     }
 
     /// Sends a write once, like [`Self::write`]. The inner error is the node's definite rejection.
+    /// The outer one means that no node was usable, or that the outcome is unknown.
     pub async fn try_write<Q: Unary>(
         &mut self,
         key: &Bytes,
@@ -113,7 +114,7 @@ impl Nodes {
         Ok(self.client.insert(client).clone())
     }
 
-    /// A separate connection to the node in use.
+    /// Opens a separate connection to the node in use.
     pub async fn another_client(&self) -> Result<Client, Status> {
         Nodes { client: None, ..self.clone() }.client().await
     }
@@ -166,7 +167,7 @@ impl Nodes {
     }
 }
 
-/// Reads a range. Its limit, if it has one, is lowered until the node has the memory for it.
+/// Reads a range. While the node lacks the memory for it, retries with a lower `range.limit`.
 pub async fn read_page(client: &Client, mut range: RangeRequest) -> Result<RangeResponse, Status> {
     loop {
         match client.call(range.clone()).await {

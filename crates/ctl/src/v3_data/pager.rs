@@ -1,13 +1,13 @@
 //! Chooses the requests that read all keys of a range.
 //!
 //! etcd counts every key in a range, whatever the limit, so pages that all end at the last key take
-//! quadratic time. Instead, each range ends with a block: the keys that share their first bits with
-//! its start. A block shrinks when it holds many pages, and grows when it holds few keys.
+//! quadratic time. Instead, each request covers only a *block*: the keys that share their first
+//! `bits` bits with its start key. Blocks shrink if they hold many pages, and grow if few keys.
 
 use bytes::Bytes;
 use etcd_proto::{RangeRequest, RangeResponse};
 
-/// etcd limits a range by count only, so each page's count follows from the size of the last.
+/// The target size of a page. etcd limits only the key count, which is scaled from the last page.
 const PAGE_BYTES: usize = 4 << 20;
 /// The most keys per page. Even this many of the largest values fit into one gRPC message.
 const MAX_PAGE_KEYS: i64 = 1000;
@@ -15,9 +15,9 @@ const FIRST_PAGE_KEYS: i64 = 16;
 /// A block should hold `FEW_KEYS` to `MANY_KEYS`. Counting a key costs far less than reading it.
 const FEW_KEYS: i64 = 2 * MAX_PAGE_KEYS;
 const MANY_KEYS: i64 = 16 * MAX_PAGE_KEYS;
-/// A block grows by this many bits, and faster across a long gap.
+/// A sparse block grows by sharing this many fewer bits. The step doubles per 8 empty blocks.
 const GROWTH_BITS: usize = 4;
-/// As a start, the lowest key; as an end, no upper bound.
+/// As the end of a range, this key means that there is no upper bound.
 const OPEN: &[u8] = b"\0";
 
 pub struct Pager {
@@ -38,7 +38,7 @@ impl Pager {
         Pager { start: Some(start), end, limit: FIRST_PAGE_KEYS, bits: 0, block_keys: 0, gaps: 0 }
     }
 
-    /// The request for the next page, if there is one.
+    /// Builds the read of the next page at `revision`. Returns `None` after the last page.
     pub fn request(&self, revision: i64) -> Option<RangeRequest> {
         let key = self.start.clone()?;
         let range_end = self.next_block(&key).unwrap_or_else(|| self.end.clone());
@@ -72,7 +72,8 @@ impl Pager {
     }
 }
 
-/// The first key after all that share their first bits with `key`, which is padded with zeros.
+/// Returns the first key after the block of keys that share their first `bits` bits with `key`, or
+/// `None` if the block is the last. A shorter `key` is padded with zeros.
 fn end_of_block(key: &[u8], bits: usize) -> Option<Bytes> {
     let mut end = key.to_vec();
     end.resize(bits.div_ceil(8), 0);

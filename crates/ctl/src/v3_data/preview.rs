@@ -1,4 +1,4 @@
-//! Shows the changes on both sides of the revision that a time has selected.
+//! When an operator gives a time to go back to, prints the last change kept and the first undone.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use client::v3::Client;
 /// How long to wait for a revision's first event. A compacted revision may have none.
 const EVENT_WAIT: Duration = Duration::from_secs(2);
 
-/// Describes `revision`, which is the `selected` one or the next, by one of its changes.
+/// Prints a note with the time and one change of `revision`, which is `selected` or the next one.
 pub fn show(selected: i64, revision: i64, time: Option<Time>, change: Option<&KeyValue>) {
     let role =
         if revision <= selected { "last change that stays" } else { "first change that is undone" };

@@ -10,7 +10,7 @@ use super::spool::{Spool, detached, size_bytes};
 
 /// The keys in memory are spilled to a file when they exceed this size.
 const MEMORY_BYTES: usize = if cfg!(test) { 2000 } else { 16 << 20 };
-/// This many files are merged into one.
+/// When there are this many files, they are merged into one before another is added.
 const MAX_RUNS: usize = if cfg!(test) { 3 } else { 24 };
 
 /// Keys in order.

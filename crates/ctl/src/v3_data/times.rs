@@ -25,7 +25,7 @@ pub async fn ask(client: &Client, request: TimesRequest) -> Result<Option<TimesR
 /// The cluster's oldest stored timestamp, for a requested time that precedes it.
 pub struct Start {
     first: TimeMark,
-    /// Whether earlier revisions can be read, which have no times.
+    /// Whether the history still has revisions before `first`. Those have no timestamps.
     has_earlier: bool,
 }
 
@@ -66,8 +66,8 @@ pub async fn find(
     }
 }
 
-/// The revision that an operator means; 0 for the current one. `advice` ends the error for a time
-/// before the history.
+/// Converts `when` to a revision, or to 0 for the current one. If a time is older than the history,
+/// `advice` is appended to the error message.
 pub async fn resolve(
     nodes: &mut Nodes,
     key: &Bytes,

@@ -77,7 +77,7 @@ impl FromStr for When {
     type Err = String;
 
     fn from_str(text: &str) -> Result<When, String> {
-        // A machine without any time zone uses UTC, but a misspelt zone must not mean that.
+        // Use UTC on a machine without a time zone. If `TZ` is misspelt, local times are an error.
         let is_named = std::env::var_os("TZ").is_some_and(|name| !name.is_empty() && name != "UTC");
         let fallback = if is_named { TimeZone::unknown() } else { TimeZone::UTC };
         let zone = TimeZone::try_system().ok().filter(|zone| !zone.is_unknown());

@@ -38,8 +38,8 @@ impl V3Keys {
         Ok(V3Keys { nodes: Nodes::new(cluster, cluster.timeouts().request).await?, format })
     }
 
-    /// The revision at a point in the history, found with the permission for keys that start with
-    /// `prefix`.
+    /// Converts `when` to a revision, or to 0 for the current one. The user needs the permission to
+    /// read keys that start with `prefix`.
     pub async fn resolve(&mut self, prefix: Bytes, when: When) -> Result<i64, KeyError> {
         resolve(&mut self.nodes, &prefix_range(prefix).0, when, "").await
     }
@@ -137,7 +137,7 @@ impl V3Keys {
             }
             left = if page.more { left.saturating_sub(page.kvs.len() as u64) } else { 0 };
             match self.format {
-                // Column widths depend on all rows.
+                // Print a table only at the end, because its column widths depend on all rows.
                 KeyFormat::Table => unprinted.extend(page.kvs),
                 format => show_keys(&page.kvs, format),
             }

@@ -14,7 +14,7 @@ use crate::v3_data::nodes::{Nodes, etcd_error};
 use crate::v3_data::times::resolve;
 use crate::v3_data::when::When;
 
-/// The attempts for the write in `all`. A member with a full quota accepts it only after
+/// How often `all` tries its write. A member with a full quota accepts the write only after
 /// reclaiming the compacted versions, and each attempt waits for that at the member.
 const WRITE_ATTEMPTS: usize = 3;
 
@@ -37,9 +37,9 @@ pub async fn before(nodes: &mut Nodes, when: When) -> Result<(i64, CompactionRes
     Ok((revision, response))
 }
 
-/// Discards all history, including the names of the keys that the current revision has deleted.
-/// Watchers may ask for the events of the compacted revision, so this needs a later revision. A
-/// full cluster accepts one small write for it, but only after compacting at its current revision.
+/// Discards all history, including the names of the keys that the current revision has deleted. A
+/// compaction keeps the events of its own revision for watchers, so this compacts, writes a new
+/// revision, and compacts again. A full cluster accepts that write only after the first compaction.
 pub async fn all(nodes: &mut Nodes) -> Result<(i64, CompactionResponse), KeyError> {
     let (lowest_key, _) = prefix_range("");
     let (first, _) = before(nodes, When::Current).await?;
@@ -56,7 +56,7 @@ pub async fn all(nodes: &mut Nodes) -> Result<(i64, CompactionResponse), KeyErro
             }
         }
     }
-    // Even if the write failed, another client's write may have created the later revision.
+    // Compact even if the write failed: another client may have created the later revision.
     let (revision, response) = before(nodes, When::Current).await?;
     if revision == first {
         warn(
@@ -67,8 +67,8 @@ pub async fn all(nodes: &mut Nodes) -> Result<(i64, CompactionResponse), KeyErro
     Ok((revision, response))
 }
 
-/// Creates a key and deletes it in the same revision. One transaction may do both only in nested
-/// transactions.
+/// Builds a write that adds a revision but leaves no key: it puts a random key and deletes it. Each
+/// half is a nested transaction, because a plain one may not do both to the same key.
 #[doc(hidden)]
 pub fn passing_write() -> TxnRequest {
     let key = Bytes::from(format!("gryadkactl-compact-{:016x}", rand::random::<u64>()));

@@ -47,7 +47,7 @@ pub struct HistoryQuery {
 struct Cursor {
     next: i64,
     last: i64,
-    /// Whether the nodes keep times. Such nodes also report a watch's progress reliably.
+    /// Whether the nodes store revision timestamps. Such nodes also report watch progress reliably.
     has_times: bool,
     has_printed: bool,
     /// Whether the watch covers all keys, so that an event of revision `last` shows the end.
@@ -105,7 +105,7 @@ impl HistoryQuery {
             match self.watch(nodes, &mut cursor, format).await {
                 Ok(()) => break,
                 Err(WatchEnd::Compacted(oldest)) if !cursor.has_printed => {
-                    // etcd may have no event at that revision, so a watch could not end there.
+                    // Skip `oldest` on etcd if it is also the last: it may have no event to end on.
                     cursor.next = oldest + i64::from(!cursor.has_times && oldest == cursor.last);
                     let first = cursor.next;
                     warn(format!("note: the changes before revision {first} have been compacted"));
@@ -143,7 +143,7 @@ impl HistoryQuery {
         }
     }
 
-    /// Turns the query's bounds into revisions, and finds out how the end of the list will show.
+    /// Turns the query's bounds into revisions, and decides how to detect the end of the list.
     async fn start(&self, nodes: &mut Nodes) -> Result<Cursor, KeyError> {
         let (key, _) = prefix_range(&self.key);
         let current = nodes.revision(&key).await?;

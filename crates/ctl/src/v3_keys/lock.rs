@@ -1,4 +1,4 @@
-//! Locks and elections in the format of etcd's recipes, so that they exclude `etcdctl`'s.
+//! Locks and elections that use the same keys as etcd's recipes, so they work alongside `etcdctl`.
 //!
 //! Each contender creates the key `NAME/LEASE` with a lease of its own, and the oldest key holds the
 //! lock. Its creation revision is the fencing token. The contender chooses the lease's ID, so every
@@ -52,7 +52,7 @@ impl V3Contender {
     ) -> Result<i32, KeyError> {
         let lock = async {
             let cluster = cluster.await;
-            // Half of the TTL is available for a renewal, at all nodes together.
+            // Limit a request and all its retries to half of the TTL, so that a renewal is in time.
             let nodes = Nodes::new(&cluster, cluster.timeouts().request.min(self.ttl / 2)).await?;
             let (claim, tenure) = (Claim::new(self), Tenure::default());
             Ok(V3Lock { contender: self, nodes, claim, tenure })
@@ -131,7 +131,7 @@ impl Claim {
 
 enum Standing {
     Holds(Lease),
-    /// The contender waits behind this key, as of this revision.
+    /// The contender waits for the deletion of this key, which still existed at this revision.
     Waits(Bytes, i64),
 }
 
@@ -151,7 +151,8 @@ impl V3Lock<'_> {
                 claim.token = self.nodes.attempt(async |it| claim.create(it, value).await).await?;
             }
             if let Some(token) = claim.token {
-                // Look for older keys first: the own key must still exist after the last has gone.
+                // Look for older keys before renewing. The lock is held only if this contender's
+                // key still exists after all older ones are gone.
                 let older = self.nodes.try_read(&first_key(name, Some(token))).await?;
                 if let Some(lease) = self.nodes.attempt(async |it| claim.renew(it).await).await? {
                     return Ok(match older.kvs.first() {

@@ -29,7 +29,7 @@ use crate::v3_data::when::When;
 
 #[doc(hidden)]
 pub struct Revert {
-    /// The only key to revert.
+    /// The key to revert, if the command names a single key.
     pub key: Option<Bytes>,
     /// At least one prefix or pattern, unless there is a key.
     pub selection: Selection,
@@ -102,7 +102,7 @@ impl Revert {
 
     /// Reports that no key matches. That is an error only for a named key: a prefix may be empty.
     async fn report_no_match(&self, nodes: &Nodes, past: i64) -> Result<(), KeyError> {
-        // The range of all keys starts with a zero byte.
+        // Turn the zero byte that starts the range of all keys back into an empty prefix.
         let name = |(start, _): (Bytes, Bytes)| if start == "\0" { Bytes::new() } else { start };
         let names = Vec::from_iter(self.ranges().into_iter().map(name));
         let why = explain_no_match(nodes.cluster(), &names, self.key.is_none()).await;
@@ -114,8 +114,9 @@ impl Revert {
         Ok(())
     }
 
-    /// Checks that the writes fit. Running out of space halfway would stop all clients' writes. If
-    /// the target revision left the history, the unselected keys could no longer be reverted to it.
+    /// Returns why the writes do not fit, if so. Running out of space halfway would stop all
+    /// clients' writes. They must also not push the target revision out of a size-limited history,
+    /// because the unselected keys could then no longer be reverted to it.
     async fn find_shortage(
         &self,
         nodes: &mut Nodes,
@@ -153,8 +154,8 @@ impl Revert {
         ))
     }
 
-    /// Passes the selected keys of a revision to `take`, in order. `advice` ends the error for a
-    /// compacted revision.
+    /// Passes the selected keys of `revision` to `take`, in order. If that revision has been
+    /// compacted, `advice` is appended to the error message.
     async fn read(
         &self,
         nodes: &mut Nodes,
@@ -184,7 +185,7 @@ impl Revert {
     }
 }
 
-/// The pattern that matches only this key.
+/// Escapes `key` into a glob pattern that matches nothing else.
 fn literal_pattern(key: &[u8]) -> Bytes {
     let escape = |byte: &u8| b"*?[\\".contains(byte).then_some(b'\\').into_iter().chain([*byte]);
     key.iter().flat_map(escape).collect()

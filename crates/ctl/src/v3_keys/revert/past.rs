@@ -51,7 +51,7 @@ impl Revert {
         match self.read(nodes, revision, ADVICE, take).await {
             Ok(()) => {
                 let keys = Box::new(spool.into_keys().map_err(unspooled)?);
-                // An unreadable file does not matter, because the history has the keys.
+                // Check if an earlier run saved a copy. Ignore errors: the history has the keys.
                 let found = kept.find(nodes, &self.selection, present.revision).await;
                 let has_begun = matches!(found, Ok(Some(_)));
                 Ok((Source { revision, origin: Origin::History { kept, copy, has_begun } }, keys))
@@ -85,8 +85,9 @@ impl Revert {
         Ok(revision)
     }
 
-    /// The revision that an interrupted revert has found for the same time. A time such as
-    /// `10m ago` is never the same, so the error adds each unfinished revert to `why`.
+    /// Returns the revision that an interrupted revert saved for the same `--to` time, or fails
+    /// with `why`. A time such as `10m ago` never repeats, so the error lists the unfinished
+    /// reverts.
     fn resolve_unfinished(&self, cluster_id: u64, mut why: String) -> Result<i64, KeyError> {
         for (revision, time, path) in KeptSource::unfinished(cluster_id, &self.selection) {
             if time.is_some_and(|time| self.to == Some(When::Time(time))) {
@@ -105,7 +106,7 @@ impl Revert {
     ) -> Result<(Source, Keys), KeyError> {
         let PastKeys { revision, keys, may_be_early, cluster_id } =
             self.read_keys(path.into(), self.to).await?;
-        // Only the cluster can tell whether it was idle, or the archive has fallen behind.
+        // The archive may end before the time. Ask the cluster whether it was idle since then.
         if let Some(When::Time(time)) = self.to.filter(|_| may_be_early && revision != present)
             && !matches!(find(nodes, &self.ranges()[0].0, time).await, Ok(Ok(it)) if it == revision)
         {

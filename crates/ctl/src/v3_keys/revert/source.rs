@@ -16,7 +16,7 @@ pub struct Source {
 pub enum Origin {
     History {
         kept: KeptSource,
-        /// The unsaved file of the past keys, if they must outlast an interruption.
+        /// A draft file of the past keys, which `keep` saves so that a revert can be resumed.
         copy: Option<Box<io::Result<Draft>>>,
         /// Whether an earlier run has begun to write.
         has_begun: bool,
@@ -50,7 +50,7 @@ impl Source {
         matches!(&self.origin, Origin::History { has_begun: false, .. })
     }
 
-    /// Saves the keys, if only the history has them.
+    /// Saves the copy of the past keys, if there is one, so that an interrupted revert can resume.
     pub fn keep(&mut self, to: Option<When>) {
         if let Origin::History { kept, copy, .. } = &mut self.origin
             && let Some(copy) = copy.take()

@@ -57,8 +57,7 @@ fn decide(past: Option<&KeyValue>, present: Option<&KeyValue>, is_deleted_only: 
 pub struct Plan {
     past: Peekable<Keys>,
     is_deleted_only: bool,
-    /// The planned writes. Each key is prefixed with its create revision (0 for a deletion) to sort
-    /// by.
+    /// The planned writes, sorted by a key prefix: the past create revision, or 0 for a deletion.
     steps: Sorter,
     counts: Counts,
 }

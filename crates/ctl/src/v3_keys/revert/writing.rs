@@ -28,7 +28,6 @@ use client::v3::{Client, Status};
 const CONCURRENT_WRITES: usize = 128;
 const PAGE_BYTES: usize = 1 << 20;
 
-/// The number of steps with each outcome.
 struct Tally {
     bar: ProgressBar,
     written: Cell<u64>,
