@@ -62,11 +62,11 @@ pub enum PeerStatus {
         cluster: Option<ClusterId>,
         nonces: BTreeMap<ReplicaId, Nonce>,
         charter: Option<Box<Charter>>,
-        /// Releases up to 0.5.0 do not report it.
+        /// The members of the peer's cluster. Releases up to 0.5.0 do not report them.
         #[serde(default)]
         roster: Option<Roster>,
     },
-    /// A cluster of release 0.3.0.
+    /// The peer belongs to a cluster of release 0.3.0.
     Older,
     /// etcd, or something unknown.
     Foreign,
@@ -135,7 +135,8 @@ impl Candidate {
         }
         let highest = peers.iter().map(|it| it.promise).fold(self.promise, Ord::max);
         let voters = peers.iter().filter(|it| it.origin.voters.contains(&it.id));
-        // The leader may need fewer voters than this member, but cannot propose without promises.
+        // Under `Needs::All`, promise only once all voters are present. That holds back a leader
+        // that would settle for fewer, because it cannot propose without promises.
         let may_follow = !matches!(needs, Needs::All(_)) || self.absent(&peers).is_empty();
         match voters.max_by_key(|it| (it.origin.position(), it.id)) {
             Some(best) if best.id == self.id => self.lead(&peers, highest, heard, needs),
@@ -163,6 +164,7 @@ impl Candidate {
         Candidate { origin, ..self.clone() }.draft(&[self], &Statuses::new())
     }
 
+    /// Finds a charter that a cluster runs on or a quorum accepted, if this member may enter it.
     fn chosen<'a>(&'a self, heard: &'a Statuses) -> Option<&'a Charter> {
         let all = || candidates(heard).map(|(_, it)| it).chain([self]);
         let has_quorum = |accepted: &&(Ballot, Charter)| {
@@ -185,7 +187,7 @@ impl Candidate {
         founded.chain(accepted.map(|it| &it.1)).find(|it| self.fits(it) && !knows_another(it))
     }
 
-    /// Whether this member is empty, while a running cluster knows it with other data.
+    /// Whether this member has no data, but a running cluster knows its ID with another nonce.
     pub fn has_lost_its_data(&self, heard: &Statuses) -> bool {
         heard.values().any(|peer| self.is_known_with_other_data(peer))
     }
@@ -310,7 +312,8 @@ impl Candidate {
         let founders = BTreeMap::from_iter(voters.map(|it| (it.id, it.nonce)));
         let mut founding = Founding::new(self.id);
         founders.values().for_each(|nonce| founding.add(*nonce));
-        // An unreachable member is assumed to be on the same network as this one.
+        // Pick each member's URL that responds. Failing that, assume this member's network, and
+        // pick the URL at the same position in the list as this member's own.
         let responding = |urls: &Vec<HttpUrl>| urls.iter().position(|url| heard.contains_key(url));
         let own = self.origin.members.get(&self.id).and_then(responding).unwrap_or(0);
         let url = |(id, urls): (&ReplicaId, &Vec<HttpUrl>)| {
@@ -322,7 +325,6 @@ impl Candidate {
         Charter { cluster: founding.id(), origin: self.origin.clone(), urls, founders }
     }
 
-    /// The voters that are not among `peers`.
     fn absent(&self, peers: &[&Candidate]) -> BTreeSet<ReplicaId> {
         &self.origin.all_voters() - &peers.iter().map(|it| it.id).collect()
     }

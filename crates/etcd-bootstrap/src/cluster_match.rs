@@ -1,4 +1,4 @@
-//! Decides whether a cluster that calls an empty member is that member's own cluster.
+//! Decides whether a cluster that contacts a member without data is that member's own cluster.
 //!
 //! Another cluster may have used the same URL, so something else must match the member's flags. An
 //! ID is a hash of a URL and the token, so it adds evidence only if the operator chose a token.

@@ -2,8 +2,8 @@
 //!
 //! The server reads the directory into [`Facts`], executes the actions of [`plan`], and repeats
 //! both until one is [`Action::Run`]. The node then has [its own plan](identity::start) for the
-//! store. The member's [`Identity`] is written last, so a crash repeats the rest. Nothing here ever
-//! chooses between two sets of data.
+//! store. The member's [`Identity`] is written last, so after a crash the earlier actions are
+//! repeated. Nothing here ever chooses between two sets of data.
 //!
 //! To *guard* a directory is to set etcd's files aside and lock etcd out. A *charter* is the
 //! initial state of a new cluster, on which its members agree (`agreement.rs`).
@@ -38,7 +38,7 @@ pub struct Record {
     pub candidate: Candidate,
     /// The charter, once it is known to be chosen.
     pub charter: Option<Charter>,
-    /// The URLs at which this member, if empty, has seen members of an existing cluster.
+    /// Where this member, while it had no data, has seen members of an existing cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub member_urls: Vec<HttpUrl>,
 }
@@ -81,7 +81,8 @@ pub struct Facts {
 pub struct Flags {
     pub self_repair: bool,
     pub forces_new_cluster: bool,
-    /// Whether a member without data joins a cluster, or why the `initial-*` settings are invalid.
+    /// Whether a member without data joins an existing cluster instead of bootstrapping one. The
+    /// error says why the `initial-*` settings are invalid.
     pub joins: Result<bool, String>,
 }
 
@@ -113,7 +114,7 @@ pub enum Owner {
     Converted(Identity),
     /// A candidate that resumes bootstrapping a cluster.
     Candidate(Box<Record>),
-    /// The directory has etcd's files, and none of this server's data that is relied on.
+    /// etcd. Any data of this server in the directory has never been relied on.
     Etcd,
     Nobody,
     Unknown(Inspection),
@@ -139,7 +140,8 @@ pub enum Action {
     DeleteStore,
     /// Asks the peers listed in the flags for this member's identity.
     LookUp,
-    /// Records the charter of a new cluster, or the identity of a member that has lost its data.
+    /// Runs the agreement and records the charter. A member that turns out to have lost its data
+    /// records its identity instead.
     Bootstrap {
         source: Source,
         is_alone: bool,

@@ -18,10 +18,9 @@ use crate::cluster_match::{InitialCluster, Match};
 /// How long a majority waits for a member that is still converting etcd's files. A member that is
 /// left out needs a snapshot later.
 const CONVERSION_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a member that has lost its data looks for itself in a running cluster before it may
-/// exit.
+/// How long an empty member with self-repair looks for itself in a running cluster before it exits.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the listed peers must be unreachable before a member joins a [`Match::NameOnly`].
+/// A member joins a [`Match::NameOnly`] cluster once its listed peers are unreachable this long.
 const PEERS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Limits the number of URLs that other members can make this member poll.
 pub const MAX_URLS: usize = 300;
@@ -58,13 +57,13 @@ pub struct Lookout {
     signs: Signs<Peer>,
     /// The cluster to which each caller claims to belong.
     callers: BTreeMap<Peer, ClusterId>,
-    /// The members of clusters that share only this member's URL.
+    /// The cluster at each URL that responded as a member of a foreign cluster.
     foreign: BTreeMap<HttpUrl, ClusterId>,
     /// The latest cluster that matches this member's flags in more than its URL.
     own: Option<ClusterId>,
     /// How long this member had been listening when a peer in its flags last responded.
     met_peer_at: Duration,
-    /// Whether such a peer has made a promise, so that a new cluster may count on this member.
+    /// Whether a peer in the flags has made a promise, so a new cluster may count on this member.
     is_bootstrapping: bool,
     /// The latest cluster that is a [`Match::NameOnly`].
     name_match: Option<ClusterId>,
@@ -159,7 +158,8 @@ impl Lookout {
         }
     }
 
-    /// The URLs of an existing cluster to persist, because they stop `me` from bootstrapping.
+    /// Returns the URLs of an existing cluster that `me` must persist, so that they still stop it
+    /// from bootstrapping after a restart.
     #[doc(hidden)]
     pub fn urls_to_remember(&self, me: &Candidate, flags: Flags) -> Vec<HttpUrl> {
         let is_blocked = !flags.replaces_cluster || self.awaits_restore && flags.self_repair;
@@ -218,7 +218,7 @@ impl Lookout {
         }
         let seen = match &status {
             PeerStatus::Candidate(peer) if peer.origin.data.is_none() => {
-                // Its earlier calls may have been recorded under another, unreachable URL.
+                // This peer is empty, so clear any sign recorded under its other, unreachable URLs.
                 let own = peer.origin.members.get(&peer.id).filter(|own| own.contains(url));
                 for silent in own.into_iter().flatten().filter(|it| !self.heard.contains_key(*it)) {
                     self.signs.observe(Peer::At(silent.clone()), Observation::Empty);
@@ -245,7 +245,7 @@ impl Lookout {
         let room = MAX_URLS.saturating_sub(self.announced.len());
         self.announced.extend(members.into_iter().take(room));
         let listed = |id| me.origin.members.get(&id).into_iter().flatten();
-        // The caller may have an outdated address for a member that is elsewhere.
+        // Ignore a call meant for another member: the caller may have an outdated address for it.
         let is_meant = to == me.id
             || self.announced.get(&to).is_none_or(|url| listed(me.id).any(|own| own == url));
         let url = self.announced.get(&from).or(listed(from).next());
@@ -263,7 +263,7 @@ impl Lookout {
         self.signs.members().filter_map(url).collect()
     }
 
-    /// Whether a running cluster knows a member with another nonce.
+    /// Whether a running cluster knows member `id` with another nonce, and thus with another store.
     pub fn knows_other_store(&self, id: ReplicaId, nonce: Nonce) -> bool {
         self.heard.values().any(|peer| {
             matches!(peer, PeerStatus::Running { nonces, .. } if nonces.get(&id).is_some_and(|known| *known != nonce))
