@@ -59,7 +59,7 @@ pub fn revision_key(revision: i64, sub: u32) -> Vec<u8> {
     [&revision.to_be_bytes()[..], b"_", &u64::from(sub).to_be_bytes()].concat()
 }
 
-/// The revision, the sub-revision, and whether it is a tombstone.
+/// Splits a key of the bucket `key` into its revision, sub-revision and tombstone flag.
 pub fn parse_revision_key(key: &[u8]) -> io::Result<(i64, u32, bool)> {
     let parse = |mut key: &[u8]| {
         let (revision, separator) = (key.try_get_i64().ok()?, key.try_get_u8().ok()?);
@@ -106,7 +106,8 @@ impl<'a> Database<'a> {
         self.visit_records(&[], visit)
     }
 
-    /// Reads about `bytes` of records after a (sub-)revision, and reports whether more may follow.
+    /// Reads about `bytes` of the records that follow `after`, a revision and sub-revision. Also
+    /// returns whether more may follow.
     pub(crate) fn records_after(
         &self,
         after: Option<(i64, u32)>,
@@ -137,7 +138,7 @@ impl<'a> Database<'a> {
                 false => kv.version > 0 && (1..=kv.mod_revision).contains(&kv.create_revision),
             };
             let is_in_place = is_tombstone || kv.mod_revision == revision;
-            // `etcdutl snapshot restore --bump-revision` marks the compacted revision this way.
+            // Skip the empty record that `etcdutl snapshot restore --bump-revision` leaves.
             if is_marker && revision <= self.compacted()? {
                 Ok(())
             } else if is_valid && is_in_place && !kv.key.is_empty() {

@@ -74,14 +74,14 @@ impl DataDirectory {
         self.is_live
     }
 
-    /// Reads from the database, and names it in errors.
+    /// Runs `read` on the database, and adds the database's path to any error.
     pub fn read<T>(&self, read: impl FnOnce(&Database) -> io::Result<T>) -> io::Result<T> {
         let result = Database::open(&self.database).and_then(|database| read(&database));
         result.map_err(in_file(&self.database_path))
     }
 
-    /// A hash of the whole database, which changes whenever etcd opens it. bbolt's transaction
-    /// number would not do, because it is the same after each restore.
+    /// Hashes the database file, whose contents change whenever etcd opens it. bbolt's transaction
+    /// number could not replace the hash, because it is the same after each restore.
     pub fn digest(&self) -> io::Result<u64> {
         self.read(|_| {
             let (mut hash, size) = (Xxh3::new(), self.database.size_bytes()?);
@@ -122,7 +122,7 @@ impl DataDirectory {
         }
     }
 
-    /// Reads the log from the last snapshot on.
+    /// Reads the Raft log from the last snapshot on, and returns what the member has committed.
     pub fn raft_state(&self) -> io::Result<RaftState> {
         let (snapshots, applied_index) = (self.snapshots()?, self.read(|it| it.applied_index())?);
         let history = self.history_from(&snapshots)?;
@@ -131,8 +131,8 @@ impl DataDirectory {
         Ok(state)
     }
 
-    /// Reads the log. If etcd stopped before it had installed a snapshot from its leader, all
-    /// further reads use the database of that snapshot.
+    /// Reads the Raft log. If etcd stopped while installing a snapshot from its leader, this also
+    /// switches `self` to that snapshot's database for all further reads.
     #[doc(hidden)]
     pub fn history(&mut self) -> io::Result<History> {
         let snapshots = self.snapshots()?;
@@ -176,7 +176,7 @@ impl DataDirectory {
         Ok(log.snapshots)
     }
 
-    /// Loads the newest readable v2 snapshot. The log must then reach back to it.
+    /// Loads the newest readable v2 snapshot. The caller checks that the WAL reaches back to it.
     fn v2_store(&self, snapshots: &BTreeSet<u64>) -> io::Result<V2Store> {
         let read = |file: File| match file.size_bytes()? {
             0 => Err(truncated()),
@@ -200,7 +200,7 @@ impl DataDirectory {
     }
 }
 
-/// Reads the WAL files in order. The chained checksums reveal a missing file.
+/// Replays the WAL files into `log`. A missing file breaks the chain of checksums, and is an error.
 fn read_log(files: &[(u64, u64, PathBuf)], mut log: Log) -> io::Result<Log> {
     for (number, (_, _, path)) in (1..).zip(files) {
         let file = File::open(path).map(|file| BufReader::with_capacity(BUFFER_BYTES, file));

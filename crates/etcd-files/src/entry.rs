@@ -19,8 +19,8 @@ const CONF_CHANGE: i32 = 1;
 
 /// The field number of a v2 request in etcd's `InternalRaftRequest`.
 const V2_FIELD: u32 = 2;
-/// The fields that change nothing relevant: the ID and header, reads, logins, and state that is not
-/// converted (lease checkpoints, members' names and the cluster version).
+/// The fields of `InternalRaftRequest` that can be skipped: the ID and header, reads, logins, and
+/// state that is not converted (lease checkpoints, members' names and the cluster version).
 const HARMLESS_FIELDS: [u32; 14] =
     [1, 3, 11, 100, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 1301, 1302, 9900];
 
@@ -136,7 +136,7 @@ impl Entry {
         }
         Ok(match first_relevant_field(&self.data)? {
             None => None,
-            // Both kinds of request share the log, and only a v2 request has this field.
+            // v2 and v3 requests share the log, and only a v2 request has this field.
             Some(V2_FIELD) => Some(Effect::V2(decode(self.data, "v2 request")?)),
             Some(_) if self.index <= applied_index => None,
             Some(field) => {

@@ -51,11 +51,11 @@ pub struct RaftState {
     pub commit_index: u64,
     /// The index of the last entry in the log.
     pub last_index: u64,
-    /// The committed commands after the database's recorded index. It may still reflect them,
-    /// because etcd 3.4 does not record those that leave the revision unchanged.
+    /// The committed commands after the database's applied index. The database may already reflect
+    /// some, because etcd 3.4 does not advance that index when the revision stays the same.
     pub unrecorded: Vec<Command>,
-    /// Whether the database lacks committed changes that `unrecorded` cannot supply: those to
-    /// users, roles or the authentication setting, or those in a snapshot that is newer than it.
+    /// Whether the database lacks committed changes that `unrecorded` cannot supply: changes to
+    /// users, roles or the authentication setting, or a snapshot that is newer than the database.
     pub lacks_changes: bool,
     /// By term, the index of the last change after `commit_index`. Such a change may have been
     /// acknowledged, because etcd does not sync its commit index.

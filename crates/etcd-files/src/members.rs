@@ -61,8 +61,8 @@ pub fn parse_member(json: &[u8]) -> io::Result<Member> {
 }
 
 impl Members {
-    /// Applies a committed change, unless etcd rejected it. The limit on learners is not stored,
-    /// so a second learner counts only if the database has `recorded` it.
+    /// Applies a membership change, unless etcd would have rejected it. etcd's limit on learners is
+    /// not stored, so a second learner is added only if `recorded`, the database's list, has it.
     pub(crate) fn apply(&mut self, change: &ConfChange, recorded: &Members) -> io::Result<()> {
         let ConfChange { kind, id, ref context } = *change;
         let is_promotion =

@@ -1,7 +1,7 @@
 //! Writes the files from which etcd starts as a member of a new cluster.
 //!
-//! The data counts as a Raft snapshot up to the first entry, as after `etcdutl snapshot restore`.
-//! Unlike that, it keeps member IDs and learners.
+//! The data becomes a Raft snapshot at index 1, as with `etcdutl snapshot restore`. Unlike that
+//! command, this module keeps member IDs and learners.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -71,8 +71,7 @@ impl NewMember<'_> {
         if self.skipped_revisions > 0 {
             let marker = revision_key(revision.saturating_add(self.skipped_revisions), 0);
             builder.put(marker.clone(), Vec::new())?;
-            // Mark the compaction as scheduled, not finished, so that etcd performs it when it
-            // starts.
+            // Mark the compaction as only scheduled, so that etcd performs it when it starts.
             meta.insert(schema::COMPACTIONS[1].into(), marker);
         }
         builder.end_bucket(schema::KEY)?;
@@ -99,7 +98,7 @@ impl NewMember<'_> {
         builder.finish()
     }
 
-    /// Before release 3.6, etcd reads the members from this copy of its v2 store.
+    /// Builds the `.snap` file, a copy of the v2 store. Before 3.6, etcd reads the members from it.
     fn snap_file(&self) -> Vec<u8> {
         let member = |it: &Listed| {
             let path = format!("/0/members/{:x}", it.id);
@@ -129,7 +128,6 @@ impl NewMember<'_> {
     }
 }
 
-/// A directory of the v2 store.
 fn directory(path: &str, children: impl IntoIterator<Item = Value>) -> Value {
     let named = |child: Value| {
         let name = child["Path"].as_str().and_then(|path| path.rsplit('/').next());

@@ -114,7 +114,7 @@ impl<'a> Snapshot<'a> {
             schema::ROLES,
             auth.roles.iter().map(|it| (it.name.to_vec(), it.encode_to_vec())).collect(),
         )?;
-        // A restore adds the members and the position in the Raft log.
+        // Leave these buckets empty: a restore adds the members and the Raft log position.
         for name in [schema::ALARM, schema::CLUSTER, schema::MEMBERS, schema::REMOVED] {
             add(name, Vec::new())?;
         }

@@ -73,7 +73,7 @@ pub struct V2Store {
     pub index: u64,
     /// The members as of that entry.
     pub members: Members,
-    /// The paths that may hold a key or a user. Failed and expired writes are among them.
+    /// The paths that may hold a key or a user. They include failed writes and expired keys.
     pub keys: BTreeSet<Vec<u8>>,
 }
 

@@ -107,7 +107,8 @@ impl Log {
             let (bytes, length) = match read_record(&mut file) {
                 Ok(Some(record)) => record,
                 Ok(None) => {
-                    // After a power cut, later sectors may hold parts of a write that was not synced.
+                    // Only zeros may follow. In the last file, check just the current sector: after
+                    // a power cut, later ones may hold parts of a write that was not synced.
                     let rest = (offset + FRAME_BYTES).next_multiple_of(SECTOR_BYTES);
                     let rest = if is_last { rest - offset - FRAME_BYTES } else { u64::MAX };
                     require_zeros(file.take(rest)).map_err(at(offset))?;
@@ -194,7 +195,7 @@ fn at(offset: u64) -> impl Fn(io::Error) -> io::Error {
     }
 }
 
-/// The bytes of a file with these records, each with its type.
+/// Encodes a WAL file from `records`, each a type and its data.
 pub fn encode(records: &[(i64, Vec<u8>)]) -> Vec<u8> {
     let (mut file, mut checksum) = (Vec::new(), 0);
     for (kind, data) in records {
@@ -209,7 +210,7 @@ pub fn encode(records: &[(i64, Vec<u8>)]) -> Vec<u8> {
     file
 }
 
-/// The next record with its padding, and its length without.
+/// Reads the next record. Returns its bytes including padding, and its length excluding padding.
 fn read_record(file: &mut impl BufRead) -> io::Result<Option<(Bytes, usize)>> {
     let mut frame = [0; 8];
     if !file.fill_buf()?.is_empty() {

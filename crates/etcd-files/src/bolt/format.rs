@@ -1,4 +1,4 @@
-//! The layout of pages, as on little-endian machines.
+//! The layout of bbolt's pages on little-endian machines. Sizes in parentheses are in bytes.
 //!
 //! ```text
 //! page header     ID (8), kind (2), elements (2), further pages (4)

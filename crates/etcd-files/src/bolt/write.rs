@@ -12,7 +12,7 @@ use super::format::{BRANCH, ELEMENT_BYTES, FREELIST, HEADER_BYTES, Header, IS_BU
 
 const PAGE_BYTES: usize = 4096;
 const FREELIST_PAGE: u64 = 2;
-/// bbolt panics when it rebalances below a branch with fewer children.
+/// The fewest children of a branch node. With fewer, bbolt panics when it rebalances the tree.
 const MIN_CHILDREN: usize = 2;
 
 /// The root page and the page count, as recorded in the meta pages.
