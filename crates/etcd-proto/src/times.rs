@@ -15,8 +15,8 @@ pub struct TimeMark {
     pub time_ms: i64,
 }
 
-/// Asks for consecutive marks from the member's own state. If no mark covers the start, they
-/// begin with the oldest.
+/// Asks for consecutive marks, which the member reads locally. If the requested start precedes all
+/// marks, the response begins with the oldest.
 #[derive(Clone, Copy, prost::Message, Deserialize)]
 pub struct TimesRequest {
     /// Starts at the mark that covers this revision.
@@ -35,7 +35,7 @@ pub struct TimesResponse {
     /// The oldest readable revision; -1 before the first compaction.
     #[prost(int64, tag = "2")]
     pub compacted: i64,
-    /// In the order of their revisions.
+    /// The requested marks, by ascending revision.
     #[prost(message, repeated, tag = "3")]
     pub marks: Vec<TimeMark>,
     /// Whether later marks were left out.
