@@ -74,8 +74,7 @@ pub fn replace(path: &Path, contents: &[u8], mode: u32) -> io::Result<()> {
 }
 
 /// Waits for the exclusive right to read and then replace `path`, which lasts until the result is
-/// dropped. The lock is on the directory, which is created if missing, because a replaced file is
-/// a different inode.
+/// dropped. A replaced file is a new inode, so this locks its directory, creating that if needed.
 pub fn lock(path: &Path) -> io::Result<File> {
     let target = follow_links(path)?;
     fs::create_dir_all(directory_of(&target))?;
@@ -97,7 +96,7 @@ fn copy_access(previous: &Metadata, file: &File, default_mode: u32) -> io::Resul
     file.set_permissions(Permissions::from_mode(mode))
 }
 
-/// Unlike `canonicalize`, this also follows a link whose target does not exist yet.
+/// Resolves symbolic links. Unlike `canonicalize`, it accepts a target that does not exist yet.
 fn follow_links(path: &Path) -> io::Result<PathBuf> {
     let mut path = path.to_owned();
     for _ in 0..MAX_LINKS {
