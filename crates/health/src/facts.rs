@@ -4,7 +4,7 @@ use crate::{Cause, Finding, Health};
 
 /// A quota or disk raises a warning when less than this percentage is free.
 const LOW_PERCENT: u64 = 20;
-/// A large disk warns only below this much room, or below the size of the data if that is more.
+/// A disk is not low while it has this much room, and also at least as much room as data.
 const AMPLE_DISK_BYTES: u64 = 2 << 30;
 /// A quota with less room than this counts as full, because hardly any put fits.
 const SMALL_WRITE_BYTES: u64 = 256;
@@ -28,7 +28,7 @@ impl Quota {
     fn finding(self) -> Option<Cause> {
         let used_bytes = self.live_bytes + if self.fits_history { 0 } else { self.history_bytes };
         let room_bytes = self.limit_bytes.saturating_sub(used_bytes);
-        // One huge write that does not fit says little about the others.
+        // Count a rejected write as at most 1% of the quota, because smaller ones may still fit.
         let needed_bytes = self.rejected_bytes.min(self.limit_bytes / 100).max(SMALL_WRITE_BYTES);
         if self.fits_history && room_bytes < needed_bytes {
             Some(Cause::Quota)
@@ -59,15 +59,15 @@ impl DiskSpace {
 /// The inputs to a health assessment. The default is a member that serves and has no limits.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
-    /// Why a linearizable read fails in the protocol.
+    /// Why the consensus protocol cannot serve a linearizable read, if it cannot.
     pub read_error: Option<String>,
-    /// Whether a read was just tried. Otherwise its result is inferred from the other facts.
+    /// Whether a read was just tried. If not, `assess` infers from the other facts if reads work.
     pub is_probed: bool,
     /// Why clients are rejected even if a read succeeds.
     pub closure: Option<String>,
-    /// The replicated alarm CORRUPT.
+    /// Whether the replicated alarm CORRUPT is active.
     pub has_corrupt_alarm: bool,
-    /// The replicated alarm NOSPACE.
+    /// Whether the replicated alarm NOSPACE is active.
     pub has_nospace_alarm: bool,
     /// The member's quota, if it has one.
     pub quota: Option<Quota>,

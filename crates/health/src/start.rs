@@ -27,8 +27,7 @@ pub struct Start {
     pub cluster: Option<String>,
     /// The other voters, with their addresses.
     pub peers: Vec<(String, PeerState)>,
-    /// Whether the member is a Raft voter that no peer has called yet. It may still serve, as
-    /// leader.
+    /// Whether the member is a Raft voter that no peer has contacted yet. It may still be leading.
     pub is_uncalled: bool,
     /// Whether the cluster is bringing the member up to date.
     pub is_catching_up: bool,
