@@ -200,7 +200,7 @@ impl Search<'_> {
         self.frames.push(Frame { came_by, moves, has_tried_unknown: is_dead_end });
     }
 
-    /// Returns the next untried move from the current position.
+    /// Returns the next untried move. Operations with an unknown outcome come last (rule 2).
     fn next_move(&mut self) -> Option<Move> {
         let frame = self.frames.last_mut().expect("the start stays");
         if frame.moves.is_empty() && !frame.has_tried_unknown {

@@ -98,9 +98,9 @@ pub struct SearchState<'a> {
     by_index: Order,
     unknown: Vec<usize>,
     is_taken: Vec<bool>,
-    /// For each value's number, how many open operations must find that value. `makers` counts
-    /// the remaining operations that may write it.
+    /// For each value's number, how many open operations must find that value.
     needed: Vec<u32>,
+    /// For each value's number, how many remaining operations may write that value.
     makers: Vec<u32>,
     makers_of_anything: u32,
     set_hash: u128,
@@ -154,7 +154,7 @@ impl<'a> SearchState<'a> {
         position
     }
 
-    /// How many operations with a known outcome are left.
+    /// How many operations with a known outcome are not yet linearized.
     pub fn open_count(&self) -> usize {
         self.open_count
     }
@@ -256,8 +256,8 @@ impl<'a> SearchState<'a> {
             let outcomes = self.outcomes_of_unknown(candidate);
             moves.extend(outcomes.map(|outcome| Move { candidate, after: outcome.after }));
         }
-        // A write whose value was observed is the likelier next step. But if indices are compared,
-        // the unobserved writes are used up first.
+        // Try writes whose value an open operation needs first, as they are likelier to be next. If
+        // indices are compared or observed, try the other writes first instead.
         moves.sort_by_key(|each| (self.needed_of(&each.after) > 0) == self.sees_indices);
         moves
     }
@@ -312,8 +312,8 @@ impl<'a> SearchState<'a> {
             if index < self.state.modified_index {
                 return true;
             }
-            // An index identifies one record. An incarnation of the key that is observed later must
-            // have existed since its creation.
+            // Check the record that `first` observed. It must equal the current one if both have
+            // the same index. If it was created by now, it must have the current creation index.
             let observation = self.candidates[first].observation.expect("it is open");
             let before = &observation.before;
             let is_recreated = before.created_index.is_some_and(|created| {
@@ -349,7 +349,7 @@ impl<'a> SearchState<'a> {
         self.values.get(&record.value).map_or(0, |&value| self.needed[value])
     }
 
-    /// Counts the values that a candidate needs and writes. With `is_left` false, undoes that.
+    /// Adds a candidate to `needed` and `makers` if it remains (`is_left`), or else subtracts it.
     fn count(&mut self, candidate: usize, is_left: bool) {
         let change = |count: &mut u32| if is_left { *count += 1 } else { *count -= 1 };
         let Candidate { needs, makes, .. } = self.candidates[candidate];
