@@ -25,7 +25,7 @@ use crate::driver::Client;
 pub struct LoadGenerator {
     plan: LoadPlan,
     started: Instant,
-    /// The last second whose line was printed.
+    /// The number of full seconds that have been reported so far.
     second: u64,
     tally: SharedTally,
     clients: Vec<JoinHandle<()>>,

@@ -1,4 +1,4 @@
-//! The per-second output, in the formats of the upstream programs.
+//! The per-second output, in the formats of the programs that this crate imitates, such as Perseus.
 
 use std::fmt::Write;
 

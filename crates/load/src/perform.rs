@@ -44,7 +44,7 @@ pub async fn perform(
     };
     let modified_index = match order {
         IndexOrder::PerKey => Some(index),
-        // The index in the error belongs to the newest change of any key.
+        // Ignore the error's index: with one shared counter, it may belong to another key.
         IndexOrder::Global => None,
     };
     let after = Seen { modified_index, ..Seen::default() };

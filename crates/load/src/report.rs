@@ -124,7 +124,6 @@ impl LoadReport {
         )
     }
 
-    /// The kinds of failure that occurred, each a column.
     fn labels(&self) -> BTreeSet<FailureLabel> {
         self.rows.iter().flat_map(|row| row.failures.keys().copied()).collect()
     }

@@ -1,4 +1,5 @@
-//! `Client` runs commands on one node of any supported product, through the `Api` that it speaks.
+//! The clients of the load generator. Start with `Client`, below, which runs commands on one node
+//! through an `Api`. `etcd3.rs` and `zookeeper.rs` each implement one; v2 is in `../perform.rs`.
 
 mod etcd3;
 // The unit tests always compile the real driver, so that it is linted.
@@ -93,7 +94,7 @@ impl Client {
         command: &Command,
     ) -> Result<Observation, ClientError> {
         match self {
-            // `Global` ignores the index in a rejection, which is not needed here.
+            // Pass `Global` for any server. It only drops a rejection's index, which is not needed.
             Client::EtcdV2(connection) => {
                 perform(connection, key, command, IndexOrder::Global).await
             }

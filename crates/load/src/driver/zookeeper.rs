@@ -14,7 +14,7 @@ use linearizability::{Observation, Seen};
 pub struct ZooKeeper {
     address: String,
     timeout: Duration,
-    /// Dropped after an error, so that later requests do not wait behind the failed one.
+    /// The open session. An error drops it, so that later requests do not wait behind that one.
     session: Option<Client>,
     /// The zxid and version from the last read. ZooKeeper's swap takes a version, not a zxid.
     read: (Option<u64>, i32),
