@@ -43,7 +43,7 @@ impl Standing {
         }
         let configuration = self.configuration.map(Configuration::from);
         let configuration = configuration.or_else(|| cluster.initial.clone());
-        // In epoch 0 the acceptor asks the first proposer for the configuration.
+        // If the initial configuration is unknown, use epoch 0: the acceptor then asks a proposer.
         let lacks_initial = configuration.is_none() && self.epoch == Epoch::FOUNDING;
         membership.fence = Fence {
             epoch: if lacks_initial { Epoch(0) } else { self.epoch },

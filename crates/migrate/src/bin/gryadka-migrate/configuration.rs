@@ -8,8 +8,8 @@ use config::{AcceptorPlace, Deployment, RedisAddress};
 use identity::ClusterId;
 use serde::Deserialize;
 
-/// Stored as JSON by proposers, in Redis and in the configuration register, and as postcard
-/// by embedded acceptors.
+/// A configuration in the format of 900dea8. Proposers, Redis and the configuration register stored
+/// it as JSON, and embedded acceptors as postcard.
 #[derive(Clone, Deserialize)]
 pub struct OldConfiguration {
     epoch: Epoch,
@@ -59,7 +59,7 @@ pub struct KnownCluster {
     /// The configuration of epoch 1, which 900dea8 did not store.
     pub initial: Option<Configuration>,
     newest: Option<Configuration>,
-    /// As for a running proposer, declared addresses override stored ones.
+    /// The Redis addresses from the operator's files. They override `stored`, as in a proposer.
     declared: BTreeMap<AcceptorId, RedisAddress>,
     stored: BTreeMap<AcceptorId, RedisAddress>,
 }

@@ -23,8 +23,8 @@ const KEPT_STORE: &str = "store.900dea8";
 const WORK: &str = "store.migrating";
 const CONFIGURATION: &str = "configuration.json";
 const KEPT_CONFIGURATION: &str = "configuration.json.900dea8";
-/// Holds the cluster id in a migrated store. It has the name of fjall's version file, so that
-/// release 900dea8 rejects the directory instead of creating an empty database in it.
+/// The file that holds the cluster ID in a migrated store. It is named like fjall's version file,
+/// so that release 900dea8 rejects the directory instead of creating an empty database in it.
 const MARKER: &str = "version";
 
 pub fn has_store(data_dir: &Path) -> bool {
@@ -130,7 +130,8 @@ fn build(old: &Path, work: &Path, cluster: &KnownCluster) -> Result<String> {
     Ok(roles.join(" and "))
 }
 
-/// Keeps old snapshots, because a starting node deletes `*.snap`. The store has all their data.
+/// Hard-links each `*.snap` file as `*.snap.900dea8`, because a starting node deletes `*.snap`. The
+/// store has all their data.
 fn keep_snapshots(directory: &Path) -> Result<()> {
     for snapshot in files_with_extension(directory, "snap")? {
         let kept = snapshot.with_extension("snap.900dea8");
@@ -141,7 +142,7 @@ fn keep_snapshots(directory: &Path) -> Result<()> {
     Ok(sync_directory(directory)?)
 }
 
-/// Learns the configuration that the node's proposer stored. False if there is none.
+/// Adds the proposer's stored configuration to `cluster`. Returns whether its file exists.
 pub fn read_configuration(data_dir: &Path, cluster: &mut KnownCluster) -> Result<bool> {
     for name in [CONFIGURATION, KEPT_CONFIGURATION] {
         if let Some(old) = old_configuration(&data_dir.join(name))? {
@@ -172,7 +173,7 @@ pub fn migrate_configuration(data_dir: &Path, cluster: ClusterId) -> Result<()> 
 
 fn old_configuration(path: &Path) -> Result<Option<OldConfiguration>> {
     let Some(text) = read_optional(path)? else { return Ok(None) };
-    // Newer files do not parse, nor does a copy that was interrupted.
+    // Treat a file that does not parse as absent: it is in a newer format, or an incomplete copy.
     Ok(serde_json::from_slice(&text).ok())
 }
 

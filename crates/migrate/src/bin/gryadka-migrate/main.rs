@@ -133,7 +133,8 @@ impl Run {
         directory::migrate_configuration(path, self.id)
     }
 
-    /// `declared` are the acceptors of the cluster file, which include spare ones.
+    /// Migrates one node and its Redis acceptors. `declared` is the cluster file's list, if any,
+    /// which includes spare acceptors.
     fn node(&mut self, node: &Deployment, declared: configuration::Declared) -> Result<()> {
         if let Some(misplaced @ OldData::Misplaced { .. }) = node.old_data() {
             return Err(misplaced.into());

@@ -34,12 +34,12 @@ const CONCURRENT_CHANGE: &str =
 
 type Hash = BTreeMap<String, Vec<u8>>;
 
-/// Follows stored configurations to acceptors that were added after the files were written.
+/// Reads each known Redis acceptor's configuration, to find acceptors that no file lists yet.
 pub fn discover(name: &str, cluster: &mut KnownCluster) {
     let mut asked = BTreeSet::new();
     while let Some(next) = cluster.redis_acceptors().into_iter().find(|it| !asked.contains(it)) {
         let standing = Server::connect(name, &next).and_then(|mut server| server.old_standing());
-        // Failures are reported when the server is migrated.
+        // Ignore a failure here. It is reported when that server is migrated.
         if let Ok(Standing { configuration: Some(configuration), .. }) = standing {
             cluster.learn(configuration);
         }
@@ -59,7 +59,7 @@ struct Server {
     connection: Connection,
     /// The prefix of the keys that nodes use.
     live: String,
-    /// The prefix of the copies.
+    /// The prefix of the keys that keep a copy of the old data.
     kept: String,
 }
 

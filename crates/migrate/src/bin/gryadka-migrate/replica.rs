@@ -19,7 +19,7 @@ use crate::source::Source;
 use crate::target::Target;
 
 const META: &str = "raft_meta";
-/// A row of the old state that only made fjall release its journals.
+/// The key of a dummy row, which 900dea8 wrote to make fjall release its journals. It is skipped.
 const JOURNAL_MARK: &[u8] = b"\xff\xff";
 
 #[derive(Serialize, Deserialize)]
@@ -43,7 +43,7 @@ enum Payload<R, N> {
 
 #[derive(Serialize, Deserialize)]
 struct Membership<N> {
-    /// Two sets during joint consensus.
+    /// The set of voters, or two sets during joint consensus.
     voters: Vec<BTreeSet<ReplicaId>>,
     nodes: BTreeMap<ReplicaId, N>,
 }
@@ -115,7 +115,7 @@ pub fn convert(source: &Source, target: &mut Target, cluster: ClusterId) -> Resu
     if let Some(members) = fact(source, "members")? {
         target.put(Space::Meta, b"members", encode(&convert_members(members, cluster)))?;
     }
-    // A store without history may replace one that was lost, so it has to join like a new one.
+    // Join the store to the cluster only if it has history. An empty one may replace a lost store.
     if has_history {
         let no_founders = BTreeMap::<ReplicaId, Nonce>::new();
         target.put(Space::Meta, b"cluster", encode(&(cluster, no_founders)))?;
@@ -129,7 +129,7 @@ fn fact<T: DeserializeOwned>(source: &Source, name: &str) -> Result<Option<T>> {
 }
 
 fn convert_log(source: &Source, target: &mut Target, cluster: ClusterId) -> Result<u64> {
-    // 900dea8 deleted purged entries lazily.
+    // Skip entries up to `purged`, which may remain because 900dea8 deleted them lazily.
     let purged = fact::<LogId>(source, "purged")?.map(|id| id.index);
     let mut entries = 0;
     source.scan("raft_log", |key, bytes| {
@@ -149,7 +149,7 @@ fn convert_log(source: &Source, target: &mut Target, cluster: ClusterId) -> Resu
 }
 
 fn convert_state(source: &Source, target: &mut Target) -> Result<u64> {
-    // Other generations are left over from installing a snapshot.
+    // Copy only the current generation of the state. Others are left over from snapshot installs.
     let generation: u32 = fact(source, "generation")?.unwrap_or(0);
     let (state, mut rows) = (target.create_state()?, 0);
     source.scan(&format!("raft_state_{generation}"), |key, bytes| {
@@ -162,8 +162,8 @@ fn convert_state(source: &Source, target: &mut Target) -> Result<u64> {
     Ok(rows)
 }
 
-/// The nonce of a migrated store. Every host can compute it, so a member that loses its disk
-/// is recognized from the first start on.
+/// Derives a migrated store's nonce, the ID that distinguishes it from a replacement. Every host
+/// can compute it, so a member that loses its disk is recognized from the first start on.
 fn nonce(cluster: ClusterId, id: ReplicaId) -> Nonce {
     Nonce(xxh3_64_with_seed(&id.to_be_bytes(), cluster.number()))
 }
@@ -178,7 +178,7 @@ fn convert_request(old: OldRequest, cluster: ClusterId) -> NewRequest {
     }
 }
 
-/// Learners get no nonce here, because they may not have a store yet.
+/// Adds each voter's nonce to a membership. Learners get none, as they may not have a store yet.
 fn convert_membership(old: Membership<OldNode>, cluster: ClusterId) -> Membership<NewNode> {
     let Membership { voters, nodes } = old;
     let convert = |(id, OldNode { peer_url })| {
@@ -188,7 +188,7 @@ fn convert_membership(old: Membership<OldNode>, cluster: ClusterId) -> Membershi
     Membership { nodes: nodes.into_iter().map(convert).collect(), voters }
 }
 
-/// Returns the state that a lagging member reaches by applying the converted entries.
+/// Converts the applied members to what a lagging replica gets by applying the converted entries.
 fn convert_members(old: OldMembers, cluster: ClusterId) -> NewMembers {
     let OldMembers { log_id, membership, profiles, retired } = old;
     let started = membership.voters.iter().flatten().chain(profiles.keys());

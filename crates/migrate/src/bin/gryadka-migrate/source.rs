@@ -18,12 +18,12 @@ impl Source {
     /// Copies the store at `original` to `copy` and opens the copy.
     pub fn open(original: &Path, copy: &Path) -> Result<Source> {
         let journals = files_with_extension(original, "jnl")?;
-        // fjall would silently create whichever is missing.
+        // Check for both files here, because fjall would silently create a missing one.
         if journals.is_empty() || !original.join("version").try_exists()? {
             return Err("the journal (*.jnl) or the version file is missing".into());
         }
         copy_tree(original, copy)?;
-        // Handles stay valid if fjall deletes a journal that it has flushed.
+        // Open the journals first, to measure them later even if fjall flushes and deletes one.
         let mut copies = Vec::new();
         for journal in &journals {
             copies.push(File::open(copy.join(journal.strip_prefix(original)?))?);
