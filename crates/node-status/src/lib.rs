@@ -1,7 +1,7 @@
 //! A node's status, as the server writes it and the tools read it. The main type is `NodeStatus`.
 //!
-//! Write these types through [`Value`], which sorts the keys as all releases do. Parts that are
-//! only displayed stay plain JSON.
+//! Serialize these types by way of [`Value`], which sorts the keys as all releases do. Parts that
+//! the tools only display have no type of their own, and stay plain JSON.
 //!
 //! Release 0.7.0 let programs build these structs with literals, so they cannot gain fields.
 //! A new field goes into [`NodeStatus::other`], with hidden functions to read and write it.
@@ -127,13 +127,13 @@ pub struct DiskStatus {
     pub is_full: bool,
 }
 
-/// The checks and the repair of a store, and the response to `GET /v2/admin/scrub`.
+/// The progress of a store's integrity checks and repair. `GET /v2/admin/scrub` returns it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Repair {
     pub is_under_way: bool,
     pub store: Option<String>,
-    /// Present during a CASPaxos repair, and null until that has chosen an acceptor.
+    /// The acceptor under repair: absent outside a CASPaxos repair, and null until one is chosen.
     #[serde(deserialize_with = "present", skip_serializing_if = "is_default")]
     pub acceptor: Option<Option<String>>,
     pub waits_for: Option<String>,
@@ -146,7 +146,7 @@ pub struct Repair {
     pub agrees: Option<bool>,
 }
 
-/// A node's latest scrub.
+/// A node's latest scrub: a pass over its stored data that looks for corruption.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Scrub {

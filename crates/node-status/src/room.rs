@@ -43,8 +43,8 @@ impl MemoryUse {
     #[doc(hidden)]
     pub const UNCOUNTED: &str = "uncounted";
 
-    /// The line for the log and for `status`. `keeps_history` says that the node has v3 history,
-    /// and does not discard it to make room.
+    /// Returns a warning for the logs and `gryadkactl status`, if memory is low. `keeps_history`
+    /// says that the node has v3 history, and does not discard it to make room.
     pub fn warning(&self, keeps_history: bool) -> Option<String> {
         let state = match self {
             MemoryUse { is_full: true, .. } => "full, so it takes no new data",
