@@ -119,8 +119,8 @@ fn scalar(value: &Bytes) -> Edn<'static> {
     }
 }
 
-/// Reads a history in file order. Only the faults of the process `nemesis` are skipped;
-/// any other event that cannot be interpreted is an error.
+/// Parses a history, whose events are in file order. It skips the fault injections of Jepsen's
+/// `nemesis` process. Any other event that cannot be interpreted is an error.
 pub fn read(text: &str) -> Result<History, HistoryError> {
     let mut reading = events::Reading::default();
     syntax::for_each_event(text, |event| reading.take(event))?;

@@ -108,7 +108,7 @@ pub(super) struct Settings {
     pub(super) serves_redis: bool,
     /// Whether every sync takes 4 ms longer, with `GRYADKA_REDIS_ORDER=key` set on the nodes.
     pub(super) has_slow_disk: bool,
-    /// Added to every sync, also on etcd. Unless it is zero, it replaces the slow disk's 4 ms.
+    /// A delay that is added to every sync, also on etcd. If set, it replaces the slow disk's 4 ms.
     pub(super) sync_delay: Duration,
 }
 

@@ -12,10 +12,10 @@ use super::{BenchError, RunningCluster};
 
 const CONNECTIONS: u64 = 64;
 
-/// The attempts to preload keys. A server may stall briefly, as etcd does during a large snapshot.
+/// How often a preload is tried. A server may stall briefly, as etcd does during a large snapshot.
 const ATTEMPTS: u32 = 10;
 
-/// Writes these keys, named as in [`Load`](super::Load), over etcd's v2 API. Every subject but
+/// Writes the key `k{n}` for each `n` in `keys`, over etcd's v2 API. Every system under test but
 /// etcd v3 serves that API.
 pub async fn fill(
     cluster: &RunningCluster,

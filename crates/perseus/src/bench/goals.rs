@@ -70,7 +70,7 @@ impl Table {
     }
 }
 
-/// The least ratio to etcd's rate with many clients: the README's 3, less a third for variance.
+/// The required ratio to etcd's rate with many clients: the README's 3x, less a third for variance.
 pub(super) const WELL_AHEAD: f64 = 2.0;
 
 pub(super) const ONE_CLIENT: &str = "a lone client waits for as many round trips as in etcd";

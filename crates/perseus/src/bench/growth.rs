@@ -1,5 +1,5 @@
 //! Measures how the cost of a write scales. One `Dimension` varies at a time, and the others keep
-//! their values from the main table. Start at `measure_growth`.
+//! their values from `table.rs`. Start at `measure_growth`.
 
 mod accumulation;
 mod goals;
@@ -52,12 +52,10 @@ impl Dimension {
         Dimension::Shards,
     ];
 
-    /// Whether the dimension applies to this subject.
     fn is_of(self, subject: Subject) -> bool {
         self != Dimension::Shards || subject.now() == Subject::Caspaxos
     }
 
-    /// The values at which the dimension is measured.
     fn points(self) -> &'static [u64] {
         match self {
             Dimension::Connections => &[1, 8, 64, 256, 1_024],
@@ -179,8 +177,8 @@ async fn start(
 }
 
 impl Growth {
-    /// Adds the server's CPU time for a workload and for the restart after it, at N and at 10N. It
-    /// runs once on a single Raft node, and on the earlier build if `place` has one.
+    /// Measures the server's CPU time for `accumulation` and the restart after it, at its base size
+    /// and at ten times that. Uses a single Raft node, and also the earlier build if there is one.
     pub async fn add(&mut self, accumulation: Accumulation, place: &Place) {
         for subject in place.with_before(&[Subject::Raft]) {
             self.costs.push(Cost::measure(accumulation, subject, place).await);
@@ -334,7 +332,7 @@ impl Growth {
         text
     }
 
-    /// Fails if any curve or workload is incomplete.
+    /// Fails if a measurement failed, which leaves a dimension or a workload incomplete.
     pub fn check(&self) -> Result<(), BenchError> {
         match self.broken_off.len() + self.costs.iter().filter(|it| it.has_failed()).count() {
             0 => Ok(()),

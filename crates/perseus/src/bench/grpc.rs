@@ -108,8 +108,8 @@ impl Clients {
         try_join_all(self.0.iter().cycle().take(count).map(Watcher::create)).await
     }
 
-    /// Each client writes once, and each watcher receives all those writes, so that no server
-    /// gains by falling behind and batching. Returns the number of events delivered.
+    /// Makes each client write once, and waits until each watcher has all those writes, so that no
+    /// server gains by falling behind and batching. Returns the number of events delivered.
     pub(super) async fn broadcast(&self, watchers: &mut [Watcher]) -> Result<usize, Status> {
         let writes = try_join_all(self.0.iter().zip(0..).map(|(it, n)| it.put(key(n), VALUE)));
         let events = try_join_all(watchers.iter_mut().map(|watcher| watcher.receive(CLIENTS)));

@@ -1,6 +1,6 @@
-//! Benchmarks gryadka against a real etcd on the same machine, with clusters of real processes.
-//! Load comes from `wrk` and from Perseus, and the same run measures the machine's limits. Results
-//! are checked only against the benchmarks' own goals.
+//! Benchmarks gryadka against a real etcd on the same machine, with clusters of real processes. The
+//! main table's load comes from `wrk` and the `load` crate, and the same run measures a no-op
+//! server as an upper bound. Results are checked only against the benchmarks' own goals.
 //!
 //! Start with `table`, which measures each `Subject` on a `RunningCluster` and returns a `Table`.
 //! `rows` has the selectable workloads, `growth` the scaling curves, and `soak` the long runs.

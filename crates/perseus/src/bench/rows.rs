@@ -18,7 +18,7 @@ use super::{
 };
 
 const LARGE_VALUE_BYTES: usize = 64 << 10;
-/// CPU time is counted in 10 ms ticks, so idle nodes are measured this many times longer.
+/// Idle nodes are measured for this multiple of the usual duration, as CPU time has 10 ms steps.
 const IDLE_FACTOR: u32 = 6;
 
 /// A workload, which produces a group of rows in the [`Table`].
@@ -160,8 +160,8 @@ pub struct RowResults {
 }
 
 impl RowResults {
-    /// Measures the workloads, and keeps the results so far if one fails. The rows that report
-    /// CPU time per thread also run with each number of connection `threads`.
+    /// Measures the workloads, and keeps the results so far if one fails. The workloads of `speed`
+    /// also run once for each count of connection threads in `threads`.
     pub async fn add(
         &mut self,
         selection: &Selection,
@@ -280,7 +280,7 @@ impl Run<'_> {
     }
 
     async fn idle(&self) -> Results {
-        // Lets the work of starting up finish.
+        // Wait until the nodes have finished their start-up work.
         tokio::time::sleep(self.options.duration).await;
         let meter = Meter::start(self);
         tokio::time::sleep(self.options.duration * IDLE_FACTOR).await;

@@ -108,7 +108,7 @@ impl Soak {
                 mib(*disk_bytes),
             );
         }
-        // The first window is the warm-up.
+        // Compare with the second window, because the first is the warm-up.
         if let [_, second, .., last] = &self.windows[..] {
             let ratio = |what: fn(&Window) -> f64| what(last) / what(second);
             text += &format!(

@@ -1,4 +1,5 @@
-//! Measures the main table: each workload on each subject, alternating between subjects.
+//! Measures the main results table: each HTTP workload on each system under test (`Subject`),
+//! alternating between the systems.
 
 use std::time::Duration;
 
@@ -215,7 +216,7 @@ impl Table {
         Ok(())
     }
 
-    /// The median of a cell. For error counts it is the maximum, because a median would hide them.
+    /// The median over all rounds. For error counts it is the maximum, as a median would hide them.
     pub(super) fn median(&self, metric: Metric, subject: Subject) -> Option<f64> {
         let figures = &self.cell(metric, subject)?.figures;
         match metric {

@@ -34,7 +34,7 @@ pub fn cluster_file(
 ) -> Value {
     let mut file = json!({ "cluster": name, "nodes": {} });
     if addresses.iter().any(|address| !address.as_ref().starts_with("127.")) {
-        // These are laboratory hosts, which are unreachable from outside.
+        // Allow insecure listeners: other addresses are simulated hosts, unreachable from outside.
         file["insecure"] = true.into();
     }
     let acceptors: Vec<String> = (1..=addresses.len()).map(|i| format!("a{i}")).collect();

@@ -160,7 +160,7 @@ impl Node {
             // etcd does not report its PID.
             None => true,
         };
-        // A node that is out of space fails `/health`, but is still ready.
+        // Also accept `/readyz`, because a node that is out of space is ready but fails `/health`.
         let passes = |probe| get(url, probe).is_some();
         get(url, "/version").is_some_and(is_ours) && (passes("/health") || passes("/readyz"))
     }
@@ -207,7 +207,6 @@ pub fn written_to_disk_of(directory: &Path) -> Option<u64> {
     Some(sectors * 512)
 }
 
-/// Sends a GET, and returns the JSON body if the status is 200.
 fn get(url: &str, path: &str) -> Option<Value> {
     serde_json::from_str(&get_text(url, path)?).ok()
 }

@@ -31,7 +31,7 @@ impl Process {
     pub fn new(mut command: Command, log: &Path) -> Result<Process, ClusterError> {
         let output = File::create(log).and_then(|file| Ok((file.try_clone()?, file)));
         let (output, errors) = output.map_err(ClusterError::of_file(log))?;
-        // In its own process group, the child misses Ctrl-C, so this process can stop it in order.
+        // A separate process group shields the child from Ctrl-C, so that we can stop it cleanly.
         command.process_group(0).stdin(Stdio::piped()).stdout(output).stderr(errors);
         Ok(Process { command, log: log.to_path_buf(), child: None })
     }
@@ -78,7 +78,7 @@ impl Process {
     /// Kills the process and its process group with SIGKILL.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // This fails only if the process is already gone.
+            // Ignore errors, which mean that the process is already gone.
             let _ = child.kill();
             send("KILL", &format!("-{}", child.id()));
             let _ = child.wait();
@@ -120,7 +120,6 @@ impl Process {
         Duration::from_millis(10 * ticks.sum::<u64>())
     }
 
-    /// Reads one of the process's files in `/proc`.
     fn read(&self, file: &str) -> Option<String> {
         fs::read_to_string(format!("/proc/{}/{file}", self.id()?)).ok()
     }

@@ -61,7 +61,7 @@ impl Reading {
             HistoryError::Unknown { number, why, shown }
         };
         let map = match map {
-            // A Clojure record, such as #jepsen.history.Op{...}.
+            // Unwrap a Clojure record, such as #jepsen.history.Op{...}.
             Edn::Tagged(_, map) => map,
             map => map,
         };
@@ -149,7 +149,8 @@ impl Reading {
             let values = self.values.entry(of.key.clone()).or_default();
             let value = |number| Seen { value: Some(number), ..Seen::default() };
             let after = value(values.bytes(&Edn::Int(sum))?);
-            // Before the first increment, the key may be absent.
+            // Leave the previous value open after the first increment: the key may have been
+            // absent.
             let before = match sum.checked_sub(1) {
                 None | Some(0) => Seen::default(),
                 Some(previous) => value(values.bytes(&Edn::Int(previous))?),
@@ -166,7 +167,7 @@ impl Reading {
         if !matches!(value, None | Some(Edn::Nil)) && value != of.event.value {
             return Err(":value differs from the invocation");
         }
-        // A write of nil is a delete, which may have found the key absent.
+        // Leave the verdict open for a write of nil: it is a delete, and the key may be absent.
         let verdict = (of.event.value != Some(Edn::Nil)).then_some(Verdict::Done);
         Ok(Observation { verdict, ..Observation::default() })
     }

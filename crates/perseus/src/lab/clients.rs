@@ -1,4 +1,4 @@
-//! The laboratory's clients, each of which stays with one node, and their recorded results.
+//! The clients of a fault experiment, each of which stays with one node, and their results.
 //!
 //! Each client increments its own key, as in the upstream Perseus: it reads, then creates the key
 //! or swaps in the next value. A second client per node does the same with shared keys, which

@@ -83,7 +83,7 @@ impl Experiment {
             let mut site: Option<Site> = None;
             for fault in &self.faults {
                 for _ in done(results, target, *fault)..self.runs {
-                    // Numbered by its position in the results, so a failed run takes no number.
+                    // Number a run by its position in the results, so a failed run takes no number.
                     let number = done(results, target, *fault) + 1;
                     progress.set_message(format!("{target}, {fault}"));
                     let run = self.run(target, *fault, number, &mut site, &hosts, directory);

@@ -146,7 +146,6 @@ fn ip(line: &str) -> Result<(), HostError> {
     run("ip", &line.split(' ').collect::<Vec<_>>())
 }
 
-/// Runs a system program to completion.
 pub(super) fn run(program: &'static str, arguments: &[&str]) -> Result<(), HostError> {
     run_with(program, arguments, "")
 }
@@ -156,7 +155,7 @@ fn run_with(program: &'static str, arguments: &[&str], input: &str) -> Result<()
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
     let output = command.spawn().and_then(|mut child| {
-        // If the program does not read its input, its own error says why.
+        // Ignore a failed write: if the program does not read its input, its own error says why.
         let _ = child.stdin.take().expect("it is piped").write_all(input.as_bytes());
         child.wait_with_output()
     });

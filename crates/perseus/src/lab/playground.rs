@@ -1,4 +1,4 @@
-//! An interactive target, which takes commands over a Unix socket to inject faults or shut down.
+//! Runs a system under test for manual experiments. Commands on a Unix socket inject faults.
 
 use std::path::Path;
 
@@ -53,7 +53,7 @@ impl Playground {
                 false => self.obey(line.trim()).await,
             };
             let answer = answer.err().unwrap_or_default();
-            // The client may have disconnected already.
+            // Ignore a failed write, because the client may have disconnected already.
             let _ = stream.write_all(answer.as_bytes()).await;
             if is_over {
                 return Ok(());

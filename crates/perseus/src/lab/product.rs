@@ -45,7 +45,7 @@ fn default_api() -> Api {
     Api::EtcdV2
 }
 
-/// `$PROGRAMS` in the `version`, `start` and `store` scripts: the directory of this program.
+/// Returns this program's directory: `$PROGRAMS` in the `version`, `start` and `store` scripts.
 pub(super) fn programs() -> Result<PathBuf, ClusterError> {
     let own = std::env::current_exe().map_err(ClusterError::of_file("this program's path"))?;
     Ok(own.with_file_name(""))
@@ -62,7 +62,7 @@ impl Product {
         files.map(|file| serde_json::from_str(file).expect("a test reads it"))
     }
 
-    /// Our replacement for etcd, with the flags of the target `etcd3`.
+    /// The product `gryadka-etcd`, our replacement for etcd, with the flags of the target `etcd3`.
     pub(super) fn gryadka_etcd() -> Product {
         serde_json::from_str(include_str!("../../assets/gryadka-etcd.json"))
             .expect("a test reads it")

@@ -168,7 +168,6 @@ fn usage_since(before: &Taken, site: &mut Site, window: Window) -> Vec<Usage> {
     usage.collect()
 }
 
-/// The whole measured period.
 fn whole([before, _, after]: [Window; 3]) -> Window {
     Window { from: before.from, to: after.to }
 }

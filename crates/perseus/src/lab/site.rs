@@ -88,7 +88,7 @@ impl Site {
         Ok(())
     }
 
-    /// Where a node keeps its data.
+    /// The data directory of the node with this index.
     pub fn data(&self, node: usize) -> PathBuf {
         self.directory.join(&self.cluster.nodes[node].name)
     }
@@ -124,7 +124,7 @@ impl Site {
 impl Drop for Site {
     fn drop(&mut self) {
         for node in (0..self.hosts.len()).filter(|_| self.has_small_disks) {
-            // A lazy unmount completes when the node exits, which happens after this.
+            // Unmount lazily, because the nodes still run: they are killed only after this.
             if let Err(error) = run("umount", &["--lazy", &self.data(node).to_string_lossy()]) {
                 log::error!("{error}");
             }

@@ -36,7 +36,6 @@ pub(super) struct Chaos {
 }
 
 impl Chaos {
-    /// The timeout of a request to a node.
     const TIMEOUT: Duration = Duration::from_secs(2);
     /// The most attempts to revive a node before the suite fails.
     const REVIVALS: u32 = 5;

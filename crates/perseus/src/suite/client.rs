@@ -26,13 +26,10 @@ const MAX_UNREACHED: u32 = 3;
 
 /// The state that all clients of a suite share.
 pub(super) struct Shared {
-    /// The client listener of each node.
     pub(super) urls: Vec<String>,
-    /// Which nodes are alive.
     pub(super) nodes: Rc<Nodes>,
     /// The keys that the clients choose from. There is at least one.
     pub(super) keys: Vec<Key>,
-    /// The record of all requests.
     pub(super) recorder: SharedRecorder,
     /// The progress bar, which advances with each request that counts towards the results.
     pub(super) bar: ProgressBar,
@@ -40,7 +37,6 @@ pub(super) struct Shared {
     pub(super) request_timeout: Duration,
 }
 
-/// A client, with a connection to each node.
 pub(super) struct SuiteClient {
     number: u64,
     shared: Rc<Shared>,
@@ -198,7 +194,7 @@ impl SuiteClient {
 
     async fn attempt(&mut self, node: usize, key: &Key, command: &Command) -> AttemptResult {
         let connection = &mut self.connections[node];
-        // `Global` ignores the index in a rejection. Puts and gets have no index precondition.
+        // `Global` suits any server here: it only drops a rejection's index, which is not needed.
         let answer = perform(connection, key, command, IndexOrder::Global).await;
         answer.map_or_else(|error| self.not_answered(error), AttemptResult::Seen)
     }

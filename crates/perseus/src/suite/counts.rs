@@ -1,4 +1,4 @@
-//! Counts requests by outcome, under the upstream project's names.
+//! Counts requests by outcome. The report names each count as the upstream test suite does.
 
 use super::{Asked, Ending, Sample};
 

@@ -19,7 +19,6 @@ impl Nodes {
         Nodes { count, dead: Cell::new(None) }
     }
 
-    /// Sets which node is dead, if any.
     pub(super) fn set_dead(&self, dead: Option<usize>) {
         assert!(dead.is_none() || self.count > 1, "one node stays alive");
         self.dead.set(dead);
@@ -31,7 +30,6 @@ impl Nodes {
         (0..self.count).filter(move |node| Some(*node) != dead)
     }
 
-    /// Picks a random live node.
     pub(super) fn any(&self, random: &mut SmallRng) -> usize {
         self.after(random.random_range(0..self.count))
     }

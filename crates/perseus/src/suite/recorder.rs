@@ -96,7 +96,6 @@ impl Recorder {
         nanoseconds(self.opened.elapsed())
     }
 
-    /// Records how a request ended.
     pub(super) fn close(&mut self, entry: &Entry, end: End) {
         self.histories.get_mut(&entry.key).expect("it was called").end(entry.id, end);
     }
@@ -112,7 +111,6 @@ impl Recorder {
         self.marks.push(Mark { at: self.opened.elapsed(), what });
     }
 
-    /// Records why an attempt failed.
     pub(super) fn note_error(&mut self, error: String) {
         self.last_error = Some(error);
     }

@@ -7,9 +7,9 @@ use super::super::grpc::{Clients, failed};
 use super::super::{BenchError, ClusterSize, Place, RunningCluster, Subject};
 use super::workloads::{self, Accumulation};
 
-/// The limit on the cost at 10N over the cost at N: 10 if it is linear, and 100 if it is quadratic.
+/// The highest allowed ratio of the costs at 10N and at N. Linear gives 10, and quadratic 100.
 const GOAL: Goal = Goal::AtMost(20.0);
-/// CPU time comes in steps of 10 ms, so a shorter time at N counts as this.
+/// The ratio's divisor is at least this, because CPU time is counted in coarse steps of 10 ms.
 const MIN_SECONDS: f64 = 0.05;
 
 /// The results of one workload on one build.

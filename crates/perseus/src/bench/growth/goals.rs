@@ -6,7 +6,7 @@ use super::super::table::KEYS;
 use super::{Dimension, Growth, Point, Subject};
 use crate::numbers::median;
 
-/// Each goal's dimension and value, and the least ratios of CASPaxos's and Raft's rates to etcd's.
+/// Each goal: a dimension, its value, and the required ratios to etcd's rate for CASPaxos and Raft.
 const GOALS: [(Dimension, u64, [f64; 2]); 4] = [
     (Dimension::Keys, 100_000, [1.0, WELL_AHEAD]),
     (Dimension::Keys, 1_000_000, [1.0, WELL_AHEAD]),

@@ -16,11 +16,10 @@ use serde::{Deserialize, Serialize};
 const IN_FLIGHT: usize = 32;
 const TXN_PUTS: usize = 100;
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// The keys per lease. With this many keys of the length below, a revocation is stored as a range.
+/// The keys per lease. This many keys of `LEASE_KEY_BYTES` make a revocation be stored as a range.
 const LEASE_KEYS: usize = 100;
 const LEASE_KEY_BYTES: usize = 320;
-/// The amount of unrelated history: changes of other keys per watcher, and previously deleted keys
-/// per deletion.
+/// How many unrelated keys the setup writes for each watcher, or for each deletion of the prefix.
 const UNRELATED: usize = 20;
 const VERSIONED_KEYS: usize = 4;
 
@@ -116,7 +115,7 @@ pub(super) async fn run(what: Accumulation, client: &Client, count: usize) -> Re
     }
 }
 
-/// Resumes one watcher for each quiet key, on one stream.
+/// Watches each key under `quiet/` from revision 1, on one stream, and awaits all their events.
 async fn resume(client: &Client, count: usize) -> Result<(), Status> {
     let create =
         |number| WatchCreateRequest { key: key("quiet", number).into(), ..from_the_start() };

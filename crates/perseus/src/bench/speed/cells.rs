@@ -31,9 +31,9 @@ pub fn note(samples: &[Sample], table: &mut Table) {
     }
 }
 
-/// Serializes the samples, then their cells. Consumers read the array as either kind, so every
-/// element has the fields of both: a sample's `figures` are the rates of its row, and a cell has
-/// the other fields of its first sample.
+/// Serializes the samples and then their table cells into one array. Some consumers expect samples
+/// and others cells, so every element has the fields of both: a sample gets its row's rates as
+/// `figures`, and a cell gets the remaining fields of its first sample.
 pub fn json(samples: &[Sample]) -> Vec<Value> {
     let mut all = Vec::from_iter(samples.iter().map(|sample| {
         let subject = match sample.server {

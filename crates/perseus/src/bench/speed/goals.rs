@@ -38,8 +38,8 @@ const RATES: &[(&str, f64)] = &[
 ];
 /// The rows in which our busiest thread is compared with etcd's total CPU time.
 const SERIAL: &[&str] = &["put", "range", "kube-update"];
-/// The most CPU time of our busiest thread per operation, as a share of etcd's total. Within it,
-/// our thread keeps up with an etcd that saturates eight cores.
+/// The limit on our busiest thread's CPU time per operation, as a share of etcd's total. A thread
+/// within this limit keeps up with an etcd that saturates eight cores.
 const MAX_SERIAL: f64 = 1.0 / 8.0;
 /// Goals for the ratio of a row's rate to another row's rate on the same server.
 const RATES_OVER_ROWS: &[(&str, &str, Goal)] = &[
@@ -68,7 +68,8 @@ pub fn select(samples: &[Sample], series: Series) -> Vec<&Sample> {
     samples.iter().filter(|sample| (sample.row, sample.server) == series).collect()
 }
 
-/// The median of the rounds' ratios, since the machine's speed drifts between rounds.
+/// Divides `field` of `one` by `by` of `other` in each round, and returns the median. Pairing by
+/// round cancels out the drift of the machine's speed.
 pub fn ratio(
     samples: &[Sample],
     one: Series,

@@ -28,7 +28,7 @@ pub enum Load {
 }
 
 impl Load {
-    /// The packet of an operation, its number of replies, and whether its latency counts.
+    /// Returns the commands of operation `number`, how many replies it gets, and if it is timed.
     fn operation(self, number: u64) -> (String, usize, bool) {
         let key = number % KEYS;
         match self {

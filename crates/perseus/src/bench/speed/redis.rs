@@ -56,7 +56,8 @@ pub async fn measure(
     measured.map_err(|error| BenchError::Program { program: "redis-benchmark".into(), error })
 }
 
-/// Runs `redis-benchmark`. It takes a request count, so a warm-up finds how many fill the duration.
+/// Measures the command `words` with `redis-benchmark`, after `fill` has written the keys. That
+/// program takes a request count, so a warm-up finds how many requests last for `duration`.
 async fn plain(
     fill: &[&str],
     words: &[&str],
@@ -81,8 +82,8 @@ async fn plain(
     Ok((Outcome { failed: failed + outcome.failed, ..outcome }, meter.stop()))
 }
 
-/// Runs one program per node for the same time, so that the nodes contend until the end, and
-/// then adds up the counters, which were absent before.
+/// Runs one `redis-benchmark` per node, all for `duration`, so that the nodes contend until the
+/// end. The counters start absent, so their final sum is the number of successful increments.
 async fn increments(
     counters: Counters,
     cluster: &RunningCluster,

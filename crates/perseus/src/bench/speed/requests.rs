@@ -46,7 +46,7 @@ impl Grpc {
                 small.map(|key| Call::new("Range", &get(key), VALUE_BYTES..usize::MAX)).collect()
             }
             Grpc::CreateObject => objects.map(|key| write(put(key, object()))).collect(),
-            // The size limit detects a failed comparison, whose response would hold the object.
+            // Count a large response as a failure: only a failed comparison returns the object.
             Grpc::UpdateObject => {
                 objects.map(|key| Call::new("Txn", &update(key), 1..OBJECT_BYTES)).collect()
             }
