@@ -13,7 +13,8 @@ use crate::name::Candidates;
 use crate::table::{Unresolved, resolve};
 
 /// The attempts at the preferred addresses are spread over this time, so that an address which
-/// drops packets does not use up a short connect timeout. The doubtful addresses follow.
+/// drops packets does not use up a short connect timeout. Then come the doubtful addresses, where
+/// the expected server did not respond last time.
 const SPREAD: Duration = Duration::from_millis(100);
 
 /// Why there is no connection.
@@ -22,7 +23,7 @@ pub enum ConnectError {
     /// No address is known.
     #[error(transparent)]
     Unresolved(#[from] Unresolved),
-    /// No address accepted. This is a refusal if there was one, and otherwise the first failure.
+    /// No address accepted. Holds "connection refused" if any attempt got it, else the first error.
     #[error(transparent)]
     Io(io::Error),
 }
@@ -39,7 +40,8 @@ pub async fn connect(
     Ok(socket)
 }
 
-/// Each attempt starts when another has failed, or after a pause, as in RFC 8305.
+/// Returns the first connection that succeeds. As in RFC 8305, the next attempt starts when another
+/// has failed, or after a pause.
 async fn race(Candidates { preferred, doubtful }: Candidates) -> io::Result<TcpStream> {
     let paced = |addresses: Vec<SocketAddr>| {
         let pause = SPREAD / addresses.len().max(1) as u32;
@@ -60,7 +62,7 @@ async fn race(Candidates { preferred, doubtful }: Candidates) -> io::Result<TcpS
         };
         match ended {
             Some(Ok(socket)) => return Ok(socket),
-            // A refusal says more about the server than another address's missing route.
+            // Prefer to report a refusal: it says more than another address's missing route.
             Some(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
                 failure = Some(error)
             }

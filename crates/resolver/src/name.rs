@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 /// The result of a lookup is used for this long without another one.
 const FRESH: Duration = Duration::from_millis(500);
 /// Another lookup starts if the running one has taken this long. The system's resolver waits 5 s
-/// for a lost response, so it would notice that late that the name server is back.
+/// for a lost response, so a single lookup would be slow to notice that the name server is back.
 const OVERDUE: Duration = Duration::from_secs(1);
 /// A lookup that has taken this long is reported as a problem.
 const SILENT: Duration = Duration::from_secs(2);
@@ -51,7 +51,7 @@ pub struct Name {
     found: Vec<IpAddr>,
     /// Why the latest lookup failed.
     failure: Option<String>,
-    /// When the latest lookup that has ended began, and when it ended.
+    /// The start and end times of the latest finished lookup.
     latest: Option<(Instant, Instant)>,
     /// When each of the running lookups began.
     running: Vec<Instant>,
@@ -62,7 +62,7 @@ pub struct Name {
 }
 
 impl Name {
-    /// A host that is an IP address needs no lookups.
+    /// Creates the state of a host that is an IP address, which needs no lookups.
     pub fn literal(address: IpAddr) -> Name {
         Name { found: vec![address], ..Name::default() }
     }
@@ -77,7 +77,7 @@ impl Name {
         !self.is_literal() && !is_fresh && !is_expected_soon && self.running.len() < MAX_LOOKUPS
     }
 
-    /// When the newest lookup began, unless its result is already outdated.
+    /// When the newest running lookup began. `None` if a later one has already finished.
     pub fn newest_lookup(&self) -> Option<Instant> {
         self.running.last().copied().filter(|began| !self.is_superseded(*began))
     }

@@ -18,15 +18,15 @@ const MAX_NAMES: usize = 1024;
 const MAX_THREADS: usize = 96;
 /// With this many lookups running, a name gets no second concurrent lookup.
 const MAX_THREADS_TO_OVERLAP: usize = 32;
-/// A caller that could use known addresses gives a lookup this long, which is ample for a healthy
-/// name server.
+/// How long a caller waits for a running lookup before it uses the addresses that are already
+/// known. That is ample for a healthy name server.
 const GRACE: Duration = Duration::from_millis(20);
 /// How often a waiting caller checks whether another lookup is due.
 const RECHECK: Duration = Duration::from_millis(250);
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 
 static TABLE: Mutex<Table> = Mutex::new(Table { names: BTreeMap::new(), threads: 0 });
-/// Both are signalled when a lookup ends.
+/// Wakes async callers (`Notify`) and blocking callers (`Condvar`) when a lookup ends.
 static ENDED: (Notify, Condvar) = (Notify::const_new(), Condvar::new());
 
 /// A name has no known address.
@@ -87,9 +87,9 @@ impl Table {
         self.name(host, now)
     }
 
-    /// The outcome for a caller that waits until `deadline`, or else how long it should wait next.
-    /// With known addresses it waits only for a running lookup, at most `GRACE`. Without any, it
-    /// waits until the deadline, unless the last lookup has failed and no other is running.
+    /// Returns `Ok` with the caller's final result, or `Err` with how long to wait before polling
+    /// again. With known addresses it waits only for a running lookup, at most `GRACE`. Without
+    /// any, it waits until `deadline`, unless the last lookup has failed and no other is running.
     fn poll(
         &mut self,
         (host, port): (&str, u16),
@@ -131,7 +131,7 @@ fn look_up(host: &str, began: Instant) {
     drop(table);
     ENDED.0.notify_waiters();
     ENDED.1.notify_all();
-    // Without addresses the connection fails, and its owner reports why.
+    // Log only if addresses are known. Otherwise the connection fails, and its owner reports why.
     match failure {
         Some(why) if had_addresses && !had_failed => {
             log::warn!("cannot resolve {host}: {why}; using its last known addresses");
@@ -141,7 +141,7 @@ fn look_up(host: &str, began: Instant) {
     }
 }
 
-/// Calls `check` whenever a lookup ends, or the time that it asked for has passed.
+/// Calls `check` until it returns `Ok`. After `Err(pause)`, waits that long or until a lookup ends.
 async fn wait_for<T>(mut check: impl FnMut(&mut Table) -> Result<T, Duration>) -> T {
     loop {
         let mut ended = pin!(ENDED.0.notified());
