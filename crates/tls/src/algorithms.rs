@@ -1,4 +1,4 @@
-//! Adds what Go has and ring lacks: ECDSA with SHA-512, and the curve P-521.
+//! Adds the algorithms that Go, and so etcd, has and ring lacks: ECDSA with SHA-512, and P-521.
 
 use std::sync::{Arc, LazyLock};
 
@@ -19,7 +19,7 @@ type Algorithms = &'static [&'static dyn SignatureVerificationAlgorithm];
 /// Verifies a signature. Its arguments are the key, the digest and the signature.
 type Verify = fn(&[u8], &[u8], &[u8]) -> Option<()>;
 
-/// Returns rustls's ring provider. The other provider would add about half to the build time.
+/// Returns rustls's ring provider. Its aws-lc-rs provider would add about half to the build time.
 #[expect(deprecated, reason = "it has no post-quantum algorithms")]
 pub(crate) fn ring_provider() -> CryptoProvider {
     rustls::crypto::ring::default_provider()
@@ -28,7 +28,8 @@ pub(crate) fn ring_provider() -> CryptoProvider {
 /// The algorithms that signatures in certificates and handshakes may use.
 pub(crate) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
     let usual = ring_provider().signature_verification_algorithms;
-    // In TLS 1.3 a scheme means its first algorithm, and in TLS 1.2 its hash with any curve.
+    // Append P-521 to the existing schemes. TLS 1.3 uses only a scheme's first algorithm, but TLS
+    // 1.2 allows the scheme's hash with any curve.
     let mut mapping = usual.mapping.to_vec();
     for (scheme, algorithms) in &mut mapping {
         match scheme {
@@ -86,7 +87,7 @@ impl SignatureVerificationAlgorithm for Ecdsa {
         // The library may reject a digest below half of the curve's size, so pad it with zeros.
         let (digest, mut padded) = (digest::digest(self.hash, message), [0; 64]);
         padded[64 - digest.as_ref().len()..].copy_from_slice(digest.as_ref());
-        // Go reads only uncompressed points.
+        // Accept only uncompressed points, which start with the byte 4, as Go does.
         let key = Some(key).filter(|key| key.first() == Some(&4)).ok_or(InvalidSignature)?;
         (self.verify)(key, &padded, signature).ok_or(InvalidSignature)
     }
@@ -100,7 +101,7 @@ impl SignatureVerificationAlgorithm for Ecdsa {
     }
 }
 
-/// Reads private keys.
+/// Loads the private keys that ring supports, and also P-521 keys.
 #[derive(Debug)]
 pub(crate) struct Keys;
 

@@ -171,7 +171,7 @@ pub fn self_sign(
     write_pair((certificate, key), &signed.pem(), &pair)
 }
 
-/// The usable CA certificate of this key. During a rotation, a bundle holds several CAs.
+/// Finds a valid CA certificate for `key` in `bundle`, which holds several CAs during a rotation.
 fn find_authority(
     bundle: Vec<CertificateDer<'static>>,
     key: &Signer,

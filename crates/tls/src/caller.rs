@@ -35,7 +35,7 @@ impl Caller {
         Some(Caller { certificate, others, trust, names, is_any_node, alt_names, common_name })
     }
 
-    /// Whether the certificate has this name.
+    /// Whether one of the certificate's subject alternative names covers `name`.
     pub fn has_name(&self, name: &str) -> bool {
         self.alt_names.has(name)
     }

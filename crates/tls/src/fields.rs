@@ -62,7 +62,7 @@ pub(crate) fn common_name(leaf: &CertificateDer<'_>) -> Option<String> {
             let units = Vec::from_iter(pairs.iter().copied().map(u16::from_be_bytes));
             String::from_utf16(units.strip_suffix(&[0]).unwrap_or(&units)).ok()
         }
-        // Go reads these as Latin-1, and before release 1.25 as UTF-8.
+        // Try UTF-8, which Go assumed before release 1.25, and then Latin-1, which it assumes now.
         Tag::T61String => {
             let latin1 = |_| bytes.iter().copied().map(char::from).collect();
             Some(str::from_utf8(bytes).map_or_else(latin1, str::to_owned))

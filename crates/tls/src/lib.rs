@@ -7,7 +7,7 @@
 //! distinguishes them, and [`Tls::require`] applies the same rules to the process's own
 //! certificate.
 //!
-//! Certificates from other tools are accepted and rejected as Go does: see `trust`.
+//! Certificates from other tools are accepted or rejected as by Go, and so by etcd: see `trust`.
 
 mod algorithms;
 mod authority;
@@ -69,8 +69,8 @@ pub use validation::Purpose;
 #[derive(Clone, Debug)]
 pub struct Tls(Arc<Shared>);
 
-// `Tls` has had these traits since commit f643916. The watch channel inside lacks them, but it
-// holds only a counter, which a panic cannot leave inconsistent.
+// `Tls` keeps these traits, because they are part of its public API. The watch channel inside lacks
+// them, but it holds only a counter, which a panic cannot leave inconsistent.
 impl UnwindSafe for Tls {}
 impl RefUnwindSafe for Tls {}
 
@@ -139,7 +139,7 @@ impl Tls {
         self.0.generation.send_modify(|generation| *generation += 1);
     }
 
-    /// Changes whenever outgoing connections should be reopened, to be verified again.
+    /// A counter that rises whenever outgoing connections should be reopened and verified again.
     pub fn generation(&self) -> u64 {
         *self.0.generation.borrow()
     }

@@ -15,7 +15,8 @@ pub(crate) struct Names {
 }
 
 impl Names {
-    /// Whether no names are known. That is so in tools, which verify a server as any client does.
+    /// Whether no names are known, as in command-line tools. They then do not require a server to
+    /// present a node certificate.
     pub fn is_empty(&self) -> bool {
         self.users.is_empty() && self.nodes.is_empty()
     }

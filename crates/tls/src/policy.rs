@@ -1,4 +1,4 @@
-//! Rules beyond the defaults, which etcd's flags can ask for.
+//! Optional TLS settings, such as allowed names and cipher suites, which etcd's flags can set.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -19,7 +19,7 @@ use super::provider::provider;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Policy {
-    /// Whether [`Callers::All`](crate::Callers::All) asks for a certificate.
+    /// Whether a listener for [`Callers::All`](crate::Callers::All) asks for a client certificate.
     pub client_certificates: ClientCertificates,
     /// Outgoing connections are encrypted, but accept any certificate.
     pub trusts_any_server: bool,
@@ -87,7 +87,7 @@ impl Policy {
 
     /// Checks the names of the other end, whose chain has been verified.
     pub(crate) fn check_names(&self, leaf: &CertificateDer<'_>) -> Result<(), Error> {
-        // These errors send the same alert as Go.
+        // Use these error variants, because they make rustls send the same TLS alert as Go.
         let reject = |allowed: &[String], presented| {
             Err(Error::InvalidCertificate(match ServerName::try_from(allowed[0].clone()) {
                 Ok(expected) => CertificateError::NotValidForNameContext { expected, presented },

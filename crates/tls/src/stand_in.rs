@@ -65,7 +65,8 @@ impl<'a> StandIn<'a> {
             signed.get_mut(flag..flag + TRUE.len()).filter(|bytes| **bytes == TRUE)?[2] = 0;
         }
         if certificate.validity().not_before.timestamp() < 0 {
-            // The validity follows the issuer, and is too short for a length of several bytes.
+            // Overwrite `notBefore`, which starts 4 bytes after the issuer: the validity sequence
+            // and the time each have a 2-byte header.
             let issuer = certificate.issuer().as_raw();
             let end = issuer.as_ptr_range().end.addr().checked_sub(original.as_ptr().addr())?;
             let epoch = match *signed.get(end + 2)? {
@@ -85,7 +86,7 @@ impl<'a> StandIn<'a> {
     }
 }
 
-/// A signature algorithm that verifies the original of each copy.
+/// Wraps a signature algorithm. Given a copy's signed bytes, it verifies the original's instead.
 #[derive(Debug)]
 pub(crate) struct OnOriginals<'a>(
     pub &'static dyn SignatureVerificationAlgorithm,

@@ -1,8 +1,8 @@
 //! Verifies a certificate chain as Go's `crypto/x509` does, and therefore etcd.
 //!
-//! webpki builds the path, and checks signatures and name constraints. It takes only the name, key
-//! and name constraints of a trusted certificate, whereas Go applies the same rules to it as to any
-//! other issuer. So [`check`] applies those to each certificate on the path.
+//! webpki builds the path, and checks signatures and name constraints. Of a trusted certificate it
+//! uses only the name, key and name constraints, whereas Go also checks its validity period, usages
+//! and CA flag. So [`check`] checks those for each certificate on the path.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +29,7 @@ pub(crate) enum Usage {
     Client,
 }
 
-/// The certificates of a CA file. Those that are not CAs admit only their own holder.
+/// The trusted certificates of a CA file. One that is not a CA is trusted only as a leaf itself.
 #[derive(Debug)]
 pub(crate) struct Trust {
     pub certificates: Vec<CertificateDer<'static>>,

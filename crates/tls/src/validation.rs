@@ -64,7 +64,8 @@ impl Chain<'_> {
     /// The earliest expiry on the path to a CA, that CA included. Without such a path, as when only
     /// the other end trusts the issuer, it is the leaf's expiry.
     pub fn expires(&self) -> Option<SystemTime> {
-        // An expired path was last valid at the moment when one of these certificates expired.
+        // Look for a path that is valid now. Failing that, try each past expiry time, because an
+        // expired path was last valid when one of its certificates expired.
         let all = [self.leaf].into_iter().chain(self.intermediates).chain(&self.trust.certificates);
         let now = UnixTime::now().as_secs();
         let ends = all.filter_map(|certificate| not_after(certificate)).filter(|end| *end < now);

@@ -14,7 +14,7 @@ use super::policy::Policy;
 use super::stand_in::StandIn;
 use super::trust::{Trust, Usage, to_rustls};
 
-/// The methods that both of rustls's verifiers have.
+/// Implements the handshake signature methods that the client and server verifier traits share.
 macro_rules! verify_handshakes {
     () => {
         verify_handshakes!(verify_tls12_signature);
