@@ -75,7 +75,7 @@ const _: () = assert!(BATCH_BYTES + crate::raft::MAX_ENTRY_BYTES < MAX_REQUEST_B
 /// The largest request body for a replica, whose members may have raised the limit on v3 requests.
 pub const MAX_OVERSIZED_BYTES: usize = MAX_REQUEST_BYTES + mvcc::RequestLimits::HIGHEST.bytes;
 
-/// The most integers in a batch. Valid batches fit: each adds over 4 bytes to its call's size.
+/// The most integers in a batch. Valid ones fit: a call's size counts over 4 bytes per integer.
 const MAX_BATCH_NUMBERS: usize = BATCH_BYTES / 4;
 
 /// The largest reply body; replies that do not fit are left out.

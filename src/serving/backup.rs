@@ -252,7 +252,7 @@ impl Export {
             None => (view.export_nodes(&mut take)?, None),
         };
         sent?;
-        // Skip v3 data in the plain format: it was chosen when the cluster had none yet.
+        // The plain format may skip v3 data, because any v3 write came after the backup began.
         if let Some(reader) = v3.filter(|_| is_extended) {
             self.v3(&reader)?;
         }

@@ -185,7 +185,7 @@ impl Security {
         prepared().source.clone()
     }
 
-    /// Returns a Basic token for a name and password, for etcd's users or a users file.
+    /// Returns a Basic token with exactly this password, for etcd's users or a users file.
     #[doc(hidden)]
     pub fn login_token(name: &str, password: &str) -> String {
         // The first colon ends the name (RFC 7617).

@@ -136,8 +136,8 @@ impl Checks {
     fn check(&self, request: &ServiceRequest, is_v3: bool) -> Result<(), ApiError> {
         Connections::check(request.request())?;
         let is_tls = request.conn_data::<WithTls>().is_some();
-        // The dashboard may accept any DNS name under TLS: a browser checks the name against the
-        // certificate, which rules out DNS rebinding.
+        // A dashboard loaded from a DNS name may read, but writes only under TLS: a browser then
+        // checks the name against the certificate, which rules out DNS rebinding.
         let any_name =
             self.site.is_dashboard && allows_dns_name(request.head(), is_tls && accepts_writes());
         self.site.guard.check_as(request.head(), any_name)?;

@@ -85,8 +85,8 @@ impl Guard {
             .env("GRYADKA_FENCING_TOKEN", lease.token.to_string())
             .envs(variables)
             .spawn()?;
-        // Install a SIGCHLD handler (it outlives the dropped stream), so that the guard's exit can
-        // be awaited. This comes after the spawn, so that the guard inherits the caller's setting.
+        // Catch SIGCHLD only now, so that the guard inherits the caller's setting. No exit is
+        // missed: the guard waits for its first message, and the handler outlives the stream.
         drop(catch_exits()?);
         let mut guard = Guard { child, pipe: Some(writer), _reader: reader };
         guard.extend(lease);

@@ -27,7 +27,7 @@ const KEPT_FOR_DELETES_BYTES: u64 = 1 << 20;
 const MAX_UNBLOCKING_BYTES: usize = 16 << 10;
 /// The approximate size of an entry and its rows, excluding names and values.
 const OVERHEAD_BYTES: u64 = 256;
-/// The most that a key's table of recent requests takes. A write with a request ID rewrites it.
+/// A write with a request ID rewrites its key's request table: up to two values per request.
 const TABLE_BYTES: usize = 2 * RequestTable::MAX_REQUESTS * RequestTable::MAX_VALUE_BYTES;
 
 /// The disk and memory cost of a command. Under Raft, deleting a raw or v2 key leaves no history.
