@@ -35,7 +35,7 @@ impl Batch {
         Ok(batch)
     }
 
-    /// Adds an entry. If it does not fit, it starts a new batch, and the full one is returned.
+    /// Adds an entry. If the entry does not fit, returns the full batch and starts a new one.
     pub fn push(&mut self, entry: Entry) -> Option<Batch> {
         let fits = self.entries.len() < Batch::MAX_ENTRIES
             && self.bytes + entry.size_bytes() <= Batch::MAX_BYTES;

@@ -58,7 +58,7 @@ impl Entry {
         let parsed = Entry::from_json(line).map_err(|error| {
             let is_malformed = error.is_syntax() || line.starts_with('[');
             let rule = "; each line must be one JSON object and end with LF or CRLF";
-            // Drop serde's line number, which is always 1. The caller adds the file's.
+            // Drop serde's line number, which is always 1. The caller adds the real line number.
             error.to_string().replace("at line 1 ", "at ") + if is_malformed { rule } else { "" }
         });
         Ok(parsed??)
@@ -127,7 +127,7 @@ impl Entry {
         }
     }
 
-    /// A hash of the entry's kind and name, to find duplicates. A directory and a key never match.
+    /// Hashes the entry's kind and name, to find duplicates. Directories and keys differ in kind.
     pub fn fingerprint(&self) -> u128 {
         let (name, kind) = match self {
             Entry::Node(item) => (item.key.as_str().as_bytes(), u64::from(self.is_key())),

@@ -188,7 +188,8 @@ pub enum BackupError {
     /// There is data after the end of the backup.
     #[error("unexpected line {0} after the end of the backup; were several backups concatenated?")]
     TooLong(u64),
-    /// A line is invalid (in input without checksums), or the method called would lose its data.
+    /// A line is invalid (in input without checksums), or has data that the `Reader` method cannot
+    /// return, such as a TTL in `next_key`.
     #[error("line {line}: {why}")]
     BadLine {
         /// The line number, starting at 1.
@@ -362,7 +363,7 @@ impl<R: BufRead> Reader<R> {
     fn line(&mut self) -> Result<Vec<u8>, BackupError> {
         loop {
             let mut line = self.any_line()?;
-            // Editors start a file with a byte order mark, and `cat` can move it to any line.
+            // Editors may add a byte order mark, which ends up mid-file if files are joined.
             if self.seen.is_some() && line.starts_with(BYTE_ORDER_MARK) {
                 line.drain(..BYTE_ORDER_MARK.len());
             }

@@ -37,8 +37,8 @@ pub struct Segment {
     /// The granted TTL in seconds of each lease that the changes use. Ended leases are missing.
     #[prost(btree_map = "int64, int64", tag = "5")]
     pub leases: BTreeMap<i64, i64>,
-    /// If set, the changes may be older than `times` says, and as old as this Unix time. That is so
-    /// if the writer was catching up when the segment began, and some changes lack cluster times.
+    /// If set, the changes may be older than `times` says, but not older than this Unix time. It is
+    /// set if the writer began the segment while catching up and some changes lack cluster times.
     #[prost(int64, optional, tag = "6")]
     pub late_since_ms: Option<i64>,
     /// The ID that also appears in the segment's file name; 0 in format 1.

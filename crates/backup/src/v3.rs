@@ -25,7 +25,7 @@ impl<const MAX: i64> TryFrom<i64> for Count<MAX> {
     }
 }
 
-/// A lease ID, in hexadecimal as in `etcdctl`. Many JSON tools would round a number this large.
+/// A lease ID, as a hexadecimal string like `etcdctl`'s. Many JSON tools would round a number.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct LeaseId(pub i64);
