@@ -173,7 +173,8 @@ impl<R: Registers> Acceptor<R> {
         let Request::Register(key, request) = request else { return Ok(false) };
         let takes_refreshes = self.registers.has_space_for_refreshes();
         let adds_no_data = |register: &Register| match request {
-            // A prepare takes space too, and clients retry rejected refreshes, so limit it as one.
+            // A prepare on a key with a TTL counts as a refresh, because it takes space too and
+            // clients retry rejected refreshes.
             RegisterRequest::Prepare { .. } if register.value.lineage.lease().is_some() => {
                 takes_refreshes
             }
@@ -340,7 +341,6 @@ fn accept(register: &Register, ballot: Ballot, value: &RegisterValue, next: Ball
     Step { write: Some(accepted), reply: Reply::Accepted, is_alarm: false }
 }
 
-/// Returns the accepted value and changes nothing.
 fn read(register: &Register) -> Step {
     Step::answer(Reply::was_read(register.accepted, &register.value))
 }

@@ -277,7 +277,8 @@ impl Lifetime {
         }
         let index = outcome.after.modified_index;
         let command = match (self.is_refresh(), &submission.command) {
-            // The request table omits long values, so take the refreshed value from the key.
+            // The request table omits long values. If the key has only been refreshed since, its
+            // current value is the one that this request refreshed.
             (true, _) if current.written_index() < index => {
                 Command::Update(current.record.value.clone().unwrap_or_default())
             }

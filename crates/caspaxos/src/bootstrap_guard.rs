@@ -41,7 +41,7 @@ impl BootstrapGuard {
         call: &Call,
     ) -> Option<Obstacle<&ClusterId>> {
         use MembershipRequest::{Admit, AdmitStore};
-        // Guard only an acceptor without a cluster, or a sole one in its first epoch.
+        // Guard only an acceptor that has no cluster, or is the sole member in the first epoch.
         let is_exposed =
             own.cluster.is_none() || (own.fence.epoch == Epoch::FOUNDING && is_alone(&own.fence));
         let cluster = call.cluster.filter(|_| is_exposed)?;

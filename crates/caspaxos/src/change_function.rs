@@ -9,7 +9,7 @@ use kv::Command;
 
 type Function = dyn Fn(&Version) -> Option<(Command, Lifetime)> + Send + Sync;
 
-/// Chooses a command for the current version of a key, or none to leave the key unchanged.
+/// Computes a command from the current version of a key, or none to leave the key unchanged.
 ///
 /// The proposer calls it between prepare and accept, so unlike a read followed by a
 /// compare-and-swap it cannot lose a race. It must be pure: it is called again whenever an attempt

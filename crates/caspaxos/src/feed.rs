@@ -66,7 +66,7 @@ impl FeedPosition {
 /// The read-only requests with which a proposer follows changes, for expiry and watches.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Observe {
-    /// Reads a feed from a position. Without one, it asks for the end of the feed.
+    /// Reads a feed from a position. With `None`, the reply only says where the feed ends.
     Feed(Coverage, Option<FeedPosition>),
     /// Lists registers with their annotations.
     Scan(Coverage, ListRequest),
@@ -110,7 +110,7 @@ pub(crate) struct Feed {
     id: Option<u64>,
     hints: VecDeque<Hint>,
     end: u64,
-    /// The sequence number at which recording stops, because every reader would find a gap anyway.
+    /// Recording stops at this sequence number, where unread hints would start to be dropped.
     stops_at: Option<u64>,
 }
 
@@ -128,7 +128,8 @@ impl Feed {
         self.hints.push_back(hint());
     }
 
-    /// Returns a page of hints, or a gap. `fresh_id` names a new feed, and differs between runs.
+    /// Returns a page of hints, or a gap. The first read makes `fresh_id` the feed's ID, so the
+    /// caller must pass a different one after each restart.
     pub fn read(&mut self, from: Option<FeedPosition>, fresh_id: u64) -> Observed {
         let id = *self.id.get_or_insert(fresh_id);
         self.stops_at = Some(self.end + FeedPosition::CAPACITY);

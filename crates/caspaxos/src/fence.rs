@@ -36,9 +36,9 @@ impl Age {
     }
 }
 
-/// An upper bound on all collected registers. An absent register takes these values, so neither
-/// ballots nor the indices of live records ever decrease. (The index reported for an absent key may
-/// decrease, because some acceptors may still have its tombstone, which is lower.)
+/// The upper bounds on the ballot counters and indices of all collected registers. An absent
+/// register takes these values, so neither ballots nor the indices of live records ever decrease.
+/// (An absent key's reported index may, as some acceptors may still have its lower tombstone.)
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct TombstoneFloor {
     /// No collected register has a ballot with a higher counter.
@@ -82,8 +82,8 @@ pub struct Fence {
     pub collected: CollectedKeys,
 }
 
-/// The age before a garbage collection, followed by the hashes of the collected keys. Their history
-/// is gone, so a proposer cannot find out whether its unconfirmed write to such a key took effect.
+/// The age before a garbage collection, followed by the hashes of the collected keys. The keys'
+/// history is gone, so a proposer cannot find out whether its pending write to one took effect.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct CollectedKeys(pub Vec<u64>);
 
@@ -96,7 +96,7 @@ impl CollectedKeys {
         CollectedKeys(std::iter::once(before.0).chain(keys.map(hash)).collect())
     }
 
-    /// Whether a proposer at `age` knows of all earlier collections that listed their keys.
+    /// Whether a proposer at `age` has missed no collection of named keys before this one.
     pub fn are_next_after(&self, age: Age) -> bool {
         let before = self.watermark_since().map(|since| since.0).or(self.0.first().copied());
         before.is_some_and(|before| before <= age.0)

@@ -91,7 +91,7 @@ impl Listing {
         }
     }
 
-    /// Makes it list TTLs too, which needs feature level 2. Pages go to [`Listing::on_scanned`].
+    /// Also lists TTLs, which needs feature level 2. Pass the pages to [`Listing::on_scanned`].
     pub fn with_leases(self) -> Self {
         Listing { annotations: Some(BTreeMap::new()), ..self }
     }

@@ -146,7 +146,8 @@ impl Membership {
             Request::Membership(
                 Admit { fence, counter, .. } | AdmitStore { fence, counter, .. },
             ) => {
-                // An acceptor without a cluster adopts the proposer's counter.
+                // An acceptor without a cluster will adopt the proposer's ballot counter, so check
+                // the fence against that counter.
                 let counted = if self.cluster.is_none() { *counter } else { 0 };
                 self.refuse_fence(call.epoch, fence, self.counter.max(counted))
             }
@@ -182,7 +183,7 @@ impl Membership {
             MembershipRequest::RaiseFence { fence } => self.raise(fence),
             MembershipRequest::Admit { fence, counter, is_founding }
             | MembershipRequest::AdmitStore { fence, counter, is_founding, .. } => {
-                // Let an initial member hold registers: another proposer may have admitted it.
+                // A repeated bootstrap admission may find registers that another proposer wrote.
                 let is_initial = self.cluster.is_some() && *is_founding;
                 if holds_registers && !is_initial {
                     // Reject registers from an earlier membership: they could revive deleted keys.
@@ -334,7 +335,6 @@ impl Membership {
     }
 }
 
-/// Whether `number` exceeds `known` by at most `MAX_LEAP`.
 fn is_near(known: u64, number: u64) -> bool {
     number <= known.saturating_add(MAX_LEAP)
 }

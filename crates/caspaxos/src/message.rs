@@ -100,8 +100,8 @@ pub enum MembershipRequest {
         /// The new fence.
         fence: Fence,
     },
-    /// Adds an empty acceptor to the caller's cluster, and raises its
-    /// fence. Proposers before wire version 11 send this; it admits whichever store gets it.
+    /// Adds an empty acceptor to the caller's cluster, and raises its fence. Unlike `AdmitStore`,
+    /// it admits whichever store receives it. Proposers before wire version 11 send this.
     Admit {
         /// The new fence.
         fence: Fence,
@@ -153,7 +153,8 @@ const FRAME_BYTES: usize = 1024;
 /// An upper bound on a fence's size in bytes, including the cluster's configuration.
 const FENCE_BYTES: usize = 8 << 10;
 
-/// No register is changed this often: a million changes a second take 146,000 years.
+/// Accepts with a higher index or version are rejected. Reaching it would take 146,000 years at a
+/// million changes a second.
 const MAX_CHANGES: u64 = 1 << 62;
 
 impl Request {
@@ -177,8 +178,8 @@ impl Request {
         }
     }
 
-    /// Whether a full acceptor rejects the request, unless it is part of a delete. Other requests
-    /// change nothing, or are rare and small.
+    /// Whether a full acceptor may reject the request (`Acceptor::has_space_for` decides). All
+    /// other requests change nothing, or are rare and small.
     pub fn needs_space(&self) -> bool {
         match self {
             Request::Register(key, request) => {
@@ -297,7 +298,7 @@ pub enum Reply {
     Behind,
     /// A number in the request is implausibly far above the value that the acceptor knows.
     TooHigh,
-    /// The acceptor's store may be a stale copy, and awaits confirmation. It has this version.
+    /// The acceptor's store may be a stale copy, and awaits confirmation of the enclosed version.
     Unconfirmed(StoreClaim),
     /// The reply to `Note`: the newest store version that is recorded for the acceptor in question.
     Noted(StoreVersion),

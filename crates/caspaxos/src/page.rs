@@ -83,8 +83,8 @@ impl ListRequest {
         }
     }
 
-    /// The range of keys to list, or `None` if it is empty. The upper bound matters for a store
-    /// with its own tombstones, because an unbounded scan would step over all of them.
+    /// The range of keys to list, or `None` if it is empty. Without the upper bound, a storage
+    /// engine that keeps its own deletion markers would scan all of those beyond the prefix.
     pub fn bounds(&self) -> Option<KeyRange> {
         let (least, is_excluded) = self.lower_bound();
         let least = least.as_bytes().to_vec();
@@ -117,8 +117,8 @@ impl PageBuilder {
         self.page.more_after.is_some()
     }
 
-    /// Adds the next register. A register of another kind counts towards the page's size but is
-    /// not listed.
+    /// Adds the next register. One that does not match the requested `ListKind` is not listed, but
+    /// still counts towards the page's size.
     pub fn push(&mut self, key: &Key, register: &Register) {
         let is_shown = match self.kind {
             ListKind::Accepted => !register.accepted.is_zero(),

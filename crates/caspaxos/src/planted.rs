@@ -67,7 +67,7 @@ pub enum Bug {
     /// A client's command expires its key without allowing a margin for clock drift.
     #[cfg(feature = "planted-bugs")]
     OverdueIgnoresDrift,
-    /// The remaining TTL that a peer reports is applied to the key's current lease, even another.
+    /// A peer's report of a remaining TTL is applied even if the key now has a different lease.
     #[cfg(feature = "planted-bugs")]
     LearnsCountdownByKey,
     /// The wall clock that is furthest ahead decides whether a deadline has passed.
@@ -82,7 +82,7 @@ pub enum Bug {
     /// A corrupt store is wiped although the other acceptors are not a quorum.
     #[cfg(feature = "planted-bugs")]
     DiscardsLastCopy,
-    /// After a restart from old copies, a key returns whose tombstone the later copies had removed.
+    /// A restart from old copies revives a deleted key whose tombstone the newer copies collected.
     #[cfg(feature = "planted-bugs")]
     RevivesCollectedKeys,
     /// A peer that is known to be a stale copy counts towards confirming an acceptor's store.

@@ -199,9 +199,9 @@ impl Proposer {
         self.context.caller()
     }
 
-    /// Wraps an operator's request to an acceptor in a call. Returns `None` for a request to wipe
-    /// a member. If the acceptor joined in a step that this proposer has missed, it rejects the
-    /// call because of its older epoch.
+    /// Wraps an operator's request to acceptor `to` in a call, or returns `None` if it would wipe a
+    /// member. A member that joined in a step that this proposer has missed is safe too: it rejects
+    /// the call, whose epoch is outdated.
     pub fn call(&self, to: &AcceptorId, request: Request) -> Option<Call> {
         let is_member = self.configuration().has(to);
         (!(request.is_wipe() && is_member)).then(|| self.caller().call(request))

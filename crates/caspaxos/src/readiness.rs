@@ -14,7 +14,8 @@ use crate::repair::Statuses;
 use crate::{AcceptorId, Configuration, Instant, Membership};
 use identity::{ClusterId, Nonce};
 
-/// How long a minority's objections count. Kubernetes' DNS caches an address for 30 s.
+/// How long a minority's objections keep a node unready. It outlasts the 30 s for which Kubernetes'
+/// DNS may give peers the node's old address.
 pub const OBJECTION_TIME: Duration = Duration::from_secs(35);
 
 /// Why a node is not ready.
@@ -55,8 +56,8 @@ pub enum Reach {
 }
 
 impl Reach {
-    /// Returns the state after all peers were asked. They are asked only while the acceptor counts
-    /// towards quorums, because until a majority has confirmed it, no peer may be up to object.
+    /// Returns the state after all peers were asked. Ask only while the acceptor counts towards
+    /// quorums: until a majority has confirmed it, all peers that would object may be down.
     pub fn after(
         &self,
         now: Instant,
@@ -82,8 +83,8 @@ impl Reach {
     }
 }
 
-/// Asks whether a node can call a specific store of an acceptor. The host that was replaced may
-/// still respond at the previous address, with another store.
+/// Asks whether a node can call a specific store of an acceptor. It names the store because a
+/// replaced host may still respond at the acceptor's previous address, with another store.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ReachRequest {
     pub cluster: ClusterId,

@@ -36,7 +36,7 @@ use kv::{Command, Compare};
 const ENTRY: &str = "#repair";
 
 /// A node adds this key to [`AcceptorStatus::known`] while a scrub (a check of its whole store) is
-/// running or has found corruption.
+/// running or has found corruption. `can_spare` then does not count on that acceptor.
 pub const SUSPECT: &str = "#suspect";
 
 /// The statuses of the acceptors that have responded.
@@ -69,7 +69,7 @@ pub enum Next {
     Halt(String),
 }
 
-/// Decides the next repair action from the acceptors' statuses, which it compares across surveys.
+/// Decides the next repair action by comparing successive polls of the acceptors' statuses.
 #[derive(Default)]
 pub struct Repairer {
     previous: Statuses,
@@ -85,8 +85,8 @@ impl Repairer {
         let before = std::mem::replace(&mut self.previous, statuses);
         let mut copies = self.previous.clone();
         copies.retain(|id, it| it.cluster == Some(ours) && now.has(id));
-        // An acceptor counts as stale only if the previous poll showed a later version of it too.
-        // Within one poll, a peer may have been asked after the acceptor's generation advanced.
+        // A store counts as stale only if its peers knew a later version of it in the previous poll
+        // too. Within one poll, the store may advance between its own reply and a peer's.
         let earlier = refuted_by(before.values().filter(|it| it.cluster == Some(ours)), &copies);
         let mut stale = refuted_by(copies.values(), &copies);
         stale.retain(|id| earlier.contains(id));
@@ -230,7 +230,7 @@ fn refuted_by<'a>(
 }
 
 /// The acceptors that first get the fence of a new resumption: the unconfirmed ones, if any. The
-/// others keep serving until one of those has saved its safety copy, and follow a survey later.
+/// others keep serving until one of those has saved its safety copy, and get it after a later poll.
 fn first_to_resume(copies: &Statuses) -> Vec<AcceptorId> {
     let all_serve = copies.values().all(|it| it.is_confirmed);
     let first = copies.iter().filter(|(_, it)| all_serve || !it.is_confirmed);
@@ -267,8 +267,8 @@ pub fn can_spare(
     now.repairing().is_none() && now.is_quorum(others.map(|(other, _)| other))
 }
 
-/// The first step of a repair, for an acceptor that still serves. Only one step can follow a
-/// configuration, so two acceptors cannot leave at the same time.
+/// The first step of a repair, for an acceptor that still serves. Each configuration has only one
+/// successor, so two acceptors cannot leave at the same time.
 pub fn leave(now: &Configuration, id: &AcceptorId) -> ConfigurationStep {
     let lists = (without(&now.prepare, id), without(&now.accept, id));
     RepairTarget::new(now, id).step(now, lists, false, false)

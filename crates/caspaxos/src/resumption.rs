@@ -41,7 +41,7 @@ pub(crate) const SKIPPED_EPOCHS: u64 = 1 << 12;
 /// How far the indices jump. It is assumed to exceed any key's growth since the copies were made,
 /// so that fencing tokens keep rising.
 const SKIPPED_INDICES: u64 = 1 << 32;
-/// How far ballots jump. It exceeds any ballot's lead over the counter that its copy has recorded.
+/// How far ballot counters jump. No ballot in a copy is this far above the copy's recorded counter.
 const SKIPPED_BALLOTS: u64 = 1 << 30;
 
 /// The state of a resumption, which is stored in the configuration.
@@ -73,9 +73,9 @@ impl Configuration {
 }
 
 impl Resumption {
-    /// Whether to ignore a value if all acceptors have promised and only `holders` have its key.
-    /// That needs enough later copies without the key to show that no accept quorum has the value.
-    /// Ignoring it is then safe in any case.
+    /// Whether to treat a key as absent, given that all acceptors have promised and only `holders`
+    /// have a value. True if so many copies lack the key, despite having seen a later garbage
+    /// collection, that no accept quorum can hold the value. Ignoring such a value is always safe.
     pub(crate) fn ignores(&self, now: &Configuration, holders: &[AcceptorId]) -> bool {
         let newest = holders.iter().filter_map(|id| self.ages.get(id)).max();
         let later =

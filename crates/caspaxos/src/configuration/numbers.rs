@@ -38,7 +38,7 @@ impl Configuration {
         FeatureLevel::new(number).max(FeatureLevel::BASE)
     }
 
-    /// The number that the modified index of every change under this configuration exceeds.
+    /// Every change under this configuration gets a modified index above this number.
     pub fn index_floor(&self) -> u64 {
         get(&self.addresses, INDEX_FLOOR)
     }

@@ -55,7 +55,7 @@ impl Configuration {
             held.push(self.accept.clone());
         }
         let ConfigurationStep { prepare, accept, mut addresses, is_rescanned, .. } = step;
-        // Remove a returning acceptor from the earlier quorums, because it comes back empty.
+        // An acceptor that rejoins is empty, so remove it from the earlier quorums in `held`.
         let listed = prepare.acceptors.iter().chain(&accept.acceptors);
         for newcomer in listed.filter(|id| self.acceptors().all(|member| member != *id)) {
             for quorum in held.iter_mut().filter(|quorum| quorum.acceptors.contains(newcomer)) {

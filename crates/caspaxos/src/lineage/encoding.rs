@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::Lineage;
 
-/// No register is changed often enough to set this bit.
+/// The bit of `forgotten` that says that an annotation follows. No version grows this large.
 const ANNOTATED: u64 = 1 << 63;
 
 impl Serialize for Lineage {

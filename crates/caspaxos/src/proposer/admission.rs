@@ -57,14 +57,16 @@ impl Admission {
     }
 
     /// Returns a proposed configuration under which an earlier store of acceptor `id` may have
-    /// served, which forbids admitting the new store. First read a prepare quorum of `old`.
+    /// served, which forbids admitting the new store. The caller must first have read the
+    /// configuration register from a prepare quorum of `old`.
     pub fn obstacle(&self, id: &AcceptorId, old: &Configuration) -> Option<&Configuration> {
         if self.stores.get(id)?.was_admitted {
             return None;
         }
         self.proposed.iter().find(|next| {
-            // An accept needs a prepare quorum of `next` first. If that must overlap the quorum
-            // that was read, the read would have been fenced, so no accept has happened.
+            // An accept under `next` follows a prepare under `next`. If the two prepare quorums
+            // must overlap, that prepare would have made an acceptor reject the caller's read. The
+            // read succeeded, so there was no such accept.
             let may_have_accepted =
                 next.accept.acceptors.contains(id) && !old.prepare.meets(&next.prepare);
             next.prepare.acceptors.contains(id) || may_have_accepted

@@ -68,7 +68,7 @@ impl Round<'_> {
         }
         let mut drawn = self.draw_backoff();
         match self.work.awaits_confirmation && !self.work.is_contended {
-            // An acceptor awaits confirmation. Count no failure, so a read is retried as a read.
+            // An acceptor awaits confirmation. Counting a failure would turn a read into a write.
             true => drawn = self.context.settings.longest_backoff / 4,
             false => self.work.failures += 1,
         }

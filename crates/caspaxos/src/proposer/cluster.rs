@@ -68,7 +68,7 @@ impl Proposer {
             Reply::Full if !full.contains(from) => full.push(from.clone()),
             Reply::Conflict { seen } => self.context.pass(seen.counter),
             Reply::Fenced(fence) if is_member => return self.follow(fence),
-            // Check the status first: a non-member may be left over from an earlier cluster.
+            // Ask a non-member for its status instead: its fence may be from an earlier cluster.
             Reply::Fenced(_) => self.context.tell(from, Request::Status),
             Reply::Behind => {
                 let fence = self.context.fence();
@@ -77,7 +77,7 @@ impl Proposer {
             }
             Reply::Unconfirmed(claim) => self.make_sure_of(from, claim.clone(), false),
             Reply::Marked(store_version) => {
-                // Only this reply proves that it is no longer full: full ones accept deletes too.
+                // Only `Marked` proves that an acceptor has space: full ones accept deletes too.
                 full.retain(|id| id != from);
                 self.make_sure_of(from, (*store_version).into(), true);
             }
@@ -103,7 +103,7 @@ impl Proposer {
         let context = &mut self.context;
         let is_newer = |epoch| epoch > context.configuration.epoch;
         let configuration = fence.configuration.as_ref().filter(|known| is_newer(known.epoch));
-        // Whether the fence has a higher age, so that a garbage collection has happened since.
+        // Whether this proposer's age is below the fence's, so it has missed a garbage collection.
         let is_older = fence.age > context.age;
         if configuration.is_none() && !is_older {
             return false;
@@ -129,7 +129,7 @@ impl Proposer {
             gone.into_iter().for_each(|(_, waiting)| waiting.give_up_tried(context));
             let since = fence.collected.watermark_since();
             if since.is_some() {
-                // Count the new watermarks (`sweeping.rs`). Each epoch's ages start at n * 2^32.
+                // Count the new watermarks (`sweeping.rs`), but not the jump in age between epochs.
                 let count = (fence.age.0 - context.age.0).min(fence.age.0 % (1 << 32));
                 let works = self.works.iter_mut().filter(|(key, _)| !key.is_reserved());
                 works.for_each(|(_, work)| work.waiting.note_watermarks(count));

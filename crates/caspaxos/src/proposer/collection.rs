@@ -183,8 +183,8 @@ impl Collection {
             return;
         }
         let (ballot, value) = (item.ballot, item.found.1.clone());
-        // Write the value to all acceptors even if it is live: one has missed it, or the key would
-        // not have looked deleted. `next` equals `ballot`, so that nothing higher is promised.
+        // Write the value to all acceptors even if it is live: the key looked deleted, so some
+        // acceptor has missed the value. `next` equals `ballot`, so nothing higher is promised.
         self.ask(key, RegisterRequest::Accept { ballot, value, next: ballot }, context);
     }
 

@@ -79,7 +79,7 @@ impl Confirmation {
             acceptor,
             claim,
             tag: context.random.random(),
-            // Skip full acceptors when announcing the version of a store that already serves.
+            // If the store already serves, count full acceptors as done, so they are not asked.
             noted: if is_confirmed { context.full.clone() } else { Vec::new() },
             lost: Vec::new(),
             taught: Vec::new(),
@@ -107,7 +107,8 @@ impl Confirmation {
         self.note(&silent, context);
         let needs_witnesses = self.has_served() || (self.retries > 0 && !silent.is_empty());
         if needs_witnesses && !self.is_confirmed && self.refuted.is_none() {
-            // Ask for the statuses too. To save a round trip, the first try does not await `Noted`.
+            // Ask for the statuses, to find stale witnesses. The first try asks along with `Note`,
+            // which saves a round trip. Retries ask the acceptors that have replied `Noted`.
             let asked = if self.retries == 0 { &silent } else { &self.noted };
             for id in asked.iter().chain([&self.acceptor]) {
                 context.send(id, &self.token, Request::Status);
@@ -134,7 +135,7 @@ impl Confirmation {
                     self.noted.push(from);
                     self.confirm(context);
                 } else if self.refuted.is_none() && !self.claim.continues(known) {
-                    // The acceptor's claim may be out of date, so ask for it again.
+                    // The store looks stale, but `claim` may just be old. Ask for a fresh one.
                     self.refuted = Some((from, known));
                     let round = context.next_round();
                     let token = self.recheck.insert(Token { round, ..self.token.clone() });

@@ -9,7 +9,8 @@ pub const CONTESTS_BYTES: usize = 1 << 20;
 /// A key on which this proposer has lost a round to a rival.
 #[derive(Clone, Copy, Debug)]
 pub struct Contest {
-    /// When a rival last used the key. `None`, after only one lost round, means not to wait for it.
+    /// When a rival last used the key. It is `None` after the first lost round, and the proposer
+    /// then does not wait for the rival.
     pub heard_at: Option<Instant>,
     pub ends_at: Instant,
 }

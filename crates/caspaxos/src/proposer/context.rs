@@ -20,7 +20,7 @@ use kv::{Cache, Key, Outcome, Record, Weighed};
 /// A *watermark* is a bound on ballots that garbage collection raises (`sweeping.rs`). The
 /// tombstones below one may be removed once this many further watermarks are complete.
 pub const GRACE_WATERMARKS: u64 = 3;
-/// No proposer counts this far: a million ballots a second take 146,000 years.
+/// Ballot counters from here on are ignored as bogus: at a million a second, this is 146,000 years.
 const MAX_COUNTER: u64 = 1 << 62;
 
 /// A result that a round reports to the observer. Reports arrive in order.
@@ -94,8 +94,8 @@ pub struct Context {
     pub planted: Planted,
 }
 
-/// A ballot that a prepare quorum has promised, never used so far, and the value
-/// that is current as long as nobody prepares a higher one (CASPaxos §2.2.1).
+/// An unused ballot that a prepare quorum has promised, and the key's value. The value is current
+/// as long as nobody prepares a higher ballot (CASPaxos §2.2.1).
 #[derive(Clone, Debug)]
 pub struct CachedPromise {
     pub ballot: Ballot,

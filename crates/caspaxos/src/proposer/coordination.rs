@@ -104,7 +104,7 @@ impl Proposer {
         let (change, cursor) = self.observer.as_mut()?.watching.next(id, now)?;
         let node = |version: &Version| self.node(now, change.key.clone(), version.clone());
         let (action, mut previous) = (change.after.action(), change.before.as_ref().map(node));
-        // Set the previous node's TTL to 0. Its timer is gone, so it would show the full TTL.
+        // On expiry, report a TTL of 0 for `prevNode`. Without a timer it would show its full TTL.
         if action == v2::Action::Expire {
             previous = previous.map(|node| node.with_ttl(Some(Ttl::from_millis(0))));
         }
@@ -186,7 +186,7 @@ impl Proposer {
         });
     }
 
-    /// For how long the oldest expiry has waited to start; `None` if no key is about to be overdue.
+    /// How long the oldest due expiry has waited to start; `None` if no key expires soon.
     pub fn expiry_lag(&self) -> Option<Duration> {
         let (expiry, now) = (&self.observer.as_ref()?.expiry, self.context.now);
         expiry.expires_soon(now).then(|| now.saturating_sub(expiry.first_due().unwrap_or(now)))

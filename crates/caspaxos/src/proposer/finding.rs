@@ -29,9 +29,9 @@ impl Answers {
         Answers { given, previous, by_acceptor: BTreeMap::new() }
     }
 
-    /// The configuration to go by: the newest that members of the `previous` cluster report.
-    /// Without a previous cluster, all reports count, unless they come from different clusters.
-    /// The fallback is the given configuration.
+    /// The configuration that discovery uses: the newest that members of the `previous` cluster
+    /// report. Without a previous cluster, it is the newest of all reports, provided that they name
+    /// one cluster. In all other cases, or if no report is newer, it is `given`.
     pub fn newest(&self) -> &Configuration {
         let (all, previous) = (self.by_acceptor.values(), self.previous);
         let mut clusters = all.clone().filter_map(|status| status.cluster);
@@ -172,8 +172,8 @@ impl Answers {
         }
     }
 
-    /// The initial members that still need to be admitted. It is empty if one of them has lost its
-    /// data, or while one is unresponsive, because a loss cannot be ruled out then.
+    /// The initial members that still need to be admitted. The list is empty if a member has lost
+    /// its data, and while a member is unresponsive, because a loss cannot be ruled out then.
     fn missing_members(&self, cluster: ClusterId) -> Vec<AcceptorId> {
         let is_known = self.newest().epoch == Epoch::FOUNDING
             && self.silent().is_empty()

@@ -147,7 +147,7 @@ impl Identification {
     }
 
     /// Whether it is safe to bootstrap `cluster`: the same stores were seen empty twice, either by
-    /// this proposer or by one that has already admitted an acceptor to it.
+    /// this proposer or by another that has already admitted an acceptor to `cluster`.
     fn may_found(&self, cluster: ClusterId) -> bool {
         self.candidate == Some(cluster) || self.answers.of(cluster).next().is_some()
     }

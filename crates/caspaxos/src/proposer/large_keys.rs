@@ -8,7 +8,6 @@ use kv::{Cache, Key, Weighed};
 
 /// The size from which a value counts as large. It occupies a 1 Mbit/s link for 1/8 of a second.
 const LARGE_BYTES: usize = 16 << 10;
-/// The memory limit for these records.
 const MEMORY_BYTES: usize = 4 << 20;
 /// A prepare or accept that takes less than this is cheap to lose, so ordinary back-off suffices.
 const SLOW_PHASE: Duration = Duration::from_millis(50);

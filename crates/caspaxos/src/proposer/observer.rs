@@ -168,7 +168,7 @@ impl Observer {
 
     /// Whether the observer has yet to start following the feeds of the active configuration.
     pub fn is_behind(&self, context: &Context) -> bool {
-        // While no feeds are followed, check only after an event: the level is slow to look up.
+        // The feature level is slow to look up, so until feeds are followed, do it only on news.
         self.epoch.map_or(self.has_news, |epoch| epoch != context.configuration.epoch)
             && context.cluster.is_some()
             && context.configuration.feature_level() > FeatureLevel::BASE

@@ -55,9 +55,9 @@ impl Round<'_> {
         self.prolong_read(now + timeout);
     }
 
-    /// Lets a read of a large value wait longer for agreement, since an outdated acceptor's small
-    /// value arrives first. Rewriting the value would waste the transfer in flight and need two
-    /// more.
+    /// Lets a read of a large value wait longer for the acceptors to agree, since an outdated
+    /// acceptor's small reply arrives before the large ones. A write-back would waste the transfer
+    /// in flight, and need two more transfers.
     fn prolong_read(&mut self, until: Instant) {
         let Round { key, work, context } = self;
         if let Phase::Reading(reading) = &mut work.phase

@@ -286,7 +286,7 @@ impl Reconfiguration {
         }
     }
 
-    /// Retries. At the deadline, it abandons the step unless that may have been decided.
+    /// Retries. At the deadline, it abandons the step, unless the step may have been decided.
     pub fn on_timer(&mut self, context: &mut Context) -> Progress {
         if context.now < self.deadline {
             return self.ask(context);
@@ -344,7 +344,8 @@ impl Reconfiguration {
                     });
                     return self.ask(context);
                 }
-                // Retry with the register's actual value: a restart from old copies did not set it.
+                // A restart from old copies changes the configuration without writing the register,
+                // so retry with the value that the register really has.
                 None if self.old.resumption().is_some()
                     && self.expected != outcome.before.value =>
                 {
@@ -403,7 +404,7 @@ impl Reconfiguration {
         }
     }
 
-    /// Whether a prepare quorum has served the old epoch, so that no newer step is active.
+    /// Whether a prepare quorum has replied under the old epoch, which rules out a newer step.
     fn is_current(&self) -> bool {
         self.old.prepare.is_met_by(&self.done)
     }

@@ -33,9 +33,9 @@ impl Round<'_> {
             self.work.waiting.refuse_changes(self.context);
         }
         self.work.waiting.sweep(self.context);
-        // A read is tried only before the first failure, with two exceptions. Full acceptors reject
-        // a write-back. And the write of a rival proposer that this one waited for may have made
-        // the acceptors agree.
+        // After a failure, reads take a full round (prepare and accept), with two exceptions. If
+        // acceptors are full, they would reject that round. And if this proposer has waited for a
+        // rival, the rival's write may have made the acceptors agree, so a plain read may succeed.
         let may_read = self.work.failures == 0 || is_full || self.work.yielding_since.is_some();
         if self.work.waiting.is_empty() {
             self.work.phase = Phase::Idle;
@@ -124,8 +124,8 @@ impl Round<'_> {
         let asks_all =
             context.is_contested(key) || (!is_read && context.large_keys.slow(key).is_some());
         let (asked, left_out) = context.ask_first(accepts, asks_all);
-        // Size the timeout by the value. For a prepare, use the waiting commands' size: its reply
-        // is usually as large as the value that will replace it, and queues behind others like it.
+        // Size the timeout by the value. A prepare's reply is not known yet, so use the size of the
+        // waiting commands: the old value is usually as large, and queues behind similar replies.
         let value_bytes = match &request {
             RegisterRequest::Accept { value, .. } => value.size_bytes(),
             RegisterRequest::Prepare { .. }
@@ -313,8 +313,8 @@ impl Round<'_> {
         self.context.set_timer(token, timeout);
     }
 
-    /// A large value may have reached the nearest acceptor since that one replied to the read.
-    /// Asking it again is much cheaper than a write-back.
+    /// Repeats the read of a large key at the nearest acceptor if its reply was outdated. The
+    /// newest value may have reached it since, and asking again is much cheaper than a write-back.
     pub(super) fn read_nearest_again(&mut self) {
         if let Phase::Reading(Reading { read_deadline: Some(_), outdated, .. }) = &self.work.phase
             && self.context.large_keys.contains(self.key)

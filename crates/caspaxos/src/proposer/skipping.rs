@@ -15,7 +15,7 @@ use super::Proposer;
 use super::context::Context;
 use crate::{Fence, MembershipRequest, Request, TombstoneFloor};
 
-/// How far garbage collection sets its bound on ballots above those seen, to cover unseen ones.
+/// How far a watermark is set above the highest ballot counter seen, to cover unseen ballots too.
 pub const WATERMARK_LEAP: u64 = 1 << 22;
 /// How far a starting proposer advances its counter. It exceeds the counter's growth, by rounds and
 /// watermarks, between any two copies that both pass as current.

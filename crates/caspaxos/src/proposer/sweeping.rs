@@ -143,7 +143,8 @@ impl Sweeping {
         }
     }
 
-    /// Returns the fence once every acceptor has raised its age for this very watermark.
+    /// Handles a reply to a new watermark. Returns its fence once every acceptor has replied that
+    /// this request, and not an earlier one, raised its age.
     fn on_raised(
         &mut self,
         from: AcceptorId,
@@ -227,8 +228,8 @@ impl Sweeping {
         verdict == Verdict::Repair
     }
 
-    /// A sweep ends at its deadline, or once all acceptors have replied to it and no sweep gets
-    /// replies any more: the rest were lost.
+    /// Ends a sweep at its deadline. It ends earlier if every acceptor has replied to it at least
+    /// once and no sweep has had a reply for a while, because the missing replies were then lost.
     pub fn on_timer(&mut self, round: u64, context: &mut Context) {
         let Some(sweep) = self.sweeps.get(&round) else {
             self.end_raising(false, context);

@@ -65,8 +65,8 @@ impl Context {
 
     /// How long a round waits before it asks the acceptors that it has left out.
     ///
-    /// A slow acceptor in the first quorum raises the measured round trip. Without an upper bound, it
-    /// would always seem to be on time, and a faster acceptor would never be asked in its place.
+    /// The round trip is capped, because a slow acceptor in the first quorum raises it. Otherwise
+    /// that acceptor would always seem on time, and a faster one would never be asked in its place.
     pub(super) fn asks_rest_after(&self) -> Duration {
         (self.round_trip.min(DISTANT) * 4).max(PROMPT)
     }

@@ -224,7 +224,8 @@ impl Pending {
             self.leases = included.leases.clone();
             return Some(Ok(included.outcome.clone()));
         }
-        // After `GRACE_WATERMARKS`, a sweep may have removed the register that recorded an attempt.
+        // After more than `GRACE_WATERMARKS` watermarks, garbage collection may have removed the
+        // register that recorded an attempt, so the outcome is unknown.
         let is_lost = (self.watermarks > GRACE_WATERMARKS
             && !is_planted!(context.planted, TrustsSweptLineage))
             || with_fate(Fate::Forgotten).is_some()
@@ -263,8 +264,8 @@ impl Waiting {
         self.0.iter().all(|pending| pending.submission.is_read())
     }
 
-    /// Whether the commands need no write unless they change the record: each comes from a client,
-    /// has not been tried, and has no request ID to remember.
+    /// Whether a read could answer the commands if they turn out to change nothing: each comes from
+    /// a client, has not been tried, and has no request ID to store.
     pub fn may_need_no_write(&self) -> bool {
         self.0.iter().all(|pending| {
             matches!(pending.asker, Asker::Client(_))

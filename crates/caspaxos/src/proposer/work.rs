@@ -81,8 +81,8 @@ impl Work {
         self.asked_rest_at.filter(|_| self.left_out.contains(id)).unwrap_or(self.began_at)
     }
 
-    /// Whether the round is in an accept that follows its own prepare, and not a cached promise.
-    /// Only then does a conflict show that a rival is active right now.
+    /// Whether the round's accept follows its own prepare, rather than using a cached promise. Only
+    /// then does a conflict show that a rival is active right now.
     pub fn is_accepting_after_prepare(&self) -> bool {
         matches!(self.phase, Phase::Accepting { .. }) && !self.is_on_cached_promise
     }

@@ -20,8 +20,8 @@ use super::round::Round;
 use super::work::Phase;
 use kv::Key;
 
-/// How long to wait for a rival, in multiples of this proposer's latest prepare or accept. The
-/// rival needs two such phases, and may share a link with the remaining traffic of a lost round.
+/// How long to wait for a rival, as a multiple of the time that this proposer's latest phase took.
+/// The rival needs a prepare and an accept, and may share a link with a lost round's traffic.
 const RIVAL_PHASES: u32 = 3;
 /// Each lost round adds one phase to `RIVAL_PHASES`, up to this many.
 const MAX_ADDED_PHASES: u32 = 3;
@@ -93,7 +93,7 @@ impl Round<'_> {
         });
     }
 
-    /// Whether a value under this ballot would cross slow links only to be rejected.
+    /// Whether the key's transfers are slow, and a ballot above this one is known to be promised.
     pub(super) fn is_outbid(&mut self, ballot: Ballot) -> bool {
         self.context.large_keys.slow(self.key).is_some_and(|it| it.promise > ballot)
     }

@@ -108,7 +108,7 @@ impl Bookmarks {
         bookmark
     }
 
-    /// Records that `clients` more clients may resume from the bookmark's index, meaning its state.
+    /// Records that `clients` more clients know the bookmark's state by the bookmark's index.
     pub fn claim(&mut self, name: &str, bookmark: &Bookmark, clients: usize, now: Instant) {
         let (key, state) = ((name.into(), bookmark.index), bookmark.state.clone());
         let mut claims = self.by_index.remove(&key).unwrap_or_default();

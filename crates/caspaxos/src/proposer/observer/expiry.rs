@@ -53,7 +53,8 @@ struct Candidate {
     lease: Option<Lease>,
     /// The time from which the lease has certainly expired, allowing for clock drift.
     overdue_at: Instant,
-    /// When to delete the key, later than `overdue_at` for others' leases; `None` without a lease.
+    /// When to delete the key; `None` without a lease. If another proposer wrote the lease, this is
+    /// later than `overdue_at`.
     due: Option<Instant>,
     /// The lease's absolute deadline as a Unix time; `None` once it has been applied to the timer.
     deadline: Option<Duration>,
@@ -127,7 +128,8 @@ impl Tracked {
             return None;
         }
         if all.len() == MAX_CANDIDATES {
-            // Evict an old version, but not the first timer: its delete reveals the current lease.
+            // Evict the oldest version, or the second oldest if the oldest is due first. The delete
+            // that this timer starts will reveal the key's current lease.
             let earliest = all.iter().filter_map(|each| each.due).min();
             all.remove(usize::from(all[0].due == earliest));
         }
@@ -148,7 +150,7 @@ pub struct Expiry {
     running: BTreeMap<u64, (Key, Lease)>,
     /// Limits `running`. It grows with each delete that succeeds, and shrinks with each that fails.
     window: usize,
-    /// The last chosen index of keys that lost their TTL, so that late reports of it are ignored.
+    /// For each key that lost its TTL, the last chosen index. Late hints up to it are ignored.
     ended: Recent<Key, u64>,
     expired: u64,
 }
@@ -309,7 +311,7 @@ impl Expiry {
         context: &mut Context,
     ) -> Option<Instant> {
         let limit = self.window.min(MAX_RUNNING + works.saturating_sub(self.running.len()));
-        // Scale the timeout with the round trip, or on a slow disk the prepare alone would use it.
+        // Scale the timeout with the round trip, or on a slow disk it would end during the prepare.
         let deadline = context.now + self.settings.timeout.max(context.round_trip * 8);
         while self.running.len() < limit {
             let firsts = self.timers.iter().zip([OWN_LEAD, Duration::ZERO]);

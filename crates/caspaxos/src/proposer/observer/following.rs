@@ -170,7 +170,7 @@ impl Following {
             self.calls.insert(round, Call { follower: at, scan, deadline });
             round
         };
-        // Scan only once the feed is being read, so that it reports changes to scanned keys.
+        // Scan only once the feed position is known, so that no change after the scan is missed.
         while follower.position.is_some()
             && follower.scanning.len() < MAX_SCANS
             && let Some((scope, after)) = follower.queued.pop_first()

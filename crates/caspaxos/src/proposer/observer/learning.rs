@@ -25,7 +25,7 @@ struct Doubt {
     hinted: u64,
     /// The index of the latest version that a round has found chosen.
     found: u64,
-    /// How many more reads must finish, whatever they find.
+    /// How many more reads must succeed, even if they show that the key has not changed.
     reads_needed: u8,
     /// Whether the next command is a prepare and accept, because a read missed the hinted index.
     settles: bool,

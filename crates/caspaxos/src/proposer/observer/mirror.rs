@@ -67,7 +67,7 @@ pub struct Change {
 }
 
 impl Change {
-    /// Makes up the deletion of a key last seen at `index`, whose tombstone was garbage-collected.
+    /// Synthesizes the deletion of a key last seen at `index`, whose tombstone has been collected.
     pub fn collected(key: Key, index: u64) -> Change {
         let record = Record { value: None, created_index: index, modified_index: index + 1 };
         Change { key, before: None, after: Version::new(record, None), fingerprint: 0 }

@@ -28,7 +28,7 @@ pub enum Position {
     /// The client may have missed the write with this index. Unless the key changes soon after the
     /// given time, its current version is reported. The delay keeps clients from spinning.
     Uncertain(u64, Instant),
-    /// The state of its directory, and the index by which the client knows that state.
+    /// The directory state that the watcher has seen, and the index that its client got for it.
     Tree(Bookmark),
 }
 
@@ -77,8 +77,8 @@ impl Resuming<'_> {
         // An index beyond the key's next one must come from a listing of a parent directory.
         let is_foreign = wait_index > index + 1;
         let listing = self.listing_above(key, wait_index, is_foreign);
-        // A listing at this index that shows another version, and that some client has yet to
-        // resume from. That may be this client, on a new connection.
+        // Look for a parent's listing that was sent with the index `index`, shows another version
+        // of the key, and has not been resumed from. This client may have got it and reconnected.
         let possible =
             self.listing_above(key, wait_index, true).filter(|(name, bookmark, listed)| {
                 let is_awaited = self.bookmarks.is_awaited(name, bookmark, self.now);
@@ -166,8 +166,8 @@ impl Resuming<'_> {
     fn bookmark_of(&self, name: &str, wait_index: u64) -> Option<Bookmark> {
         let own = self.bookmarks.of_connection(self.watch.connection, name, wait_index);
         let empty = || Bookmark { index: 0, state: State::new(Digest::empty(name), self.age) };
-        // A client may wait at the index that it was sent, and not the next one, only after a
-        // listing. After an event, that index does not stand for the state that follows the event.
+        // Accept a bookmark at `wait_index` itself only if it comes from a listing. A client that
+        // waits at the index of an event is not asking for the changes after that event.
         let is_meant = |bookmark: &Bookmark| {
             bookmark.index < wait_index || self.bookmarks.snapshot(&bookmark.state).is_some()
         };
@@ -219,8 +219,8 @@ impl Resuming<'_> {
     }
 
     /// The keys and tombstones that may differ from a state that only another node has seen: those
-    /// in the buckets whose sums differ. Their old fingerprints are unknown, so each gets a made-up
-    /// one, which keeps its bucket differing until the last change.
+    /// in the buckets whose sums differ. Each key's old fingerprint is unknown, so it gets a
+    /// made-up one. A bucket's sum then keeps differing until the client has all changes in it.
     fn possible_changes(&self, from: &Digest, current: &Digest) -> Vec<(u64, Arc<Change>)> {
         let known = self.scope.select(&self.mirror.keys).filter(|(_, it)| it.after.index() > 0);
         let suspects = known.filter(|(key, _)| from.may_differ_in(current, key));

@@ -28,7 +28,7 @@ pub enum Notice {
     Started(WatcherId, Box<Result<Indexed<()>, Failure>>),
     /// The watcher may have new events.
     Changed(WatcherId),
-    /// The watcher was dropped: it fell behind, or its keys are unreadable or exceed the memory.
+    /// The watcher was dropped: it fell behind, or its keys are unreadable or too large to mirror.
     Dropped(WatcherId),
 }
 
@@ -331,7 +331,7 @@ fn move_bookmark(all: &mut Bookmarks, watch: &Watch, from: &Bookmark, to: &Bookm
     all.release(watch.connection, &watch.name, from);
     all.hand_out(watch.connection, &watch.name, to.index, &to.state, now);
     if to.index < from.index {
-        // Map the higher, older index to the new state too, for clients that keep the maximum.
+        // Some clients resume from the highest index seen, so map that one to the new state too.
         all.claim(&watch.name, &Bookmark { index: from.index, state: to.state.clone() }, 0, now);
     }
 }

@@ -17,9 +17,9 @@ const MAX_WORKS: usize = 4096;
 
 #[doc(hidden)]
 impl Proposer {
-    /// Makes all acceptors raise a watermark (a lower bound on ballots) to at least `floor`. The
-    /// tombstones below earlier watermarks may become removable, if those are at least `retain`
-    /// old. It ends with an [`Effect::Collected`], whose `left` is 0 if it succeeded.
+    /// Makes all acceptors raise a watermark (a lower bound on ballots) to at least `floor`. An
+    /// earlier watermark that is at least `retain` old may then allow removing the tombstones below
+    /// it. The result is an [`Effect::Collected`], whose `left` is 0 on success.
     pub fn raise_watermark(
         &mut self,
         now: Instant,
@@ -39,7 +39,7 @@ impl Proposer {
             sweeping.follow_configuration(context);
             let own = TombstoneFloor { counter: context.last.counter, ..context.floor };
             let age = context.age.next_in(sweeping.epoch);
-            // No age after `since` has named keys, which a proposer that missed them needs to know.
+            // Tell proposers that missed the ages after `since` that those ages named no keys.
             let since =
                 if age.0 == context.age.0 + 1 { context.watermarks_since } else { context.age };
             let fence = Fence {
