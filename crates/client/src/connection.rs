@@ -150,7 +150,6 @@ impl Connection {
         self.client = new_client(&self.credentials, request_timeout);
     }
 
-    /// The `Authorization` header for the current node.
     fn authorization(&self) -> Option<String> {
         self.credentials.authorization(&self.urls[self.current])
     }
@@ -198,7 +197,7 @@ impl Connection {
         .with_credentials(self.credentials.clone())
     }
 
-    /// Switches to the node that `fork` uses, so as not to time out on nodes that it already left.
+    /// Switches to the node that `fork` uses, to avoid timing out on nodes that `fork` has left.
     fn follow(&mut self, fork: &Connection) {
         if self.current != fork.current {
             (self.current, self.is_verified) = (fork.current, false);

@@ -45,7 +45,8 @@ impl Distances {
         }
     }
 
-    /// Records a timeout. Returns whether to measure the round trip: not if that may be running.
+    /// Records a timeout. Returns whether to measure the round trip, which is false while an
+    /// earlier measurement may still be running.
     fn note_timeout(&mut self, now: Instant, host: &str) -> bool {
         if self.0.len() >= MAX_HOSTS {
             self.0.clear();

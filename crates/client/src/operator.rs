@@ -22,7 +22,6 @@ pub(crate) const MAX_BYTES: usize = 6 * (32 << 20);
 pub struct Operator {
     url: String,
     client: awc::Client,
-    /// The `Authorization` header.
     authorization: Option<String>,
     pin: Option<ClusterPin>,
 }

@@ -28,8 +28,8 @@ const MAX_PAUSE: Duration = Duration::from_millis(500);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 tokio::task_local! {
-    /// The progress of the request being polled. A socket attaches itself to it on a write, because
-    /// the HTTP client does not say which connection a request uses.
+    /// The `Progress` of the request being polled. A socket registers here when it is written to,
+    /// because the HTTP client does not say which connection a request uses.
     static CURRENT: Progress;
 }
 
@@ -68,8 +68,8 @@ impl Progress {
         self.0.known.get().1
     }
 
-    /// Whether a large request or response is on the wire and advancing. That is not so while the
-    /// other process merely takes long, or does not read.
+    /// Whether a large request or response is on the wire and advancing. It is false while the
+    /// other process is merely slow to respond, or is not reading.
     pub fn is_transferring(&self) -> bool {
         let Some(socket) = self.0.socket.borrow().upgrade() else { return false };
         let socket = socket.borrow();
@@ -258,7 +258,7 @@ mod tests {
         drop(probing);
         assert!(!own.keepalive().unwrap());
 
-        // A host that restarts sends nothing, so the reset is filtered out.
+        // Simulate a restart of the host, which sends no reset, by dropping the reset.
         let drop_every_packet = SockFilter::new(6, 0, 0, 0);
         own.attach_filter(&[drop_every_packet]).unwrap();
         SockRef::from(&accepted).set_linger(Some(Duration::ZERO)).unwrap();

@@ -22,8 +22,8 @@ const NAME_HEADER: &str = "Idempotency-Key";
 const BYTES: &str = "application/octet-stream";
 
 impl Connection {
-    /// Sends a mutation, and retries it while its outcome is unknown. An error from a later attempt
-    /// does not show that the earlier attempts failed.
+    /// Sends a mutation, and retries it while its outcome is unknown. Even if a later attempt is
+    /// rejected, an earlier one may have taken effect.
     pub(super) async fn mutate(&mut self, mut request: Request) -> Result<Written, ClientError> {
         let Some(retries) = self.retries else {
             return self.try_to(&request).await;

@@ -41,8 +41,8 @@ impl Moment {
     }
 }
 
-/// The period for which a lock is held without another renewal. Its clock stands still while
-/// the machine is suspended; only the fencing token protects against that.
+/// The period for which a lock is held without another renewal. A suspended machine's clock stands
+/// still, so the lease may then outlast the lock. Only the fencing token protects against that.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Lease {
@@ -112,7 +112,7 @@ pub enum LockLost {
     /// No renewal was confirmed by [`Lease::stop_at`].
     #[error("the lock was lost: it could not be renewed in time")]
     NotRenewed,
-    /// Its key is gone or has another value. Another contender may already hold it.
+    /// The lock's key is gone or has another value. Another contender may already hold the lock.
     #[error("the lock was lost: its key was deleted or overwritten")]
     Revoked,
     /// Every node belongs to another cluster now, as after a restore.

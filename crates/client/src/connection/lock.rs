@@ -52,7 +52,8 @@ impl From<&Entry> for Leader {
 pub struct Lock {
     /// The connection for reads and watches, which uses the caller's retry policy.
     reader: Connection,
-    /// The connection for writes. It never retries, since a lease starts when its request is sent.
+    /// The connection for writes. It never retries, because a lease is timed from the sending of
+    /// the one request that obtained it.
     writer: Connection,
     key: String,
     claim: String,

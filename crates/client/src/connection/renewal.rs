@@ -29,7 +29,7 @@ struct Attempt {
 }
 
 pub(super) struct Renewer {
-    /// The settings that each attempt's connection copies. Its current node gets the next attempt.
+    /// The template for each attempt's connection. The next attempt goes to its current node.
     nodes: Connection,
     key: String,
     claim: String,
@@ -126,7 +126,7 @@ impl Renewer {
             }
             (_, Ok(_)) => Err(LockLost::Revoked),
             (_, Err(error)) => {
-                // A reloading proxy may respond with any status, so other errors are retried.
+                // Retry all errors but a cluster mismatch: a reloading proxy may send any status.
                 self.has_rejected[node] = error.is_cluster_mismatch() && !error.may_pass();
                 if !self.has_rejected.contains(&false) {
                     return Err(LockLost::Rejected);

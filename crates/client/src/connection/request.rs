@@ -45,7 +45,7 @@ impl Request {
 }
 
 /// Builds a PUT with its conditions in the query, where the original JavaScript Gryadka expects
-/// them. `prevValue` goes in the body: that server does not support it, and it may be too long.
+/// them. `prevValue`, which that server lacks, goes in the body, as it may be too long for a URL.
 pub fn put(key: &str, value: &[u8], parameters: Parameters) -> Request {
     let (mut form, query): (Vec<_>, Vec<_>) =
         parameters.into_iter().partition(|(name, _)| *name == "prevValue");

@@ -63,8 +63,8 @@ impl Connection {
         self.mutate(refresh(key, expected, ttl)).await
     }
 
-    /// Restarts the TTL of a lock. The node is asked not to give up before this connection does:
-    /// on a slow disk it would otherwise report every renewal as unknown, although all commit.
+    /// Restarts the TTL of a lock, and asks the node to wait as long as this connection does. A
+    /// node with a slow disk would otherwise report every renewal as unknown, although all commit.
     pub(super) async fn renew(
         &mut self,
         key: &str,

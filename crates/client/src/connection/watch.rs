@@ -233,7 +233,7 @@ impl Watcher {
         let known = self.keys.get(&entry.key);
         let removal = |entry: &Entry| Change { kind, entry: entry.clone() };
         if entry.is_directory && known.is_some() {
-            // A directory has the name of a known key, whose fate is now unclear. Read again.
+            // A directory has replaced a known key, but no event said how. Read the keys again.
             self.position = None;
         } else if kind == ChangeKind::Set {
             let is_new = known.is_none_or(|known| known.modified_index < entry.modified_index);

@@ -128,8 +128,8 @@ impl Client {
         self.in_time(grpc.server_streaming(request, path, ProstCodec::default())).await
     }
 
-    /// Opens a bidirectional stream. It takes the first request because etcd sends no headers
-    /// until it has a response.
+    /// Opens a bidirectional stream and sends `first`. Opening waits for the response headers,
+    /// which etcd sends only with its first response.
     pub async fn open<Q: Bidirectional>(&self, first: Q) -> Result<Duplex<Q>, Status> {
         let (mut grpc, path) = (self.ready().await?, PathAndQuery::from_static(Q::PATH));
         let (mut requests, queue) = mpsc::channel(QUEUED_REQUESTS);

@@ -25,8 +25,8 @@ use crate::security::AUTHORITIES_VARIABLE;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often the client pings, to detect a dead node. etcd allows one ping every five seconds.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
-/// The largest possible window, so that only each stream's window limits unread responses. h2
-/// closes a connection whose unread frames, counted as about 256 bytes each, exceed half of it.
+/// The largest possible window, so that only each stream's window limits unread responses. Also, h2
+/// closes the connection if unread frames (about 256 bytes each) exceed half this window.
 const CONNECTION_WINDOW_BYTES: u32 = i32::MAX as u32;
 const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 
