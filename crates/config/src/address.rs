@@ -53,7 +53,6 @@ pub(super) fn optional_host<'de, D: Deserializer<'de>>(
     Ok(Option::<Host>::deserialize(deserializer)?.map(|Host(host)| host))
 }
 
-/// For `deserialize_with`: an IP address or a host name.
 fn host<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     let host = String::deserialize(deserializer)?;
     check_host(&host).map_err(D::Error::custom)?;

@@ -19,9 +19,7 @@ pub struct Cluster {
     name: String,
     /// The names of its nodes, in the order of the file.
     order: Vec<String>,
-    /// Its nodes, by name.
     deployments: BTreeMap<String, Deployment>,
-    /// Its acceptors that live in Redis, by name.
     redis: BTreeMap<String, RedisAddress>,
     /// All its acceptors, those that no proposer lists included.
     acceptors: BTreeMap<AcceptorId, AcceptorPlace>,

@@ -157,7 +157,7 @@ pub(super) struct ProposerFields {
 pub(super) enum ProposerHome {
     /// On one of `nodes`.
     Node(String),
-    /// On an implied node that has the proposer's name, and only this listener.
+    /// On a node that `nodes` does not list. It has the proposer's name and only this listener.
     Listener(SocketAddr),
 }
 

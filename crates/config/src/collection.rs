@@ -4,7 +4,7 @@ use std::num::NonZeroU64;
 
 use serde::{Deserialize, Serialize};
 
-/// How a CASPaxos proposer removes deleted keys from the acceptors. Proposers may differ in this.
+/// How a CASPaxos proposer removes deleted keys from the acceptors. Each proposer may have its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
     deny_unknown_fields,

@@ -70,7 +70,6 @@ pub(super) fn expand(file: ClusterFile) -> Result<(Deployments, RedisAcceptors),
     Ok((nodes, redis_acceptors(acceptors)))
 }
 
-/// What all nodes of a cluster have in common.
 struct Common {
     cluster: String,
     certificates: Option<PathBuf>,
@@ -139,7 +138,7 @@ fn check_addresses(
                 continue;
             }
             claim(&mut taken, &address, paths.listener(name, listener)).map_err(|problem| {
-                // Suggest `host`: Gryadka JS files lack it, as their proposers bind all interfaces.
+                // Suggest `host`, which Gryadka JS files omit even for proposers on other machines.
                 match paths.listen.contains_key(name) && address.ip() == DEFAULT_HOST {
                     true => problem.and("on other machines with \"host\": \"IP\" beside the port"),
                     false => problem,
@@ -275,7 +274,6 @@ fn introduce_peers(nodes: &mut Deployments) -> Result<(), Problem> {
     Ok(())
 }
 
-/// The client URL of each node that serves clients.
 fn client_urls(nodes: &Deployments) -> BTreeMap<String, HttpUrl> {
     nodes.values().filter_map(|node| Some((node.node.clone(), node.client_url()?))).collect()
 }

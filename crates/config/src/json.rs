@@ -11,7 +11,6 @@ use serde::{Deserialize, de};
 
 use super::error::Problem;
 
-/// The largest configuration file that is read.
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
 /// Reads a whole file, unless it is unreasonably large.

@@ -61,7 +61,7 @@ impl Deployment {
         {
             return Some(OldData::Unmigrated(directory.clone()));
         }
-        // Report etcd's files only if gryadka has no data here; an earlier release may have run.
+        // Ignore etcd's files if gryadka has data here too, which an earlier release may have left.
         if !directory.join("store").exists()
             && !directory.join("configuration.json").exists()
             && (has_store || has_proposer)
@@ -70,7 +70,7 @@ impl Deployment {
             return Some(OldData::Etcd(directory.clone()));
         }
         let old = self.old_default_directory()?;
-        // Nodes of other clusters use data/NODE too, so the kind of data has to match.
+        // Another cluster's node may own data/NODE, so look only for this node's kind of data.
         let is_misplaced = if has_store {
             let holds_data = has_old_store(&old) || old.join("store.900dea8").exists();
             holds_data && !directory.join("store").exists()

@@ -7,7 +7,6 @@ use serde::de::{Deserialize, Deserializer, Error, Visitor};
 
 use super::error::Problem;
 
-/// The longest name of a cluster, a node or an acceptor, in bytes.
 const MAX_NAME_BYTES: usize = 64;
 
 /// Checks the name of a cluster, a node or an acceptor. Names appear in file names, URLs and log

@@ -40,7 +40,6 @@ impl RaftActor {
     }
 }
 
-/// For `deserialize_with`: a replica's id.
 fn replica_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ReplicaId, D::Error> {
     NonZeroU64::deserialize(deserializer).map(NonZeroU64::get)
 }

@@ -50,7 +50,6 @@ pub(super) fn render(acceptor: &str, address: &RedisAddress, dir: &str) -> Strin
     )
 }
 
-/// Quotes and escapes a string for a Redis configuration file.
 fn quoted(text: &str) -> String {
     let mut quoted = String::from("\"");
     for c in text.chars() {

@@ -16,7 +16,8 @@ struct Member {
     joins: bool,
 }
 
-/// Puts each replica on its node. A joining replica lists all members; others, the initial ones.
+/// Puts each replica on its node. A joining replica's member list has all replicas, and any other
+/// replica's has only the initial ones.
 pub(super) fn place_replicas(
     replicas: BTreeMap<String, ReplicaFields>,
     shared: RaftSettings,

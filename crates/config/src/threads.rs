@@ -15,8 +15,8 @@ impl Threads {
     /// The environment variable. It overrides the file, and `--threads` overrides it.
     pub const VARIABLE: &str = "GRYADKA_THREADS";
     const MAX: u8 = 64;
-    /// The highest default. All writes pass through one consensus loop, which a few connection
-    /// threads can saturate.
+    /// The cap on the default. More threads would not help, because a few can already saturate the
+    /// one consensus loop that all writes pass through.
     const MAX_DEFAULT: u8 = 8;
 
     /// The default for a process that may use this many cores. It leaves one core to the consensus

@@ -64,7 +64,7 @@ impl User {
 }
 
 /// The SHA-256 hash of a token, in hexadecimal, so that reading the file does not let anyone
-/// impersonate a user. Tokens are long and random, so they cannot be guessed.
+/// impersonate a user. A fast hash suffices, because tokens are too long and random to guess.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Token(String);
 
