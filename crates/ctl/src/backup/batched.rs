@@ -17,7 +17,7 @@ pub struct Loader<'a> {
     keep: bool,
     /// The advice on how to resume, which is appended to error messages.
     pub how_to_go_on: &'static str,
-    /// Looks up which existing keys have a TTL, if the server cannot itself avoid overwriting them.
+    /// Finds existing keys with a TTL. It is set if the server would otherwise overwrite them.
     pub lookup: Option<Lookup>,
     batch: Batch,
     progress: Progress,

@@ -62,7 +62,7 @@ impl DeletedKeys {
         let draft = Draft::new(self.cluster_id.clone(), self.revision, self.revision);
         let mut draft = draft.map_err(unspooled)?;
         keys.try_for_each(|pair| draft.push(pair?)).map_err(unspooled)?;
-        // Use a new name. An earlier run's file may have keys that the history has lost since.
+        // Never overwrite an earlier run's file: it may have keys that the history has lost.
         let name = format!("{}{}-{}", self.name, Time::now().0, self.revision);
         let remedy = "Set XDG_STATE_HOME to a directory with room";
         announce(&self.target, &draft.save(&name).map_err(|why| unsaved(&why, remedy))?);
@@ -102,8 +102,8 @@ impl DeletedKeys {
     }
 }
 
-/// Converts an event for the `Sorter`. A delete yields the key's last value, with the revision of
-/// the deletion, by which an operator can select it. A put yields version 0, which drops the key.
+/// Converts an event for the `Sorter`. A delete yields the key's last value with the deletion's
+/// revision, so that an operator can select by it. A put yields version 0: the key is not saved.
 fn to_save(event: Event) -> KeyValue {
     let is_deletion = event.r#type() == EventType::Delete;
     let KeyValue { key, mod_revision, .. } = event.kv.unwrap_or_default();

@@ -44,8 +44,8 @@ pub async fn create(
     Ok(())
 }
 
-/// Reapplies the TTL of each directory that expired during the restore, and that a later key then
-/// recreated without one.
+/// Reapplies the TTL of each directory that expired during the restore, and was then recreated
+/// without a TTL when a key inside it was restored.
 pub async fn reapply_ttls(
     connection: &mut Connection,
     plan: &Plan,

@@ -52,7 +52,7 @@ pub fn to_backup(snapshot: &File, cluster_id: &str) -> io::Result<File> {
     file.write_all(&writer.end(None)).and_then(|()| file.finish()).map_err(spooled)
 }
 
-/// Saves a running etcd's snapshot as a backup. Unlike paged reads, no compaction can break it.
+/// Saves a running etcd's snapshot as a backup. Unlike paged reads, this survives a compaction.
 pub async fn save(client: &Client, cluster_id: u64, path: &Path) -> Result<(), ControlError> {
     let failed =
         |status: Status| ControlError::NotNow(format!("its snapshot: {}", status.message()));

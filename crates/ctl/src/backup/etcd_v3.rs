@@ -59,7 +59,7 @@ impl Keys {
             return Ok(false);
         }
         let mut changes = Changes::open(client, prefix_range(""), self.revision + 1, true).await?;
-        // The lease of each deleted key, whose expiry may explain the deletion; 0 for other events.
+        // The leases whose expiry may explain a deletion. Any other event adds lease 0.
         let mut leases = BTreeSet::new();
         while self.revision < latest {
             let response = timeout(EVENT_TIMEOUT, changes.next()).await;

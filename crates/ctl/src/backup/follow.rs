@@ -54,7 +54,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 const HOUSEKEEPING: Duration = Duration::from_secs(60);
 /// How long the first full backup of an archive may keep failing.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
-/// The failures required before giving up, because one attempt may outlast `START_TIMEOUT`.
+/// Give up only after this many failures, because a single attempt may outlast `START_TIMEOUT`.
 const MIN_FAILURES: u32 = 3;
 /// How long the disk may reject every change before the command exits.
 const DISK_TIMEOUT: Duration = Duration::from_secs(300);
@@ -72,7 +72,7 @@ struct Follower<'a> {
     retention: Retention,
     health: &'a ArchiveHealth,
     /// When the last full backup began or failed, to delay the next attempt; `None` if it
-    /// succeeded. It outlives sessions, because a backup that fills the disk also ends its session.
+    /// succeeded. It is kept across sessions, because a backup that fills the disk ends a session.
     attempted: Cell<Option<Instant>>,
     /// When writes to the disk began to fail; `None` while they succeed.
     stuck: Cell<Option<Instant>>,
@@ -95,7 +95,7 @@ pub async fn follow(
     if let Some(newest) = Chain::split(&directory.list()?).last() {
         let now = clock.now();
         health.note_complete(newest.end_time().min(now), now);
-        // A backup from the future has an unknown age, so the next one is due immediately.
+        // Skip a backup that is dated in the future. The next one is then due immediately.
         if let Some(full) = newest.fulls.last().filter(|full| full.time <= now) {
             health.note_full_due(full.time.plus(retention.full_every), now);
         }

@@ -40,7 +40,7 @@ impl Chain {
         let mut ends = HashMap::new();
         for chain in &mut chains {
             chain.fulls.sort_by_key(|full| (full.link().fulls(), full.last, full.time));
-            // Full backups sort by number, unless a rollback reused one. Then sort by revision.
+            // Keep the order by sequence number, unless a rollback reused one: then use revisions.
             let is_before = |a: &FileName, b: &FileName| a.link().fulls() < b.link().fulls();
             if !chain.fulls.is_sorted_by(|a, b| a.link.is_none() || is_before(a, b)) {
                 chain.fulls.sort_by_key(|full| (full.last, full.time));
@@ -63,7 +63,7 @@ impl Chain {
     }
 
     /// Adds the files of the format 1 chain `old` that precede this chain, if this chain continues
-    /// `old`. Returns whether that covers `old` up to its last revision.
+    /// `old`. Returns whether this chain now covers `old` up to `old`'s last revision.
     fn prepend(&mut self, old: &Chain) -> bool {
         let first = *self.first();
         let is_named =
@@ -95,7 +95,7 @@ impl Chain {
         Link { full, ..self.tip().link() }
     }
 
-    /// The random ID of the archive that the chain belongs to; 0 if that began in format 1.
+    /// The random ID of the chain's archive; 0 if the archive began in format 1.
     pub fn history(&self) -> u64 {
         self.first().link().history
     }
@@ -192,7 +192,7 @@ fn linked_chains(files: &[FileName]) -> Vec<Chain> {
         let beyond = Link { previous: tip.link().id, full: u64::MAX, ..tip.link() };
         for next in Vec::from_iter(chain.segments.iter().map(FileName::link).chain([beyond])) {
             for &file in attached.get(&next.previous).into_iter().flatten() {
-                // Skip a full backup of another branch, as the next segment's link shows.
+                // Skip another branch's full backup: `next` names neither it nor a later one.
                 let is_known = file.link().full == next.full || file.link().fulls() < next.fulls();
                 if is_known && revisions.contains(&file.last) {
                     chain.push(*file);
@@ -240,7 +240,8 @@ pub fn obsolete(chains: &[Chain], oldest: Time, now: Time) -> Vec<FileName> {
     let own = Vec::from_iter(chains.iter().filter(|it| Some(it.history()) == history));
     let fulls =
         own.iter().enumerate().flat_map(|(at, it)| it.fulls.iter().map(move |full| (at, full)));
-    // If a clock was wrong, skip backups dated in the future, and stop at the first recent one.
+    // A clock may have been wrong, so ignore full backups that are dated in the future, and all
+    // from the first one that is newer than `oldest`.
     let old = fulls.filter(|(_, full)| full.time <= now.plus(CLOCK_SKEW));
     let old = old.take_while(|(_, full)| full.time <= oldest);
     let Some((at, base)) = old.max_by_key(|(_, full)| full.time) else { return Vec::new() };

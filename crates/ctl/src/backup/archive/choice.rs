@@ -23,8 +23,8 @@ const MAX_LAG: Duration = Duration::from_secs(2);
 #[derive(Default)]
 pub struct SegmentTimes {
     pub marks: Vec<TimeMark>,
-    /// If set, the changes may be older than `marks` says, and as old as this time. That is so if
-    /// the follower was catching up when the segment began, and some changes lack cluster times.
+    /// If set, the changes may be older than `marks` says, but not older than this time. It is set
+    /// if the follower was catching up when the segment began and some changes lack cluster times.
     pub late_since: Option<Time>,
 }
 
@@ -147,8 +147,8 @@ impl<'a> Chooser<'a, '_> {
         if choice.may_be_early && !self.chains.last().is_some_and(is_chosen) {
             return Err(NoChoice::NoTime(time));
         }
-        // The chosen chain would also look idle while another branch was being written. So fail if
-        // another branch has a file that is dated between the chosen files and `time`.
+        // A chain without later files looks idle, but the writes may have gone to another branch.
+        // So fail if another branch has a file that is dated between the chosen files and `time`.
         let known = choice.ends().map(|file| file.time).fold(Time(0), Time::max);
         let is_newer = |file: &&FileName| known < file.time && file.time <= time;
         let is_rival = |it: &&Chain| !is_chosen(it) && it.history() == choice.chain.history();
@@ -206,7 +206,7 @@ impl<'a> Chooser<'a, '_> {
                 }
                 marks = times.marks;
             } else if !is_later(at) && is_later(at + 1) {
-                // If this file is corrupt, a full backup may still make it unnecessary.
+                // Ignore a read error: a later full backup may make this segment unnecessary.
                 marks = (self.times_of)(name).map_or(marks, |times| times.marks);
             }
             marks.into_iter().for_each(|mark| search.push(mark));
@@ -215,7 +215,8 @@ impl<'a> Chooser<'a, '_> {
     }
 }
 
-/// The latest time that a chain covers. Without v3 data, that is when the next backup is overdue.
+/// The latest time that a chain covers. A chain without v3 data has only full backups, and covers
+/// the time until the next one is overdue.
 fn covered_until(chain: &Chain) -> Time {
     match chain.fulls[..] {
         _ if chain.last() > 0 => chain.end_time().rounded_up(),

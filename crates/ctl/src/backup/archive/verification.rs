@@ -125,7 +125,7 @@ impl Archive {
                 |full| Ok((self.cluster_of(full)?, self.digest(chain, full, pair[1].last)?));
             match summary(&pair[0]).and_then(|first| Ok(first == summary(&pair[1])?)) {
                 Ok(false) => return Err(self.mixed(&pair[0], &pair[1])),
-                // A corrupt file proves nothing, and is reported when it is needed.
+                // Ignore a corrupt file here. The error is reported if a restore needs that file.
                 Ok(true) | Err(ControlError::Arguments(_)) => {}
                 Err(error) => return Err(error),
             }

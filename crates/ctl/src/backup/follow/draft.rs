@@ -74,7 +74,8 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
-    /// Returns the synced file, its last revision and time, and whether that is the cluster's time.
+    /// Returns the synced file, its last revision with that revision's time, and whether the time
+    /// comes from the cluster.
     pub async fn finish(mut self) -> Result<(TempPath, TimeMark, bool), Stop> {
         self.write_part().await?;
         let (path, file) = self.file.expect("a part has been written");

@@ -91,7 +91,7 @@ impl Follower<'_> {
         self.attempted.set(Some(Instant::now()));
         let staged = self.directory.stage()?;
         let (revision, time) = source.save(recording, &staged).await?;
-        // Wait for the segments, or a crash could leave a gap before this backup.
+        // Wait until segments reach `revision`, or a crash could leave a gap before this backup.
         while !recording.has(revision) {
             sleep(POLL).await;
         }
@@ -147,7 +147,7 @@ impl Follower<'_> {
             self.add_full(staged, Head::after(chain.as_ref(), revision), time)
         };
         let Err(error) = direct.await else { return Ok(()) };
-        // Retry: download to `$TMPDIR`, and only then delete expired files to make room for it.
+        // Retry via `$TMPDIR`, so that expired files are deleted for space only after the download.
         let chain =
             chain.filter(|it| it.end_time() < self.oldest()).ok_or_else(|| error.clone())?;
         let spare = NamedTempFile::new().map_err(unspooled)?.into_temp_path();

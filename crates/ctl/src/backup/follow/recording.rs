@@ -29,7 +29,7 @@ use client::v3::{Client, Code, prefix_range};
 const SEGMENT_TIME: Duration = Duration::from_secs(1);
 const SEGMENT_BYTES: usize = 16 << 20;
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Receiving this many bytes counts as progress. The pings on a stalled connection amount to less.
+/// Only this many received bytes count as progress, because a stalled connection still has pings.
 const PROGRESS_BYTES: u64 = 1024;
 /// The time between idle files is a quarter of the time since the last change, within these bounds.
 const MIN_IDLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -50,7 +50,8 @@ pub struct Recording<'a> {
     is_restorable: Cell<bool>,
     /// Whether the cluster's last archived revision was checked to match the archive's.
     is_confirmed: Cell<bool>,
-    /// When the last archived revision was still current. `None` if a file already records that.
+    /// The latest time at which the cluster was seen at the last archived revision. `None` if an
+    /// archive file already records that time.
     idle_at: Cell<Option<Time>>,
 }
 
@@ -134,7 +135,7 @@ impl<'a> Recording<'a> {
     pub async fn record(&self, complete: Time) -> Result<Infallible, Stop> {
         let missed = self.current_revision().await?;
         self.start.compare(&self.bulk.clone().with_timeout(PAGE_TIMEOUT)).await?;
-        // The watch starts at the last archived revision, so that it can be compared.
+        // Start at the last archived revision, to check that the cluster still has the same one.
         let mut changes = Fragments::open(&self.bulk, self.revision()).await?;
         let mut pending = self.find_witness(&mut changes).await?;
         self.is_confirmed.set(true);
@@ -210,7 +211,7 @@ impl<'a> Recording<'a> {
             let before_bytes = self.bulk.received_bytes();
             let has_received_since = |bytes| self.bulk.received_bytes() >= bytes + PROGRESS_BYTES;
             let current = match self.current_revision().await {
-                // The request timed out only because the changes saturate a slow link.
+                // Ignore the timeout: data is still arriving, so the changes saturate a slow link.
                 Err(Stop::Node(it))
                     if it.code() == Code::DeadlineExceeded && has_received_since(before_bytes) =>
                 {
