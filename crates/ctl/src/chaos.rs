@@ -255,7 +255,7 @@ impl ChaosControl {
     /// the node's process instead.
     pub async fn kill(&self, node: &str, process: bool) -> Done {
         let place = self.place(node)?;
-        // Check that the node responds first, because silence after the kill counts as success.
+        // First check that the node responds, because an unanswered process kill counts as success.
         Self::matrix_of(&self.admins[place]).await.map_err(explain).map_err(refused)?;
         let kill = json!({ "process": process });
         match self.admins[place].post("/chaos/kill", &kill, Self::TIMEOUT).await {

@@ -17,7 +17,7 @@ use client::{Operator, OperatorError};
 pub const CLIENTS_PATH: &str = "/v2/admin/clients";
 const TIMEOUT: Duration = Duration::from_secs(5);
 const SHOWN_PREFIXES: usize = 3;
-/// The metrics that rank clients. Each is divided by its number here, and the results are summed.
+/// The metrics that rank clients, each with a divisor. A client's load is the sum of the quotients.
 const FIGURES: [(&str, f64); 7] = [
     ("connections", 1.0),
     ("requestsPerSecond", 1.0),
@@ -52,7 +52,7 @@ pub fn merge_clients(reports: Vec<(String, Result<Value, String>)>) -> Value {
             Err(error) => failures.push(json!({ "node": node, "error": error })),
         }
     }
-    // Sort first, so that a client's key prefixes are taken first from the node that it uses most.
+    // Sort before merging, so that the key prefixes from a client's busiest node come first.
     sort_clients(&mut each);
     let mut merged = BTreeMap::<[String; 2], Value>::new();
     for client in each {

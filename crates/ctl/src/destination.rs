@@ -120,7 +120,7 @@ impl FileKind {
             FileKind::EtcdSnapshot => etcd_files::is_snapshot(start),
             FileKind::Deployment => match serde_json::from_slice::<Value>(start) {
                 Ok(file) => file.get("actors").or(file.get("quorum")).is_some(),
-                // Accept invalid JSON, so that deploying again repairs a bad edit.
+                // Invalid JSON counts too, so that deploying again can overwrite a bad edit.
                 Err(_) => String::from_utf8_lossy(start).contains(r#""actors""#),
             },
             FileKind::Plot => {

@@ -83,7 +83,7 @@ impl AcceptorControl {
             shown
         });
         let mut shown = join_all(each).await;
-        // Before bootstrap no acceptor is a member, and that does not mean that any lost its data.
+        // A non-member has lost its data only if others are members: before bootstrap, none is.
         let has_members = shown.iter().any(|acceptor| acceptor["status"]["isMember"] == true);
         for acceptor in &mut shown {
             let is_listed = acceptor["prepares"] == true || acceptor["accepts"] == true;

@@ -44,7 +44,7 @@ impl Default for Timeouts {
 }
 
 impl Timeouts {
-    /// Timeouts with which one hung node leaves most of `request` for the other nodes.
+    /// Timeouts with a short `dial`, so that a hung node leaves most of `request` for the others.
     pub fn within(request: Duration) -> Timeouts {
         Timeouts { dial: Timeouts::default().dial.min(request / 10), request }
     }
@@ -146,7 +146,7 @@ impl ClusterHandle {
         self.order_from(self.current.get())[0]
     }
 
-    /// Fails if the nodes that respond belong to different clusters. It asks them only once.
+    /// Fails if the responding nodes belong to different clusters. After a success, it is a no-op.
     pub async fn check(&self) -> Result<(), String> {
         if self.is_checked() {
             return Ok(());
@@ -224,7 +224,7 @@ impl ClusterHandle {
         node.hang().filter(|_| self.nodes.iter().any(Node::has_responded))
     }
 
-    /// The indices of all nodes from `first` on, with those that are skipped at the end.
+    /// The indices of all nodes, starting at `first` and wrapping around. Hung nodes come last.
     fn order_from(&self, first: usize) -> Vec<usize> {
         let count = self.nodes.len();
         let mut order = Vec::from_iter((first..first + count).map(|index| index % count));

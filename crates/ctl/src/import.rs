@@ -131,7 +131,6 @@ impl Import {
         }
     }
 
-    /// Reads the values of all keys from the source acceptors.
     fn read(&self) -> Result<Found, ControlError> {
         let all: BTreeSet<String> = self.acceptors.iter().map(ToString::to_string).collect();
         let count = self.acceptors.len();

@@ -138,8 +138,8 @@ async fn hold(
     }
     let plan = launcher::plan(&signals.blocked_here, command);
     let guard = Guard::spawn(&plan, key, lease, lock.variables()).map_err(failed)?;
-    // The witness process detects signals for the whole process group. Start it last, so any signal
-    // that it sees also reached the guard or the command.
+    // The witness process detects signals that were sent to the whole process group. Start it last,
+    // so that any signal that it sees has also reached the guard or the command.
     let mut witness = Witness::spawn();
     let exit = supervise(lock.tenure(), guard, signals, &mut witness).await;
     witness.stop().await;
@@ -212,7 +212,7 @@ async fn release(
         }
         Ok(signal) = signals.next() => (None, Some(signal)),
     };
-    // If the lease ran out during a slow release, a missing key does not mean that it was revoked.
+    // A missing key proves a revocation only if the lease did not run out during the release.
     let is_valid = !lease?.time_valid().is_zero();
     match released {
         Some(false) if is_valid => return Err(LockLost::Revoked),

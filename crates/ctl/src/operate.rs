@@ -136,7 +136,7 @@ impl AcceptorControl {
             }
             Next::Rescan => self.rescan_and_settle(lists, &up, pace).await?,
             Next::Step(step) => {
-                // The new acceptor must be available even if the old one is removed first.
+                // Check the new acceptor now, even if this step only removes the old one.
                 let newcomer = operation.newcomer().filter(|new| !lists.has(new));
                 if let Some(new) = newcomer {
                     self.check_newcomer(proposer, new).await?;
@@ -281,7 +281,7 @@ impl AcceptorControl {
     ) -> Result<(), ControlError> {
         let all = proposer.admin.get("/acceptors", Self::STATUS_TIMEOUT).await?;
         let all = all.as_array().map(Vec::as_slice).unwrap_or_default();
-        // Before bootstrap no acceptor is a member, and that does not mean that any lost its data.
+        // A non-member has lost its data only if others are members: before bootstrap, none is.
         let has_members = all.iter().any(|it| it["status"]["isMember"] == true);
         let is_lost = |it: &Value| it["id"] == json!(id) && it["status"]["isMember"] == false;
         match has_members && all.iter().any(is_lost) {
@@ -293,8 +293,8 @@ impl AcceptorControl {
         }
     }
 
-    /// Checks that the new acceptor responds and is empty, unless the proposer does not know its
-    /// address yet. The step itself checks both again.
+    /// Checks that the new acceptor responds and is empty. It is skipped if the proposer does not
+    /// know the acceptor's address yet. The configuration step checks both conditions again.
     async fn check_newcomer(
         &self,
         proposer: &ProposerAt,
@@ -360,7 +360,7 @@ pub(super) fn is_unknown_place(asked: &Result<Value, OperatorError>) -> bool {
     matches!(asked, Err(OperatorError::Refused { code, .. }) if code == "UnknownPlace")
 }
 
-/// Formats the address in an acceptor's description.
+/// Formats the address in an acceptor's JSON description (see `Layout::describe`).
 pub(super) fn at(place: &Value) -> String {
     match (place["peer"].as_str(), place["host"].as_str()) {
         (Some(url), _) => url.to_owned(),

@@ -96,7 +96,6 @@ impl AcceptorControl {
         }
     }
 
-    /// Rescans one page, at the first proposer that succeeds.
     async fn rescan_page(
         &self,
         up: &ClusterHandle,

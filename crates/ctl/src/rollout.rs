@@ -190,7 +190,8 @@ pub fn next_step(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Step {
 
 fn scale(wanted: &Wanted, facts: &Facts) -> Option<Step> {
     let (members, target) = (&facts.members, wanted.replicas.max(facts.needed_replicas()));
-    // If a deployment tool scaled away members' pods, recreate them, unless only removal remains.
+    // If a deployment tool has scaled down past some members' pods, recreate those pods, unless the
+    // only work left is to remove those members.
     let is_last_step = members.are_confirmed
         && facts.outdated(wanted).is_empty()
         && (0..wanted.replicas).all(|n| members.all.contains(&n));
@@ -218,7 +219,7 @@ fn await_quorum(facts: &Facts) -> Option<Step> {
         return None;
     }
     // If every pod has started but none is ready, their old settings may be at fault, so update
-    // them. Requiring `has_started` stops this after one pod if the update keeps it from starting.
+    // them. If an updated pod fails to start, the `has_started` test spares the remaining pods.
     let is_stuck = |n| facts.pod(n).has_started && !facts.pod(n).is_ready;
     let is_due = |n: &Ordinal| facts.pod(*n).is_outdated && facts.pod(*n).since >= GRACE_PERIOD;
     Some(match (0..facts.replicas).find(is_due).filter(|_| (0..facts.replicas).all(is_stuck)) {
@@ -258,8 +259,8 @@ fn add(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
     let missing = Vec::from_iter((0..wanted.replicas).filter(|n| !members.all.contains(n)));
     let has_leftovers = |n: &&Ordinal| {
         let pod = facts.pod(**n);
-        // A waiting Raft pod runs no server, so a started one has old data. A new acceptor always
-        // runs, so it is suspect only after an attempt to add it.
+        // A Raft pod starts no server before it is added, unless it has old data. A new acceptor
+        // always starts, so stale data is suspected only after an attempt to add it.
         let runs_alone =
             if is_raft { pod.has_started } else { tried.contains_key(&Step::Add(**n)) };
         (pod.is_outdated || pod.has_restarted || runs_alone)
@@ -297,7 +298,7 @@ fn update(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
     let (name, members, outdated) = (&wanted.name, &facts.members.all, facts.outdated(wanted));
     for &n in members.range(..wanted.replicas) {
         let pod = facts.pod(n);
-        // An earlier hook may have updated this pod just before it was killed.
+        // An earlier hook may have updated this pod and been killed before the pod was stable.
         let may_be_new = !outdated.is_empty() && !pod.is_outdated && pod.is_healthy;
         let is_stable = pod.is_healthy && pod.since >= wanted.min_ready;
         if (is_updated(tried, n) || may_be_new) && !is_stable {
@@ -309,7 +310,7 @@ fn update(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
     }
     // An unhealthy pod goes first: no other may stop while it is down, and the update may fix it.
     let next = *outdated.iter().find(|n| !facts.pod(**n).is_healthy).or(outdated.last())?;
-    // Only an outdated or missing pod counts as lost: a new one may be down due to the update.
+    // Only an outdated or missing pod counts as lost: an updated one may be down due to the update.
     let is_lost = |pod: &Pod| (pod.is_outdated || !pod.exists) && pod.since >= GRACE_PERIOD;
     let is_in_the_way = |n: &&Ordinal| **n != next && !facts.pod(**n).is_healthy;
     Some(match members.iter().find(is_in_the_way) {
@@ -320,7 +321,7 @@ fn update(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
         }
         None => {
             // Delete instead of evicting if an unready non-member pod has used up the disruption
-            // budget. That blocks drains too, so none can coincide with the deletion.
+            // budget. An exhausted budget also blocks node drains, so none overlaps the deletion.
             let evicts = (0..facts.replicas).all(|n| members.contains(&n) || facts.pod(n).is_ready);
             Step::Replace(next, Reason::Update { evicts })
         }

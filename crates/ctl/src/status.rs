@@ -96,7 +96,7 @@ async fn show(
         let is_settling = settling_polls < SETTLING_POLLS && summary::has_problems(&statuses);
         settling_polls += u32::from(waits_for.is_empty() && is_settling);
         // With one node and no `--wait`, this is a health check, which ignores repairs and
-        // corruption. Failing it may stop a node that still serves, and that the quorum needs.
+        // corruption. A failed check may get a node stopped that still serves and the quorum needs.
         let is_health_check = statuses.len() == 1 && within.is_zero();
         let mut checked = statuses.iter().filter(|_| !is_health_check);
         let is_repairing = checked.clone().any(|it| it.status.repair.is_under_way);
@@ -145,7 +145,6 @@ async fn show(
     }
 }
 
-/// Names every cluster and its nodes, if there is more than one.
 fn cluster_mismatch(statuses: &[Report]) -> Option<String> {
     let mut clusters: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for status in statuses {
@@ -208,7 +207,7 @@ async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Report], timeout:
             _ => "",
         };
         let shown = &mut statuses[index];
-        // The proposers' finding is more precise than what the node says about its own acceptor.
+        // The proposers' reason is more precise, so it replaces a node's own store problem.
         if !trouble.is_empty() && (shown.ready != Some(false) || shown.has_store_problem) {
             shown.reason = format!("acceptor {id} {trouble}").into();
         }

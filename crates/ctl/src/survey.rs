@@ -12,7 +12,6 @@ use super::plan::Lists;
 use caspaxos::{AcceptorId, Epoch, Quorum};
 use client::OperatorError;
 
-/// How long a proposer may take to report its configuration.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the responding proposers may take to agree.
 const AGREE_WITHIN: Duration = Duration::from_secs(5);

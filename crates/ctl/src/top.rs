@@ -96,7 +96,6 @@ async fn show(
 
 type Poll = BTreeMap<String, Result<Figures, String>>;
 
-/// Reads the metrics of each node from the node itself. Fails if no node responds.
 async fn ask_each(cluster: &ClusterHandle) -> Result<Poll, ControlError> {
     let each = cluster.ask_all(async |node| Ok(Figures::of(&Metrics::read(node, TIMEOUT).await?)));
     let each = each.await.into_iter().map(|it| it.map_err(|error| error.to_string()));

@@ -94,8 +94,9 @@ pub(super) async fn reached_index(server: &Operator) -> Result<Option<u64>, Oper
     }
 }
 
-/// Makes all later changes get indices above `index`. Only warns if the server cannot do so (etcd
-/// or an old release), or if it rejects the request but issued those indices (`is_same_cluster`).
+/// Makes all later changes get indices above `index`. A failure is only a warning if the server
+/// lacks the feature (etcd or an old release), or if it rejects the request and the backup is from
+/// this cluster (`is_same_cluster`).
 pub(super) async fn raise_index_floor(
     cluster: &ClusterHandle,
     index: u64,

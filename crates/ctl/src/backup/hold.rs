@@ -73,13 +73,13 @@ pub struct Status {
     pub authentication: Option<Authentication>,
     /// The ID of the latest restore run (see `run.rs`). Old releases do not report it.
     mark: Option<RestoreMark>,
-    /// The cluster's v3 revisions. `None` if there is no v3 keyspace, or if the server runs an
-    /// earlier release, which would compact the history in a merge.
+    /// The cluster's v3 revisions. `None` if there is no v3 keyspace, or if the server's release is
+    /// so old that a merge would compact the history.
     pub merges: Option<Merges>,
     /// Whether the node accepts a batch's `preserve` parameter (see `Preserve` in `run.rs`).
     #[serde(default, rename = "canPreserve")]
     pub can_preserve: bool,
-    /// Whether the node's scan has found no key so far. An unfinished scan resumes after `next`.
+    /// Whether the node's search for any key has found none so far. It resumes after `next`.
     pub empty: bool,
     next: Option<String>,
 }
@@ -128,7 +128,7 @@ impl Status {
         }
     }
 
-    /// Returns the target's v3 revisions if it has history: a readable revision before the current.
+    /// Returns the target's v3 revisions if a revision before the current one is still readable.
     pub fn history(&self) -> Option<Merges> {
         self.merges.filter(|it| it.revision > it.oldest())
     }

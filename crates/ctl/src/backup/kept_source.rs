@@ -21,7 +21,8 @@ use crate::v3_data::when::{Time, When};
 
 /// The file in which a revert saves the selected keys of its target revision. It need not exist.
 pub struct KeptSource {
-    /// The file name. `save` appends the target time, if any, which compaction would also discard.
+    /// The file name. `save` appends the revert's target time, if any, because after a compaction
+    /// the cluster can no longer convert that time to a revision.
     name: String,
     cluster_id: u64,
     revision: i64,
@@ -49,8 +50,9 @@ impl KeptSource {
         saved_keys::list(&format!("revert-{cluster_id:x}-")).into_iter().filter_map(parse).collect()
     }
 
-    /// Finds the file of an earlier revert, and checks it against the cluster's keys. The cluster
-    /// ID is no proof: etcd derives it from its flags, and data directories can be rolled back.
+    /// Finds the file of an earlier revert, and checks it against the cluster's keys. An equal
+    /// cluster ID does not prove an equal history: etcd derives the ID from its flags, and data
+    /// directories can be rolled back.
     pub async fn find(
         &self,
         nodes: &mut Nodes,
@@ -69,7 +71,6 @@ impl KeptSource {
         Ok(None)
     }
 
-    /// Returns the reason why a file cannot come from the cluster's history, if there is one.
     async fn objection(
         &self,
         path: &Path,
@@ -109,7 +110,7 @@ impl KeptSource {
         Draft::new(format!("{:x}", self.cluster_id), self.revision, present)
     }
 
-    /// Saves the file. A failure is only a warning, because only an interrupted revert needs it.
+    /// Saves the file, or only warns if that fails: just an interrupted revert needs the file.
     pub fn save(&self, draft: io::Result<Draft>, to: Option<When>) {
         let name = match to {
             Some(When::Time(time)) => format!("{}-{}", self.name, time.0),

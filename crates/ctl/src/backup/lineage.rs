@@ -41,7 +41,8 @@ pub async fn is_own(
     bump: Option<u64>,
 ) -> Result<bool, ControlError> {
     let is_identified = match plan.origin.cluster_id.as_deref() {
-        // Without an ID, only the comparison of all keys at the same revision is proof.
+        // An etcd snapshot has no cluster ID. The only proof is to compare all keys at the
+        // snapshot's revision, so the cluster must still have that revision.
         Some(SNAPSHOT_ID) => history.oldest() <= plan.saved_revision,
         _ => has_same_id(plan, target).await.ok_or_else(unread_id)?,
     };

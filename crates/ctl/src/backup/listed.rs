@@ -80,7 +80,7 @@ impl Listing {
                      returns in place of invalid UTF-8"
                 ));
             } else if std::mem::take(&mut item.is_lossy) && item.value.is_some() {
-                // gryadka also lists invalid UTF-8 as U+FFFD, but a single read returns the bytes.
+                // gryadka also lists invalid UTF-8 as U+FFFD, so get the key for its real bytes.
                 item.value = self.connection.get_value(name).await.map_err(failed)?;
                 if item.value.is_none() {
                     continue;

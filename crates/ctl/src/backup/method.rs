@@ -46,7 +46,7 @@ impl Method {
             Some(_) if plan.is_partial() => return Ok((Method::Online, History::Stays)),
             Some(status @ Status { unfinished: Some(id), .. }) => {
                 let digest = plan.origin.digest;
-                // Release 0.7.0 did not record its choice in the ID. Keep any history that remains.
+                // The IDs of release 0.7.0 do not encode `History`, so keep any remaining history.
                 let is_kept =
                     plan.revision > 0 && status.can_preserve && status.history().is_some();
                 for (ids, history) in [
@@ -72,8 +72,8 @@ impl Method {
                 false if is_merge => return Ok((Method::Online, History::Stays)),
                 false => NOT_EMPTY,
             },
-            // Skip the emptiness check if there are v3 keys: the plan rejects them later with a
-            // reason, and etcd may not serve the v2 API that the check uses.
+            // Skip the emptiness check if the backup has v3 keys: the plan later rejects those keys
+            // with a reason, and etcd may not serve the v2 API that the check uses.
             None if plan.v3_keys > 0 || is_merge || one_by_one::is_empty(target).await? => {
                 return Ok((Method::OneByOne, History::Stays));
             }
@@ -103,8 +103,8 @@ impl Method {
             return Ok((Method::Hold, History::Goes));
         }
         let hold_compacts = has_v3 && !status.can_preserve;
-        // If blocking clients would compact the history, a merge leaves them unblocked and omits
-        // the leases. A backup with authentication enabled must always block them.
+        // If blocking clients would compact the history, a merge does not block them, and omits the
+        // leases. But a backup with authentication enabled always needs clients blocked.
         let needs_hold =
             if hold_compacts && is_merge { plan.users.is_enabled() } else { plan.needs_hold() };
         if !needs_hold && (is_merge || hold_compacts) {

@@ -56,7 +56,7 @@ impl Plan {
     pub fn read(input: &mut Input, prefixes: &[String]) -> Result<Plan, ControlError> {
         let mut plan = Plan { prefixes: prefixes.to_vec(), ..Plan::default() };
         let mut entries = input.entries()?;
-        // Report an inconsistency only at the end, because corruption may be its cause.
+        // Read to the end before reporting an inconsistency: a corrupt file is the better error.
         let mut consistent = Ok(());
         for entry in &mut entries {
             consistent = consistent.and(plan.add(entry?));
@@ -178,9 +178,10 @@ impl Plan {
     }
 
     /// Drops the leased keys. Call it if the v3 keys get new revisions: etcd's locks are ordered by
-    /// create revision, so a restored key could give a lock two holders. It could own the lock
-    /// alongside the current holder, or a waiter with its old revision could find no key ahead of
-    /// it. With `may_compact`, the warning advises a compaction, after which they can be restored.
+    /// create revision, so a lock could get two holders. A restored key's owner could hold the lock
+    /// alongside the current holder, or a waiter that remembers its old revision could find no key
+    /// ahead of its own. With `may_compact`, the warning advises a compaction, after which the
+    /// leased keys can be restored.
     pub fn without_leases(&mut self, may_compact: bool) {
         let advice = if may_compact {
             "To restore them too, run `gryadkactl v3 compact current` before the restore, which \

@@ -178,7 +178,6 @@ impl Restore<'_> {
         }
     }
 
-    /// Removes from the plan whatever the target cannot store.
     async fn fit_plan(&mut self) -> Result<(), ControlError> {
         let Restore { target, status, method, history, plan, options } = self;
         match method {
@@ -194,14 +193,15 @@ impl Restore<'_> {
         let authentication = status.as_ref().and_then(|status| status.authentication);
         plan.users.fit(authentication, options.merge.is_some() && !method.holds_clients())?;
         plan.fit(target).await?;
-        // Skip the check if the cluster blocks clients: it serves no reads, and began empty.
+        // Skip the check if the cluster blocks clients: it then serves no reads, and was empty.
         if !status.as_ref().is_some_and(Status::holds_clients) {
             directories::check(&mut connect(target, 0), plan).await?;
         }
         Ok(())
     }
 
-    /// Fails if the keys do not fit, and returns how much history fits too. Skipped when resuming.
+    /// Fails if the keys do not fit into the target, and returns how much of its history can stay
+    /// alongside them. A resumed or key-by-key restore skips the check.
     async fn check_room(&self, input: &mut Input) -> Result<Extent, ControlError> {
         let is_checked = matches!(self.method, Method::Hold | Method::Online);
         let Some(status) = self.status.as_ref().filter(|_| is_checked) else {
@@ -264,7 +264,7 @@ impl Restore<'_> {
         let RestoreOptions { merge, bump, .. } = self.options;
         let origin = &self.plan.origin;
         let merges_v3 = self.history == History::Stays && self.plan.revision > 0;
-        // Plain key lines name no cluster. A merge of them counts as a partial restore of this one.
+        // Plain key lines have no cluster ID, so a merge assumes that they are from this cluster.
         let is_same = (input.are_lines && merge.is_some())
             || (self.method.holds_clients() && self.history == History::Stays)
             || match lineage::has_same_id(&self.plan, self.target).await {

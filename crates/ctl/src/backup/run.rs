@@ -29,9 +29,10 @@ pub struct Run {
     mark: Option<RestoreMark>,
     /// The ID of the hold, if the cluster rejects client requests during this run.
     backup: Option<NonZeroU32>,
-    /// Whether the next step enables authentication, so that a denied retry means it succeeded.
+    /// Whether the next step enables authentication. If a retry of that step is then denied, an
+    /// earlier attempt has succeeded.
     pub ends_own_access: bool,
-    /// Whether the run merges v3 data into the history. Earlier releases would compact it instead.
+    /// Whether the run merges v3 data, for which earlier releases would compact the history.
     pub merges_v3: bool,
     pub preserve: Option<Preserve>,
 }
@@ -160,7 +161,7 @@ impl Run {
     }
 
     /// Changes the mark, so that a batch whose outcome is unknown can no longer take effect. On
-    /// CASPaxos a minority may have accepted some of its writes, which the retry then supersedes.
+    /// CASPaxos, the retry supersedes any of the batch's writes that a minority has accepted.
     async fn abandon_attempt(&mut self) -> Result<(), ControlError> {
         let Some(mark) = self.mark else {
             warn(
@@ -215,7 +216,7 @@ impl Run {
 
 fn may_pass(error: &OperatorError) -> bool {
     match error {
-        // During a rolling upgrade, some nodes do not know runs or merges.
+        // In a rolling upgrade, an old node rejects these parameters, but another may accept them.
         OperatorError::Refused { status: 400, message, .. } => {
             ["`run`", "`merge`", "`preserve`"].iter().any(|name| message.contains(name))
         }

@@ -42,7 +42,8 @@ pub struct Draft {
 }
 
 impl Draft {
-    /// Starts a file. Its header's index is `reached`, the cluster's current revision.
+    /// Starts a file for the keys at `revision`. `reached` is the cluster's current revision, and
+    /// is stored as the index in the file's header.
     pub fn new(cluster_id: String, revision: i64, reached: i64) -> io::Result<Draft> {
         let index = Some(reached.unsigned_abs());
         let (writer, heading) =

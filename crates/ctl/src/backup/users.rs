@@ -48,8 +48,8 @@ impl Users {
         self.state.is_some_and(|(enabled, _)| enabled)
     }
 
-    /// Drops the users and roles, with a warning, unless the target accepts them. Fails if the keys
-    /// would lose their protection in a cluster that was empty.
+    /// Drops the users and roles, with a warning, unless the target accepts them. Except in a
+    /// merge, it fails if the backup has authentication enabled and the target cannot store users.
     pub fn fit(
         &mut self,
         target: Option<Authentication>,

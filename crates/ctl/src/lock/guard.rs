@@ -85,8 +85,9 @@ impl Guard {
             .env("GRYADKA_FENCING_TOKEN", lease.token.to_string())
             .envs(variables)
             .spawn()?;
-        // Catch SIGCHLD only now, so that the guard inherits the caller's setting. No exit is
-        // missed: the guard waits for its first message, and the handler outlives the stream.
+        // Catch SIGCHLD only now, so that the guard inherits the caller's setting. The guard's exit
+        // is not missed: the guard waits for its first message, and the signal handler stays
+        // installed after the stream is dropped.
         drop(catch_exits()?);
         let mut guard = Guard { child, pipe: Some(writer), _reader: reader };
         guard.extend(lease);
@@ -121,7 +122,7 @@ impl Guard {
         if let Some(code) = status.code() {
             return Ok(Exit::Code(code));
         }
-        // The guard blocks these signals, so it re-raised one that killed the command.
+        // The guard blocks forwarded signals. It dies of one only to report that the command did.
         if let Some(exit @ Exit::Signal(signal)) = status.signal().map(Exit::of_signal)
             && is_forwarded(signal)
         {
@@ -156,7 +157,7 @@ async fn guard(pipe: &OsStr, plan: &[OsString], signals: &mut Signals) -> io::Re
     // Leave the caller's process group. That fails only for a session leader, which this is not.
     let _ = setpgid(None, None);
     // Forward pending signals, which may have reached the group before the launcher existed. The
-    // launcher still blocks them, so they cannot arrive twice.
+    // launcher still blocks them, so a signal that it already has is not delivered twice.
     while let Some(signal) = signals.take_any() {
         job.handle(Message::Forward { signal: signal as i32, has_reached_group: false });
     }
@@ -170,8 +171,8 @@ async fn guard(pipe: &OsStr, plan: &[OsString], signals: &mut Signals) -> io::Re
         tokio::select! {
             message = receive(&mut messages), if is_connected => match message {
                 Some(Message::Forward { signal, has_reached_group }) => {
-                    // The guard is outside the group. If it got the signal too, the sender picked
-                    // single processes, as `kill $(pidof gryadkactl)` does, so ignore the witness.
+                    // The guard has left the group. If it got the signal anyway, the sender picked
+                    // single processes, as `kill $(pidof gryadkactl)` does, and not the group.
                     let is_shared = signal.try_into().is_ok_and(|signal| signals.take(signal));
                     let has_reached_group = has_reached_group && !is_shared;
                     job.handle(Message::Forward { signal, has_reached_group });

@@ -42,7 +42,7 @@ pub fn this_program(name: &str) -> process::Command {
     command
 }
 
-/// The path at which a child can open this pipe, which leaves stdin and stdout to the command.
+/// The path at which a child can open this pipe, so the command can keep stdin and stdout.
 pub fn path_of(pipe: &PipeReader) -> String {
     format!("/proc/{}/fd/{}", process::id(), pipe.as_raw_fd())
 }
@@ -97,6 +97,6 @@ pub fn reap(mut exited: impl FnMut(Pid, Exit)) -> bool {
 
 fn stat(pid: &str, field: usize) -> Option<i32> {
     let line = fs::read(format!("/proc/{pid}/stat")).ok()?;
-    // The name may contain any bytes, parentheses included.
+    // Split at the last parenthesis, because the process name may contain any bytes.
     String::from_utf8_lossy(&line).rsplit_once(") ")?.1.split(' ').nth(field)?.parse().ok()
 }

@@ -45,7 +45,7 @@ pub fn check_change(wanted: &Wanted, change: &Change, facts: &Facts) -> Verdict 
     } else if !wanted.kind.has_users && change.requires_login == Some(true) {
         Reject(HAS_USERS.into())
     } else if !wanted.kind.has_users && change.had_users && change.requires_login.is_none() {
-        // The users may never have taken effect, and then removing them is allowed.
+        // Not a final rejection: users that never took effect may be removed, as a pod may confirm.
         let why = "the cluster may have users and no pod is ready to tell, so auth.existingSecret \
                    must stay set";
         RejectUnlessMended(why.into())

@@ -15,8 +15,8 @@ pub fn next_removal(wanted: &Wanted, from: Ordinal, facts: &Facts, tried: &Tried
         return Some(Step::Serve(*n, false));
     }
     let has_moved = |n| has_done(tried, &Step::Replace(n, Reason::MovesClients));
-    // With only two members left, neither may restart. So if two of three leave, move the clients
-    // of the second to leave while all three are still members.
+    // Moving a member's clients restarts it, and in a cluster of two that would lose the quorum. So
+    // if two of three members leave, move the clients of both while all three are still members.
     let moves_early = members.all.len() == 3 && leaving.len() == 2;
     // A member that is down goes first, so that the others keep a quorum at every step.
     let down = leaving.iter().copied().find(|n| !facts.pod(*n).is_healthy);

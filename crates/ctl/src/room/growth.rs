@@ -5,7 +5,7 @@ use etcd_proto::KeyValue;
 
 /// The bytes that a key version or tombstone takes on top of its key and value (quota and disk).
 const STORED_OVERHEAD_BYTES: i64 = 64;
-/// The memory for a key, on top of two copies of its name. The next constant is per extra version.
+/// The memory per key, on top of two copies of its name, and (below) per additional version.
 const KEY_MEMORY_BYTES: i64 = 128;
 const VERSION_MEMORY_BYTES: i64 = 40;
 

@@ -48,8 +48,8 @@ impl Member {
         // For a while, each value is in the Raft log too.
         let log_bytes = if resource == Resource::Disk { change.total_bytes() } else { 0 };
         match self.account(resource) {
-            // Use the free disk space: the hard limit sets aside room for a snapshot, and live data
-            // may exceed that limit.
+            // For the disk, use the free space and not the hard limit. That limit sets aside room
+            // for a snapshot, and live data may use that room.
             Some(account) if resource == Resource::Disk => {
                 let left = self.room(resource)?.saturating_add(account.history_bytes);
                 Some((left, change.live_bytes + log_bytes))
@@ -95,14 +95,15 @@ impl Member {
     fn kept_after(&self, growth: Growth, resource: Resource) -> Option<u64> {
         let (account, change) = (self.account(resource)?, growth.of(resource));
         account.limit.history_budget(account.live_bytes)?;
-        // As live data approaches the hard limit, it displaces all history.
+        // No budget means that the new live data leaves no room for any history.
         let live_bytes = account.live_bytes.saturating_add_signed(change.live_bytes);
         let budget = account.limit.history_budget(live_bytes).unwrap_or(0);
         let history_bytes = account.history_bytes.saturating_add_signed(change.history_bytes);
         (history_bytes > budget).then(|| kept_bytes(budget))
     }
 
-    /// Reads the usage of a limit. `None` without that limit or `fit`, or up to release 0.7.0.
+    /// Reads the usage of a limit. `None` if the member has no such limit, is not in `fit` mode, or
+    /// runs release 0.7.0 or older.
     fn account(&self, resource: Resource) -> Option<Account> {
         let get = |part| self.gauge(part, resource);
         Some(Account {

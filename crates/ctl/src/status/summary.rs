@@ -52,8 +52,9 @@ pub fn counts_dead_node(statuses: &[Report]) -> bool {
     missed < statuses.len() - live && live < members.len() - missed
 }
 
-/// Merges the lines about a crash: one unresponsive node and one member that does not serve are
-/// nearly always the same. The node's line then names the member, whose other lines are removed.
+/// Merges the lines about a crash. If exactly one node is unresponsive and one member does not
+/// serve, they are nearly always the same. So the node's line names the member, and the member's
+/// own lines are removed.
 pub fn join_lines_of_dead_node(statuses: &[Report], lines: &mut Vec<String>) {
     let dead = Vec::from_iter(statuses.iter().filter(|status| is_dead(status)));
     let ([dead], [(member, name, problem)]) = (&dead[..], &problems(statuses)[..]) else { return };
@@ -186,7 +187,6 @@ fn redundancy(statuses: &[Report]) -> Option<Vec<String>> {
     Some(lines)
 }
 
-/// Whether the member with this ID says itself that it has no quorum.
 fn reports_no_quorum(statuses: &[Report], id: &str) -> bool {
     let own = statuses.iter().find(|it| it.status.member_name(id) == Some(&it.node));
     own.and_then(|it| it.status.health()).is_some_and(|health| health.has(Cause::NoQuorum))

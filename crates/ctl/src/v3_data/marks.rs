@@ -62,8 +62,8 @@ impl Search {
         self.marks.push(mark);
     }
 
-    /// Returns the revision that was current at the time, or the candidates if a wrong clock makes
-    /// it ambiguous. `last` is the newest revision, which the last timestamp covers.
+    /// Returns the revision that was current at `self.time`, or the candidates if a wrong clock
+    /// makes it ambiguous. `last` is the newest revision; the last mark applies up to it.
     pub fn finish(self, last: i64, now: Time) -> Result<Place, Ambiguous> {
         let low = self.count_certainly_before(now);
         let high = self.first_certainly_after(now).max(low);
@@ -82,7 +82,7 @@ impl Search {
         Err(Ambiguous { time, candidates })
     }
 
-    /// Returns how many leading marks are at or before the time, whichever clock was wrong.
+    /// How many leading marks are at or before `self.time`, no matter which clock was wrong.
     fn count_certainly_before(&self, now: Time) -> usize {
         let mut later_jumps_ms = vec![0; self.marks.len() + 1];
         for (at, mark) in self.marks.iter().enumerate().rev() {
@@ -104,7 +104,7 @@ impl Search {
         count
     }
 
-    /// Returns the position from which all marks are after the time, whichever clock was wrong.
+    /// The position from which all marks are after `self.time`, no matter which clock was wrong.
     fn first_certainly_after(&self, now: Time) -> usize {
         let mut earliest_ms = now.plus(CLOCK_SKEW).0;
         let mut first = self.marks.len();

@@ -7,15 +7,18 @@
 use bytes::Bytes;
 use etcd_proto::{RangeRequest, RangeResponse};
 
-/// The target size of a page. etcd limits only the key count, which is scaled from the last page.
+/// The target size of a page. etcd can limit only a page's key count, so each request's limit is
+/// derived from the size of the previous page.
 const PAGE_BYTES: usize = 4 << 20;
 /// The most keys per page. Even this many of the largest values fit into one gRPC message.
 const MAX_PAGE_KEYS: i64 = 1000;
 const FIRST_PAGE_KEYS: i64 = 16;
-/// A block should hold `FEW_KEYS` to `MANY_KEYS`. Counting a key costs far less than reading it.
+/// A block should hold `FEW_KEYS` to `MANY_KEYS`. That can be several pages, because etcd counts a
+/// key far faster than it reads one.
 const FEW_KEYS: i64 = 2 * MAX_PAGE_KEYS;
 const MANY_KEYS: i64 = 16 * MAX_PAGE_KEYS;
-/// A sparse block grows by sharing this many fewer bits. The step doubles per 8 empty blocks.
+/// After a sparse block, the next block's common prefix is this many bits shorter, which widens it.
+/// The step doubles for every 8 empty blocks in a row.
 const GROWTH_BITS: usize = 4;
 /// As the end of a range, this key means that there is no upper bound.
 const OPEN: &[u8] = b"\0";

@@ -115,7 +115,7 @@ pub async fn describe_start(nodes: &mut Nodes) -> Option<String> {
 pub struct TimeCursor(TimesResponse);
 
 impl TimeCursor {
-    /// Returns the stored time that applies to `revision`, which the node must already have sent.
+    /// Returns the time mark that applies to `revision`. The node must have reached that revision.
     pub async fn mark_of(
         &mut self,
         client: &Client,

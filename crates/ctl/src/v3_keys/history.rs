@@ -105,7 +105,8 @@ impl HistoryQuery {
             match self.watch(nodes, &mut cursor, format).await {
                 Ok(()) => break,
                 Err(WatchEnd::Compacted(oldest)) if !cursor.has_printed => {
-                    // Skip `oldest` on etcd if it is also the last: it may have no event to end on.
+                    // On etcd, skip `oldest` if it is also the last revision. It may have no event,
+                    // and the watch would then never end.
                     cursor.next = oldest + i64::from(!cursor.has_times && oldest == cursor.last);
                     let first = cursor.next;
                     warn(format!("note: the changes before revision {first} have been compacted"));

@@ -92,7 +92,8 @@ impl Revert {
         Ok(())
     }
 
-    /// The ranges that hold the selected keys. A single key needs no permission for any other.
+    /// The ranges that hold the selected keys. A named key gets a range of just that key, so that
+    /// the user needs no permission for other keys.
     fn ranges(&self) -> Vec<(Bytes, Bytes)> {
         match &self.key {
             Some(key) => vec![(key.clone(), [key, &b"\0"[..]].concat().into())],

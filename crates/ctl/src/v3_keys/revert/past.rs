@@ -106,7 +106,7 @@ impl Revert {
     ) -> Result<(Source, Keys), KeyError> {
         let PastKeys { revision, keys, may_be_early, cluster_id } =
             self.read_keys(path.into(), self.to).await?;
-        // The archive may end before the time. Ask the cluster whether it was idle since then.
+        // The archive may end before `time`. That is harmless if the cluster was idle in between.
         if let Some(When::Time(time)) = self.to.filter(|_| may_be_early && revision != present)
             && !matches!(find(nodes, &self.ranges()[0].0, time).await, Ok(Ok(it)) if it == revision)
         {

@@ -57,7 +57,8 @@ fn decide(past: Option<&KeyValue>, present: Option<&KeyValue>, is_deleted_only: 
 pub struct Plan {
     past: Peekable<Keys>,
     is_deleted_only: bool,
-    /// The planned writes, sorted by a key prefix: the past create revision, or 0 for a deletion.
+    /// The planned writes. To sort them, each key is prefixed with its past create revision, or
+    /// with 0 for a deletion.
     steps: Sorter,
     counts: Counts,
 }
