@@ -11,7 +11,7 @@ use super::files::create_directory;
 use super::snapshot_file::check_space;
 use super::writes::{STATES, Space};
 
-/// The bytes copied per commit. Even the small segments of simulations hold this much.
+/// The bytes copied per commit. A commit must fit in a segment, even in a simulation's small ones.
 const PAGE_BYTES: usize = 4 << 10;
 
 #[doc(hidden)]

@@ -28,7 +28,7 @@ use super::ledger::Ledger;
 use super::open_error::{OpenError, PRE_LOG_FORMAT, failed, unusable};
 use super::writes::{STATES, Space, Writes};
 
-/// The size of the store's segment files. A node reads the newest segment when it starts.
+/// The size of the store's segment files. It affects startup time: a node reads the newest one.
 pub(super) const SEGMENT_BYTES: u32 = 64 << 20;
 /// The most unwritten bytes that are buffered in memory. A low memory limit reduces it.
 const MAX_UNWRITTEN_BYTES: usize = 16 << 20;
@@ -101,7 +101,7 @@ impl Disk {
     }
 
     /// Returns a view of everything committed, durable or not. If another thread may drop a state,
-    /// the reader must take the current state's number from the same view.
+    /// read the current state's number from this view: any other number may not exist in it.
     pub fn view(&self) -> DiskView {
         DiskView(self.0.view())
     }
@@ -377,7 +377,6 @@ fn bounds<'a>(from: &'a [u8], to: Option<&'a [u8]>) -> Option<Bounds<'a>> {
     (!is_empty).then(|| (Bound::Included(from), to.map_or(Bound::Unbounded, Bound::Excluded)))
 }
 
-/// Panics if the space is a state that does not exist. `contains` looks up a state's key.
 fn check_state(space: Space, contains: impl FnOnce(&[u8]) -> bool) {
     let Space::State(number) = space else { return };
     assert!(contains(&number.to_be_bytes()), "{space:?} does not exist");

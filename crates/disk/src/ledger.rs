@@ -49,8 +49,8 @@ impl Ledger {
         (bytes as usize).max(MIN_LISTING_BYTES)
     }
 
-    /// The size for the chunks of a bulk transfer. The allocator keeps several MiB for each size of
-    /// large buffer, which a node that is low on memory cannot spare.
+    /// The size for the chunks of a bulk transfer. They are small if memory is low, because the
+    /// allocator keeps several MiB for each size of large buffer.
     pub fn chunk_bytes(&self, wanted_bytes: usize) -> usize {
         if self.is_low.load(Relaxed) { wanted_bytes.min(64 << 10) } else { wanted_bytes }
     }
@@ -68,9 +68,9 @@ impl Ledger {
         (limit_bytes / 64).min(wanted_bytes as u64) as usize
     }
 
-    /// The size for a transient buffer, of which there may be several copies. They must be too
-    /// small to raise memory pressure by a whole stage, or a leader sending a snapshot would count
-    /// as full.
+    /// The size for a transient buffer, of which there may be several copies. Together, the copies
+    /// must be too small to raise memory pressure by a whole stage. Otherwise a leader would count
+    /// as full while it sends a snapshot.
     pub fn buffer_bytes(&self, usual_bytes: usize) -> usize {
         (self.cache_bytes(4 * usual_bytes) / 4).max(usual_bytes.min(256 << 10))
     }

@@ -66,8 +66,8 @@ pub enum OpenError {
     },
 }
 
-/// The newest store format that this release reads. Records have a version of their own. A store
-/// keeps an older format until the feature level of its cluster is raised.
+/// The newest store format that this release reads. It is separate from each record's version byte.
+/// A store keeps an older format until the feature level of its cluster is raised.
 pub const STORE_FORMAT: &str = "10";
 
 /// Wraps an I/O error with the operation and the directory.

@@ -25,8 +25,8 @@ use super::writes::Writes;
 pub(super) const HEAD_BYTES: usize = 4 + 8;
 /// A block is written before it would become larger than this, in bytes.
 pub(super) const BLOCK_BYTES: usize = 64 << 10;
-/// The largest frame length that a reader accepts, in bytes. A block has at least one record,
-/// whose value may have up to 10 MiB.
+/// The largest frame length that a reader accepts, in bytes. It exceeds `BLOCK_BYTES` because a
+/// block holds at least one record, whose value may have up to 10 MiB.
 const MAX_FRAME_BYTES: usize = 11 << 20;
 
 /// The checksum of the latest frame, which seeds the next frame's checksum.

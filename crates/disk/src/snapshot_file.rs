@@ -165,7 +165,8 @@ pub struct SnapshotFile {
 #[derive(Debug)]
 enum Content {
     File(File),
-    /// A snapshot that was written straight into the store, with no file. Never read after a panic.
+    /// A snapshot that was written straight into the store, with no file. `AssertUnwindSafe` holds
+    /// because nothing reads the value after a panic.
     Staged(AssertUnwindSafe<Staged>),
 }
 

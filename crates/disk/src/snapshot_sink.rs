@@ -15,7 +15,7 @@ use super::writes::{Space, Writes};
 
 /// The store's overhead per row.
 const ROW_BYTES: u64 = 15;
-/// The bytes per sync. Votes and Raft entries on the same disk have to wait for each sync.
+/// The bytes per sync. Few, because votes and Raft entries on the same disk wait for each sync.
 const SYNC_BYTES: u64 = 4 << 20;
 
 /// Takes the bytes of one snapshot, in order. After an error it must be dropped.
@@ -92,7 +92,8 @@ impl SnapshotSink {
         }
     }
 
-    /// The extra space that unpacking needs. The blocks' space is freed only in whole segments.
+    /// The extra space that unpacking needs: the rows' overhead, plus up to two segments of blocks
+    /// that are already unpacked, because the store frees only whole segments.
     fn unpacking_bytes(&self) -> u64 {
         let growth_bytes = self.stored_bytes.saturating_sub(self.received_bytes);
         let overlap_bytes = self.total_bytes.min(2 * u64::from(SEGMENT_BYTES));

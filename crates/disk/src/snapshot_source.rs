@@ -89,7 +89,7 @@ impl SnapshotSource {
         self.total_bytes
     }
 
-    /// Roughly the memory that the view takes for the keys that have changed since it began.
+    /// Roughly the memory that the view needs to keep the old versions of keys that have changed.
     pub fn noted_bytes(&self) -> usize {
         self.view.0.noted_bytes()
     }

@@ -5,8 +5,8 @@ use super::error::StoreError;
 use super::snapshot_content::read_block;
 use super::writes::{Space, Writes};
 
-/// Unpacking syncs after this many bytes. Rows take memory until they are written, and the new
-/// state may need nearly all of the memory.
+/// Unpacking syncs after this many bytes. That bounds the memory of unwritten rows, which matters
+/// because the new state may need nearly all of the memory.
 const MAX_UNSYNCED_BYTES: usize = 4 << 20;
 
 impl Disk {

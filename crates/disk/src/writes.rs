@@ -18,7 +18,7 @@ pub enum Space {
     Acceptor,
     /// An acceptor's registers, by key.
     Registers,
-    /// An index of the registers that hold no live record. Its values are empty.
+    /// The keys of the registers that hold no live record, each with an empty value.
     Dead,
     /// A replica's metadata, by name.
     Meta,
