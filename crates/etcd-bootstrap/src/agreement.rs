@@ -89,9 +89,9 @@ pub enum Step {
 /// Which voters a member needs for a new cluster.
 pub(crate) enum Needs {
     Majority,
-    /// All voters, until the member has waited long enough for a majority to suffice.
+    /// All voters are needed at first. Once the member has waited long enough, a majority suffices.
     AllForNow,
-    /// All voters, however long that takes. Holds the reason and the operator's remedy.
+    /// All voters are needed, however long that takes. The text gives the reason and the remedy.
     All(String),
 }
 
@@ -135,8 +135,8 @@ impl Candidate {
         }
         let highest = peers.iter().map(|it| it.promise).fold(self.promise, Ord::max);
         let voters = peers.iter().filter(|it| it.origin.voters.contains(&it.id));
-        // Under `Needs::All`, promise only once all voters are present. That holds back a leader
-        // that would settle for fewer, because it cannot propose without promises.
+        // Under `Needs::All`, promise only once all voters are present. A leader that would settle
+        // for fewer voters must then wait too, because it cannot propose without promises.
         let may_follow = !matches!(needs, Needs::All(_)) || self.absent(&peers).is_empty();
         match voters.max_by_key(|it| (it.origin.position(), it.id)) {
             Some(best) if best.id == self.id => self.lead(&peers, highest, heard, needs),
@@ -164,7 +164,7 @@ impl Candidate {
         Candidate { origin, ..self.clone() }.draft(&[self], &Statuses::new())
     }
 
-    /// Finds a charter that a cluster runs on or a quorum accepted, if this member may enter it.
+    /// Finds a charter that a running cluster uses or a quorum accepted, if this member may enter.
     fn chosen<'a>(&'a self, heard: &'a Statuses) -> Option<&'a Charter> {
         let all = || candidates(heard).map(|(_, it)| it).chain([self]);
         let has_quorum = |accepted: &&(Ballot, Charter)| {
@@ -257,7 +257,7 @@ impl Candidate {
             PeerStatus::Running { nonces, .. } if self.is_replaced_in(nonces) => {
                 Some(("this was a member of its cluster, but its data is gone", true))
             }
-            // A cluster is being replaced in place, one member after another.
+            // The peer may belong to an old cluster that is being replaced host by host, so wait.
             PeerStatus::Running { charter: Some(charter), .. }
                 if self.origin.data.is_none()
                     && !charter.urls.keys().any(|id| self.origin.members.contains_key(id)) =>

@@ -62,8 +62,8 @@ pub struct Facts {
     pub has_etcd_files: bool,
     pub has_unfinished_conversion: bool,
     pub has_own_directory: bool,
-    /// Whether the store's directory exists. If it is empty, it is not a store: it may be a mount
-    /// point without its volume.
+    /// Whether the store's directory exists. An empty directory does not count for `has_store`,
+    /// because it may be a mount point without its volume.
     pub has_store_directory: bool,
     pub has_store: bool,
     /// Whether a file says that the store has been part of a cluster.
@@ -114,7 +114,7 @@ pub enum Owner {
     Converted(Identity),
     /// A candidate that resumes bootstrapping a cluster.
     Candidate(Box<Record>),
-    /// etcd. Any data of this server in the directory has never been relied on.
+    /// The data belongs to etcd. Nothing has relied on any data that this server left there.
     Etcd,
     Nobody,
     Unknown(Inspection),
@@ -192,7 +192,7 @@ pub enum Undo {
 pub fn undo(facts: &Facts, has_served: bool) -> Undo {
     let has_identity = !matches!((&facts.identity, &facts.converted), (Ok(None), Ok(None)));
     let is_bound = facts.is_guarded || facts.is_half_guarded;
-    // Other initial members may be serving under a charter that this one knows to be chosen.
+    // If the record holds a chosen charter, other initial members may already be serving under it.
     let may_be_founded = !matches!(facts.record, Ok(None | Some(Record { charter: None, .. })));
     if has_served
         || may_be_founded
@@ -209,8 +209,8 @@ pub fn undo(facts: &Facts, has_served: bool) -> Undo {
 }
 
 /// Decides whose data a directory holds, by the first file that exists: release 0.3.0's identity,
-/// the current identity, or a bootstrap record. etcd's files count only if this server has neither
-/// served nor promised anything. Otherwise they are a conflict, unless 0.3.0 left them there.
+/// the current identity, or a bootstrap record. etcd's files make etcd the owner only if this
+/// server has neither served nor promised. Otherwise they are a conflict, unless 0.3.0 left them.
 pub fn owner(facts: &Facts, responses: &Responses) -> Result<Owner, Error> {
     let has_served = facts.has_joined.then_some(true).or(responses.has_served);
     let has_etcd_files = facts.has_etcd_files;
@@ -287,8 +287,8 @@ pub fn plan(facts: &Facts, flags: &Flags, responses: &Responses) -> Result<Vec<A
         Owner::Member(identity) if facts.has_joined || flags.joins != Ok(true) => {
             run(vec![], identity, has_data)
         }
-        // Look the ID up again if the store has never served. The member may have been started, and
-        // rejected, between its reset and `member add`.
+        // If the store has never served, ask the peers for the member's ID again. The saved ID may
+        // come from a rejected start after the member's reset but before `member add`.
         Owner::Member(identity) => match (responses.has_served, &responses.listed) {
             (None, None) => vec![Inspect(Inspection::OpenStore)],
             (Some(false), None) => vec![LookUp],

@@ -59,7 +59,7 @@ pub struct Lookout {
     callers: BTreeMap<Peer, ClusterId>,
     /// The cluster at each URL that responded as a member of a foreign cluster.
     foreign: BTreeMap<HttpUrl, ClusterId>,
-    /// The latest cluster that matches this member's flags in more than its URL.
+    /// The latest cluster that matches this member's flags, beyond just listing this member's URL.
     own: Option<ClusterId>,
     /// How long this member had been listening when a peer in its flags last responded.
     met_peer_at: Duration,
@@ -112,12 +112,12 @@ impl Lookout {
                  and restart this member"
             )
         });
-        // The agreement's step stands, with three exceptions: a call from a foreign cluster
-        // explains or forces a wait, a sign of the member's own cluster prevents a promise or an
-        // accept, and a member that may still be repaired waits instead of exiting.
+        // Use the agreement's step, with three exceptions. A call from a foreign cluster forces a
+        // wait or is added to its reason. A sign of the member's own cluster prevents a promise or
+        // an accept. A member that may still be repaired waits instead of exiting.
         match (me.next_with(&self.heard, &needs), start) {
-            // A sole member waits for the operator. One with peers bootstraps the cluster that they
-            // expect.
+            // If a foreign cluster calls, a sole member waits for the operator. A member with peers
+            // goes on, and bootstraps the cluster that those peers expect.
             _ if flags.is_alone
                 && let Some(foreign) = foreign =>
             {
@@ -173,7 +173,7 @@ impl Lookout {
         }
     }
 
-    /// Returns the responder's cluster if it is foreign: it shares only this member's URL.
+    /// Returns the responder's cluster if it is foreign: only this member's URL matches the flags.
     fn judge(
         &mut self,
         url: &HttpUrl,
@@ -192,7 +192,7 @@ impl Lookout {
         };
         let is_deserted = !self.is_bootstrapping && listened >= self.met_peer_at + PEERS_TIMEOUT;
         match initial.classify(url, roster) {
-            // A peer that is being repaired knows no members yet.
+            // A peer under repair lists no members, so use what is known about its cluster ID.
             _ if roster.members.is_empty() => {
                 return Some(*cluster).filter(|it| self.foreign.values().any(|known| known == it));
             }

@@ -23,7 +23,7 @@ pub struct Origin {
 /// A summary of the data that a member has converted from etcd's files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Data {
-    /// The ID of etcd's cluster. A restore may repeat it.
+    /// The ID of etcd's cluster. A restored cluster may have the same ID, hence `is_restored`.
     pub cluster: u64,
     pub is_restored: bool,
     /// The term and the index of the last entry of etcd's log.
@@ -33,9 +33,9 @@ pub struct Data {
     pub applied_index: u64,
     /// The revision of that database.
     pub revision: i64,
-    /// A digest of its keys, history, leases, users and roles.
+    /// A digest of the keys, history, leases, users and roles in etcd's database.
     pub database: u64,
-    /// A digest of its live keys at each of its latest revisions.
+    /// For each of the database's latest revisions, a digest of the keys that were live then.
     pub recent: BTreeMap<u64, u64>,
     /// A digest of the store's rows, once the log has been replayed.
     pub state: u64,
@@ -72,7 +72,8 @@ impl Origin {
 }
 
 impl Data {
-    /// Why the two cannot come from one history, if detectable. etcd's pages have no checksums.
+    /// Why the two members' data cannot come from one history, if that is detectable. The digests
+    /// are compared too, because etcd's pages have no checksums that would reveal corruption.
     pub fn difference(&self, other: &Data) -> Option<&'static str> {
         let differs = |(at, digest)| other.recent.get(at).is_some_and(|it| it != digest);
         let is_ahead = |one: &Data, other: &Data| {
