@@ -184,7 +184,7 @@ impl<'a> Database<'a> {
     /// The users and roles.
     pub fn auth(&self) -> io::Result<AuthData> {
         let settings = self.small_bucket(AUTH)?;
-        // A setting that cannot be read must not turn authentication off.
+        // Reject unknown settings, so that a corrupt one cannot turn authentication off.
         let is_known = |name: &Bytes| name == AUTH_ENABLED || name == AUTH_REVISION;
         let enabled = match settings.get(AUTH_ENABLED.as_bytes()).map(|value| &value[..]) {
             None | Some([0]) if settings.keys().all(is_known) => false,
@@ -220,7 +220,7 @@ impl<'a> Database<'a> {
         json.map(|json| serde_json::from_slice(json).map_err(corrupt)).transpose()
     }
 
-    /// The last Raft entry that the database reflects. etcd 3.4 may record an earlier one.
+    /// The last Raft entry recorded as applied. With etcd 3.4, later ones may be applied too.
     pub(crate) fn applied_index(&self) -> io::Result<u64> {
         number(&self.meta, APPLIED_INDEX)
     }

@@ -150,7 +150,8 @@ impl DataDirectory {
     fn history_from(&self, snapshots: &BTreeSet<u64>) -> io::Result<History> {
         let (applied_index, recorded, is_valid) =
             self.inspect(|it| Ok((it.applied_index()?, it.members()?, it.has_valid_members())))?;
-        // From 3.6 on, the database has the members, and etcd does not run with v2 keys.
+        // From 3.6 on, the v2 store is not needed: the database has the members, and etcd does not
+        // run with v2 keys.
         let v2 = match is_valid {
             true => {
                 V2Store { index: applied_index, members: recorded.clone(), ..V2Store::default() }
@@ -169,7 +170,7 @@ impl DataDirectory {
         History::new(log, v2, applied_index, &recorded).map_err(in_file(&self.wal))
     }
 
-    /// The indices of the committed snapshots. A crash may have left files of later ones.
+    /// The indices of the committed snapshots, without any later ones that a crash has left behind.
     fn snapshots(&self) -> io::Result<BTreeSet<u64>> {
         let mut log = read_log(&self.wal_files()?, Log::new(u64::MAX, u64::MAX))?;
         log.snapshots.retain(|index| *index <= log.commit_index);

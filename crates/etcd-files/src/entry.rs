@@ -116,7 +116,7 @@ enum Body {
 pub struct Change {
     /// The logged command, with the user who sent it.
     pub request: Logged,
-    /// etcd 3.4 logs a user's new password in plain text. The request then lacks its hash.
+    /// A user's new password, which etcd 3.4 logs in plain text. `request` then has no hash of it.
     pub password: Option<String>,
 }
 

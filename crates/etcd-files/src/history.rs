@@ -57,8 +57,8 @@ pub struct RaftState {
     /// Whether the database lacks committed changes that `unrecorded` cannot supply: changes to
     /// users, roles or the authentication setting, or a snapshot that is newer than the database.
     pub lacks_changes: bool,
-    /// By term, the index of the last change after `commit_index`. Such a change may have been
-    /// acknowledged, because etcd does not sync its commit index.
+    /// For each term, the index of its last change after `commit_index`. Such a change may have
+    /// been acknowledged, because etcd does not sync its commit index.
     pub undecided: BTreeMap<u64, u64>,
     /// An upper bound on the number of v2 keys and users.
     pub v2_keys: usize,

@@ -154,7 +154,7 @@ impl Log {
             SNAPSHOT => {
                 let Marker { index, term, .. } = decode(data, "snapshot")?;
                 self.snapshots.insert(index);
-                // A leader's snapshot replaces a log of earlier terms, however long that is.
+                // A leader's snapshot replaces all entries of earlier terms, at any index.
                 if index <= self.base_index && term > self.last_term {
                     (self.last_term, self.last_index) = (term, self.base_index);
                     self.kept.clear();

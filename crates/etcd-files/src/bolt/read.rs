@@ -43,7 +43,8 @@ pub struct Bolt<'a> {
 }
 
 impl<'a> Bolt<'a> {
-    /// Opens a database. Unlike bbolt, it never uses the older meta page, which may hide writes.
+    /// Opens a database. Unlike bbolt, it never falls back to the older meta page, because that
+    /// could hide committed writes.
     pub fn open(source: &'a dyn Source) -> io::Result<Self> {
         let meta = newer_meta(source)?;
         if meta.pages > source.size_bytes()? / u64::from(meta.page_bytes) {
