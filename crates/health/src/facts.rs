@@ -4,7 +4,7 @@ use crate::{Cause, Finding, Health};
 
 /// A quota or disk raises a warning when less than this percentage is free.
 const LOW_PERCENT: u64 = 20;
-/// A disk is not low while it has this much room, and also at least as much room as data.
+/// A disk with this much free space raises no warning, unless its data exceeds the free space.
 const AMPLE_DISK_BYTES: u64 = 2 << 30;
 /// A quota with less room than this counts as full, because hardly any put fits.
 const SMALL_WRITE_BYTES: u64 = 256;

@@ -27,7 +27,7 @@ pub struct Start {
     pub cluster: Option<String>,
     /// The other voters, with their addresses.
     pub peers: Vec<(String, PeerState)>,
-    /// Whether the member is a Raft voter that no peer has contacted yet. It may still be leading.
+    /// Whether the member is a Raft voter, possibly the leader, that no peer has contacted yet.
     pub is_uncalled: bool,
     /// Whether the cluster is bringing the member up to date.
     pub is_catching_up: bool,
@@ -58,7 +58,7 @@ impl Start {
         };
         let is_cut_off = self.is_uncalled && members > 0;
         let conflict = self.conflict().or(is_cut_off.then(|| UNCALLED.into()));
-        // A cluster that has a majority without this member does not wait for a stopped peer.
+        // It is not a cold start if the running peers form a majority without this member.
         let has_majority = 2 * members > self.peers.len() + 1;
         let is_cold = count(|peer| *peer == PeerState::Stopped) > 0 && !has_majority;
         match conflict {
