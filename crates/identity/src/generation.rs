@@ -37,7 +37,7 @@ impl Generation {
     }
 }
 
-/// The generation state of an acceptor's store, which is as durable as its data.
+/// The generation state of an acceptor's store. It is stored as durably as the store's data.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Generations {
     current: Generation,
@@ -75,7 +75,7 @@ impl Generations {
         self.current
     }
 
-    /// Whether the store may serve. It may not between being opened and being confirmed as current.
+    /// Whether the store may serve. It is false from `open` or `doubt` until `serve`.
     pub fn serves(&self) -> bool {
         self.serves
     }
@@ -99,9 +99,9 @@ impl Generations {
         (self.current.tag, self.serves) = (tag, false);
     }
 
-    /// Starts serving, once the others have recorded the current generation. It begins the next
-    /// one, because the store may have been copied meanwhile. The change must be durable before the
-    /// store serves, and the others should record the new generation soon.
+    /// Starts serving, once the other members have recorded the current generation. The call also
+    /// begins the next generation, because the store may have been copied meanwhile. That must be
+    /// durable before the store serves, and the others should record the new generation soon.
     pub fn serve(&mut self, tag: u64) {
         self.serves = true;
         self.tried.clear();
@@ -109,7 +109,8 @@ impl Generations {
     }
 
     /// Stops serving, because the member may have been replaced while it was unreachable. The store
-    /// begins a new generation, which exposes earlier copies and must be recorded before it serves.
+    /// begins a new generation, which the others must record before the store serves again. They
+    /// can then detect earlier copies as stale.
     pub fn doubt(&mut self) {
         if self.serves {
             self.current.count += 1;

@@ -60,7 +60,7 @@ impl RestoreStep {
     /// The mark to which a cluster at `current` must rise; `None` if the step is done or obsolete.
     pub fn raise_at(self, current: RestoreMark) -> Option<RestoreMark> {
         let is_due = match self {
-            // A node may have begun to await a restore since the tool read the mark.
+            // A node may have set the mark to `AWAITED` since the tool read it. Start anyway.
             RestoreStep::Start { after, backup: Some(_) } if current == RestoreMark::AWAITED => {
                 after <= current
             }

@@ -52,7 +52,7 @@ pub enum Standing {
     Foreign,
 }
 
-/// Decides how the directory relates to the cluster. If the membership is unknown, nothing moves.
+/// Decides how the directory relates to the cluster. Without a `listing`, it is never set aside.
 pub fn standing(stored: Option<Stored>, listing: Option<&Listing>) -> Standing {
     let (stored, Listing { cluster, ids, place }) = match (stored, listing) {
         (None, None) => return Standing::Bootstrap,
