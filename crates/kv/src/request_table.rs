@@ -105,7 +105,6 @@ impl RequestTable {
 }
 
 impl Remembered {
-    /// Reconstructs the request's outcome from its command.
     fn outcome(&self, command: &Command) -> Outcome {
         let before = self.before.clone();
         let after = if self.modified_index == before.modified_index {

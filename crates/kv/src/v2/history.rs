@@ -57,7 +57,7 @@ impl History {
 
     /// The events at or above `index`, or error 401 if some are no longer kept.
     pub fn since(&self, index: u64) -> Result<impl Iterator<Item = &(Event, SystemTime)>, Error> {
-        // A client can only have an index inside a gap from changes that this cluster has lost.
+        // An index inside a gap comes from changes that this cluster has lost, so report error 401.
         let gap = self.gaps.iter().find(|gap| *gap.start() < index && index <= *gap.end());
         let cleared_index = self.cleared_index.max(gap.map_or(0, |gap| *gap.end()));
         if index <= cleared_index {

@@ -21,7 +21,7 @@ pub struct Watch {
     pub name: String,
     /// Whether it covers the nodes below.
     pub recursive: bool,
-    /// Whether it covers hidden nodes below, whose names start with `_`.
+    /// Whether the watch includes hidden descendants, whose names start with `_`.
     pub hidden: bool,
     /// Whether it continues after the first event.
     pub stream: bool,
@@ -45,8 +45,8 @@ impl Watch {
         name == self.name || below.is_some_and(|path| self.hidden || is_visible(path))
     }
 
-    /// Whether the event changes a node that it covers or removes a directory above it.
-    /// [`Watch::since`] is not considered.
+    /// Whether the event changes a watched node, or removes a directory that contains the watched
+    /// name. [`Watch::since`] is not considered.
     pub fn matches(&self, event: &Event) -> bool {
         let name = event.node.key.as_str();
         let removes_parent = || event.removes_directory() && relative(name, &self.name).is_some();

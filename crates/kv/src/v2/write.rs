@@ -42,7 +42,7 @@ impl Operation {
         }
     }
 
-    /// The same operation on one key. A delete ignores the value.
+    /// Converts the operation to a single-key `Command`. A delete ignores `value`.
     pub fn command(&self, value: Bytes) -> Command {
         match self {
             Operation::Set => Command::Set(value),
@@ -130,7 +130,7 @@ impl Write {
         self.operation.command(Bytes::new()).cost(self.name.len())
     }
 
-    /// Whether it is a *renewal*: a TTL refresh small enough for the capacity reserved for those.
+    /// Whether it is a *renewal*: a TTL refresh small enough to use the capacity kept for renewals.
     pub fn is_renewal(&self) -> bool {
         self.only_refreshes() && self.size_bytes() <= Self::MAX_RENEWAL_BYTES
     }
