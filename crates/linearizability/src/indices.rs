@@ -20,7 +20,7 @@ pub fn find_clash<'a>(operations: &[&'a Operation]) -> Option<(&'a Operation, &'
         let (before, after) = (&observation.before, &observation.after);
         for seen in [before, after] {
             let Some(index) = seen.modified_index else { continue };
-            // Skip partly observed records, so the first one at an index can stand for all others.
+            // Skip partial observations, so comparing with the first at each index is enough.
             if seen.value.is_none() || seen.created_index.is_none() {
                 continue;
             }

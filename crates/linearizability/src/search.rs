@@ -189,8 +189,8 @@ impl<'a> SearchState<'a> {
     }
 
     /// Returns the possible effects of an operation with an unknown outcome: a change at the next
-    /// index or, if indices are global, at an observed index that no known operation produced. An
-    /// unobserved index is equivalent to the next one.
+    /// index or, if indices are global, at an observed index that no known operation produced.
+    /// Indices that nobody observed are not tried, because they are equivalent to the next index.
     fn outcomes_of_unknown(&self, candidate: usize) -> impl Iterator<Item = Outcome> {
         let past = self.state.modified_index + 1;
         let next = self.outcome_at(&self.state, candidate, past);
@@ -256,14 +256,14 @@ impl<'a> SearchState<'a> {
             let outcomes = self.outcomes_of_unknown(candidate);
             moves.extend(outcomes.map(|outcome| Move { candidate, after: outcome.after }));
         }
-        // Try writes whose value an open operation needs first, as they are likelier to be next. If
-        // indices are compared or observed, try the other writes first instead.
+        // First try the writes whose value an open operation needs, as they are likelier to be
+        // next. If indices are compared or observed, try those writes last instead.
         moves.sort_by_key(|each| (self.needed_of(&each.after) > 0) == self.sees_indices);
         moves
     }
 
-    /// Rule 3: whether `next` matches and has the same effect without the preceding unknown
-    /// operation. `earlier` is the record before that operation.
+    /// Rule 3 of `lib.rs`: whether `next` would match its response and have the same effect without
+    /// the preceding operation of unknown outcome. `earlier` is the record before that one.
     pub fn is_in_vain_since(&self, earlier: &Record, next: &Move) -> bool {
         let index = match self.order {
             IndexOrder::PerKey => 0,
@@ -312,8 +312,8 @@ impl<'a> SearchState<'a> {
             if index < self.state.modified_index {
                 return true;
             }
-            // Check the record that `first` observed. It must equal the current one if both have
-            // the same index. If it was created by now, it must have the current creation index.
+            // If the record that `first` observed has the current index, it must equal the current
+            // record. If its created index is already reached, the created indices must be equal.
             let observation = self.candidates[first].observation.expect("it is open");
             let before = &observation.before;
             let is_recreated = before.created_index.is_some_and(|created| {
@@ -408,7 +408,6 @@ impl<'a> Candidate<'a> {
             || indices.0.is_some() && indices.0 == indices.1
     }
 
-    /// Whether the operation compares or observed an index.
     fn sees_indices(&self) -> bool {
         let compares = match &self.operation.command {
             Command::CompareAndSwap(compare, _) | Command::CompareAndDelete(compare) => {
