@@ -77,8 +77,8 @@ impl CounterClient {
     }
 }
 
-/// The next value of a decimal integer, or of the `{"ver", "val"}` pair that
-/// Gryadka's own clients store.
+/// The next value of a decimal integer, or of the `{"ver", "val"}` pair that clients of Gryadka JS
+/// store.
 fn next_value(stored: &str) -> Option<String> {
     if let Some(next) = increments::next_value(stored) {
         return Some(next);

@@ -18,7 +18,6 @@ pub type SharedTally = Rc<RefCell<Tally>>;
 
 /// The histogram's upper bound in microseconds. Longer latencies are clamped to it.
 const LONGEST_US: u64 = 10 * 60 * 1_000_000;
-/// The precision of the latency histogram, in significant decimal digits.
 const LATENCY_DIGITS: u8 = 3;
 
 /// Runs iterations until the future is dropped, and records them in `row` of the tally.

@@ -94,7 +94,7 @@ impl Client {
         command: &Command,
     ) -> Result<Observation, ClientError> {
         match self {
-            // Pass `Global` for any server. It only drops a rejection's index, which is not needed.
+            // `Global` suits any server: it only discards a rejection's index, which is not needed.
             Client::EtcdV2(connection) => {
                 perform(connection, key, command, IndexOrder::Global).await
             }

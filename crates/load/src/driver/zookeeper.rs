@@ -14,9 +14,9 @@ use linearizability::{Observation, Seen};
 pub struct ZooKeeper {
     address: String,
     timeout: Duration,
-    /// The open session. An error drops it, so that later requests do not wait behind that one.
+    /// The open session. An error drops it, so that no request queues behind the failed one.
     session: Option<Client>,
-    /// The zxid and version from the last read. ZooKeeper's swap takes a version, not a zxid.
+    /// The zxid and version from the last read, because ZooKeeper swaps by version, not by zxid.
     read: (Option<u64>, i32),
 }
 
@@ -47,7 +47,7 @@ impl ZooKeeper {
             Some(session) => session,
             none => {
                 let connecting = Client::connector().with_fail_eagerly().connect(&self.address);
-                // Time out early, so that this counts as a connect error: nothing was sent yet.
+                // Time out before the request does, so that the error shows that nothing was sent.
                 let connecting = tokio::time::timeout(self.timeout / 2, connecting).await;
                 let session = connecting.unwrap_or(Err(Error::Timeout));
                 none.insert(session.map_err(|error| ErrorKind::Connect(error.to_string()))?)
