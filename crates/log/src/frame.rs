@@ -74,7 +74,7 @@ pub enum Content {
 impl Header {
     /// Writes the header into a frame that already has its body, and returns the header checksum.
     pub fn write(mut self, frame: &mut [u8]) -> u32 {
-        // The first sector holds the header, so it is never all zeros.
+        // Skip the first sector: it will hold the header, so it is never all zeros on disk.
         self.zero_sectors = zero_sectors(&frame[SECTOR..]);
         let fields = [
             &MAGIC[..],

@@ -48,7 +48,7 @@ pub struct Index {
     key_bytes: u64,
     /// The views that began before the latest commit.
     views: BTreeMap<ViewId, Before>,
-    /// The token of the views that began after the latest commit.
+    /// The token shared by the views that began after the latest commit. Each view holds a clone.
     current_view: Arc<ViewId>,
 }
 
@@ -103,7 +103,7 @@ impl Garbage {
                 }
             }
         };
-        // A dropped space keeps its names until the last view that sees it is freed.
+        // A dropped space releases its interned names only when no other view refers to it.
         self.places.into_iter().filter_map(Arc::into_inner).for_each(&mut release);
         for Before { places, dropped, .. } in self.views {
             places.into_values().for_each(&mut release);
@@ -183,7 +183,7 @@ impl Index {
 
     fn replace(&mut self, space: u32, key: &[u8], place: Option<Place>) -> Option<Place> {
         let places = self.spaces.entry(space).or_insert_with(|| {
-            // No open view has seen this space, so give each an empty copy instead of saving keys.
+            // The space is new. Record it as empty in each open view, so no key needs saving later.
             self.views.values_mut().for_each(|view| _ = view.dropped.entry(space).or_default());
             Places::default()
         });
@@ -230,7 +230,6 @@ impl Index {
         Some(places)
     }
 
-    /// Subtracts a record that is no longer live from the totals.
     fn forget(&mut self, key: &[u8], place: Place) {
         if let Some(bytes) = self.live_bytes.get_mut(&place.segment) {
             *bytes -= u64::from(place.bytes);
@@ -326,7 +325,7 @@ impl Index {
         self.current_view.clone()
     }
 
-    /// Roughly the memory that the view takes for the keys that have changed since it began.
+    /// Roughly the memory in which the view keeps the old places of keys changed since it began.
     pub fn noted_bytes(&self, view: ViewId) -> usize {
         self.views.get(&view).map_or(0, |view| view.places.values().map(Places::memory_bytes).sum())
     }

@@ -343,10 +343,10 @@ impl Log {
 
 #[doc(hidden)]
 impl Log {
-    /// Clears the on-disk flag behind [`Log::was_torn`], and prepares the file that holds it. When
-    /// a later `open` removes an incomplete last write, it sets the flag, which then survives
-    /// restarts until this is called again. If the file cannot be created, as on a full disk, the
-    /// error is ignored, and only the `open` that removes the write reports it.
+    /// Clears the on-disk flag behind [`Log::was_torn`], and prepares the flag's file. A later
+    /// `open` that removes an incomplete last write sets the flag, which survives restarts until
+    /// the next call. If the file cannot be created, as on a full disk, the error is ignored, and
+    /// `was_torn` is then true only after the `open` that removed the write.
     pub fn guard_tail(&self) {
         let _ = tail_guard::arm(&*self.shared.directory);
     }

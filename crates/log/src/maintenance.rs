@@ -48,7 +48,7 @@ const CLEARED_BYTES: u32 = 8 << 20;
 /// take longer than the metadata update that each frame's sync then needs.
 const LARGE_FRAME_BYTES: usize = 128 << 10;
 
-/// How much of an index or deletes file is synced at once: clients wait for the disk meanwhile.
+/// The bytes per sync of an index or deletes file. Few, because clients wait for each sync.
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// The name of a manifest or deletes file until it is complete.
@@ -68,7 +68,7 @@ pub struct Maintenance {
     spare: Option<Spare>,
     /// The sizes of the deletes files, by segment.
     deletes: BTreeMap<u32, u64>,
-    /// Whether the segment that was cleaned last was the oldest. If so, the next choice is by cost.
+    /// Whether the last segment cleaned was the oldest. If so, the next one is selected by cost.
     has_cleaned_oldest: bool,
     /// Whether the disk is running out or cleaning is behind.
     is_urgent: bool,
@@ -145,7 +145,7 @@ impl Maintenance {
         // Preallocation goes first, because writers block when the space runs out.
         let room = self.make_room(false);
         self.is_urgent = self.census().is_urgent();
-        // Stop after preallocating unless cleaning is urgent, or a fast writer would starve it.
+        // Stop after preallocating, unless cleaning is urgent: fast writers would starve cleaning.
         if room == Ok(Done::Step) && !self.is_urgent {
             return room;
         }
@@ -156,7 +156,7 @@ impl Maintenance {
             }
             false => &[Self::make_index_file, Self::fill_spare, Self::clean],
         });
-        // Delaying writers only helps while cleaning can use the time.
+        // Throttle writers only while urgent cleaning makes progress and can use the time.
         let is_behind = self.is_urgent && done == Ok(Done::Step);
         self.shared.lock().throttle.set(is_behind);
         match done? {
@@ -183,7 +183,8 @@ impl Maintenance {
     fn check_fullness(&mut self) -> Result<(), Error> {
         self.shared.cleaning_bytes.store(self.cleaning_bytes(), Ordering::Relaxed);
         let reserved_bytes = self.reserved_bytes();
-        // Give up the spare file if space is short, or if idle, when a delay of syncs is harmless.
+        // Remove the spare file if space is short, or if the log is idle, so that no writer suffers
+        // from the syncs that the removal delays.
         if self.free_bytes() < reserved_bytes || self.shared.lock().is_idle() {
             self.remove_spare()?;
         }
@@ -241,7 +242,7 @@ impl Maintenance {
         }
     }
 
-    /// The free disk space, or `u64::MAX` if unknown. A full disk then shows when a write fails.
+    /// The free disk space. If unknown, it is `u64::MAX`, so only a failed write shows a full disk.
     fn free_bytes(&self) -> u64 {
         self.shared.directory.free_bytes().unwrap_or(u64::MAX)
     }
@@ -277,8 +278,8 @@ impl Maintenance {
             }
         }
         let name = segment::name(segment);
-        // Use a separate handle. The kernel reports a write-back error once per handle, and the
-        // writer of frames must see it too.
+        // Use a separate handle. The kernel reports a write-back error once per handle, so a sync
+        // on a shared handle could hide the error from the writer of frames.
         let file = self.shared.directory.open(&name);
         let file = file.map_err(|error| failed(&*self.shared.directory, &name, &error))?;
         let filled = self.fill(&*file, offset);
@@ -309,7 +310,6 @@ impl Maintenance {
         }
     }
 
-    /// Fills the next part of the spare segment with zeros.
     fn fill_spare(&mut self) -> Result<Done, Error> {
         let Some(Spare { file, zeros_end }) = &self.spare else { return Ok(Done::Nothing) };
         if *zeros_end == self.shared.segment_bytes {
@@ -357,8 +357,8 @@ impl Maintenance {
         if durable > self.manifest.durable { self.write_manifest() } else { Ok(()) }
     }
 
-    /// Records in the manifest which segments exist. The manifest has two copies (*slots*), and an
-    /// upgraded log may start from either one, so both are written then.
+    /// Records in the manifest which segments exist. The manifest has two copies (*slots*). Opening
+    /// an upgraded log may use either slot, so for such a log both are written.
     fn write_segment_range(&mut self) -> Result<(), Error> {
         self.write_manifest()?;
         if self.manifest.is_upgraded { self.write_manifest() } else { Ok(()) }
@@ -366,7 +366,7 @@ impl Maintenance {
 
     fn write_manifest(&mut self) -> Result<(), Error> {
         let state = self.shared.lock();
-        // After a failure, one slot may be lost, so the other must not be overwritten.
+        // After a failure, one of the manifest's two slots may be lost. Do not overwrite the other.
         self.shared.check()?;
         assert!(self.manifest.durable <= state.durable, "a durable frame stays durable");
         self.manifest.durable = state.durable;

@@ -55,8 +55,8 @@ pub fn head_of(key: &[u8]) -> Head {
     [head[0].into(), u64::from_be_bytes(padded(&head[1..])), u64::from_be_bytes(padded(&head[9..]))]
 }
 
-/// XORs the revision out of a put's tail, where it appears again multiplied by two, so that the
-/// field packs into fewer bits. A second call restores the tail.
+/// The tail of a put's history row repeats the revision, multiplied by two. This XORs that copy
+/// out, so that the field packs into fewer bits. A second call restores the tail.
 fn toggle_revision(head: &[u64], mut tail: Tail) -> Tail {
     let is_put = head[0] == u64::from(HISTORY_ROW) && head[2] as u32 == 0;
     if is_put {

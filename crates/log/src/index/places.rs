@@ -32,8 +32,8 @@ pub struct Places {
     whole: BTreeMap<IndexKey, Place>,
     /// The memory of the unpacked keys: the sum of [`whole_bytes`] over them.
     whole_bytes: usize,
-    /// How many unpacked keys are in full B-tree nodes, and so take half the memory. After a bulk
-    /// load, all are. An insertion may split one such node, and a removal leaves a gap in one.
+    /// How many unpacked keys are in full B-tree nodes, where they take half the usual memory. A
+    /// bulk load fills all nodes; later insertions split them, and removals leave gaps in them.
     dense_keys: usize,
     packed: Table<HEAD_FIELDS, FIELDS>,
 }
@@ -240,7 +240,7 @@ impl Places {
             SearchPosition::Whole(key) => key,
             SearchPosition::Packed(head) => {
                 let visit = |record: &Record| visit(&key_of(record, names), place_of(record));
-                // A packed key takes longer, because it must be assembled.
+                // Examine fewer packed keys per call: each must be assembled, which takes longer.
                 let budget = budget.div_ceil(4);
                 match self.packed.select(head, SEGMENT, segment.into(), budget, visit) {
                     Some(next) => return Some(SearchPosition::Packed(next)),
