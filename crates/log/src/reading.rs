@@ -11,7 +11,7 @@ use crate::record::{self, Stored};
 use crate::reference::Reference;
 use crate::segment;
 
-/// How much of a record is read before its stored length is known. Larger records are read alone.
+/// The size of the first read of a record. A larger record never shares a read with its neighbors.
 pub const FIRST_READ_BYTES: u32 = 16 << 10;
 /// Reading over a gap of this size costs about as much as another system call.
 const MAX_GAP_BYTES: u32 = 4 << 10;
@@ -29,7 +29,8 @@ pub struct SegmentReader<'a> {
 impl SegmentReader<'_> {
     /// The value of a put.
     pub fn value(&self, place: Place) -> Result<Vec<u8>, Error> {
-        // `place.bytes` may exceed the stored length, but the writer checked that it fits the file.
+        // `place.bytes` may exceed the stored length, but the writer checked that a read of that
+        // size stays within the file.
         let first_bytes = place.bytes.min(FIRST_READ_BYTES);
         let mut bytes = vec![0; first_bytes as usize];
         self.read(place, &mut bytes, place.offset)?;

@@ -90,7 +90,7 @@ impl<'a> Change<'a> {
         Self::write_parts((REFERRING, space, key, &reference.encode()), to, segment, offset);
     }
 
-    /// Encodes a removal for an index file, with `note` in the value field. `read` ignores it.
+    /// Encodes a removal for an index file, with `note` as its value. `read` ignores the note.
     pub(crate) fn write_noted(&self, note: &[u8], to: &mut Vec<u8>) {
         let (kind, space, key, _) = self.parts();
         Self::write_parts((kind, space, key, note), to, 0, 0);

@@ -166,7 +166,7 @@ impl Recovered {
             file.sync()
         });
         written.map_err(|error| failed(&name, error))?;
-        // The manifest's last sync may have failed too, so rewrite its newer slot before the other.
+        // The manifest's last sync may have failed too, so rewrite its newer slot first.
         if self.has_both_slots || directory.bug() == Some(Bug::IntactSlotRewritten) {
             let written = self.manifest.write(&*self.manifest_file);
             written.map_err(|error| failed(manifest::FILE, error))?;
@@ -175,11 +175,11 @@ impl Recovered {
         self.manifest.durable = self.link.sequence;
         let written = self.manifest.write(&*self.manifest_file);
         written.map_err(|error| failed(manifest::FILE, error))?;
-        // The name of an upgraded manifest or a deletes file may not be durable yet.
+        // Sync the directory: an upgraded manifest's or a deletes file's name may not be durable.
         if self.manifest.is_upgraded {
             directory.sync().map_err(|error| failed("", error))?;
         }
-        // Remove these only after the manifest that does not need them is durable.
+        // Remove leftover files only now that the manifest that does not need them is durable.
         for name in &self.leftovers {
             directory.remove(name).map_err(|error| failed(name, error))?;
         }

@@ -55,7 +55,8 @@ pub fn number(name: &str) -> Option<u32> {
 pub struct Unindexed {
     /// The chain links and the end offset of the segment's frames so far.
     pub scan: Scan,
-    /// The segment's puts, live or not. `None` if too many to keep; the index is then searched.
+    /// The segment's puts, live or not. `None` if there are too many to keep in memory. A `Search`
+    /// must then scan the in-memory key index to find the segment's live records.
     pub puts: Option<Vec<Put>>,
     put_bytes: usize,
     max_put_bytes: usize,
@@ -318,8 +319,8 @@ impl Indexed {
         self.has_puts
     }
 
-    /// Visits the records in their order, and returns the sizes of the segment. After an error,
-    /// what was visited must not be used.
+    /// Visits the records in order, and returns the segment's sizes. After an error, the caller
+    /// must discard the records that it was given.
     pub fn replay(&self, mut visit: impl FnMut(&Change<'_>, Place)) -> io::Result<Sizes> {
         let mut delete_bytes = 0;
         let index_bytes = read_records(&*self.file, &self.header, |(change, place, _)| {

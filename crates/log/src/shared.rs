@@ -190,7 +190,7 @@ impl State {
         self.unindexed.entry(segment).or_insert(Unindexed::new(segment_bytes));
         let mut matches = matches.iter().filter(|it| it.segment == segment).peekable();
         for (number, change) in changes.iter().enumerate() {
-            // Locked for each record, because readers may want the earlier ones.
+            // Lock per record, so that readers can get at the frame's earlier records.
             let bytes = &mut *frame.bytes.write();
             let offset = frame.bytes.offset + bytes.len() as u32;
             match matches.next_if(|it| it.change == number) {
@@ -293,8 +293,8 @@ impl Shared {
         self.state.lock().expect("nothing panics in the middle of a change")
     }
 
-    /// Locks the readers' data. Unless the caller holds the state, a commit may be waiting for the
-    /// lock, with other readers queued behind it. So hold it briefly, and do not take it twice.
+    /// Locks the readers' data. Unless the caller holds `state`, a commit may be waiting for this
+    /// lock, with readers queued behind it. So hold this lock briefly, and never take it twice.
     pub fn readable(&self) -> RwLockReadGuard<'_, Readable> {
         self.readable.read().expect("nothing panics in the middle of a change")
     }

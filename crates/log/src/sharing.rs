@@ -31,7 +31,7 @@ pub struct Match {
 }
 
 /// The offered byte strings of one segment with their offsets, oldest first. Each is referenced at
-/// most once, so copying the segment's live data takes at most twice its size.
+/// most once, so the live data, with references resolved, is at most twice the segment's size.
 #[derive(Default)]
 pub struct Offers {
     segment: u32,
@@ -82,7 +82,7 @@ impl Offers {
     }
 
     /// Returns the index of a part that matches `value`, and the offset of the shorter of the two
-    /// within the longer. Newer parts are tried first, because the old ones are those never used.
+    /// in the longer. Newer parts are tried first, as an old part remains only if nothing used it.
     fn find(&self, value: &[u8]) -> Option<(usize, usize)> {
         let candidates = self.parts.iter().enumerate().rev().flat_map(|(number, (part, _))| {
             let (long, short) =

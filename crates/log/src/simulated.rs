@@ -33,7 +33,7 @@ struct Disk {
     run_id: u64,
     /// How many writes and syncs succeed before one fails.
     healthy_calls: Option<u64>,
-    /// Whether a sync that fails forgets what it should have written.
+    /// Whether a failed sync drops the data that it should have written, as on Linux.
     is_forgotten: bool,
     /// The limit on the total size of all files.
     capacity_bytes: Option<usize>,
@@ -206,7 +206,7 @@ impl Content {
         if self.written.is_empty() && !self.has_forgotten {
             return;
         }
-        // A disk may reorder writes, so an earlier version of a sector may win.
+        // Apply the writes in random order, as a disk may, so an older version of a sector can win.
         while !self.written.is_empty() {
             let sector = self.written.swap_remove(dice(self.written.len()));
             if dice(2) == 0 {

@@ -50,7 +50,7 @@ impl Worker {
                         let factor = pause_factor(&shared.lock(), has_readers);
                         thread::park_timeout(MARK_EVERY.min(began.elapsed() * factor));
                     }
-                    // A full disk is retried later. Writers notice it themselves.
+                    // Retry later if the disk is full. Writers detect a full disk on their own.
                     Ok(Done::Nothing) | Err(Error::Full { .. }) => thread::park_timeout(MARK_EVERY),
                     Err(error) => {
                         let error = shared.fail(error);

@@ -27,8 +27,8 @@ const URGENT_SYNC_BYTES: usize = 1 << 20;
 /// How many records are looked up under one lock, which blocks writers.
 const MAX_LOOKED_AT: usize = 1_000;
 
-/// The search pauses to move its finds once it has `segment_bytes / SEGMENT_BYTES_PER_FOUND`
-/// records. That bounds their memory, and they then lie close enough to be read together.
+/// The search pauses after finding `segment_bytes / SEGMENT_BYTES_PER_FOUND` records, so that they
+/// can be moved. This bounds their memory, yet they are dense enough to be read together.
 const SEGMENT_BYTES_PER_FOUND: u32 = 4 << 10;
 /// The records found are moved sooner if their keys reach this total size.
 const MAX_FOUND_KEY_BYTES: usize = 1 << 20;
@@ -98,7 +98,7 @@ impl Maintenance {
     fn begin_cleaning(&mut self) -> Result<Done, Error> {
         let census = self.census();
         let Some(segment) = census.choose() else {
-            // Nothing can be cleaned, so drop any request for space. `has_space_for` may renew it.
+            // Nothing can be cleaned, so drop any request for space. `has_space_for` may ask again.
             self.shared.wanted_bytes.store(0, Ordering::Relaxed);
             let requested = census.thorough_upto;
             let done = self.seal_if_due(census)?;
@@ -215,7 +215,7 @@ impl Maintenance {
         Err(self.fail_segment(segment, flaw))
     }
 
-    /// Adds the next removals of a segment to its index or deletes file.
+    /// Adds a segment's next removals to the index file or deletes file that `writer` is writing.
     pub(super) fn read_removals(&self, segment: u32, writer: &mut Writer) -> Result<(), Error> {
         let file = self.shared.lock().segments[&segment].clone();
         writer.read_removals(&*file, CHUNK_BYTES).map_err(|flaw| self.fail_segment(segment, flaw))

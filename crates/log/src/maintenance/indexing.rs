@@ -50,7 +50,7 @@ impl Maintenance {
         let is_sealed_alone = state.segments.range(..state.durable_segment).nth(1).is_none();
         drop(state);
         self.check_space().ok()?;
-        // Skip the only sealed segment if it will soon be cleaned. At worst, startup must scan it.
+        // If the only sealed segment will soon be cleaned, skip it. At worst, startup scans it.
         (!is_sealed_alone || !self.census().has_excess_garbage()).then_some(segment)
     }
 

@@ -94,8 +94,8 @@ impl Census {
         cost <= self.available_bytes && cost - segment.live_bytes <= self.free_bytes
     }
 
-    /// Whether thorough cleaning covers `segment` and would gain enough. The minimum gain exceeds
-    /// the padding that copying adds.
+    /// Whether thorough cleaning covers `segment` and would gain enough. A smaller gain could be
+    /// used up by the padding that copying adds.
     fn is_wasteful(&self, segment: &Segment) -> bool {
         let min_gain_bytes = (self.segment_bytes / 64).max(8 << 10).min(self.segment_bytes / 2);
         Some(segment.number) <= self.thorough_upto
@@ -162,8 +162,8 @@ impl Census {
     }
 
     /// How much garbage is tolerated. Garbage and index files together may take half the size of
-    /// the live data, or its full size in a small log. Garbage always gets most of that allowance,
-    /// or a log of tiny values would be cleaned all the time.
+    /// the live data, or its full size in a small log. Index files can use up only the smaller part
+    /// of that allowance, because otherwise a log of tiny values would be cleaned all the time.
     fn tolerated_bytes(&self) -> u64 {
         let allowed = match self.is_upgraded {
             true => (self.live_bytes / 2).max(self.live_bytes.min(2 * self.segment_bytes)),
@@ -201,8 +201,8 @@ impl Census {
         self.sealed.len() == 1 && self.active.sizes.used_bytes < 2 * self.live_bytes
     }
 
-    /// Whether there are nearly empty segments to clean early. While a removed segment's file
-    /// awaits reuse, two are left alone: reusing their files later is cheaper than deleting them.
+    /// Whether there are nearly empty segments to clean early. While a spare file awaits reuse, two
+    /// such segments are left alone: reusing their files later is cheaper than deleting them.
     fn has_cheap_segments(&self) -> bool {
         let is_cheap =
             |it: &&Segment| self.cost(it) <= self.segment_bytes / 32 && self.is_worthwhile(it);

@@ -24,7 +24,7 @@ impl Maintenance {
         // replace the segment's puts is detected.
         self.mark()?;
         let directory = &*self.shared.directory;
-        // Keep only deletes that cancel a put in a segment whose removal is not yet durable.
+        // Keep a delete only if an older segment that still exists may hold a put of its key.
         let older =
             BTreeSet::from_iter(self.shared.lock().segments.range(..segment).map(|it| *it.0));
         content.retain_removals(|segments| older.range(segments).next().is_some());

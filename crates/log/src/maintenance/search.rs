@@ -41,8 +41,8 @@ impl Search {
 
     /// The next live records, which may be none.
     pub fn advance(&mut self, log: &Shared) -> Vec<Put> {
-        // Hold the state lock, so that a commit waits for that and not for the index lock, where
-        // readers would queue behind the commit.
+        // Hold the state lock too, so that a commit blocks there. If the commit waited for the key
+        // index's lock instead, readers would queue behind it.
         let _state = log.lock();
         let index = &log.readable().index;
         // Scale the step with the segment size, so that tests' small segments take several steps.
