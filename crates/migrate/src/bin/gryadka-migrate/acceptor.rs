@@ -14,9 +14,9 @@ use crate::error::{Context, Result};
 use crate::source::Source;
 use crate::target::Target;
 
-/// Added to every acceptor's CASPaxos age, which preserves their order. It locks out proposers
-/// of the first release (900dea8), which write to Redis directly: their age is too low, and they
-/// cannot decode the fence that would update it.
+/// Added to every acceptor's CASPaxos age, so the order of the ages is preserved. This locks out
+/// proposers of the first release (900dea8), which write to Redis directly: their age is now too
+/// low, and they cannot decode the acceptor's `Fence`, from which they would learn the new age.
 const AGE_OFFSET: u64 = 1 << 20;
 
 /// An acceptor's metadata in release 900dea8.

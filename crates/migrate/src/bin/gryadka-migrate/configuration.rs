@@ -106,8 +106,9 @@ impl KnownCluster {
         self.newest.iter().flat_map(Configuration::acceptors).any(|member| member == id)
     }
 
-    /// Lists the Redis acceptors, current members first. A removed acceptor's server may have been
-    /// reused under a new name, and it permanently keeps the first name that it is migrated under.
+    /// Lists the Redis acceptors, current members first. The order matters because a removed
+    /// acceptor's server may have been reused under a new name, and a server permanently keeps the
+    /// first name that it is migrated under.
     pub fn redis_acceptors(&self) -> Vec<RedisAcceptor> {
         let mut all = self.stored.clone();
         all.extend(self.declared.clone());

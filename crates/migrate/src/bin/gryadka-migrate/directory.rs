@@ -131,7 +131,7 @@ fn build(old: &Path, work: &Path, cluster: &KnownCluster) -> Result<String> {
 }
 
 /// Hard-links each `*.snap` file as `*.snap.900dea8`, because a starting node deletes `*.snap`. The
-/// store has all their data.
+/// files need no conversion, since the store has all their data.
 fn keep_snapshots(directory: &Path) -> Result<()> {
     for snapshot in files_with_extension(directory, "snap")? {
         let kept = snapshot.with_extension("snap.900dea8");

@@ -119,7 +119,7 @@ impl Server {
         let mut writes = pipe();
         writes.cmd("HSET").arg(&kept).arg(fields);
         writes.cmd("HSET").arg(self.live(STANDING)).arg((MIGRATING, "yes"));
-        // An acceptor rejects proposers below its age, so the highest age locks them all out.
+        // An acceptor rejects proposers whose age is below its own, so `u64::MAX` rejects them all.
         writes.arg("age").arg(digits(u64::MAX));
         writes.arg("collected").arg(encode(&CollectedKeys::default()));
         self.commit(&mut writes)

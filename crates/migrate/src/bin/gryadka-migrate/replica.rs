@@ -115,7 +115,7 @@ pub fn convert(source: &Source, target: &mut Target, cluster: ClusterId) -> Resu
     if let Some(members) = fact(source, "members")? {
         target.put(Space::Meta, b"members", encode(&convert_members(members, cluster)))?;
     }
-    // Join the store to the cluster only if it has history. An empty one may replace a lost store.
+    // Record the cluster only in a store with history. An empty store may replace a lost one.
     if has_history {
         let no_founders = BTreeMap::<ReplicaId, Nonce>::new();
         target.put(Space::Meta, b"cluster", encode(&(cluster, no_founders)))?;
@@ -162,8 +162,8 @@ fn convert_state(source: &Source, target: &mut Target) -> Result<u64> {
     Ok(rows)
 }
 
-/// Derives a migrated store's nonce, the ID that distinguishes it from a replacement. Every host
-/// can compute it, so a member that loses its disk is recognized from the first start on.
+/// Derives a migrated store's nonce, the ID that distinguishes it from a replacement store. Every
+/// host can compute it, so the others detect a member's lost disk even at the first start.
 fn nonce(cluster: ClusterId, id: ReplicaId) -> Nonce {
     Nonce(xxh3_64_with_seed(&id.to_be_bytes(), cluster.number()))
 }
@@ -188,7 +188,7 @@ fn convert_membership(old: Membership<OldNode>, cluster: ClusterId) -> Membershi
     Membership { nodes: nodes.into_iter().map(convert).collect(), voters }
 }
 
-/// Converts the applied members to what a lagging replica gets by applying the converted entries.
+/// Converts the applied members. The result equals what replaying the converted entries would give.
 fn convert_members(old: OldMembers, cluster: ClusterId) -> NewMembers {
     let OldMembers { log_id, membership, profiles, retired } = old;
     let started = membership.voters.iter().flatten().chain(profiles.keys());
