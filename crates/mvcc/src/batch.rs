@@ -133,8 +133,9 @@ impl<'a, R: Rows> Batch<'a, R> {
         self.changes.leases.push((id, lease));
     }
 
-    /// Adds a watch event, or drops all events if they have become too large. The `bool` asks
-    /// `event` for `prev_kv`. If that needs the disk, it is omitted, and watchers read the history.
+    /// Adds a watch event, or drops all events if they have become too large. The `bool` tells
+    /// `event` whether to include `prev_kv`. If reading `prev_kv` would wait for the disk, the
+    /// event goes without it, and watchers that need it read the history.
     fn emit(
         &mut self,
         event: impl Fn(&mut Query, bool) -> Result<Event, Error>,

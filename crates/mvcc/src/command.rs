@@ -88,7 +88,7 @@ pub enum Command {
     #[prost(int64, tag = "16")]
     Time(i64),
     /// Makes the next write get a revision above this one. Unlike [`Command::Skip`], it compacts
-    /// nothing and leaves the current revision unchanged, so that revision still has its event.
+    /// nothing and keeps the current revision, so watchers can still read that revision's events.
     #[doc(hidden)]
     #[prost(int64, tag = "17")]
     Floor(i64),
@@ -197,7 +197,7 @@ impl Command {
         )
     }
 
-    /// Estimates the command's memory cost. Each existing key that `lease_of` finds may lower it.
+    /// Estimates the command's memory cost, which is lower if `lease_of` finds that its keys exist.
     #[doc(hidden)]
     pub fn cost(&self, lease_of: LeaseOf) -> Cost {
         match self {
@@ -316,8 +316,8 @@ impl Proposal {
         Principal::decode(self.split().0).map_err(|_| Error::InvalidAuthToken)
     }
 
-    /// Whether it has a principal or changes users, roles or alarms, which older releases cannot
-    /// apply.
+    /// Whether the proposal has a principal, or changes users, roles or alarms. Older releases
+    /// cannot apply such a proposal.
     pub fn needs_access_control(&self) -> bool {
         self.encoded.first().is_some_and(|key| *key == PRINCIPAL_KEY || CONTROL_KEYS.contains(key))
     }

@@ -17,8 +17,8 @@ pub fn of_put(put: &PutRequest, lease_of: LeaseOf) -> Cost {
     }
 }
 
-/// A delete's cost. Deleting a leased key also frees its entry in the lease's key list, which pays
-/// for its tombstone. So the release of a lock costs nothing.
+/// A delete's cost. Deleting a leased key also frees the key's entry in its lease's key list, which
+/// makes up for the tombstone. So releasing a lock costs nothing.
 pub fn of_delete(delete: &DeleteRangeRequest, lease_of: LeaseOf) -> Cost {
     if !delete.range_end.is_empty() {
         return Cost::range_deletion(delete.key.len() + delete.range_end.len());

@@ -30,7 +30,7 @@ pub struct Counts {
     live: usize,
     /// The node's latest changes, oldest first, each with the value of `live` before it.
     changes: VecDeque<(Position, usize)>,
-    /// The newest position that `changes` may lack. All later changes are in it.
+    /// `changes` is complete after this position. Changes up to it may have been dropped.
     forgotten: Position,
     children: Vec<Counts>,
 }

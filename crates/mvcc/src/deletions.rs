@@ -13,7 +13,7 @@ use crate::key_range::Span;
 use crate::rows::{Attributes, Position};
 use crate::versions::Versions;
 
-/// A part with fewer keys than this lists them all, even if they are dense.
+/// A part with fewer keys than this always lists them, even if it could be stored as a dense range.
 const MIN_DENSE_KEYS: usize = if cfg!(test) { 3 } else { 32 };
 /// A range is dense if at least one in this many of its keys was deleted.
 const MAX_SPREAD: usize = 4;

@@ -20,7 +20,7 @@ use crate::validation::require;
 use crate::versions::Versions;
 use crate::work;
 
-/// The bytes of rows scanned before the index search gets its turn. Both turns take about as long.
+/// The row bytes scanned per turn: about as much work as one turn of the index search.
 const TURN_BYTES: usize = 8 * CHUNK_KEYS;
 
 /// A page of events.
@@ -85,7 +85,7 @@ impl Reader {
         let (mut scan, mut heads) = (query.index.scan(span, start), Heads::new(end, max_bytes));
         let (mut rows, mut page) = (history(query.rows, start.min(end)..end), new_page());
         loop {
-            // The rows go first, because most watchers are only a few changes behind.
+            // Scan the rows before the index, because most watchers are only a few changes behind.
             if page.add_rows(&mut rows, query.index, span)? {
                 return Ok(page.found);
             }
@@ -189,7 +189,7 @@ struct Heads {
     end: Position,
     /// A page is full with this many changes.
     page_count: usize,
-    /// The number of changes at which those beyond the page are dropped.
+    /// Once this many changes are collected, those that cannot be on the page are dropped.
     trim_count: usize,
     bytes: usize,
 }

@@ -53,7 +53,7 @@ pub struct Index {
     pub counts: Counts,
     /// The position of the latest tombstone.
     last_deletion: Position,
-    /// The keys that each deletion of a range removed, in order. Its row does not list them.
+    /// The keys that each range deletion removed, in order. The stored row has only the range.
     pub range_deletions: BTreeMap<Position, Arc<[Part]>>,
     /// The memory used by `range_deletions`, as the sum of [`deletion_bytes`].
     pub range_deletion_bytes: usize,

@@ -20,7 +20,7 @@ use crate::{CountDown, Lease};
 /// A checkpoint stores a lease's remaining time, so that a restarted replica continues from it.
 /// One is due after a tenth of the remaining time, but not more often than this.
 const MIN_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
-/// The most proposals per call of `round`. It spreads out a mass expiry, so that writes keep up.
+/// The most proposals per call of `round`, so that a mass expiry does not hold up clients' writes.
 const MAX_PER_ROUND: usize = 256;
 
 /// One replica's countdown of all leases.
@@ -158,7 +158,7 @@ impl Lessor {
 
     /// How long to sleep after an empty round: until a lease is due, but at most `longest`. A
     /// follower sleeps until the time at which it could expire that lease if newly elected. If it
-    /// slept longer, it could miss each of its terms as leader when terms are short.
+    /// slept longer, it could sleep through a short term as leader, and never expire the lease.
     #[doc(hidden)]
     pub fn pause(&self, longest: Duration, now: Duration) -> Duration {
         let delay = if self.leads_since.is_some() { Duration::ZERO } else { self.grace };

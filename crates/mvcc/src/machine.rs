@@ -57,7 +57,7 @@ pub struct Status {
 impl Status {
     /// Adjusts a compaction target, `revision`, computed as the current revision minus the number
     /// to keep. Revisions that `Command::Floor` skipped were never used, so the target is lowered
-    /// by their number. It may end up lower than needed while the kept range includes such a gap.
+    /// by their number. While the kept range includes such a gap, more may be kept than requested.
     #[doc(hidden)]
     pub fn discount_skipped(&self, revision: i64) -> i64 {
         let pending = (self.floor - self.revision).max(0);
@@ -242,7 +242,7 @@ impl Machine {
         }
         let pass =
             self.pass.get_or_insert_with(|| Pass::new(self.reclaims_from, horizon, self.bug));
-        // Rewriting a put that the next pass is about to remove would only delay that pass.
+        // Skip stripping values if memory is short, or if the next pass will remove those puts.
         pass.keeps_values = !has_memory || horizon > pass.revision;
         let writes = pass.step(&self.index, rows)?;
         if let Some(pass) = self.pass.take_if(|pass| pass.is_done()) {

@@ -13,7 +13,7 @@ pub enum Bug {
     RestartLowersRevision,
     /// Compaction drops the deletes at the compacted revision (etcd issues 18089 and 19179).
     CompactionDropsDeletes,
-    /// A progress request is answered before earlier events (etcd issue 15220).
+    /// A progress request is answered before earlier events have been sent (etcd issue 15220).
     EarlyProgress,
     /// A renewal is acknowledged, but the previous countdown continues.
     RenewalKeepsDeadline,

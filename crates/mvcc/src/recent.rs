@@ -18,7 +18,7 @@ use crate::work;
 
 /// A call stops once it has done this many units of work. Scanning a short row or key costs one.
 const MAX_WORK: usize = if cfg!(test) { 60 } else { 1 << 18 };
-/// A range is small if its keys, including the deleted ones, take no more work than this.
+/// A range is small if scanning its keys, including deleted ones, takes at most this much work.
 const SMALL_RANGE_WORK: usize = if cfg!(test) { 12 } else { 1 << 13 };
 const WINDOW_ROWS: usize = if cfg!(test) { 4 } else { 1024 };
 /// Reading this many bytes is a unit of work, so a call reads about 32 MiB at most.
@@ -37,8 +37,8 @@ pub struct RecentQuery {
     pub listed_keys: usize,
     /// Listed values are truncated to this many bytes.
     pub value_bytes: usize,
-    /// A page ends with the revision that reaches this many listed keys. Each revision counts as at
-    /// least one key, even if it lists none.
+    /// A page ends after the revision that brings its total of listed keys to this number. Each
+    /// revision counts as at least one key, even if it lists none.
     pub page_keys: usize,
     /// Whether to find only deletions of ranges and leases, which avoids scanning other changes.
     pub only_range_deletions: bool,
@@ -148,7 +148,7 @@ struct Search<'a> {
     found: Vec<RevisionSummary>,
     page_keys: usize,
     work: usize,
-    /// Whether a row or a key has been processed. No call stops earlier, so each one advances.
+    /// Whether this call has processed a row or a key. To ensure progress, it never stops earlier.
     has_stepped: bool,
 }
 
@@ -269,11 +269,11 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Walks back through windows of revisions. A listing that reaches `WINDOW_ROWS` may lack the
-    /// window's newest rows, so it is retried with one revision, in several listings if need be.
-    /// Otherwise the next window is sized to be half full, and skips revisions without rows.
+    /// Walks back through the history, one window of revisions at a time. If a listing reaches
+    /// `WINDOW_ROWS`, it may lack the window's newest rows, so the walk retries with one revision.
+    /// Otherwise the walk skips empty revisions, and sizes the next window to be half full.
     fn walk_rows(&mut self) -> Result<(), Stop> {
-        // How many revisions the next window has. It is 1 within a revision.
+        // How many revisions the next window spans. It is 1 while a revision is only partly read.
         let mut width = 1;
         loop {
             let low = (self.at.revision - width + 1).max(self.first);
@@ -366,9 +366,9 @@ impl Search<'_> {
         }
     }
 
-    /// Adds the range deletion at the cursor. The index holds its keys in chunks, called parts.
-    /// Once no more keys are listed, a full part that lies within the queried range is only
-    /// counted.
+    /// Adds the range deletion at the cursor. The in-memory index holds the deleted keys in chunks,
+    /// called parts. Once the page lists no more keys, a full part within the queried range is
+    /// counted without visiting its keys.
     fn add_range_deletion(&mut self) -> Result<(), Stop> {
         let parts = self.index.read().range_deletions.get(&self.at.position()).cloned();
         let (parts, span) = (parts.unwrap_or_default(), self.query.range.span());
@@ -415,7 +415,7 @@ impl Search<'_> {
                 if is_inside {
                     let tombstone =
                         versions.since(position).next().filter(|it| it.position == position);
-                    // A tombstone has no value, so no row is read under the lock.
+                    // `add` reads no row for a tombstone, so it may run under the index lock.
                     outcome = self
                         .step(key)
                         .and_then(|()| Ok(tombstone.map_or(Ok(()), |it| self.add(key, it))?));

@@ -131,8 +131,8 @@ impl Step {
             let (mut oldest, successor) = versions.oldest();
             let successor = successor.filter(|it| it.position.revision <= revision);
             let horizon = revision + i64::from(drops_deletes && !oldest.is_live());
-            // Watchers can still read a deletion at the compacted revision. Its row does not list
-            // its keys, so keep their last puts, without values, to identify them.
+            // Watchers can still read a deletion at the compacted revision. The deletion's row does
+            // not list the deleted keys, so keep each key's last put, without its value.
             let keeps_key = !drops_deletes
                 && successor.is_some_and(|it| !it.is_live() && it.position.revision == revision);
             let stays_as_it_is = oldest.attributes.value_bytes == 0 || self.keeps_values;

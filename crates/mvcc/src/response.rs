@@ -17,7 +17,7 @@ use crate::rows::Position;
 use crate::txn::{Plan, branch};
 use crate::validation::{RequestLimits, check_range, count_reads, is_read_only};
 
-/// The response limit for a transaction with several reads, which may return the same data often.
+/// The response limit for a transaction with several reads, which may all return the same data.
 const MAX_COMBINED_BYTES: usize = if cfg!(test) { 32 << 20 } else { 256 << 20 };
 
 impl Reader {

@@ -22,7 +22,7 @@ const RANGE_MEMORY_BYTES: u64 = 512;
 struct Freed {
     /// Freed by a compaction at the change's revision.
     at_once: u64,
-    /// Freed only by a later compaction, since watchers can read deletions at the compacted one.
+    /// Bytes that only a later compaction frees: deletions at the compacted revision stay readable.
     later: u64,
 }
 

@@ -97,8 +97,8 @@ pub struct Meta {
     /// The next write gets a revision above this one, as set by `Command::Floor`.
     #[prost(int64, tag = "4")]
     pub floor: i64,
-    /// How many revisions `Command::Floor` has skipped. Gaps that were already compacted when the
-    /// floor last rose are not counted.
+    /// How many revisions `Command::Floor` has skipped. This excludes gaps that were already
+    /// compacted when the latest such command raised `floor`.
     #[prost(int64, tag = "5")]
     pub skipped: i64,
 }

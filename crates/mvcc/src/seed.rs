@@ -13,8 +13,8 @@ use crate::validation::RequestLimits;
 
 /// The largest key with its value that replicas can send to each other in a snapshot.
 const MAX_RECORD_BYTES: usize = RequestLimits::HIGHEST.bytes;
-/// How many of the latest revisions get a digest. When an etcd cluster is shut down, its last two
-/// members end fewer revisions apart than this, so they have a revision in common to compare.
+/// How many of the latest revisions get a digest. After an etcd cluster shuts down, the revisions
+/// of its last two members differ by less than this, so they have a digest in common to compare.
 const RECENT_REVISIONS: usize = 1000;
 
 /// The digests that members compare before they serve their converted data.
@@ -105,9 +105,9 @@ impl Seed {
         }
     }
 
-    /// Returns a dummy put for a key that was deleted at the compacted revision, after etcd has
-    /// dropped its last put. Watchers can still read that deletion, and loading it needs a key to
-    /// delete. The put is in revision 0, which has no real changes and is not readable.
+    /// Returns a dummy put for a key that was deleted at the compacted revision, and whose last put
+    /// etcd has dropped. Watchers can still read that deletion, and loading the deletion needs a
+    /// key to delete. The put is in revision 0, which has no real changes and is not readable.
     fn placeholder(&mut self, key: &[u8]) -> RowWrite {
         self.placeholders += 1;
         let attributes = Attributes { version: 1, ..Attributes::default() };

@@ -18,7 +18,7 @@ use crate::versions::Versions;
 /// The batch size for sorting versions older than the compaction. Each batch takes one index scan.
 const SORTED_KEYS: usize = if cfg!(test) { 2 } else { 1 << 19 };
 
-/// How many rows are skipped in sequence to reach the next wanted row before a search is used.
+/// How many rows are stepped through to reach the next wanted row, before seeking to it instead.
 const NEAR_ROWS: usize = 256;
 
 /// One change of one key.

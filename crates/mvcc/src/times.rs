@@ -60,7 +60,7 @@ impl Times {
     pub fn find(&self, request: TimesRequest, compacted: i64, revision: i64) -> TimesResponse {
         let oldest = self.covering(compacted);
         let start = match request.time_ms {
-            // Leaders' clocks may differ, so times can go back. Stop at the first later time.
+            // Leaders' clocks differ, so times can go back. Stop at the first mark after `time`.
             Some(time) => {
                 let marks = self.since(oldest).take_while(|mark| mark.time_ms <= time);
                 marks.last().map_or(oldest, |mark| mark.revision)

@@ -20,7 +20,8 @@ const MAX_TXN_DEPTH: usize = 32;
 pub struct RequestLimits {
     /// The size of an encoded put, deletion or transaction.
     pub bytes: usize,
-    /// The most comparisons, or operations per branch. Nested transactions get what parents leave.
+    /// The most comparisons, or operations per branch. A nested transaction gets only the part of
+    /// this limit that its parents have not used.
     pub ops: usize,
 }
 

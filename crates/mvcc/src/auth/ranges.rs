@@ -10,7 +10,7 @@ pub enum End {
 }
 
 impl End {
-    /// Converts etcd's `range_end`. A range that ends before it begins counts as its first key.
+    /// Converts etcd's `range_end`. A range with an empty or inverted end covers only `key`.
     fn of(key: &[u8], range_end: &[u8]) -> End {
         match range_end {
             b"\0" => End::Open,

@@ -33,7 +33,7 @@ pub struct Rights<'a> {
 
 impl Auth {
     /// Returns a principal's rights, which are root's while authentication is disabled. Otherwise
-    /// it fails for an anonymous principal, and for one whose password has since changed.
+    /// the call fails for an anonymous principal, or if the password has changed since the login.
     pub fn rights(&self, principal: &Principal) -> Result<Rights<'_>, Error> {
         if !self.is_enabled() || principal.is_member {
             return Ok(Rights { auth: self, account: None, is_root: true });

@@ -49,7 +49,7 @@ pub struct Account {
     /// The user's name, password hash and sorted roles.
     #[prost(message, required, tag = "1")]
     pub user: User,
-    /// The auth revision at which the password was set; never 0. A change invalidates tokens.
+    /// The auth revision at which the password was set; never 0. Tokens of other epochs fail.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
 }

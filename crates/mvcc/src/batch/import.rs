@@ -48,8 +48,8 @@ impl<R: Rows> Batch<'_, R> {
         }
     }
 
-    /// Raises the revision to at least `floor`, and compacts there. It always goes past the
-    /// command's own revision, which watchers are waiting for, so all of them get canceled.
+    /// Raises the revision to at least `floor`, and compacts there. The new revision always exceeds
+    /// the command's own, which watchers are waiting for, so all watchers get canceled.
     fn jump_to(&mut self, floor: i64) {
         self.machine.meta.revision = floor.max(self.next.revision + 1);
         self.machine.meta.compacted = self.machine.meta.revision;

@@ -17,7 +17,7 @@ const MAX_REWRITTEN_BYTES: usize = 3 << 20;
 
 impl<R: Rows> Batch<'_, R> {
     pub(super) fn txn(&mut self, txn: &TxnRequest, output: &mut Output) -> Result<(), Error> {
-        // Use no read budget: replicas scan different numbers of keys, but must get one result.
+        // Use no read budget: replicas scan different numbers of keys, but must all agree.
         let plan = Plan::new(txn, &mut self.query(usize::MAX), output.base)?;
         let mut rewritten_bytes = 0;
         for operation in &plan.operations {

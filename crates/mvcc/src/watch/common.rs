@@ -12,8 +12,8 @@ use super::selector::Selector;
 
 /// Bounds the total size of the watched ranges.
 const MAX_SELECTOR_BYTES: usize = 64 << 20;
-/// An event is compared with every selector (range and filters) under its prefix, so their number
-/// is bounded. Only ranges that are neither a single key nor a whole prefix can reach this limit.
+/// Limits the selectors (range and filters) per prefix, because an event is compared with each.
+/// Only ranges that are neither a single key nor a whole prefix can reach this limit.
 const MAX_SELECTORS_PER_PREFIX: usize = 4096;
 
 /// State shared between hubs, which enforce [`Limits`](super::Limits) jointly through its clones.
@@ -86,7 +86,7 @@ impl Common {
     }
 
     /// How many bytes of events a hub that holds `own_bytes` may buffer: what other hubs leave of
-    /// `max_bytes`, but at least an equal share. The others shrink when they next receive changes.
+    /// `max_bytes`, but at least an equal share. Hubs with too much shrink at their next change.
     pub(super) fn retention_bytes(&self, own_bytes: usize, max_bytes: usize) -> usize {
         let others_bytes = self.totals.retained_bytes.load(Relaxed) - own_bytes;
         let retainers = self.totals.retainers.load(Relaxed) + usize::from(own_bytes == 0);

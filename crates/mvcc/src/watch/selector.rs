@@ -30,7 +30,7 @@ impl Selector {
             _ if end <= key => return Err("mvcc: watcher range is empty"),
             _ => {
                 let shared = shared_length(&key, &end);
-                // Every key in ["a/", "a0") also starts with the slash.
+                // The prefix may be one byte longer: all keys in ["a/", "a0") start with "a/".
                 let successor = key.get(shared).and_then(|byte| byte.checked_add(1));
                 key.slice(..shared + usize::from(end[shared..] == *successor.as_slice()))
             }

@@ -45,7 +45,7 @@ pub(super) struct Shared {
 
 struct Watcher {
     group: GroupId,
-    /// The first revision not yet sent. While idle it is not advanced past unrelated revisions.
+    /// The first revision not yet sent. For an idle watcher, it may lag behind the hub's revision.
     next: i64,
     allows_fragments: bool,
     wants_progress: bool,
@@ -67,7 +67,7 @@ pub(super) struct Stream {
     id: StreamId,
     watchers: BTreeMap<WatchId, Watcher>,
     next_id: WatchId,
-    /// The pending and the lagging watchers, by next revision, so a busy one cannot starve others.
+    /// The pending and the lagging watchers, sorted by next revision so that none is starved.
     pending: BTreeSet<(i64, WatchId)>,
     lagging: BTreeSet<(i64, WatchId)>,
     fetching: Fetching,
@@ -180,7 +180,7 @@ impl Stream {
         self.pending.insert((next, id));
     }
 
-    /// Resets a watcher's `next` revision. Only a deliberate bug, which tests must find, calls it.
+    /// Resets a watcher's `next` revision. Only a bug that tests plant on purpose calls this.
     pub fn forget_cursor(&mut self, id: WatchId) {
         self.watchers.entry(id).and_modify(|watcher| watcher.next = 0);
     }
@@ -200,7 +200,7 @@ impl Stream {
                 self.unblocked.append(&mut self.outbox);
                 self.split = Some((id, rest));
             }
-            // Canceled as if compacted, so that the client reads the keys and watches from there.
+            // Cancel as if compacted, so that the client rereads the keys and starts a new watch.
             Contents::Refused(reason) => {
                 self.cancel(id, Some(shared.revision + 1), shared);
                 self.outbox.last_mut().expect("it was canceled").head.cancel_reason = reason;
@@ -253,8 +253,8 @@ impl Stream {
         self.serve_pending(shared);
         if self.owes_progress && (self.is_idle() || is_planted(shared.bug, Bug::EarlyProgress)) {
             self.owes_progress = false;
-            // Sends no progress while a watcher starts beyond the next revision: a client that
-            // reconnected at the reported revision would move that watcher back.
+            // Send no progress while a watcher starts beyond the next revision. A client that
+            // reconnected would resume that watcher from the reported revision, which is too early.
             self.ahead.retain(|_, start| *start > shared.revision + 1);
             if self.ahead.is_empty() {
                 self.outbox.push(Response::new(WHOLE_STREAM, shared.revision));
