@@ -183,7 +183,7 @@ pub struct Member {
     #[serde(skip_serializing_if = "is_default")]
     pub serving: Option<bool>,
     pub problem: Option<String>,
-    /// Whether the problem is a full disk or full memory, so that it still serves reads.
+    /// Whether the problem is a full disk or full memory. Such a member still serves reads.
     #[serde(skip_serializing_if = "is_default")]
     pub is_full: bool,
     /// Whether the member is unresponsive. Known only to the node that measured it.

@@ -21,8 +21,8 @@ pub struct MemoryUse {
     /// Whether memory is so low that the node rejects writes from the clients adding the most data.
     pub limits_clients: bool,
     pub is_full: bool,
-    /// While memory is low, its largest consumer: a kind of live data, or one of the
-    /// constants of this type.
+    /// While memory is low, what uses the most of it: a kind of live data, or one of this type's
+    /// constants, such as `HISTORY`.
     pub growing: Option<String>,
     /// While memory is low, the address of the client adding the most data. `top_user` is its user.
     pub top_client: Option<String>,
