@@ -33,7 +33,7 @@ pub fn reserve<T>(items: &mut Vec<T>, additional: usize) {
 /// Frees the capacity that removals have left unused.
 pub fn shrink<T: Copy>(items: &mut Vec<T>) {
     if items.capacity() > items.len() + items.len() / 2 + 128 / size_of::<T>() {
-        // An allocator may keep the whole block if it is only asked to shorten it.
+        // Copy instead of shrinking in place, where the allocator may keep the whole block.
         *items = items.to_vec();
     }
 }

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use crate::arrays::{reserve, resize_range, search, shrink, vector_bytes};
 
-/// Bounds how much a leaf grows when a key arrives that lacks its prefix.
+/// The longest shared prefix. It bounds each entry's growth when a key without the prefix arrives.
 const MAX_PREFIX_BYTES: usize = if cfg!(test) { 5 } else { 256 };
 
 /// The bit that marks a tombstone. It is set in the byte that holds the value's length.

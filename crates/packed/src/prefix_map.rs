@@ -21,7 +21,8 @@ type LowerBound = SmallVec<[u8; 24]>;
 /// An ordered map with prefix-compressed keys. A value has at most 127 bytes.
 #[derive(Default)]
 pub struct PrefixMap {
-    /// Keyed by a lower bound of their keys. The first has the empty bound; only it may be empty.
+    /// The leaves, by a lower bound of their keys. The first has the empty bound, and is the only
+    /// leaf that may have no entries.
     leaves: BTreeMap<LowerBound, Leaf>,
     /// The bounds of the leaves that have a live entry.
     live_leaves: BTreeSet<LowerBound>,

@@ -22,7 +22,7 @@ pub struct Table<const K: usize, const N: usize> {
     leaf_bytes: usize,
 }
 
-/// A clone has no spare capacity, so its memory is counted again.
+/// Recomputes `leaf_bytes`, because cloned leaves have no spare capacity.
 impl<const K: usize, const N: usize> Clone for Table<K, N> {
     fn clone(&self) -> Self {
         let leaves = self.leaves.clone();
@@ -105,7 +105,7 @@ impl<const K: usize, const N: usize> Table<K, N> {
         let is_last = at == MAX_RECORDS && self.leaves.range(key..).next().is_none();
         let (&bound, leaf) = self.leaves.range_mut(..=key).next_back().expect("it was found");
         if is_last {
-            // Ascending keys start a new leaf. Cloning the full one frees its spare capacity.
+            // A new highest key starts a new leaf. Clone the full leaf to free its spare capacity.
             self.leaf_bytes -= leaf.memory_bytes();
             *leaf = leaf.clone();
             self.leaf_bytes += leaf.memory_bytes();

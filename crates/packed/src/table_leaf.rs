@@ -10,7 +10,7 @@ const PADDING_BYTES: usize = size_of::<u64>();
 
 #[derive(Clone)]
 pub struct Leaf<const N: usize> {
-    /// The bits of each field that all records share. The others are zero.
+    /// The bits of each field that all records share. Bits that vary are zero here.
     shared: [u64; N],
     /// A mask of each field's bits that are stored in the rows. It covers adjacent whole bytes.
     varying: [u64; N],
