@@ -79,7 +79,8 @@ pub(super) const SHARED_CORES: &str = "the nodes and the client share this machi
 /// Describes what limits a result, other than the speed of our code.
 fn limit(metric: Metric, beside: Beside, subject: Subject) -> &'static str {
     match (metric, beside, subject) {
-        // Two thirds of the keys were last written through another node: 1 / (1 + 2/3).
+        // Two thirds of the keys were last written through another node, and so take two round
+        // trips. The rate is therefore 1 / (1 + 2/3) of the baseline.
         (SpreadPut, Own(_), Caspaxos) => {
             "about 0.6x: two writes in three need a second round trip; less on shared cores"
         }

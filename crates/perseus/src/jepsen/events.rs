@@ -149,7 +149,7 @@ impl Reading {
             let values = self.values.entry(of.key.clone()).or_default();
             let value = |number| Seen { value: Some(number), ..Seen::default() };
             let after = value(values.bytes(&Edn::Int(sum))?);
-            // Leave the previous value open after the first increment: the key may have been
+            // After the first increment, the previous value is unknown: the key may have been
             // absent.
             let before = match sum.checked_sub(1) {
                 None | Some(0) => Seen::default(),
@@ -167,7 +167,7 @@ impl Reading {
         if !matches!(value, None | Some(Edn::Nil)) && value != of.event.value {
             return Err(":value differs from the invocation");
         }
-        // Leave the verdict open for a write of nil: it is a delete, and the key may be absent.
+        // A write of nil is a delete. The key may have been absent, so its verdict is unknown.
         let verdict = (of.event.value != Some(Edn::Nil)).then_some(Verdict::Done);
         Ok(Observation { verdict, ..Observation::default() })
     }

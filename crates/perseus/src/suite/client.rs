@@ -194,7 +194,7 @@ impl SuiteClient {
 
     async fn attempt(&mut self, node: usize, key: &Key, command: &Command) -> AttemptResult {
         let connection = &mut self.connections[node];
-        // `Global` suits any server here: it only drops a rejection's index, which is not needed.
+        // `Global` suits any server: it only omits the index of a rejection, which suites ignore.
         let answer = perform(connection, key, command, IndexOrder::Global).await;
         answer.map_or_else(|error| self.not_answered(error), AttemptResult::Seen)
     }

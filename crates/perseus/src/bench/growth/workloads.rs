@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 const IN_FLIGHT: usize = 32;
 const TXN_PUTS: usize = 100;
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// The keys per lease. This many keys of `LEASE_KEY_BYTES` make a revocation be stored as a range.
+/// The keys per lease: enough keys of `LEASE_KEY_BYTES` that a revocation is stored as a range.
 const LEASE_KEYS: usize = 100;
 const LEASE_KEY_BYTES: usize = 320;
 /// How many unrelated keys the setup writes for each watcher, or for each deletion of the prefix.
@@ -31,7 +31,7 @@ const VERSIONED_KEYS: usize = 4;
 pub enum Accumulation {
     /// Revokes many leases whose keys are interleaved.
     Leases,
-    /// Starts many watchers of rarely changed keys, from before a long history of other keys.
+    /// Starts many watchers of rarely changed keys, at a revision before many writes to other keys.
     Watchers,
     /// Writes many versions of a few keys, replays them in a watch, and compacts them.
     Versions,

@@ -32,8 +32,8 @@ pub fn note(samples: &[Sample], table: &mut Table) {
 }
 
 /// Serializes the samples and then their table cells into one array. Some consumers expect samples
-/// and others cells, so every element has the fields of both: a sample gets its row's rates as
-/// `figures`, and a cell gets the remaining fields of its first sample.
+/// and others cells, so every element has the fields of both. A sample gets its workload's rate in
+/// each round as `figures`, and a cell gets its other fields from its first sample.
 pub fn json(samples: &[Sample]) -> Vec<Value> {
     let mut all = Vec::from_iter(samples.iter().map(|sample| {
         let subject = match sample.server {
