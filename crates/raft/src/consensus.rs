@@ -40,8 +40,8 @@ pub use config::config;
 pub struct Consensus {
     raft: Raft<Types, StateMachine>,
     state: State,
-    /// openraft's own channel changes with every message from a leader. This one wakes its waiters
-    /// only when leadership changes.
+    /// Wakes its waiters only when leadership changes. openraft's own metrics channel would wake
+    /// them at every message from a leader.
     leadership: watch::Sender<Leadership>,
     /// The current term, which any thread can read without a lock.
     term: Arc<AtomicU64>,
@@ -295,8 +295,8 @@ impl Consensus {
         self.read_index_by(ReadPolicy::ReadIndex).await
     }
 
-    /// The read index without heartbeats, if a quorum has responded recently. That depends on
-    /// clocks, so the caller must confirm leadership in another way.
+    /// Returns the read index without sending heartbeats, if a quorum has responded recently.
+    /// "Recently" depends on clocks, so the caller must confirm leadership in another way.
     pub async fn unconfirmed_read_index(&self) -> Option<LogPosition> {
         self.read_index_by(ReadPolicy::LeaseRead).await.ok()
     }

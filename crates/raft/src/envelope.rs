@@ -41,7 +41,7 @@ pub enum PeerRequest {
 pub enum PeerResponse {
     /// The receiver has recorded the request.
     Recorded,
-    /// Any revoked write that is ever committed precedes the committed entry with this index.
+    /// The index of a committed entry. A revoked write is committed before that entry or never.
     Revoked(u64),
     /// Whether the follower could call the sender.
     CalledBack(bool),

@@ -36,8 +36,7 @@ use util::lock;
 const RECHECK: Duration = Duration::from_millis(8);
 /// The gap between two followers' campaigns, in addition to their round trips.
 const TURN: Duration = Duration::from_millis(15);
-/// How many extra gaps between campaigns a member waits if it has priority 0, or has granted a
-/// pre-vote.
+/// The extra `TURN`s that a member waits if it has priority 0, or has granted a pre-vote.
 const DEFERRED_TURNS: u32 = 6;
 
 /// Watches the connections of a follower's leader.
@@ -128,9 +127,9 @@ impl Failover {
             _ => Duration::ZERO,
         };
         pause += turn * rivals().filter(|id| **id < me).count() as u32;
-        // A member that has just granted a pre-vote must not campaign: it would split the vote,
-        // which takes a second to resolve. `Precedence` prevents that only if the rival has a lower
-        // ID.
+        // A member that has just granted a pre-vote must not campaign, or it would split the vote,
+        // which takes a second to resolve. `Precedence` prevents such a split only if the rival has
+        // a lower ID.
         let has_granted = || {
             lock(&self.memory).pre_voted_at.is_some_and(|at| at.elapsed() < turn * DEFERRED_TURNS)
         };
@@ -172,7 +171,7 @@ impl Failover {
         Ok(response)
     }
 
-    /// The vote of the leader, if that is another member and was heard within the lease time.
+    /// The current vote, if it elected another member and that leader was heard within its lease.
     fn leased_vote(&self) -> Option<Vote> {
         let vote = self.consensus.vote();
         let is_leased = self.leader_contact.silence() < self.election.1;
@@ -185,7 +184,7 @@ impl Failover {
         let leader = vote.leader_id.voted_for;
         let Some(url) = self.consensus.url_of(leader) else { return false };
         let fails = async || {
-            // A timeout proves nothing, so the call is abandoned before it can time out.
+            // A timeout does not prove the leader dead, so give up before the call reports one.
             let max_wait = self.election.0 / 2;
             let probe = || self.peers.call(leader, &url, Lane::Control, Call::Probe, 2 * max_wait);
             self.connections.is_disconnected(leader)

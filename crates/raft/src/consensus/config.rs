@@ -27,8 +27,8 @@ pub fn config(settings: &Settings, options: Options) -> Result<Config, String> {
         // The log store also limits each message in bytes.
         max_payload_entries: 4096,
         install_snapshot_timeout: Duration::from_secs(3600).as_millis() as u64,
-        // The log of a repaired member is shorter than what it acknowledged before the repair. A
-        // leader cannot know which members have self-repair enabled.
+        // A repaired member's log is shorter than what it acknowledged before the repair. Allow
+        // that on every leader, since a leader cannot know which members have self-repair enabled.
         allow_log_reversion: Some(!options.asserts_log_growth),
         ..Config::default()
     };

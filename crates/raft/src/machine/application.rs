@@ -20,10 +20,10 @@ use disk::StoreError;
 use kv::v2::{Error, Failure, Indexed, Operation, Write};
 use kv::{Key, Submission};
 
-/// Applied changes are written to disk once they reach this size. It is small because the write
-/// must fit into one segment of the store even after one more entry. That entry may change 256 keys
-/// with request tables of 128 KiB each, and copy 8 values of 3 MiB. A v3 command beyond etcd's
-/// default limits changes less than that, and has its own entry.
+/// Applied changes are written to disk once they reach this size. The limit is small because the
+/// write must fit into one segment of the store even after one more entry. That entry may change
+/// 256 keys with request tables of 128 KiB each, and copy 8 values of 3 MiB. A v3 command beyond
+/// etcd's default limits fits too, because it has its own entry and changes less than that.
 const MAX_APPLIED_BYTES: usize = 4 << 20;
 
 /// The commands of an entry whose outputs a client is waiting for.
@@ -80,8 +80,8 @@ impl<'a> Application<'a> {
         }
     }
 
-    /// Whether the batch must be written before the next entry is applied. Removing the keys of a
-    /// deleted directory changes request tables, so all replicas must do it at the same log index.
+    /// Whether the batch must be written before the next entry is applied. Deleting a directory
+    /// ends the batch, so that all replicas update its keys' request tables at the same log index.
     pub fn is_full(&self) -> bool {
         self.rows.size_bytes() + self.v3.size_bytes() >= MAX_APPLIED_BYTES
             || self.rows.has_sweep()
@@ -139,7 +139,7 @@ impl<'a> Application<'a> {
                 }
                 Ok(Response::Nothing)
             }
-            // A restore blocks these writes, and only `execute_all` can report that rejection.
+            // During a restore, use `execute_all`, which can report these writes as rejected.
             Payload::Normal(Request::Submit(commands)) if !self.summary.restore.admits(None) => {
                 let commands = commands.into_iter().map(|(key, it)| Command::Submit(key, it));
                 self.execute_all(&commands.collect::<Vec<_>>(), awaited)
@@ -227,7 +227,7 @@ impl<'a> Application<'a> {
     fn load(&mut self, writes: &[Write]) -> Result<Vec<Error>, StoreError> {
         let (needs_previous, mut rejected) = (self.rows.needs_previous, Vec::new());
         for write in writes {
-            // A small batch may overwrite gigabytes, so events stop carrying the previous values.
+            // A small batch may overwrite gigabytes, so only its first events carry old values.
             self.rows.needs_previous &= self.rows.size_bytes() < MAX_APPLIED_BYTES;
             if let Err(Failure::Rejected(error)) = tree::write(&mut self.rows, write, false)? {
                 rejected.push(error);

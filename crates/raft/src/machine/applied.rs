@@ -57,7 +57,7 @@ impl Members {
         let now = StoredMembership::new(Some(log_id), membership);
         let before = std::mem::replace(&mut self.membership, now);
         for (id, member) in self.membership.nodes() {
-            // An initial member that was repaired has a newer nonce, which must stay.
+            // Do not overwrite a recorded nonce: a repaired initial member has a newer one.
             if let Some(nonce) = member.founder_nonce() {
                 self.nonces.entry(*id).or_insert(nonce);
             }

@@ -18,8 +18,8 @@ impl CatchUpLimits {
         self.budget_bytes / 4 / PLACE_BYTES + rows / 2
     }
 
-    /// The memory that an outgoing snapshot's view of the disk may use to track later changes. This
-    /// always suffices for a v3 compaction: tracking a removed row takes no more than the row did.
+    /// The memory that an outgoing snapshot's view of the disk may use to track later changes. A v3
+    /// compaction cannot exceed it: tracking a removed row takes no more than storing it did.
     pub fn max_noted_bytes(self, rows: u64) -> u64 {
         self.budget_bytes / 2 + rows * PLACE_BYTES
     }

@@ -52,7 +52,7 @@ pub enum Command {
     V3(mvcc::Proposal),
     /// A batch of a restore: writes that store a node and have no request id.
     Load(Vec<Write>),
-    /// A batch of a restore. It takes effect only while the restore that the mark names is running.
+    /// A batch of a restore. It takes effect only while the restore named by `RestoreMark` runs.
     Restore(RestoreMark, RestoreBatch),
     /// A membership change on its way to the leader, which appends a membership entry instead.
     Members(MemberRequest),
@@ -183,7 +183,7 @@ impl Command {
             || matches!(self, Command::V3(it) if matches!(it.command(), Ok(mvcc::Command::Import(_))))
     }
 
-    /// Whether this is a client's write without a user, which only the receiving member can check.
+    /// Whether this is a client's write that names no user, so the leader cannot check its login.
     pub(crate) fn is_unsigned_write(&self) -> bool {
         matches!(self, Command::Submit(..) | Command::Write(_) | Command::ImplicitWrite(_))
     }
@@ -299,7 +299,7 @@ impl Command {
         }
     }
 
-    /// Whether it may store a value that it does not carry, so that its size understates it.
+    /// Whether the command may store a value that it does not carry, and so write beyond its size.
     pub(crate) fn rewrites_value(&self) -> bool {
         let carries_it =
             |write: &Write| write.operation.compare().is_some_and(|it| it.value.is_some());

@@ -100,7 +100,7 @@ impl ForwardedWrites {
         self.batches.get_mut(&first.number).expect("the batch is open").is_revoked = true;
     }
 
-    /// Whether later entries can reveal nothing more about the write at `offset` in a batch.
+    /// Whether the write at `offset` in a batch has been applied, or no later entry can contain it.
     pub fn is_settled(&self, first: WriteId, offset: usize) -> bool {
         let batch = &self.batches[&first.number];
         batch.outputs[offset].is_some() || self.applied_term > batch.term

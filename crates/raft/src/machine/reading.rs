@@ -75,7 +75,7 @@ impl State {
         let applied = reader.summary.applied.index().unwrap_or(0);
         let is_implied = |(key, directory): &(Key, Directory)| {
             let name = key.as_str();
-            // Omit a directory named like a key: restored as explicit, it would block that key.
+            // Omit a directory named like a key, or restoring it would block that key.
             let is_key =
                 || reader.first_row(name.as_bytes()).is_some_and(|row| row == name.as_bytes());
             !directory.is_explicit && (reader.first_row_below(name).is_some() || is_key())
@@ -148,7 +148,7 @@ impl<'a> Reader<'a> {
         let max_bytes = self.state.disk().ledger().largest_listing_bytes();
         let mut push = |node: Result<Node, StoreError>| {
             let node = node.map_err(unreadable)?;
-            // Directories have their own allowance, so that they do not lower the limit of keys.
+            // Count directories and keys separately, so that each may take up to `max_bytes`.
             bytes[usize::from(node.dir)] += node.size_bytes();
             nodes.push(node);
             match bytes.iter().any(|bytes| *bytes > max_bytes) {
@@ -164,7 +164,7 @@ impl<'a> Reader<'a> {
                 let below = &key.as_str()[prefix.len()..];
                 match below.split_once('/') {
                     None => skipped.push(format!("{key}/").into()),
-                    // Skip a deeper directory only if its ancestor in this listing is stored.
+                    // Omit a deeper directory if the child of `prefix` that contains it is stored.
                     Some((child, _)) => {
                         let child = self.directory(&format!("{prefix}{child}"));
                         if child.map_err(unreadable)?.is_some() {

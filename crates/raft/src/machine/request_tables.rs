@@ -59,9 +59,9 @@ impl<'a> RequestTables<'a> {
         Ok(())
     }
 
-    /// Assigns the next slot of the ring to an absent key, if it has a table. `is_live` says
-    /// whether another key exists. Returns the approximate number of bytes that this adds to the
-    /// commit.
+    /// Assigns the ring's next slot to an absent key, if that key has a table. The slot's previous
+    /// key loses its table, unless `is_live` says that it exists again. Returns the approximate
+    /// number of bytes that this adds to the commit.
     pub fn give_slot(
         &mut self,
         key: &Key,

@@ -67,8 +67,8 @@ struct Visible {
     summary: Summary,
     expiry: Expiry,
     /// A view of the disk that matches `summary`. Readers use it during a commit that does more
-    /// than put records (the rows of v2 keys). Other commits need none: a reader may then see a
-    /// record that is newer than the summary, but it reports that record's index.
+    /// than put records (the rows of v2 keys). Other commits need no view: a reader that sees a
+    /// record newer than the summary reports that record's index instead of the summary's.
     isolated: Option<Arc<DiskView>>,
     is_being_replaced: bool,
     catch_up_limits: CatchUpLimits,
@@ -270,7 +270,7 @@ impl State {
         self.read().expiry.timers.next_due().map(|due| due.saturating_sub(self.clock.now()))
     }
 
-    /// Resets each TTL to its stored time. v3 leases restart when `countdown_restarts` changes.
+    /// Resets each v2 TTL to its stored time. Bumps `countdown_restarts`, so v3 leases restart too.
     pub(crate) fn restart_countdowns(&self) {
         let expiry = &mut self.write().expiry;
         expiry.timers.restart(self.clock.now());
@@ -338,8 +338,8 @@ impl State {
         Ok(Listed { records, index, position: summary.applied.position() })
     }
 
-    /// Passes all live records of a point-in-time view to `take` in chunks, until it returns false.
-    /// Returns the applied index of that view.
+    /// Passes the live records of a point-in-time view to `take` in chunks, until `take` returns
+    /// false. Returns the applied index of that view.
     pub fn export(&self, take: &mut dyn FnMut(Vec<(Key, Record)>) -> bool) -> Result<u64, Refusal> {
         const PART_BYTES: usize = 128 << 10;
         let (view, summary) = self.isolated_view()?;
@@ -367,7 +367,7 @@ impl State {
         (self.disk.view(), visible.summary.clone())
     }
 
-    /// A view and the summary for a reader. Only plain puts may be newer than the summary.
+    /// Returns a view and the summary. Only plain puts can make the view newer than the summary.
     pub(super) fn isolated_view(&self) -> Result<(Arc<DiskView>, Summary), Refusal> {
         let visible = self.read_rows()?;
         Ok((self.rows_of(&visible), visible.summary.clone()))
@@ -461,8 +461,8 @@ pub fn to_record(key: &[u8], value: &[u8]) -> Result<(Key, Record), StoreError> 
     Ok((key, record))
 }
 
-/// Converts a read error into a client's error. An unreadable disk is fatal, but it is the storage
-/// thread that notices that and exits.
+/// Converts a read error into a client's error. An unreadable disk is fatal, but readers need not
+/// act on that, because the storage thread notices it and exits.
 pub fn unreadable(error: StoreError) -> Refusal {
     Refusal::Failed(format!("this replica cannot read its state: {error}"))
 }

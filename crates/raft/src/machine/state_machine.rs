@@ -93,7 +93,7 @@ impl RaftStateMachine<Types> for StateMachine {
 
 /// Where the rows of a snapshot are.
 pub enum SnapshotRows {
-    /// In a replica's live state. The receiver also gets all that was applied since the snapshot.
+    /// In a replica's live state, so the receiver also gets the changes applied since the snapshot.
     State(SnapshotBuilder),
     /// In a file, or in a new state that was received from another replica.
     File(SnapshotFile),
@@ -130,8 +130,8 @@ impl SnapshotBuilder {
 impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
     type SnapshotData = SnapshotRows;
 
-    /// Writes nothing. Writes become durable in order, so the applied state is durable before the
-    /// entries that it covers are purged.
+    /// Only records the metadata, because the applied state serves as the snapshot. Writes become
+    /// durable in order, so that state is durable before the entries that it covers are purged.
     async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, SnapshotRows>> {
         let meta = self.state.summary().snapshot_meta();
         self.snapshots.note(meta.clone());

@@ -19,9 +19,9 @@ use kv::v2::{Action, Event, Node, Ttl};
 use kv::{Key, Record, RequestTable, Weighed};
 use tree::{Directory, Kind, Lease, Nodes, NodesMut};
 
-/// A *blind* write does not read the old record. Its record is cached only while the cache has
-/// fewer entries than this. So events in a small keyspace have the old node, and a large one avoids
-/// churn.
+/// A *blind* write does not read the old record. Its new record is cached only while the cache has
+/// fewer entries than this. So in a small keyspace, watch events find the old node in the cache,
+/// and in a large keyspace, blind writes do not evict useful records.
 const MAX_BLINDLY_CACHED: usize = 4096;
 
 /// Changes that are not written yet. A storage error stops the replica, so there is no rollback.
@@ -45,7 +45,7 @@ pub struct Transaction<'a> {
 
 struct Changed {
     record: Record,
-    /// Whether the previous record was read. If not, this one is unlikely to be read either.
+    /// Whether the old record was read. If not, the new record is unlikely to be worth caching.
     was_read: bool,
 }
 
@@ -61,8 +61,8 @@ pub struct Effects {
     /// The watch events, in index order.
     pub events: Vec<Event>,
     /// Whether readers must keep the old view during the commit. A record that was put carries its
-    /// index, but after any other change, such as a delete, a reader could not tell what it had
-    /// seen.
+    /// own index, so a reader can tell that it is new. After any other change, such as a delete, a
+    /// reader could not tell which index its result belongs to.
     pub needs_isolation: bool,
 }
 

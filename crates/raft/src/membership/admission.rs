@@ -7,8 +7,8 @@ use identity::{Nonce, ReplicaId};
 /// The most members that may wait for a promotion. The leader sends its log to each.
 pub const MAX_LEARNERS: usize = 32;
 
-/// Reserved values of `Member::nonce` that encode an `Admission`. Only initial members need that
-/// field for a real nonce. This way a new member and its admission are committed in one entry.
+/// Reserved values of `Member::nonce` that encode an `Admission`, so that one entry commits both a
+/// new member and its admission. The field is free: only initial members store a real nonce in it.
 const VOTER: Nonce = Nonce(u64::from_be_bytes(*b"\0\0\0voter"));
 const LEARNER: Nonce = Nonce(u64::from_be_bytes(*b"\0learner"));
 

@@ -59,7 +59,7 @@ const MARK_EVERY: Duration = Duration::from_secs(1);
 const TICK: Duration = Duration::from_millis(100);
 
 /// How often a leader repeats its announcement to members that have already recorded it. A member
-/// may have been reverted to a copy that knows none of the current members.
+/// that was reverted to an old copy may know no current member, and so could not call one itself.
 const REMIND_EVERY: Duration = Duration::from_secs(10);
 
 /// The generation of this replica that each other member has recorded.
@@ -73,7 +73,7 @@ impl Replica {
                 tokio::task::spawn_local(self.clone().reach_floor());
                 return Some(noted);
             }
-            // Retry only if the store was found stale and awaits repair. Otherwise storage stopped.
+            // Retry only if the store is stale and awaits repair. Otherwise, storage has stopped.
             self.doubt()?.1?;
         }
         None
@@ -102,9 +102,9 @@ impl Replica {
             let others = members.nodes().map(|(id, _)| *id).filter(|id| *id != self.settings.id);
             let (mut aware, silent): (BTreeSet<ReplicaId>, BTreeSet<ReplicaId>) =
                 others.partition(|id| noted.get(id) == Some(&own));
-            // `aware` members have recorded this generation. If one of them started too late for
-            // `check_start`, repeat that check once. Members whose history contradicts this
-            // replica's (`checked.others`) do not count towards the quorum.
+            // `aware` members have recorded this generation. If one of them was not yet running
+            // when `check_start` ran, repeat that check once. Members whose history contradicts
+            // this replica's (`checked.others`) do not count towards the quorum.
             let is_checked = checked.all.is_empty() || aware.is_subset(&checked.all);
             if !is_checked && !std::mem::replace(&mut has_checked_again, true) {
                 continue;
@@ -113,7 +113,7 @@ impl Replica {
             aware.insert(self.settings.id);
             let has_waited = began.elapsed() >= SILENCE;
             if is_quorum(&aware, members.membership()) && (silent.is_empty() || has_waited) {
-                // The next vote or entry advances the generation, which makes earlier copies stale.
+                // Advance the generation with the next vote or entry, to make earlier copies stale.
                 lock(&self.log).generations.is_mark_due = true;
                 self.discovery.forget_reported();
                 return self.repair.confirm().then_some(noted);
@@ -146,7 +146,7 @@ impl Replica {
             if is_due {
                 due = Instant::now() + MARK_EVERY;
                 lock(&self.log).generations.is_mark_due = true;
-                // Announces again to unresponsive members: one may have lost its store and need it.
+                // Announce again to unresponsive members: one may have lost our generation.
                 let contacts = self.contacts();
                 noted.retain(|id, _| {
                     contacts.get(id).is_none_or(|contact| contact.silence < SILENCE)
@@ -191,9 +191,9 @@ impl Replica {
                 Ok(Reply::Announced { known, members: newest }) => {
                     self.hear(newest);
                     let of_this = known.get(&me).copied().unwrap_or_default();
-                    // Unless the peer has recorded this generation, it may know one that this store
-                    // never had. Then the store is stale, unless the peer's own history may have
-                    // forked.
+                    // A peer that has not recorded this generation may know a generation that this
+                    // store never had. That proves this store stale, unless the peer's own history
+                    // may have forked.
                     if of_this == own || self.is_let_in_anyway() {
                         noted.insert(id, own);
                     } else if !self.generation().continues(of_this) {
@@ -231,9 +231,9 @@ impl Replica {
         from: ReplicaId,
         Announcement { generation, members }: Announcement,
     ) -> Result<Reply, String> {
-        // A sender may look stale only because this replica's history has forked. Then fail the
-        // call instead of declaring it stale. The query is brief, since the sender will not wait
-        // long.
+        // The sender may look stale only because this replica's history has forked. In that case,
+        // fail the call instead of declaring the sender stale. The comparison of histories has a
+        // short timeout, since the sender will not wait long.
         if !generation.continues(self.generations().of(from))
             && !Box::pin(self.report(from)).await.has_served
             && let Some((own, other)) =

@@ -52,8 +52,8 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause before the other members are asked again.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
-/// How long a replica waits for the peers in its flags to start. After that it follows a calling
-/// cluster that lists those peers at other URLs.
+/// How long a replica waits for its configured peers to start. After that, it follows a cluster
+/// that calls it and that lists those peers at other URLs.
 const PEERS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The identity that each other member has reported, or `None` if it did not respond.
@@ -247,7 +247,7 @@ impl Replica {
     async fn find_cluster(&self) -> Result<Belonging, NoCluster> {
         let me = self.settings.id;
         let mut answers = match self.settings.joins {
-            // The leader checks the nonce when this replica asks to join.
+            // A joining replica need not ask: the leader checks its nonce when it asks to join.
             true => Vec::new(),
             false => self.identify_seeds().await,
         };
@@ -290,7 +290,7 @@ impl Replica {
     }
 
     /// Asks the initial members again. One round of replies does not show that all were empty at
-    /// the same time: two may have bootstrapped between the replies, and one then lost its disk.
+    /// the same time: between the replies, two may have bootstrapped and one of them lost its disk.
     async fn confirm_members(&self, found: Belonging) -> Result<Belonging, NoCluster> {
         let again = self.identify(&self.settings.members).await;
         let mut clusters = again.iter().filter_map(|(_, it)| it.as_ref()?.cluster);
@@ -310,7 +310,7 @@ impl Replica {
                 continue;
             };
             match nonces.get(&me) {
-                // A member that was added later does not know the initial members.
+                // A witness that was added later has no `founders` to compare with ours.
                 Some(known)
                     if *known == own
                         && !founders.is_empty()
@@ -419,7 +419,7 @@ impl Replica {
         let id = self.settings.id;
         let (cluster, witnesses) = self.cluster_of_others().await.map_err(NoCluster::NotYet)?;
         for witness in witnesses {
-            // The call names the cluster, because that member may belong to another one by now.
+            // The call names the cluster, because the witness may belong to another cluster by now.
             let Some(url) = self.seed_members().remove(&witness) else { continue };
             let (meant, to) = (Some(cluster), (witness, url.as_str()));
             let call = Call::Join(self.publication());

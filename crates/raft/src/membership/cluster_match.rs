@@ -20,7 +20,7 @@ pub struct Evidence<'a> {
     pub testimonies: Vec<Testimony>,
 }
 
-/// The response of a member that only a caller has named.
+/// The response of a member that this replica knows of only from a calling cluster's member list.
 pub enum Testimony {
     /// The member or its cluster was started with the same member list as this replica.
     SharesFlags,
@@ -35,7 +35,7 @@ pub enum Testimony {
 pub enum Match {
     /// It is the replica's own cluster. No further response changes this.
     Own,
-    /// Assumed to be its own cluster: an old release gives no evidence, and a repair cannot wait.
+    /// Assumed to be the replica's own, as an old release gives no evidence and repair cannot wait.
     Presumed,
     Unknown,
     Foreign(ClusterId),

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use identity::ReplicaId;
 use identity::generation::Generation;
 
-/// How far a generation may plausibly exceed the known one. At one a second, it is 34,000 years.
+/// The largest plausible jump of a generation's counter: 34,000 years at one generation a second.
 const MAX_COUNTS: u64 = 1 << 40;
 
 /// The highest known generation of each member.
@@ -26,7 +26,7 @@ pub type KnownGenerations = BTreeMap<ReplicaId, Generation>;
 pub struct StoredGeneration {
     /// The store's current generation: a counter, and the random tag of the run that set it.
     pub own: Generation,
-    /// Whether votes or entries were written in this generation. If so, reopening advances it.
+    /// Whether this generation has votes or entries. If so, a restart begins the next generation.
     pub took_part: bool,
 }
 
@@ -82,7 +82,7 @@ impl ReplicaGenerations {
         announced.count <= self.of(member).count.saturating_add(MAX_COUNTS)
     }
 
-    /// Returns the store's next generation, if one is due. Its random tag changes only at a
+    /// Returns the store's next generation, if one is due. The random tag stays the same until a
     /// restart, because copies of a store can diverge only when they are opened.
     pub fn next_mark(&mut self) -> Option<StoredGeneration> {
         let is_due = std::mem::take(&mut self.is_mark_due);

@@ -153,7 +153,7 @@ impl Replica {
         }))
     }
 
-    /// Makes a learner a voter. It must be running, since committing the change may need it.
+    /// Makes a learner a voter. The learner must be running, as the new quorum may depend on it.
     async fn promote_learner(
         &self,
         id: ReplicaId,
@@ -169,7 +169,7 @@ impl Replica {
         self.commit_change(MembershipChange::AddVoterIds([id].into()), deadline).await
     }
 
-    /// Waits for a new learner to catch up and promotes it, unless it does not respond.
+    /// Waits for a new learner to catch up, and promotes it. Returns early if it does not respond.
     async fn promote_newcomer(&self, id: ReplicaId, peer_url: &str, deadline: Instant) -> Changed {
         let timeout = NEWCOMER_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
         let hello = self.peers.call(id, peer_url, Lane::Control, Call::Hello, timeout).await;
@@ -230,7 +230,7 @@ impl Replica {
                 return Err(NotLeader(Some(leader)));
             }
         }
-        // Members that were added as voters but still catch up are now listed as learners.
+        // List the members that were added as voters, but are still catching up, as learners.
         // Otherwise the member list would suggest that one of them already replaces the removed
         // voter.
         let pending = membership.nodes().filter(|(other, member)| {
@@ -264,10 +264,10 @@ impl Replica {
         responses.into_iter().filter(|it| *it).count()
     }
 
-    /// Changes a member's address. The other voters must form a quorum until it has moved. Unless
-    /// `ignores_address` is set, the member must also be running, so that it receives the entry. It
-    /// would refuse to start at an address other than its registered one, and before release 0.6.0
-    /// it looks up that address only in its own log.
+    /// Changes a member's address. The other voters must form a quorum until the member has moved.
+    /// Unless `ignores_address` is set, the member must also be running, so that it receives the
+    /// entry. A member refuses to start at an unregistered address, and releases before 0.6.0 look
+    /// up the registered address only in their own log.
     async fn update(
         &self,
         id: ReplicaId,
@@ -358,7 +358,7 @@ impl Replica {
     }
 
     /// The members that have responded to this leader within an election timeout, and could accept
-    /// its next entry. A member that is out of space and lacks entries could not.
+    /// its next entry. So a member that is out of space counts only if it has the whole log.
     fn alive(&self) -> BTreeSet<ReplicaId> {
         let metrics = self.metrics();
         let full = self.quorum.reachability.full(Instant::now());

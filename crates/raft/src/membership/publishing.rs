@@ -21,14 +21,14 @@ impl Replica {
         Publication { id, nonce: self.nonce(), profile }
     }
 
-    /// The feature level at which the cluster was bootstrapped, unless it is already applied here.
+    /// The feature level at which the cluster was bootstrapped, if the applied state is below it.
     pub fn level_due(&self) -> Option<FeatureLevel> {
         let Belonging { cluster, founders } = lock(&self.log).belonging.clone()?;
         self.founding_level(cluster, &founders).filter(|level| *level > self.state.feature_level())
     }
 
-    /// Appends a member's publication, on the leader. `NotLeader` means that it was not appended,
-    /// and `Refusal` that it failed or may have. `Published` says whether the nonce was accepted.
+    /// Appends a member's publication, on the leader. `NotLeader` means that nothing was appended,
+    /// `Refusal` that the append failed or may have, and `Published` whether the nonce is accepted.
     pub(crate) async fn publish(
         &self,
         publication: Publication,

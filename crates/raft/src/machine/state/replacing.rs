@@ -14,7 +14,7 @@ use util::lock;
 
 /// The polling interval at which the storage thread and blocked readers wait for each other.
 pub const POLL: Duration = Duration::from_millis(10);
-/// Above this many TTL timers, they are dropped with the old state and restart from stored times.
+/// A replacement drops the TTL timers if there are more than this. They restart from stored times.
 const MAX_KEPT_TIMERS: usize = 10_000;
 
 impl State {
