@@ -73,8 +73,8 @@ pub enum Call {
     Identify,
     /// Asks to join. A member that was added and has no data sends it to any member.
     Join(Publication),
-    /// Asks whether the sender is still a member, when it hears no leader. A follower with watchers
-    /// also sends it, which makes the leader send it new entries without delay for a while.
+    /// Asks whether the sender, which hears no leader, is still a member. A follower with watchers
+    /// also sends this call, so that for a while the leader sends it new entries without delay.
     Hello,
     /// Asks whether the receiver can call the sender and could lead. Voters send it periodically.
     Probe,
@@ -221,7 +221,7 @@ pub enum Reply {
     Transferred(#[serde(with = "format")] Result<(), TransferError>),
     /// The receiver's progress after the chunk in a [`Call::Snapshot`].
     Snapshot(SnapshotReply),
-    /// To [`Call::ReadIndex`]: the index that must have been applied.
+    /// To [`Call::ReadIndex`]: the log position that the caller must apply before it reads.
     ReadIndex(LogPosition),
     /// The outcome of the command in a [`Call::Submit`].
     Submitted(Result<Answer, Refusal>),
@@ -254,8 +254,8 @@ pub enum Reply {
     Probed(Probed),
     /// The receiver's known generations and membership, in response to [`Call::Announce`].
     Announced {
-        /// The generations that the receiver knows, including its own. The sender's is the
-        /// announced generation, unless the receiver knew a later one.
+        /// The generations that the receiver knows, including its own. For the sender, this has the
+        /// generation just announced, unless the receiver knew a later one.
         known: KnownGenerations,
         /// The newest membership that the receiver knows.
         #[serde(with = "format")]
@@ -305,7 +305,8 @@ pub enum Lane {
 }
 
 impl Lane {
-    /// Whether its calls may be served twice. Links resend them, and the simulator copies them.
+    /// Whether this lane's calls are safe to serve twice, so that a link may resend them and the
+    /// simulator may duplicate them.
     #[doc(hidden)]
     pub fn may_repeat(self) -> bool {
         matches!(self, Lane::Log | Lane::Control | Lane::Read)

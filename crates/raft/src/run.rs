@@ -36,7 +36,6 @@ use super::types::{Member, Published};
 use identity::{OwnCluster, ReplicaId};
 use util::lock;
 
-/// The interval of a replica's background maintenance.
 const TICK: Duration = Duration::from_millis(100);
 /// How long a removed replica keeps serving, so that the others hear of the removal from a leader.
 const FAREWELL: Duration = Duration::from_millis(500);
@@ -44,7 +43,7 @@ const FAREWELL: Duration = Duration::from_millis(500);
 const LEADERLESS: Duration = Duration::from_millis(500);
 /// How long the leader may take to record a member's profile, and this replica to apply that.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often a replica asks its peers to confirm a changed address. They may be slow or starting.
+/// How many times a replica asks its peers, which may be slow or starting, about a changed address.
 const MOVE_CHECKS: usize = 10;
 
 /// Why a replica does not start.
@@ -216,10 +215,10 @@ impl Replica {
             && roster.urls.get(&id).is_some_and(is_at_url)
     }
 
-    /// Finds this replica's cluster, and waits until it may participate. Then, at each tick, it
-    /// stops the replica if that has failed or was removed, advances membership changes as the
-    /// leader or checks its own membership if no leader is heard, compacts the Raft log, and
-    /// publishes this member's profile until that is recorded.
+    /// Finds this replica's cluster, and waits until the replica may participate. Then each tick
+    /// stops the replica if it has failed or was removed, compacts the Raft log, and publishes this
+    /// member's profile until that is recorded. A leader also advances membership changes, and a
+    /// replica that hears no leader asks whether it is still a member.
     async fn tend(self) {
         if !self.belong().await {
             return;
@@ -255,7 +254,7 @@ impl Replica {
             if leader == Some(me) {
                 self.tend_members(&metrics).await;
             } else if silence > LEADERLESS.max(self.settings.election.1) {
-                // Uses silence, because a learner never campaigns, and so never forgets its leader.
+                // This tests `silence`, not `leader`, because a learner never forgets its leader.
                 self.greet().await;
             }
             self.compact(&metrics).await;

@@ -195,13 +195,13 @@ pub fn level_of(entry: &Entry) -> FeatureLevel {
 /// The result of applying an entry.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Response {
-    /// The outcome of each command, and the modified index of the latest change after it.
+    /// For each command, its outcome and the modified index of the latest change once it has run.
     Applied(Vec<(Outcome, u64)>),
     /// The outcome of a publication.
     Published(Published),
     /// The entry carried no request.
     Nothing,
-    /// The output of each command, and the index of the latest change after it.
+    /// For each command, its output and the modified index of the latest change once it has run.
     Executed(Vec<(Output, u64)>),
 }
 

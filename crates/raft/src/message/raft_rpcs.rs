@@ -29,8 +29,8 @@ impl VoteRequest {
         VoteRequest { vote, last_log_id, leadership_transfer: false }
     }
 
-    /// Whether the leader in the voter's `current` vote asked for this election. If so, the voter
-    /// may vote despite that leader's lease. It did if this is a transfer into the very next term.
+    /// Whether the leader in the voter's `current` vote asked for this election, which must then be
+    /// a transfer into the very next term. If so, the voter may vote despite that leader's lease.
     pub(crate) fn is_authorized_by(&self, current: Vote) -> bool {
         self.leadership_transfer
             && current.committed

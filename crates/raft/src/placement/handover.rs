@@ -107,7 +107,7 @@ impl Handover {
         loop {
             self.until_keeping_up(to, round).await;
             let _turn = self.turn.lock().await;
-            // The lock is fair, so it delays new entries even while a slow one is still in flight.
+            // The lock is fair, so merely waiting for it blocks new entries, even after a timeout.
             let mut exclusive = pin!(maybe_done(self.entries_in_flight.write()));
             let max_wait = STEP_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) / 2);
             let _ = timeout(max_wait, exclusive.as_mut()).await;

@@ -196,7 +196,8 @@ impl Policy {
         self.failed_transfers.get(&id).copied().unwrap_or_default()
     }
 
-    /// Resets the timers of all reasons to hand over. Called unless this member can hand over.
+    /// Resets the timers of all reasons to hand over. Called while this member cannot hand over,
+    /// and when it acts on the advice to do so.
     pub fn reset(&mut self) {
         (self.slow_since, self.outreached_since, self.preferred) = (None, None, None);
     }
@@ -246,7 +247,7 @@ impl Policy {
             let after_losses = self.losses.get(&id).map_or(BASE_DELAY, |it| it.delay(now));
             after_losses.max(self.failures(id).delay(now))
         };
-        // One slow sync before an idle period does not show a lasting problem.
+        // Require a slow sample taken after `delay`: one slow sync before idling proves nothing.
         let stays_slow = self.slow_since.is_some_and(|it| voters.observed_at >= Some(it + delay));
         let is_doubtful = |it: &Voter| {
             it.priority > leader.priority

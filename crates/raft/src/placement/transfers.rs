@@ -31,7 +31,6 @@ use crate::types::{Membership, Metrics};
 use identity::ReplicaId;
 use util::lock;
 
-/// How often a successor that an operator has chosen is asked whether it can lead.
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Moves leadership away from this replica, and reports its priority while it follows.

@@ -54,7 +54,7 @@ impl Cause {
     /// The cause with its remedy. `replacement` says how an operator replaces this member.
     pub fn explain(&self, replacement: &str) -> String {
         match self {
-            // This may be the newest data: a peer that has recorded a copy's generation rejects it.
+            // This store may be the newest after all: peers reject it once a copy has run instead.
             Cause::OlderCopy { .. } | Cause::Untrusted(Doubt::Stale) => format!(
                 "{self}; if this member has a newer data directory, put that back. If this is its \
                  newest, a copy has run in its place: keep the directory, and start it with \

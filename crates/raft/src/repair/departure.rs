@@ -42,7 +42,7 @@ impl Replica {
         }
         let serves = |id: &ReplicaId| *id != me && reports.get(id).is_some_and(|it| it.takes_part);
         if reports.values().any(|it| it.doubt.is_some()) || !roster.is_quorum(serves) {
-            // Forgets the requested scrub: the wait may be long, and its result must be recent.
+            // Forget the requested scrub: after a long wait, its result would be too old.
             self.repair.set_asked_to_scrub(None);
             return None;
         }

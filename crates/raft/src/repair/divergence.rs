@@ -2,13 +2,14 @@
 //! contradicts that of a quorum, or that has bootstrapped a second cluster by mistake. This file
 //! queries the peers, and `history.rs` has the rules for the last two cases.
 //!
-//! A copy of a member's directory has that member's ID and a newer generation. If it announced
-//! itself, the others would mistake the real member for a stale copy. So before it announces
-//! anything, a replica calls its own registered URL. It stops if another process responds there
-//! under its ID, or if nobody does and its flags give it another member's URL.
+//! A copy of a member's directory has that member's ID and a newer *generation* (the counter that
+//! exposes stale stores). If the copy *announced* that generation to the peers, they would mistake
+//! the real member for stale. So a replica first calls its registered URL. It stops if another
+//! process responds there under its ID, or if nobody does and its flags give it another member's
+//! URL.
 //!
 //! A running replica repeats the comparison of histories while it has applied no entry of the
-//! current term. If another cluster announces it as a member, it queries that cluster's voters.
+//! current term. If another cluster lists it as a member, it queries that cluster's voters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -32,8 +33,8 @@ use util::lock;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a replica tries to reach itself at its registered URL, if its flags give another URL.
 const IDENTITY_TIMEOUT: Duration = Duration::from_secs(3);
-/// For this many election timeouts after its start check, a replica elects only candidates that
-/// have every entry that its peers have applied (rule 1 in `history.rs`).
+/// For this many election timeouts after `check_start`, a replica elects only candidates that have
+/// every entry that its peers have applied, so the most complete copy leads (`history.rs`, rule 1).
 const FLOOR_ELECTIONS: u32 = 10;
 
 /// The peers that have responded to a starting replica.
@@ -70,6 +71,7 @@ impl Replica {
         if self.peers.has_ended() {
             return Err(identity::reasons::REPLICA_STOPPED.into());
         }
+        // Both conditions are planted bugs, which only the simulator turns on.
         if ShortcutBug::IgnoresForks.is_planted() || self.is_let_in_anyway() {
             return Ok(CheckedPeers::default());
         }
@@ -93,8 +95,9 @@ impl Replica {
             return Ok(());
         };
         let has_others_url = roster.urls.iter().any(|(id, url)| *id != me && url == given);
-        // Pass if this process responded at the registered URL, or if nobody did and the flags give
-        // the same URL. If they give another, wait, and then pass unless it is another member's.
+        // Pass if this process responded at the registered URL (a report's `life` is its sender's
+        // random `seed`), or if nobody did and the flags give the same URL. If the flags give
+        // another URL, wait, and then pass unless that URL is another member's.
         match at_url {
             _ if ShortcutBug::TrustsDirectory.is_planted() => return Ok(()),
             Some(there) if there.life == self.settings.seed => return Ok(()),
@@ -153,8 +156,8 @@ impl Replica {
         self.state.summary().applied.last.map(position_of)
     }
 
-    /// Returns whether this replica may campaign now. A voter first skips terms if rule 2 in
-    /// `history.rs` requires that.
+    /// Returns whether this replica may campaign now. A voter whose log has not changed since its
+    /// start may first skip terms, so that it reuses no term of a lost log (`history.rs`, rule 2).
     pub(crate) async fn prepare_campaign(&self, is_voter: bool) -> bool {
         let last = lock(&self.log).last.map(position_of);
         if self.doubt().is_some() || !self.repair.is_electable(last.max(self.applied_position())) {
@@ -202,7 +205,8 @@ impl Replica {
         let is_listed = |(id, url): (&ReplicaId, &String)| {
             listed.get_node(id).is_some_and(|it| *id != me && it.is_at(url))
         };
-        // The name proves nothing for `gryadka-etcd`, whose clusters all have the same name.
+        // A distinctive cluster name (`trusts_callers`) is enough, except for `gryadka-etcd`
+        // (`ignores_address`), whose clusters all have the same name.
         let has_own_name = self.options.trusts_callers && !self.options.ignores_address;
         let is_related = has_own_name || given.len() == 1 || given.iter().any(is_listed);
         if !is_meant || !is_related || !self.has_bootstrapped_empty(own) {

@@ -1,6 +1,8 @@
 //! Returns a fenced member, which may have lost data and must not vote, to its cluster. Either a
-//! leader readmits it, or it *resumes*: it derives a safe term and log position from the reports of
-//! all voters. The [module](super) has the safety argument.
+//! leader readmits it, or it *resumes*, using the reports of all voters. Both give it a term to
+//! enter and a *floor*: the log position that it must reach before it may campaign. The
+//! [module](super) has the safety argument. A store's *generation* has a `count` that grows as the
+//! store is used, so a stale copy has a lower count than its peers remember.
 
 use std::time::Duration;
 
@@ -71,10 +73,10 @@ impl Replica {
         !self.peers.has_ended()
     }
 
-    /// Makes one attempt to let this replica rejoin. The error says what it is waiting for. A store
-    /// that is *torn* (may lack its last writes) or *stale* (an older copy) first tries to resume,
-    /// unless that would overwrite its own entries. Otherwise the replica asks a leader to admit
-    /// it.
+    /// Makes one attempt to let this replica rejoin. The error says what it is waiting for. With a
+    /// *torn* store (which may lack its last writes) or a *stale* one (an older copy), the replica
+    /// first tries to resume, unless that would overwrite entries that only it holds. Otherwise it
+    /// asks a leader to admit it.
     pub(crate) async fn try_fence(&self) -> Result<(), String> {
         let Condition::Fenced(doubt) = self.repair.condition() else { return Ok(()) };
         let what = doubt.describe();
@@ -112,9 +114,12 @@ impl Replica {
                     self.repair.note_resumption(&reports);
                 }
                 let count = (doubt == Doubt::Stale).then_some(count);
-                // The original stores, which the copies replace, may have used the next terms.
+                // If no log has changed since its process started (`has_served`), skip terms: the
+                // original stores, which the copies replace, may have used the next ones.
                 let skips = is_from_copies && reports.values().all(|it| !it.has_served);
                 let term = if skips { unused_term(term, self.settings.seed) } else { term };
+                // A stale store continues as `Torn`, the only doubt that lets a replica vote while
+                // it catches up. Otherwise members that all resume could elect no leader.
                 return self.open_fence(cluster, Doubt::Torn, (term, floor), count).await;
             }
             Some(Err(why)) => reasons.push(why),
@@ -127,9 +132,10 @@ impl Replica {
         admitted.map_err(|why| waits([reasons, vec![why]].concat().join("; ")))
     }
 
-    /// Asks the leader, through the member `helper`, to permit the repair. A stale or corrupt store
-    /// is then set aside. A new or torn one is admitted by a log entry, unless it has been
-    /// replaced.
+    /// Asks the leader, through `helper`, to permit the repair. A stale or corrupt store is then
+    /// set aside. A new or torn one is admitted by a log entry, but a torn one counts as stale if
+    /// the leader knows this member by another nonce (store ID). `count` is the highest generation
+    /// count that any reporting member knows for this replica.
     async fn seek_admission(
         &self,
         cluster: ClusterId,
@@ -166,8 +172,8 @@ impl Replica {
     }
 
     /// Lets the replica rejoin, after making `doubt` (why its store is distrusted) and `term`
-    /// durable. With a `count`, the store's generation jumps `SKIPPED_GENERATIONS` beyond that
-    /// count.
+    /// durable. If `count` is given, the store's generation count jumps `SKIPPED_GENERATIONS`
+    /// beyond both it and the store's own count, so that no peer takes the store for a stale copy.
     async fn open_fence(
         &self,
         cluster: ClusterId,
@@ -252,7 +258,7 @@ impl Replica {
                 }
                 return;
             }
-            // The voter whose log set the target may have lost those entries since, so ask again.
+            // The voter whose log set `floor` may have lost those entries since, so ask again.
             if let (Doubt::Torn, Some(cluster)) = (doubt, self.peers.cluster().get())
                 && Instant::now() >= asks_at
             {
@@ -284,7 +290,8 @@ impl Replica {
         let (me, own) = (self.settings.id, self.report(self.settings.id).await);
         let mut urls = self.seed_members();
         if own.roster.since.is_some() {
-            // The configured members may be long gone, but may also be the only ones left.
+            // Only a distrusted replica also asks the configured members: they may be long gone,
+            // but may also be the only ones left.
             urls.retain(|_, _| own.doubt.is_some());
             urls.extend(own.roster.urls.clone());
         }

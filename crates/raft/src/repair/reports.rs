@@ -95,7 +95,7 @@ pub enum RepairCall {
 pub enum RepairReply {
     /// The receiver's description of its store and log, in response to [`RepairCall::Report`].
     Report(Box<Report>),
-    /// The member's nonce, and the count of its generation, as the leader knows them.
+    /// The member's nonce (store ID) and its store's generation count, as the leader knows them.
     Confirmed(Option<Nonce>, u64),
     /// Whether an `Admit`, `Compare` or `Scrub` call took effect.
     Applied(bool),

@@ -64,7 +64,6 @@ struct Memory {
     first_election: Option<(FirstElection, Instant)>,
     suspicions: Suspicions,
     digest: Option<(u64, u64)>,
-    /// The index of the latest comparison that had a result, and that result.
     comparison: Option<(u64, Comparison)>,
 }
 
@@ -273,7 +272,7 @@ impl Repair {
         lock(&self.memory).asked_to_scrub = leader;
     }
 
-    /// Whether this corrupt leader may try a handover now. If so, the attempt counts.
+    /// Whether this corrupt leader may try a handover now. If so, records the attempt.
     pub fn take_handover_attempt(&self, now: Instant) -> bool {
         let handed_over_at = &mut lock(&self.memory).handed_over_at;
         let is_due = handed_over_at.is_none_or(|at| now - at > HANDOVER_INTERVAL);
@@ -290,7 +289,7 @@ impl Repair {
         lock(&self.memory).first_election = Some((election, floor_until));
     }
 
-    /// Whether a candidate's log, ending at `last`, has all that peers had applied at our start.
+    /// Whether a log that ends at `last` has every entry that peers had applied at our start.
     pub fn is_electable(&self, last: Option<Position>) -> bool {
         let first = lock(&self.memory).first_election;
         first.is_none_or(|(election, until)| last >= election.floor || Instant::now() >= until)

@@ -87,7 +87,7 @@ impl Replica {
 
     /// Waits briefly for the entries that precede `request`. Pipelined messages may overtake one
     /// another, and a rejection would cost a round trip. There is no wait if the log has nothing
-    /// from this leader yet: it is still searching for the matching entry, and needs the rejection.
+    /// from this leader yet, because the leader needs the rejection to find where the logs match.
     async fn await_predecessor(&self, request: &AppendRequest) {
         let Some((prev, last)) = request.prev_log_id.zip(lock(&self.log).last) else { return };
         if last.index < prev.index && **last.committed_leader_id() == request.vote.leader_id.term {

@@ -21,7 +21,7 @@ use kv::Refusal;
 const MAX_COMMANDS: usize = 64;
 const MAX_BYTES: usize = 64 << 10;
 const _: () = assert!(MAX_COMMANDS < writes::MAX_COMMANDS && MAX_BYTES < writes::ENTRY_BYTES);
-/// To share a batch's deadline, a command's timeout may be shortened by at most one part in this.
+/// To share a batch's deadline, a command may lose at most `1 / SLACK_DIVISOR` of its timeout.
 const SLACK_DIVISOR: u32 = 64;
 /// The retry pause for lease keep-alives. Thousands may wait for a leader, and frequent retries
 /// would starve its election.
@@ -52,7 +52,7 @@ impl<T> CommandBatch<T> {
                 (batch.timeout.min(timeout), batch.longest_timeout.max(timeout))
             && batch.commands.len() < MAX_COMMANDS
             && total <= MAX_BYTES
-            // A leader may reject an expiry, and with it the whole batch.
+            // Keep expiries apart, because a leader that rejects one rejects its whole batch.
             && is_countdown(&batch.commands[0]) == is_countdown(&command)
             && longest - shortest <= shortest / SLACK_DIVISOR
         {

@@ -32,13 +32,13 @@ impl Replica {
             return None;
         }
         let (id, held) = (self.settings.id, self.peers.cluster().get());
-        // Until it participates, a member also notes its own cluster: its peers may have changed.
+        // Until it participates, also record callers from its own cluster: they may be new peers.
         if let Some(cluster) = cluster.filter(|_| cluster != held || !self.takes_part()) {
             self.note_caller(from, cluster, call);
         }
         let is_served = is_planted(self.settings.bug, Bug::OtherClusterIsServed);
         if held.is_none() || (cluster != held && !is_served) {
-            // One of the two replicas has no quorum and serves no clients; only this log shows why.
+            // Warn, because nothing else shows why one of the two replicas has no quorum.
             if held.is_some() && cluster.is_some() && self.warnings.other_cluster.is_due("") {
                 log::warn!("replica {id}: {}", other_cluster(from, cluster, held));
             }

@@ -156,7 +156,7 @@ impl Replica {
         });
         let writing_since = lock(&self.log).waiting_since().filter(|_| leads.is_some());
         let writing = writing_since.map_or(Duration::ZERO, |since| now.duration_since(since));
-        // The silence counts from when a heartbeat was sent, so it includes one round trip.
+        // Allow one more round trip, because `silence` starts when a heartbeat is sent.
         let distance = self.placement.quorum_round_trip();
         let is_lost = silence > longest + distance;
         let hangs = writing > UNREACHED_ELECTIONS * longest;
@@ -213,7 +213,7 @@ impl Replica {
     }
 
     /// Checks that a quorum can call this replica, and that it has space. If not, and another voter
-    /// can lead, it lets the others campaign first, and hands over if it leads.
+    /// can lead, this replica lets the others campaign first, and hands over if it is the leader.
     async fn check_callable(&self, now: Instant, metrics: &Metrics, looks: &mut Looks) {
         if is_planted(self.settings.bug, Bug::LeadsUnreachable) {
             return;

@@ -137,7 +137,7 @@ impl Replica {
         let membership = members.membership.membership();
         let stays_learner =
             membership.get_node(&id).is_some_and(|it| it.admission() == Admission::Learner);
-        // During its promotion, the previous voters still need a majority of their own.
+        // Require a vote in both sets of a joint membership: each set needs its own majority.
         let votes = membership.get_joint_config().iter().all(|voters| voters.contains(&id));
         let is_promoted = membership.voter_ids().any(|voter| voter == id);
         if self.doubt().is_some() {

@@ -19,7 +19,6 @@ const MAX_PAUSE: Duration = Duration::from_millis(200);
 const MIN_PAUSE: Duration = Duration::from_millis(10);
 /// The maximum number of countdowns in flight. Clients' writes queue behind them.
 const MAX_COUNTDOWNS: usize = 1024;
-/// The timeout for committing one batch of countdowns.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Replica {

@@ -83,8 +83,8 @@ impl Replica {
         }
     }
 
-    /// Waits until a read index is applied. It may be the first entry of a new term, which is not
-    /// committed yet. Once that has been applied here, every read index of the term is committed.
+    /// Waits until a read index is applied. The index may be a new term's first entry, and not yet
+    /// committed. So it is treated as committed only once an entry of its term is applied here.
     pub(super) async fn apply_read_index(&self, position: LogPosition) {
         let applied = self.state.summary().applied.position();
         let has_bug = has_reply_bug(self.settings.bug, ReplyBug::CommitsReadIndex);

@@ -22,7 +22,8 @@ use identity::ReplicaId;
 use kv::v2::Indexed;
 use kv::{Answer, LogPosition, Refusal};
 
-/// How long a follower waits to apply a write that it forwarded. The write is done either way.
+/// How long a follower waits to apply a write that it forwarded. The write is already committed, so
+/// a timeout does not fail it.
 pub const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The minimum time to wait for a write that a working leader may have received.
 const MIN_WAIT: Duration = Duration::from_secs(1);

@@ -195,7 +195,7 @@ impl Replica {
     async fn append(&self, mut group: Vec<WaitingWrite>) -> usize {
         self.thrifty.note_queued(false);
         let _in_flight = self.placement.handover.admit_entry().await;
-        // Entries may list write IDs only from level 5 on. Without a term, writes with IDs fail.
+        // Write IDs need level 5. Below it `term` is `None`, so writes with IDs are rejected.
         let term = (self.state.feature_level() >= LEVEL_5).then(|| self.term());
         for expired in
             group.extract_if(.., |waiting| !waiting.is_valid(term, &self.queues.revocations()))

@@ -36,7 +36,7 @@ impl LeaderContact {
         if !matches!(response, AppendResponse::HigherVote(_)) {
             contact.heard_at = Instant::now();
         }
-        // A heartbeat may be acknowledged before the entries that precede it.
+        // Keep the highest index: a heartbeat's response may name a lower one than the last.
         let order = |it: Acknowledged| (it.leader.leader_id.term, it.index);
         let new = Acknowledged { leader, index };
         if response.is_success() && contact.acknowledged.map(order) < Some(order(new)) {

@@ -88,7 +88,7 @@ impl LeaseTimers {
         loop {
             let asked = Instant::now();
             let Some(ago) = replica.since_quorum() else {
-                // Poll often: a long pause could miss short terms, and count them as an outage.
+                // Poll often, or the lessor could miss a brief leader and count that as an outage.
                 sleep(Lessor::ROUND_INTERVAL).await;
                 continue;
             };

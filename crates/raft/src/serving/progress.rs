@@ -12,7 +12,6 @@ use tokio::time::{Instant, timeout_at};
 use crate::replica::Replica;
 use kv::Refusal;
 
-/// How long a leader may take to confirm a read index.
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a lagging replica may go without applying an entry.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,7 +40,7 @@ impl From<Lag> for Refusal {
 }
 
 impl Replica {
-    /// Checks that this replica keeps up, which takes one read index if it does. Unlike
+    /// Checks that this replica keeps up, at the cost of one read index request. Unlike
     /// [`Replica::catch_up`], it tolerates a busy replica, and does not make a read linearizable.
     pub fn check_progress(&self) -> LocalBoxFuture<'_, Result<(), Lag>> {
         Box::pin(async move {

@@ -87,7 +87,7 @@ impl Replica {
         let began = Instant::now();
         let deadline = began + ROUND_TIMEOUT.max(self.settings.election.1);
         let position = match self.at_leader(deadline, Lane::Read, |_| Call::ReadIndex).await {
-            // The leader may have assumed that this replica is still in its term, so check that.
+            // The leader may have assumed that this replica is still in the leader's term.
             Ok(Reply::ReadIndex(position)) if self.has_left_term(position.term) => {
                 Err(Refusal::Failed("the leader changed during the read".into()))
             }

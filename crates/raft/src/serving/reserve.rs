@@ -97,7 +97,7 @@ impl LeaderRoom {
             (Shortage::Disk, _) => {
                 format!("no space is left on the disk of the leader, replica {leader}")
             }
-            // A probe does not say whether the disk or the memory is full.
+            // Name both, because a probe does not say whether the disk or the memory is full.
             (Shortage::Quorum, Some(full)) => {
                 format!("no space is left on the disk of replicas {full:?}, or in their memory")
             }
@@ -174,7 +174,7 @@ impl Replica {
             Err(_) => None,
         };
         share.ok_or_else(|| match self.ends_by_itself(&room) {
-            // Reports overload, which clients retry. A lack of space would alarm an operator.
+            // The shortage will pass, so report overload: clients retry, and no one is alarmed.
             true => Refusal::Overloaded,
             false => Refusal::Full(room.explain(shortage, self.settings.id)),
         })
@@ -303,7 +303,7 @@ impl Replica {
         let costs = costs_of(&rpc.entries[first..], |it| self.unblocks_compaction(it));
         let Some(cost) = costs.iter().copied().reduce(|sum, cost| sum + cost) else { return true };
         let disk = self.state.disk();
-        // Sums the cost of the committed entries. The store limits their disk use, but not memory.
+        // Sum the committed entries' cost to check memory. The store itself limits disk use.
         let committed = rpc.leader_commit.map(|id| id.index);
         let end = rpc.entries.partition_point(|entry| Some(entry.log_id.index) <= committed);
         let backlog = costs_of(&rpc.entries[first..end.max(first)], |_| false);

@@ -18,7 +18,8 @@ use crate::types::Request;
 use identity::ReplicaId;
 
 impl Replica {
-    /// Revokes a follower's write IDs, on the leader. Returns the index of the empty entry.
+    /// On the leader: revokes a follower's write IDs up to `last`, and commits an empty entry.
+    /// Returns that entry's index. A revoked write that is in no earlier entry is lost.
     pub(super) async fn revoke_writes(
         &self,
         last: WriteId,

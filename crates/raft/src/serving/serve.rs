@@ -24,9 +24,8 @@ use util::lock;
 /// How long a deposed leader may take to respond to calls that it has already served.
 const LAST_ANSWERS: Duration = Duration::from_millis(150);
 /// A replica with a full disk records a peer's new generation (store version) only after the peer
-/// has restarted, or once it has skipped this many, which takes about ten minutes.
+/// has restarted, or once the record is this many generations behind (about ten minutes).
 const MARKS_MISSED: u64 = 600;
-/// How long recording a member's publication may take.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Why a request fails while no replica accepts it as the leader.
@@ -223,9 +222,9 @@ impl Replica {
         }
     }
 
-    /// Asks the leader to record a member's publication. An unknown member, or one whose data has
-    /// changed, is rejected without an entry, so that non-members cannot fill the Raft log. If the
-    /// state here is outdated, the member asks again.
+    /// Asks the leader to record a member's publication. An unknown member, or one with another
+    /// store, is rejected here without an entry, so that non-members cannot fill the Raft log. That
+    /// rejection may rest on outdated state, in which case the member asks again.
     pub(crate) async fn note(
         &self,
         publication: Publication,

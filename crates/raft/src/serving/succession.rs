@@ -42,7 +42,7 @@ impl Replica {
         Box::pin(self.placement.transfer_and_pin(to, deadline))
     }
 
-    /// Reports this replica's priority as a follower, and looks for a better leader as the leader.
+    /// While following, reports this replica's priority. While leading, looks for a better leader.
     pub(crate) async fn keep_best_leader(self) {
         let mut policy = Policy::default();
         let mut measured_at = Instant::now();

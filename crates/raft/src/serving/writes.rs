@@ -26,7 +26,7 @@ pub type Written = Result<Result<Indexed<Output>, Refusal>, NotLeader>;
 pub struct WaitingWrite {
     /// The commands of one batch, which all go into the same entry.
     pub commands: Vec<Command>,
-    /// The ID of each forwarded command. It is empty if the commands arrived at the leader itself.
+    /// The write ID of each command. The list is empty unless a follower forwarded the commands.
     pub ids: Vec<Option<WriteId>>,
     /// When their clients stop waiting.
     pub deadline: Instant,

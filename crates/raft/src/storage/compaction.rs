@@ -25,13 +25,13 @@ use identity::ReplicaId;
 use util::lock;
 
 /// The caps on `snapshot_bytes` and `keep_bytes` on a full disk, where the log must not retain
-/// deleted values. It keeps only what would fit into the disk reserve of another full member.
+/// deleted values. The kept entries must fit into the disk reserve of another full member.
 const FULL_SNAPSHOT_BYTES: u64 = 1 << 20;
 const FULL_KEEP_BYTES: u64 = disk::RESERVE_BYTES / 2;
 
 /// The size of the entries that are kept before the newest snapshot while the store is idle.
 const REST_BYTES: u64 = 8 << 20;
-/// Extra entries stay for a lagging member only if this much disk is free, plus 1/4 of the state.
+/// A lagging member's entries stay only if free disk exceeds this plus 1/4 of the state's size.
 const AMPLE_BYTES: u64 = 256 << 20;
 
 /// How much of the log another member is known to have.

@@ -30,7 +30,8 @@ pub struct LogIndex {
     pub nonce: Nonce,
     /// The cluster, if it is known.
     pub belonging: Option<Belonging>,
-    /// Whether release 0.3.0 converted the store from etcd. Such a replica writes no first entry.
+    /// Whether release 0.3.0 converted the store from etcd. If so, the replica does not bootstrap a
+    /// cluster, even with an empty log.
     pub(crate) was_converted: bool,
     /// The counters by which stale copies of a store are detected ("generations"): this store's,
     /// and the other members', which may not be durable yet.

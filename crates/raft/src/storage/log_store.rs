@@ -27,8 +27,8 @@ pub struct LogStore {
     pub(crate) appended: watch::Sender<Option<u64>>,
 }
 
-// Implemented by hand to keep the API of 0.2.0. That is safe: the watch channel holds only an
-// index.
+// Implemented by hand because 0.2.0 had these traits. They are safe to claim, since a panic cannot
+// leave the watch channel's single number half updated.
 impl std::panic::UnwindSafe for LogStore {}
 impl std::panic::RefUnwindSafe for LogStore {}
 

@@ -87,7 +87,7 @@ struct Written {
     used: Instant,
 }
 
-/// How long an unused file is kept. An unreachable member is retried sooner than this.
+/// How long an unused file is kept: long enough for the retry to an unreachable member.
 const UNUSED_FILE_STAYS: Duration = Duration::from_secs(10);
 
 /// How long a partial file is kept without a new chunk: longer than a chunk may take.

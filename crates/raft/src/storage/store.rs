@@ -93,7 +93,7 @@ impl Store {
             put_fact(&mut writes, fact::STORE_GENERATION, &opened);
             disk.commit(writes, Durability::Now)?;
         }
-        // Drop the view, or it would keep in memory the index of each state that is dropped next.
+        // Drop the view, or it would keep the key indices of the states dropped below in memory.
         drop(view);
         let state_number = unpacking::recover_state(&disk)?;
         let view = disk.view();

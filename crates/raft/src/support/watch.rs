@@ -97,7 +97,7 @@ impl<T> Receiver<T> {
         loop {
             // Register for the notification before reading the value, so that no change is missed.
             let changed = self.changed.notified();
-            // Check for closure first too, because the last sender may send and then be dropped.
+            // Check for closure before reading too, or a last value sent in between is missed.
             let is_closed = self.value.has_changed().is_err();
             if self.value.borrow_and_update().has_changed() {
                 return true;

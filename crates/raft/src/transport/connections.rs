@@ -76,7 +76,7 @@ impl Drop for Connection {
         if previous.is_some_and(|(caller, at)| caller != self.from && at.elapsed() < TOGETHER)
             && open.values().all(|count| *count == 0)
         {
-            // All callers left together, so the fault is probably local and none of them is dead.
+            // All callers left at once, which suggests a local fault, so presume none of them dead.
             open.clear();
         }
         self.connections.disconnects.notify();

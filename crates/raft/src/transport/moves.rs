@@ -21,7 +21,7 @@ impl Moves {
     pub fn is_due(&mut self, now: Instant, members: &StoredMembership, is_voter: bool) -> bool {
         self.0.take_if(|(known, _)| known != members.log_id());
         let (_, since) = *self.0.get_or_insert((*members.log_id(), now));
-        // With two voters, losing one blocks all commits, even the correction of a mistyped URL.
+        // Keep the old URL with two voters: a mistyped new one would block even its own fix.
         let is_needed = is_voter && members.voter_ids().count() <= 2;
         !is_needed && now - since >= NOTICE
     }

@@ -77,7 +77,6 @@ pub struct Way {
     sizing: Mutex<Sizing>,
 }
 
-/// How long openraft waits before it retries an unreachable replica.
 const BACKOFF: Duration = Duration::from_millis(50);
 /// The longest backoff before a snapshot is sent again. A retry is costly: much of the snapshot may
 /// be transferred before the receiver finds that its disk is full.

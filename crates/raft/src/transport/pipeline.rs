@@ -155,7 +155,7 @@ impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
         }
         let prev = request.prev_log_id;
         let last = request.entries.last().map(|entry| entry.log_id).or(prev);
-        // Counting takes a pass over the entries, and `has_room` needs it only if distant.
+        // Summing sizes takes a pass, and `has_room` needs the sum only for a distant follower.
         let measured = if self.follower.is_distant() { &request.entries[..] } else { &[] };
         let bytes = measured.iter().map(sent_bytes).sum();
         let sent = Sent { prev, last, bytes, is_early: !self.in_flight.is_empty() };

@@ -36,7 +36,6 @@ struct Other {
     silent_since: Option<Instant>,
     /// The send time of the newest probe that the member responded to, and that response.
     answered: Option<(Instant, Probed)>,
-    /// The round-trip time of the last probe that got a response.
     round_trip: Duration,
     /// The two round-trip times before `round_trip`, newer first.
     earlier_round_trips: [Duration; 2],

@@ -71,7 +71,8 @@ struct Transfer<'a> {
     total_bytes: u64,
     /// How many bytes the receiver has confirmed, and when that number last grew.
     confirmed: (u64, Instant),
-    /// Whether the leader's disk was already full at the start. If so, giving up would not help.
+    /// Whether the leader's disk was full at the start. Only a disk that fills later aborts the
+    /// transfer, since aborting would not help otherwise.
     was_full: bool,
 }
 

@@ -31,8 +31,8 @@ use crate::types::AppendRequest;
 use identity::ReplicaId;
 use util::lock;
 
-/// The longest delay of a message to a follower that has become needed. A follower that takes this
-/// long to respond is not relied on.
+/// How often the leader rechecks whether a delayed message has become needed. A follower that takes
+/// this long to respond is not relied on.
 const MAX_DELAY: Duration = Duration::from_millis(3);
 /// How long a spare follower rests after a message.
 const REST: Duration = Duration::from_millis(9);
@@ -60,7 +60,6 @@ struct Follower {
     last_heartbeat: Option<Instant>,
     /// The round trips of its latest heartbeats.
     heartbeat_times: Recent,
-    /// The index of the last entry that it acknowledged.
     acknowledged: Option<u64>,
     /// The time until which the follower may rest, and the commit index in its last message.
     rest: Option<(Instant, Option<u64>)>,

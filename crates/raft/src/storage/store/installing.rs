@@ -86,7 +86,7 @@ impl Store {
         self.v3.load(&Current(&self.disk, state_number)).map_err(broken)
     }
 
-    /// Copies the snapshot's rows into a new state. A snapshot from a leader is already in one.
+    /// Copies the snapshot's rows into a new state on disk, unless they were staged on arrival.
     fn stage(&self, file: &SnapshotFile) -> Result<SnapshotFile, SnapshotError> {
         if file.staged().is_some() {
             return Ok(file.clone());

@@ -36,7 +36,7 @@ pub fn first_condition(
         disk.log().guard_tail();
     }
     let condition = match read_fact::<(ClusterId, ClusterId)>(&disk.view(), fact::SUPERSEDED)? {
-        // Disaster recovery gives the store a new cluster ID, so the record then no longer matches.
+        // Compare the IDs, so that disaster recovery, which sets a new one, lets the store serve.
         Some((second, first)) if Some(second) == cluster => {
             Condition::Stopped { cause: Cause::SecondCluster { cluster: first }, remedy: None }
         }

@@ -14,7 +14,8 @@ use crate::storage::log_tail::LogTail;
 use disk::{Disk, Durability, Space, StoreError, Writes};
 use util::lock;
 
-/// With syncs this slow, other members may commit an entry long before the local sync ends.
+/// From this sync latency on, even a sync with no other work waiting runs on another thread,
+/// because other members may commit its entries long before it ends.
 const VERY_SLOW_SYNC: Duration = Duration::from_millis(10);
 
 /// The work to do once the staged writes are durable.
