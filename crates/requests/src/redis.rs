@@ -47,7 +47,7 @@ impl Delivery {
     /// Reserves memory for a large reply. Drops the reply unless `room_bytes` would remain free.
     fn reserve(&mut self, context: &Context, room_bytes: usize) {
         let Some(Ok(reply)) = &self.ended.result else { return };
-        // Replies to reads in the same batch share one value.
+        // Cap the size, because the replies to reads in one batch share a single copy of the value.
         let bytes = reply.size_bytes().min(MAX_REPLY_BYTES);
         if bytes > SMALL_BYTES {
             self.memory = context.memory().read_responses.try_reserve(bytes + room_bytes);
@@ -59,7 +59,7 @@ impl Delivery {
 
 struct Waiter {
     reply: oneshot::Sender<Delivery>,
-    /// The request is not started after this time. A batch retries until its latest deadline.
+    /// The request is not started after this time. A batch uses its last request's deadline.
     deadline: Instant,
     /// Whether its connection may have other requests in flight.
     is_concurrent: bool,
@@ -74,7 +74,7 @@ impl Waiter {
         let ended = Ended { result: Some(result), value_bytes };
         let mut delivery = Delivery { ended, memory: None };
         if self.is_concurrent {
-            // A write cannot be rerun if its reply is dropped, so it needs only half the room free.
+            // A write cannot be rerun, so its reply is kept even if only half as much stays free.
             let room_bytes = if self.turn.is_some() { MAX_REPLY_BYTES } else { SENDING_ROOM_BYTES };
             delivery.reserve(context, room_bytes);
         }
@@ -134,7 +134,7 @@ impl RedisQueues {
     pub async fn run(self: &Arc<Self>, request: Request) -> Result<Reply, Refusal> {
         let deadline = Instant::now() + self.context().timeout();
         let Some(key) = request.key().cloned() else {
-            // A pipeline of such requests would otherwise never let other tasks run.
+            // Yield, or a pipeline of keyless requests would never let other tasks run.
             tokio::task::yield_now().await;
             let batch = Batch::new(vec![request]);
             let mut evaluation = self.scripts.evaluate(&batch, &State::default(), deadline).await?;

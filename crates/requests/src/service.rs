@@ -105,7 +105,7 @@ pub struct Service {
     /// Whether the client APIs reject requests until the cluster has been restored.
     #[doc(hidden)]
     pub awaits_restore: bool,
-    /// Where this node listens for Redis clients. The other nodes ask for it.
+    /// Where this node listens for Redis clients, which it reports to other nodes that ask.
     #[doc(hidden)]
     pub redis_address: Option<SocketAddr>,
     before_adding: Option<Arc<Precondition>>,
@@ -119,7 +119,6 @@ enum Route {
     Replica(RaftLoop),
 }
 
-/// A check whose error describes the missing requirement.
 type Precondition = dyn Fn() -> Result<(), String> + Send + Sync;
 
 /// The replica of this node, whose cluster can change its members while it runs.

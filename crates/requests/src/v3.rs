@@ -278,7 +278,7 @@ impl V3 {
     /// Checks a proposal against the feature level and the quota. This may wait for a compaction,
     /// so the caller must not hold the view from `pin_v3`, which keeps history from being freed.
     async fn await_admission(&self, proposal: &Proposal) -> Result<(), Error> {
-        // Checked here, since a leader on an earlier release could not explain its rejection.
+        // Check the level on this node, since a leader on an earlier release gives no clear error.
         let level = || self.replica().state().feature_level().require(OVERSIZE_LEVEL);
         if proposal.is_oversized() && level().is_err() {
             Box::pin(self.catch_up()).await?;

@@ -71,7 +71,7 @@ impl<T: Send + 'static> Handoff<T> {
         if !self.is_home() {
             with_turn(|turn| turn.outbox(&self.0).extend(item.take()));
         }
-        // `item` is still here on the inbox's own thread, and on a thread that does not batch.
+        // Deliver directly on the inbox's own thread, and on a thread that does not batch.
         if item.is_some() {
             self.0.deliver(item, false);
         }

@@ -38,7 +38,7 @@ pub struct RaftLoop {
 pub enum Request {
     Execute(MachineCommand, Duration, Client<Indexed<MachineOutput>>),
     CatchUp(Duration, Client<()>),
-    /// A task and its deadline. The senders limit the number of tasks.
+    /// A task and its deadline. This queue does not limit tasks, so their senders must.
     Task(Box<Task>, Instant),
 }
 

@@ -50,7 +50,6 @@ impl From<MemoryReport> for RoomReport {
 #[derive(Default)]
 pub struct Accountant {
     pub ledger: Arc<Ledger>,
-    /// The bytes recently added by this node's top client.
     top_bytes: AtomicU64,
     /// The highest `top_bytes` in the latest reports of the voters or acceptors.
     peers_top_bytes: AtomicU64,
@@ -155,7 +154,7 @@ impl Accountant {
             return;
         }
         clients::note_growth(bytes);
-        // Reading first keeps the cache line shared between the threads.
+        // Store only on a change, because each store invalidates other threads' cache line.
         if !self.has_additions.load(Relaxed) {
             self.has_additions.store(true, Relaxed);
         }
@@ -255,7 +254,7 @@ impl Accountant {
         let account = self.account();
         let is_low = account.stage >= Stage::Low || account.endangers_undo(Resource::Memory);
         let cause = account.cause();
-        // Name this node's top client only if it adds much, compared with those of other nodes.
+        // Name this node's top client only if it adds at least half as much as the cluster's.
         let is_top = self.top_bytes.load(Relaxed)
             >= (self.allowance(&account).top_bytes / 2).max(clients::MODEST_BYTES);
         let ranking = lock(&self.ranking);

@@ -107,7 +107,7 @@ impl Admitter {
         Ok(Admission { timeout: timeout.saturating_sub(arrived.elapsed()), permit, connection: 0 })
     }
 
-    /// Admits a TTL refresh. Refreshes compete only with each other, both for slots and in waiting.
+    /// Admits a TTL refresh. Refreshes have their own slots, so other commands cannot delay them.
     pub(crate) async fn admit_refresh(&self) -> Result<Admission, Refusal> {
         let deadline = Instant::now() + self.context.timeout();
         let turn = match self.refreshes.try_take(1) {

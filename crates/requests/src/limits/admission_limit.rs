@@ -58,7 +58,7 @@ struct State {
     under_way_bytes: usize,
     /// The bytes in flight that belong to small values.
     small_bytes: usize,
-    /// The peak of bytes in flight since the limit was last halved, with any value that waited.
+    /// The peak of bytes in flight since the limit was last halved, plus a value that did not fit.
     most_bytes: usize,
     /// When the limit was last halved. A late value that began earlier does not halve it again.
     halved_at: Option<Instant>,

@@ -38,10 +38,10 @@ impl Context {
         held_bytes(self.clients.connection_count(), self.waiters.used(), socket_bytes)
     }
 
-    /// Fits the limit on waiters to the free memory, and closes connections that exceed it.
+    /// Fits the limit on waiters to the free memory, and closes connections if they hold too much.
     pub(super) fn limit_open(&self, memory: &room::Memory) {
         self.waiters.set_capacity(waiter_capacity(self.waiters.used() as u64, memory));
-        // `close_heaviest` reads the socket queues, which is costly and can only lower the excess.
+        // Test first, since reading the socket queues is costly and can only lower the excess.
         if excess_bytes(memory) > 0 {
             self.close_heaviest(memory);
         }
@@ -100,8 +100,8 @@ fn excess_bytes(memory: &room::Memory) -> u64 {
     memory.excess_open_bytes().min(closable_bytes)
 }
 
-/// Corrects the account with what the clients' own connections hold. Closing them does not free the
-/// sockets of peers, and an event can double only the bytes that they have not sent.
+/// Caps the measured usage at what client connections hold, since closing those frees no peer
+/// socket. Of their socket buffers only unsent bytes count, as only those can double with an event.
 fn attribute(mut memory: room::Memory, total_bytes: u64, unsent_bytes: u64) -> room::Memory {
     memory.traffic.connection_bytes = memory.traffic.connection_bytes.min(total_bytes);
     memory.measurement.socket_bytes =

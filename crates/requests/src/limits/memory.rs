@@ -177,8 +177,8 @@ impl Memory {
         json!({ "totalBytes": self.total_bytes, "shares": Map::from_iter(shares) })
     }
 
-    /// Resizes `memory` to a built response of `bytes`. If it must wait for that, the response is
-    /// charged to `backlog` meanwhile.
+    /// Resizes the reservation `memory` to `bytes`, the size of a response that is already built.
+    /// While it waits for that memory, the response is charged to `backlog`.
     pub async fn fit(
         &self,
         mut memory: Reservation,
@@ -206,7 +206,8 @@ fn total_for(setting: Option<MemoryBudget>) -> u64 {
     setting.map_or_else(|| default_bytes(machine::limit_bytes(Path::new("/"))), MemoryBudget::bytes)
 }
 
-/// The default budget: half of the available memory, within bounds. Stored data may use it too.
+/// The default budget: half of the available memory, within bounds. It is only a cap: `resize`
+/// lowers it when stored data leaves less memory free.
 fn default_bytes(available_bytes: Option<u64>) -> u64 {
     let half = available_bytes.unwrap_or(u64::MAX) / 2;
     half.clamp(MemoryBudget::MIN.bytes(), MAX_DEFAULT_BYTES) >> 20 << 20

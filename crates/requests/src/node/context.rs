@@ -51,7 +51,8 @@ pub struct Context {
     memory: OnceLock<Memory>,
     pub accountant: Accountant,
     pub calls: Calls,
-    /// Limits lease renewals forwarded by other members, which may have far more memory than this.
+    /// Limits lease renewals forwarded by other members, which may have far more memory than this
+    /// node, and so admit more renewals than it can hold.
     pub forwarded_renewals: Limit,
     /// The watchers of all APIs.
     pub watchers: Limit,
@@ -70,7 +71,7 @@ pub struct Context {
     pub keeps_safety_copy: AtomicBool,
     /// Whether another replica has called this one since the process started.
     pub is_called: AtomicBool,
-    /// Replaces the error that asks for a restore, if a peer still has an earlier cluster's data.
+    /// Advice sent instead of the error asking for a restore, if a peer has an old cluster's data.
     pub survivor_advice: OnceLock<String>,
     /// On a learner that has caught up at least once, the time up to which it has every write.
     pub complete_until: Mutex<Option<SystemTime>>,

@@ -13,7 +13,6 @@ use util::lock;
 
 /// The distance is the shortest of this many round trips, so that load hardly affects it.
 const SAMPLES: usize = 8;
-/// The distance is unknown until there are this many samples.
 const MIN_SAMPLES: usize = 3;
 /// Longer round trips come from a busy node, not from its distance.
 const MAX_DISTANCE: Duration = Duration::from_secs(1);

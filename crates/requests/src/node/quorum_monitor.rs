@@ -52,7 +52,7 @@ struct Outages {
 pub struct QuorumMonitor {
     /// Whether the latest probe is overdue or has failed. Subscribers are woken after every probe.
     is_late: watch::Sender<bool>,
-    /// Wakes its subscribers only when an outage begins or ends, as every Redis connection is one.
+    /// Changes only when an outage begins or ends, because a change wakes every Redis connection.
     outages: watch::Sender<Outages>,
     /// When a quorum last responded; `None` while the monitor is idle.
     passed_at: Mutex<Option<Instant>>,

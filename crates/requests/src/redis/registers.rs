@@ -137,7 +137,7 @@ impl Registers {
             Ok(cost_of(&key, &state, &write))
         };
         let cost = accountant.admit_write(Cost::default(), exact).await?;
-        // The key is absent and stays so. Even a no-op would create a register or delay its GC.
+        // Skip a no-op on an absent key: running it would create a register or delay its GC.
         if let Some(state) = absent {
             return Ok((state.clone(), state));
         }
@@ -202,13 +202,13 @@ impl Registers {
             _ => self.admitter.admit(bytes).await?,
         };
         if self.check().is_err() {
-            // This node may have missed the end of an upgrade or a restore.
+            // Catch up before failing: this node may have missed the end of an upgrade or restore.
             proposers.catch_up().await?;
             self.check()?;
         }
         let is_read = matches!(&operation, Operation::Command(it, ..) if it.is_read());
         let (Answer { outcome, .. }, leases) = proposers.run(key, operation, admission).await?;
-        // Proposers block only writes during a restore, and this read may have revealed one.
+        // Recheck: proposers let reads pass during a restore, and this one may have revealed it.
         if is_read {
             self.check()?;
         }

@@ -14,7 +14,7 @@ use super::Service;
 use crate::V3;
 use crate::limits::clients::amend_audit;
 
-/// Each key is written by a nested transaction, and its parent takes one of the allowed operations.
+/// Each key is written by a nested transaction, whose put needs one more of the allowed operations.
 const KEYS_PER_TXN: usize = RequestLimits::DEFAULT.ops - 1;
 
 /// Options that limit what a restore may overwrite or discard.
@@ -22,7 +22,7 @@ const KEYS_PER_TXN: usize = RequestLimits::DEFAULT.ops - 1;
 pub struct ImportMode {
     /// Whether keys that currently have a TTL or a lease are left unchanged.
     pub keeps_expiring: bool,
-    /// Whether v3 keys are written as ordinary puts, which keeps the history, in every case.
+    /// Whether v3 keys are always written as ordinary puts, so that the history is not compacted.
     pub keeps_history: bool,
 }
 
@@ -61,7 +61,7 @@ impl Service {
             false => Some(Condition::IsAbsent),
         };
         let mut written = 0;
-        // Leased keys get a revision each: two lock keys created together would both hold the lock.
+        // Give each leased key its own revision, or two lock keys could both hold the same lock.
         for group in kvs.chunk_by(|one, next| one.lease == 0 && next.lease == 0) {
             for part in group.chunks(KEYS_PER_TXN) {
                 written += self.put_all(&v3, run, part, condition).await?;

@@ -24,8 +24,8 @@ impl Service {
         self.enabled_keyspace().is_some()
     }
 
-    /// Applies a write. Unless it is plain, the caller has checked the feature level. A TTL
-    /// renewal's timeout is extended to `wait`, the client's own, as a timeout could cost a lock.
+    /// Applies a write. Unless it is plain, the caller has checked the feature level. A TTL renewal
+    /// may take as long as its client waits (`wait`), because a timeout could cost a lock.
     pub async fn write(
         &self,
         write: Write,
@@ -99,7 +99,7 @@ impl Service {
     ) -> Result<Indexed<Option<Node>>, Failure> {
         if !self.has_keyspace() {
             let answer = self.get(key.clone(), consistency).await?;
-            // The read may have told this node of a higher feature level.
+            // Check again, because the read may have revealed a higher feature level.
             if !self.has_keyspace() {
                 let record = answer.outcome.after;
                 let node = record.is_live().then(|| Node::from_record(key, record));
@@ -161,7 +161,7 @@ impl Service {
             bytes += page.nodes.iter().map(Node::size_bytes).sum::<usize>();
             if bytes > max_bytes {
                 if max_bytes < MAX_LISTING_BYTES {
-                    // This logs and counts the rejection, which more memory would avoid.
+                    // More memory would have allowed this listing, so log and count the rejection.
                     self.context().memory().listings.reject();
                 }
                 let why = format!("the listing exceeds {max_bytes} bytes");

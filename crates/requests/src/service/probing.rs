@@ -27,7 +27,7 @@ impl Service {
     /// Whether the node passes Redis's health checks.
     pub async fn serves_registers(&self) -> bool {
         let registers = self.registers();
-        // This node may have missed the end of an upgrade or a restore.
+        // Probe before failing: this node may have missed the end of an upgrade or a restore.
         let probe = async || timeout(RECOVERY_TIMEOUT, Box::pin(registers.probe())).await;
         (self.quorum.is_serving() && registers.check().is_ok()) || probe().await == Ok(Ok(()))
     }

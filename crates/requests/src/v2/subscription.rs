@@ -71,7 +71,6 @@ impl Drop for Notification {
 struct Queue {
     events: VecDeque<Arc<Notification>>,
     bytes: usize,
-    /// How many bytes of the first event have been sent.
     sent_bytes: usize,
     /// When the queue last became non-empty.
     behind_since: Option<Instant>,

@@ -173,7 +173,8 @@ struct Hub {
     context: Arc<Context>,
     shared: Arc<Mutex<Shared>>,
     status: Arc<Status>,
-    /// Watchers by name and ID. Boxed, because most names have one and a map node has 11 slots.
+    /// Watchers by name and ID. They are boxed because most names have only one watcher, while a
+    /// `BTreeMap` node allocates room for 11.
     watchers: BTreeMap<String, BTreeMap<u64, Box<Watcher>>>,
 }
 

@@ -22,7 +22,6 @@ const LOG_TARGET: &str = "gryadka::clients::audit";
 pub const MAX_KEYS: usize = 1024;
 const MAX_KEY_BYTES: usize = 4096;
 const MAX_TARGET_BYTES: usize = 512;
-/// How often the counts of repeated rejections are written.
 const COUNT_PERIOD: Duration = Duration::from_secs(5);
 
 type Output = Box<dyn Fn(&[u8]) + Send + Sync>;

@@ -81,7 +81,8 @@ impl Crowd {
             if is_alike {
                 let own = counts.get(&newcomer.values[level]).copied().unwrap_or(0);
                 let is_majority = 2 * count > total;
-                // A new connection whose key is still unknown may turn out to belong to the crowd.
+                // Beyond the address, compare only once the newcomer's key is known: until then,
+                // the newcomer may turn out to belong to the crowd.
                 let is_comparable = level == 0 || is_majority && newcomer.known == LEVELS;
                 crowd.must_yield = is_comparable && 2 * (own + 1) <= count;
                 // A crowd that is a majority displaces no other connections, and is closed first.

@@ -79,7 +79,7 @@ impl Growth {
         age: Duration,
         bytes: u64,
     ) -> bool {
-        // The cap keeps a second heavy writer, at under half the first's rate, from filling memory.
+        // Without this cap, a client adding under half of `top_bytes` could still fill the memory.
         let most_bytes = allowance.limit_bytes / 64;
         if self.total.bytes() < (allowance.top_bytes / 2).min(most_bytes).max(MODEST_BYTES) {
             return true;

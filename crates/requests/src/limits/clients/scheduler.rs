@@ -107,7 +107,6 @@ impl<W> Scheduler<W> {
         self.used + self.waiting.len()
     }
 
-    /// The amount that a waiting request will be granted.
     fn amount_of(&self, ticket: &Ticket) -> usize {
         self.waiting[ticket].0.min(self.capacity)
     }

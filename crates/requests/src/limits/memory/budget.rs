@@ -56,9 +56,9 @@ pub struct Budget {
     has_room_for_small: bool,
     /// Grants the units of every reservation.
     all: Limit,
-    /// Grants the units of a large reservation, before that takes them from `all` too.
+    /// The limit for large reservations, which take their units here first and then from `all`.
     large: Limit,
-    /// Counts the units of `try_keep`, whose connections are not closed for holding them.
+    /// Counts the units that `try_keep` has granted. No connection is closed for holding them.
     lasting: Limit,
     /// When a waiter last looked for slow connections of any client.
     evicted_any_at: Mutex<Option<Instant>>,

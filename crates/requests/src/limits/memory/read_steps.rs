@@ -103,7 +103,7 @@ impl<'a> ReadSteps<'a> {
             sleep(RETRY_INTERVAL).await;
             return Ok(());
         }
-        // This logs and counts the rejection. The client gets a more exact error.
+        // Call `reject` only to log and count. The client gets the more exact error below.
         self.memory.pool.reject();
         let message = format!(
             "the response is too large for this member's free memory, which allows about {:.1} MiB; \

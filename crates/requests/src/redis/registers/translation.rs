@@ -21,7 +21,7 @@ pub(super) struct Translation {
 }
 
 impl Translation {
-    /// The unconditional command for a write that was chosen from the key's current state.
+    /// The unconditional command for a write that was computed from the key's current state.
     pub fn change(self, write: Write, exists: bool) -> (Command, Lifetime) {
         let lifetime = self.lifetime(&write);
         match write {
