@@ -6,7 +6,7 @@ use room::{Account, Cost, Role, Shortage, Usage};
 
 use super::{V3, v3_error};
 
-/// The most keys that are looked up to find the cost of a command. Others get the highest cost.
+/// The most keys looked up to cost a command. Further keys are costed as if they did not exist.
 const MAX_LOOKUPS: usize = 256;
 
 impl V3 {

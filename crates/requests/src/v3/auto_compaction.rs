@@ -68,12 +68,12 @@ impl V3 {
             if !self.leads() {
                 continue;
             }
-            // The slowest clock decides, so that one wrong clock discards nothing.
+            // Use the slowest member's clock, so that a fast clock cannot expire history early.
             let lag_ms = context.clocks.leads(false).into_values().fold(0, i64::min);
             let slowest_ms = context.environment.unix_ms() + lag_ms;
             let now_ms = slowest_ms.min(start_ms + started.elapsed().as_millis() as i64);
             let kept_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
-            // A revision may be up to a second younger than its stored time.
+            // Subtract a second, because a revision may be that much younger than its stored time.
             let time_ms = (now_ms - 1000).saturating_sub(kept_ms);
             if let Some(revision) = revision_at(time_ms, &self.times_from(0, Some(time_ms)))
                 && self.discard_before(revision, "its retention has passed").await

@@ -23,7 +23,7 @@ const GRACE: Duration = Duration::from_secs(2);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The shortest progress interval, as in etcd. Each round of notifications visits every watcher.
 const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
-/// Exceeds the sum of the fair-share limits on watchers and waiting calls, so those apply first.
+/// A cap above the fair-share limits on watchers and waiting calls combined, so those act first.
 const MAX_WATCHERS: usize = 200_000;
 
 /// The parameters of a member's watches and leases.

@@ -41,7 +41,7 @@ impl V3 {
             if self.excess(&budgets).is_none() {
                 continue;
             }
-            // A member that lags may not have seen the compaction that ended the shortage.
+            // Catch up before trimming: another member's compaction may have ended the shortage.
             let is_voter = !self.replica().state().members().is_learner(self.member.id);
             let is_done = is_voter && self.catch_up().await.is_ok() && self.trim(&budgets).await;
             if !is_done {
@@ -53,7 +53,7 @@ impl V3 {
     /// How much history to discard, given the voters' budgets and any write awaiting the quota.
     fn excess(&self, budgets: &[Option<Budget>]) -> Option<Excess> {
         let status = self.status();
-        // Wait until the last compaction's versions are removed, as the counts still include them.
+        // Report no excess while the sizes still include versions that are already compacted.
         if status.reclaimed < status.compacted || status.versions <= status.keys {
             return None;
         }

@@ -68,7 +68,7 @@ impl Login {
         }
     }
 
-    /// Like `check` while there are no users yet. Only root's initial password is accepted.
+    /// Like `check`, for the time before any user exists. Accepts only root's initial password.
     pub(super) fn check_first_root(
         &self,
         file: impl FnOnce() -> Option<PasswordFile>,

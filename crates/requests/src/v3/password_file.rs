@@ -32,7 +32,8 @@ impl PasswordFile {
         config::secret_text(&self.0)
     }
 
-    /// The password, and the same as release 0.6.0 read it, with a carriage return and the BOM.
+    /// Returns the password in two forms: cleaned, and as release 0.6.0 read it, with any carriage
+    /// return and byte order mark left in.
     pub fn readings(&self) -> [&str; 2] {
         [self.password(), self.0.trim_end_matches('\n')]
     }

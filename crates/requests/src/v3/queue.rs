@@ -89,8 +89,8 @@ pub async fn acquire(
                 first = wait(&v3, &queue, &put.key, revision, &authorize) => first,
             }?;
             let KeyValue { key, create_revision, mod_revision, .. } = own;
-            // Another call with this lease has put the key since. Put it again, so that the other
-            // call's failure cannot delete it. That call's value is newer, and is kept.
+            // Another call with this lease has put the key since. Put the key again, so that the
+            // other call cannot delete it on failure. Keep that call's newer value.
             if mod_revision != revision {
                 let put = PutRequest { value: Bytes::new(), ignore_value: true, ..put };
                 let again = if_created_at(key.clone(), create_revision, Request::RequestPut(put));
@@ -101,7 +101,8 @@ pub async fn acquire(
             Ok::<_, Error>((Entry { key, create_revision, lease }, header))
         };
         let acquired = acquired.await;
-        // The caller may be dropped before it takes the result, so withdraw unless it confirms.
+        // The caller may be dropped before it takes the result. So withdraw from the queue unless
+        // the caller confirms that it has the result.
         let _ = sender.send(acquired);
         if confirmed.await.is_err() {
             join_all([contender].into_iter().chain(second).map(|it| it.withdraw(&queue))).await;
@@ -124,7 +125,7 @@ async fn wait(
     revision: i64,
     authorize: impl AsyncFn(&TxnRequest) -> Result<(), Error>,
 ) -> Result<(KeyValue, ResponseHeader), Error> {
-    // A local read is linearizable once it includes the put, which this call made.
+    // Once this member has applied this call's put, a local read is recent enough.
     let mut serializable = v3.status().revision >= revision;
     let own =
         RangeRequest { key: key.clone(), keys_only: true, serializable, ..Default::default() };

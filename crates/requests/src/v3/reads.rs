@@ -52,9 +52,9 @@ impl V3 {
         let mut steps = ReadSteps::new(self.context().memory(), budget, self.encoding, LARGE_BYTES);
         loop {
             let memory = steps.reserve(Some(deadline)).await.map_err(v3_error)?;
-            // A large read takes one of the slots for listings, and may then scan many keys. So
-            // does a read that takes most of its share or all of a small pool, which could
-            // otherwise never run a long scan.
+            // A large read takes one of the slots for listings, which allows it to scan many keys.
+            // A read that needs over half of its memory share, or more than it was granted, takes a
+            // slot too. Otherwise a member with little memory could never run a long scan.
             let turn = match steps.wanted_bytes > LARGE_BYTES || steps.is_huge() {
                 true => Some(self.member.admitter.admit_large_read().await.map_err(v3_error)?),
                 false => None,

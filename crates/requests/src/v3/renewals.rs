@@ -16,7 +16,8 @@ use crate::limits::clients::{self, Holder};
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout multiplier for the second attempt, while the member is in contact with a leader.
 const RETRY_FACTOR: u32 = 3;
-/// A batch checks for a leader every `LEADER_POLL`, and drops its attempt after `LEADERLESS`.
+/// A batch of renewals checks for a leader every `LEADER_POLL`. It abandons its current attempt
+/// once there has been no leader for `LEADERLESS`.
 const LEADER_POLL: Duration = Duration::from_millis(100);
 const LEADERLESS: Duration = Duration::from_millis(300);
 
@@ -121,7 +122,8 @@ impl V3 {
             if self.has_bug(Bug::RetriesRenewalLocally) {
                 return Ok(self.replica().state().v3().lease(id).map_or(0, |lease| lease.ttl));
             }
-            // A live leader gets more time: ending the stream would waste all renewals in flight.
+            // Wait longer if the leader is alive. A failure would end the client's stream, and
+            // waste all of its renewals in flight.
             let factor = if self.replica().hears_leader() { RETRY_FACTOR } else { 1 };
             renewed = attempt(factor * timeout).await;
         }

@@ -19,7 +19,7 @@ pub fn believed_start_ms(clock_ms: i64, newest_revision_ms: i64, retention: Dura
     }
 }
 
-/// Returns the revision that was current at `time_ms`. `times` is the result of a search for it.
+/// Returns the revision that was current at `time_ms`, from the result of a search by that time.
 pub fn revision_at(time_ms: i64, times: &TimesResponse) -> Option<i64> {
     times.marks.first().filter(|mark| mark.time_ms <= time_ms)?;
     Some(times.marks.get(1).map_or(times.revision, |next| next.revision - 1))

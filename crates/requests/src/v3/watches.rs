@@ -35,7 +35,7 @@ pub struct Watches {
 #[derive(Default)]
 struct Hubs {
     all: Vec<Entry>,
-    /// The current and compacted revisions, to which an idle hub skips when it gets a stream.
+    /// The store's current and compacted revisions, where an idle hub resumes if it gets a stream.
     revision: i64,
     compacted: i64,
     next_stream: StreamId,

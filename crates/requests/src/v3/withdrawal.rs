@@ -116,7 +116,7 @@ impl Contender {
 
     async fn try_withdraw(&self, queue: &RangeRequest, revision: i64) -> Result<(), Error> {
         let _turn = self.v3.member.feed.contenders.withdrawals.take_for(self.holder, 1).await;
-        // Usually this put created the key and is still its only one, so try that case first.
+        // Usually this put created the key and no other put followed, so try version 1 first.
         if self.delete(revision, 1).await? {
             return Ok(());
         }
