@@ -145,8 +145,8 @@ impl Batch {
             Some(Ok(Evaluation { replies, .. }))
                 if self.requests().iter().any(Request::reads_ttl) =>
             {
-                // The cached evaluation saw the TTL as it was set, and only `before` has the time
-                // left. So evaluate again on `before`, repeating each request's earlier verdict.
+                // The cached evaluation saw the key's original TTL, but the replies need the time
+                // left, which only `before` has. So evaluate again, with the same verdicts.
                 let as_before = |position, effect| match replies.get(position) {
                     None => Verdict::Wait,
                     Some(reply) if *reply == WITHDRAWN => Verdict::Withdraw,
@@ -187,7 +187,7 @@ impl Batch {
         }
     }
 
-    /// The origin of the value that the batch stored when evaluated on `before`, if it has no TTL.
+    /// The origin of the value that the batch stored when run on `before`, unless that has a TTL.
     fn stored_on(&self, before: &State) -> Option<Origin> {
         self.stored().iter().find(|(it, _)| is_same(it, before))?.1
     }

@@ -134,7 +134,7 @@ async fn commit_together(
         let Evaluation { replies, write } = register.evaluate(batch, &state).await.map_err(all)?;
         state = match write {
             None if is_current => return Ok(Committed { replies, state }),
-            // The guessed state is older than the requests, and no write will check it, so read.
+            // `guess` predates the requests, and no write will validate it, so read the key.
             None => read(register).await.map_err(all)?,
             // Use a change function, since a compare-and-swap on a busy key would nearly always
             // lose between distant nodes.

@@ -145,8 +145,8 @@ pub(crate) struct Draft {
     replacements: u64,
     /// Whether the latest deletion was due to an absolute deadline.
     has_expired: bool,
-    /// The request that stored the value or last changed its expiry, if that is known. An increment
-    /// keeps a known origin.
+    /// The request that stored the value or last changed its expiry, if known. An increment
+    /// replaces this only if it is `None`.
     pub origin: Option<Origin>,
     /// The request that is running, which becomes the `origin` if it stores a value or an expiry.
     pub writer: Option<Origin>,

@@ -237,8 +237,8 @@ impl<Tag> Pipeline<Tag> {
         Some(Output::Replies(Replies::new(group.parts, ended.result, took)))
     }
 
-    /// Returns the oldest group's read, to run it again. Later reads of that key lose their
-    /// results, so that they repeat too. Returns `None` if a later write to the key has started.
+    /// Returns the oldest group's read, to run it again. The results of later reads of that key are
+    /// dropped, so they are repeated too. Returns `None` if a later write to the key has started.
     fn repeat_first(&mut self) -> Option<Request> {
         let read = self.started[0].read.take()?;
         let has_key = |group: &Started<Tag>| group.key.as_ref() == read.key();

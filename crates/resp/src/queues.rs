@@ -78,9 +78,9 @@ impl<Waiter> Queues<Waiter> {
         Ok(false)
     }
 
-    /// Whether the node can queue `bytes` more for `key`. Beyond the node's limit lies a reserve.
-    /// The less a key has queued, the more of it the key may use, so busy keys cannot starve
-    /// others.
+    /// Whether the node can queue `bytes` more for `key`. There is a small reserve beyond the
+    /// node's limit. A key with less queued may use more of that reserve, so that busy keys cannot
+    /// starve the others.
     fn has_room(&self, key: &Key, bytes: usize) -> bool {
         let excess = (self.bytes + bytes).saturating_sub(MAX_QUEUED_BYTES);
         let own = || self.keys.get(key).map_or(0, |queue| queue.bytes) + bytes;

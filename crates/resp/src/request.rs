@@ -88,7 +88,7 @@ pub struct Request {
 impl Request {
     pub(crate) fn new(name: &'static str, key: Option<Key>, step: Step, words: &[Bytes]) -> Self {
         let size_bytes = words.iter().map(|word| WORD_OVERHEAD_BYTES + word.len()).sum::<usize>();
-        // Count the script's size too: an `EVALSHA` keeps it in memory, even if the cache drops it.
+        // Count the script's size too: this request keeps the source alive if the cache evicts it.
         let script_bytes = match &step {
             Step::Eval(eval) if name == "evalsha" => eval.script.source.len(),
             _ => 0,
@@ -178,8 +178,8 @@ impl Request {
         self.all_steps().any(|step| !matches!(step, Step::Command(it) if !it.may_set_ttl()))
     }
 
-    /// Whether the request transfers the key's stored value, which may have any size. A counter is
-    /// small, and a plain `SET` is charged for the value that it carries.
+    /// Whether the request transfers the key's stored value, whose size is unknown. False for an
+    /// increment, as counters are small, and for a plain `SET`, which is charged for its new value.
     pub(crate) fn moves_stored_value(&self) -> bool {
         let Some(Step::Command(first)) = self.steps.first() else { return self.key.is_some() };
         let is_plain_set =

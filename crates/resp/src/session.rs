@@ -368,7 +368,7 @@ impl Session {
         match &self.watch {
             Watch::At(watched, _) if *watched == key => return Ok(Reply::OK.into()),
             Watch::At(..) => return Err(Rejection::SecondKey),
-            // Reading this key failed in an earlier `WATCH`, which the client may be retrying.
+            // An earlier `WATCH` failed to read this key. Allow the client to retry it.
             Watch::Reading(unread) if *unread == key => {}
             Watch::Reading(_) | Watch::Failed => {
                 return Err(Rejection::unsupported("ERR an earlier WATCH failed; send UNWATCH"));

@@ -27,10 +27,10 @@ use super::order::{Turn, WriteOrder, is_unknown};
 use crate::origin::{Origin, Sender};
 use crate::{Bug, Effect, Reply, Request, Verdict, WITHDRAWN};
 
-/// A client is assumed to have seen an unknown-outcome error after the timeout divided by this.
+/// A client is assumed to have seen an unknown-outcome error `timeout / LEARNING_FRACTION` later.
 const LEARNING_FRACTION: u32 = 3;
-/// Input that has waited unread for less than the timeout divided by this counts as just sent.
-/// Checking for input after every command would cost a system call.
+/// Input left unread for less than `timeout / UNREAD_FRACTION` counts as just sent. This saves the
+/// system call that checking for input after every command would cost.
 const UNREAD_FRACTION: u32 = 100;
 /// A write of a value this large gets `TRANSFER_TIME` extra, as it does from a proposer. On a slow
 /// link, it must wait for the transfer of the key's previous value, and of competing writes.
@@ -51,7 +51,7 @@ struct Write {
     fresh_since: Option<Duration>,
     deadline: Duration,
     is_large: bool,
-    /// The number of the latest write whose unknown outcome the client knew of when it sent this.
+    /// The number of the latest write whose unknown outcome the client had seen before this write.
     learned: u64,
     turn: Option<Arc<Turn>>,
 }
@@ -141,8 +141,8 @@ impl Rules {
         self.fresh_since.filter(|since| pause.is_none_or(|pause| pause.settled_at <= *since))
     }
 
-    /// Records that a command starts. No request starts during a pause, so the end of a pause
-    /// serves as the send time of all input that waited through it.
+    /// Sets the current input's send time as a command starts. Input that waited through a process
+    /// pause counts as sent at the pause's end, since no request can start during a pause.
     pub fn on_input(&mut self, now: Duration) {
         if self.sent_at.is_none() {
             let pause = self.shared.node.clock.latest_pause(now);
@@ -152,7 +152,7 @@ impl Rules {
     }
 
     /// Whether `WAIT` must reply 0 because a write has an unknown outcome. The next write after
-    /// that reply clears the condition, because a pool hands the connection to its next user.
+    /// that reply clears the condition, because a pooled connection may have a new user by then.
     pub fn report_unknown_outcome(&mut self) -> bool {
         self.reported = self.shared.order.latest_unknown();
         self.reported > self.left_behind

@@ -91,7 +91,7 @@ impl Window {
         weight.on_node = weight.own + movers * (self.value_bytes / BYTES_PER_WEIGHT);
         self.own += weight.own;
         self.movers += movers;
-        // If keys commit one at a time, the node's total is unused and would only cause contention.
+        // Skip the node's total if keys commit one at a time: it is unused, and updates contend.
         if self.node.is_key_order {
             self.on_node += weight.on_node;
             self.node.weight.fetch_add(weight.on_node, Relaxed);

@@ -134,7 +134,7 @@ fn reject(
 ) -> Result<Reply, Abort> {
     meter.charge_bytes(catalog::COMMANDS.len())?;
     if let Err(error) = catalog::check(words) {
-        // Treat the command as one that this server lacks, since a later Redis may have it.
+        // Record an unknown command as unsupported, since a later Redis may have it.
         if error == CallError::Unknown {
             context.refused = Some(rejection.into_reply());
         }

@@ -141,8 +141,8 @@ impl Interpreter {
             Err(error) => return Ok(error),
         };
         let result = self.run(function, eval, rights, draft);
-        // Report an unsupported feature to the connection. Prefer the saved error, since the script
-        // may have caught and reworded it, unless the meter stopped the script.
+        // Report an unsupported feature to the connection. The script may have caught and reworded
+        // the error, so use the copy in `refused`, unless the meter stopped the script.
         let refused =
             self.context.borrow_mut().refused.take().filter(|_| self.meter.check().is_ok());
         match (&result, &refused) {
