@@ -94,9 +94,9 @@ impl Account {
         if self.history_yields() { 0 } else { self.memory.holdings.history_bytes }
     }
 
-    /// Whether compaction in the mode `fit` keeps the history's memory near its budget. It is not
-    /// keeping up once the history is halfway from there to the hard limit; heavy writers then
-    /// wait.
+    /// Whether compaction in the mode `fit` keeps the history's memory near its budget. False once
+    /// the history is more than halfway from that budget to the hard limit. The clients that write
+    /// most must then wait.
     pub(crate) fn history_yields(&self) -> bool {
         if !self.fits_history {
             return false;

@@ -156,9 +156,9 @@ impl Account {
         }
     }
 
-    /// Whether the member rejects the clients that add the most data. It does if a majority is at
-    /// least `Tight`. Reports lag, so it also does if it is `Tight` and a majority is at least
-    /// `Low`.
+    /// Whether the member rejects the clients that add the most data. It does if a majority of the
+    /// members is at least `Tight`. Their reports lag, so it also does if this member is at least
+    /// `Tight` and a majority is at least `Low`.
     pub fn limits_clients(&self) -> bool {
         let majority = self.quorum_stage.unwrap_or(self.stage);
         majority >= Stage::Tight || self.stage >= Stage::Tight && majority >= Stage::Low
@@ -187,7 +187,7 @@ impl Account {
         } else if self.stage == Stage::Exhausted || memory.is_overcommitted() {
             Backpressure::All
         } else if !self.may_lag && is_nearly_full {
-            // A CASPaxos acceptor reserves no memory for deletes, so slow them before it is full.
+            // A CASPaxos acceptor reserves no memory for deletes, so limit them before it fills.
             Backpressure::Heavy
         } else {
             Backpressure::None

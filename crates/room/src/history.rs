@@ -62,8 +62,8 @@ impl Account {
             let own = own_budget(resource, limit_bytes, live_bytes)
                 .filter(|_| resource != Resource::Disk);
             let reported = voters.iter().map(|it| it.map_or(Some(u64::MAX), |budget| budget[at]));
-            // Take at least our present budget: a report may predate a deletion, which has turned
-            // live data into history.
+            // Never go below this member's present budget. Another voter's report may be too low,
+            // because it may predate a deletion that turned live data into history.
             let shared =
                 of_majority(reported).zip(present[at]).map(|(theirs, own)| theirs.max(own));
             let budget_bytes = own.into_iter().chain(shared).min();

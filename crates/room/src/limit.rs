@@ -76,8 +76,8 @@ pub fn limit_of(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Lim
         Resource::Quota => between(QUOTA_TARGET_PERCENT, 100),
         Resource::Memory => between(MEMORY_TARGET_PERCENT, Stage::Full.percent()),
         Resource::Disk => {
-            // A member that needs a snapshot cannot compact, so room for one is kept free.
-            // The exception is when that would leave hardly any room for history.
+            // Keep room for installing a snapshot, because a member that needs one cannot compact
+            // to make room. Give that up if it would leave hardly any room for history.
             let bytes = largest_snapshot_bytes(capacity_bytes);
             if live_bytes < bytes / 8 * 7 {
                 Limit { target_bytes: bytes, hard_bytes: bytes }
@@ -92,7 +92,7 @@ pub fn limit_of(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Lim
 }
 
 /// The history budget that a voter enforces regardless of the others. If live data alone makes its
-/// memory `Full`, the hard limit moves to `Exhausted`, up to which it can still follow the leader.
+/// memory `Full`, the hard limit becomes `Exhausted`, where a follower stops accepting data.
 pub fn own_budget(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Option<u64> {
     let hard_bytes = percent_of(capacity_bytes, Stage::Exhausted.percent());
     let following =
@@ -112,8 +112,9 @@ fn percent_of(bytes: u64, percent: u64) -> u64 {
     (u128::from(bytes) * u128::from(percent) / 100) as u64
 }
 
-/// The largest data size at which a disk can also install a snapshot of that size. It must hold
-/// the data with 30% garbage, the snapshot, and as much again for unpacking, up to a bound.
+/// The largest data size at which a disk can also install a snapshot of that size. The disk must
+/// hold the data plus 30% garbage, the snapshot file, and unpacking space of the same size (at most
+/// `UNPACKING_BYTES`).
 fn largest_snapshot_bytes(disk_bytes: u64) -> u64 {
     (disk_bytes / 33 * 10).max(disk_bytes.saturating_sub(UNPACKING_BYTES) / 23 * 10)
 }

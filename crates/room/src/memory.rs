@@ -18,8 +18,9 @@ const UNCOUNTED_PERCENT: u64 = 7;
 /// The `Exhausted` stage begins at the latest when only this percentage of the limit is free.
 const LAST_RESERVE_PERCENT: u64 = 3;
 
-/// The backstop, as a percentage of the limit, for a stage whose counted threshold is `percent`. It
-/// is never below the start of `Tight`, so that the gaps left by compactions cause no warning.
+/// The process size at which a stage begins, given the stage's threshold `percent` for counted
+/// data. Both are percentages of the limit. The result is never below the start of `Tight`, so that
+/// the allocator's gaps after a compaction cause no warning.
 fn backstop_percent(percent: u64) -> u64 {
     (percent + UNCOUNTED_PERCENT).clamp(Stage::Tight.percent(), 100 - LAST_RESERVE_PERCENT)
 }
@@ -164,8 +165,8 @@ impl Memory {
         self.counted_bytes() >= self.backstop_bytes(Stage::Full.percent())
     }
 
-    /// The memory in use outside the pool: as measured, or as counted if that is more.
-    /// The pool has its own bound, and a large response must not cause writes to be rejected.
+    /// The memory in use outside the pool: as measured, or as counted if that is more. The pool is
+    /// left out so that a large response cannot cause writes to be rejected.
     fn unpooled_bytes(&self) -> u64 {
         let whole_bytes = self.measurement.used_bytes.max(self.counted_bytes());
         whole_bytes - self.traffic.pooled_bytes
@@ -241,7 +242,7 @@ impl Memory {
     /// Returns the largest consumer of memory, ignoring history that `fit` will discard.
     pub(crate) fn cause(&self, lasting_history_bytes: u64) -> Cause {
         let Holdings { key_bytes, lease_bytes, ttl_bytes, .. } = self.holdings;
-        // Double the TTL bytes, since such a key also has ordinary rows of about the same size.
+        // Double `ttl_bytes`: a key with a TTL also has ordinary rows of about the same size.
         let kinds =
             [(key_bytes, Cause::Keys), (lease_bytes, Cause::Leases), (2 * ttl_bytes, Cause::Ttls)];
         let (_, kind) = kinds.into_iter().max().expect("there are kinds");
