@@ -182,8 +182,8 @@ struct DiskRegisters {
     is_durable: bool,
     /// The feature level of the membership in `writes`. The next commit records it in the store.
     level_to_stamp: Option<FeatureLevel>,
-    /// A cache of registers, including the changes in `writes`. Reading a register from the disk
-    /// costs more than processing it.
+    /// A cache of registers, including the changes in `writes`. It exists because reading a
+    /// register from the disk costs more than running the acceptor's step on it.
     known: Cache<Register>,
 }
 
@@ -333,8 +333,8 @@ impl Registers for DiskRegisters {
         Ok(Observed::Scanned(page, annotations))
     }
 
-    /// Removes all registers. This is not atomic, but any registers that a crash leaves behind keep
-    /// the acceptor from being readmitted.
+    /// Removes all registers. A crash may interrupt this, which is safe: the acceptor cannot be
+    /// readmitted while any register remains.
     fn clear(&mut self) -> Result<(), StoreError> {
         self.known.clear();
         self.commit(Durability::Later)?;

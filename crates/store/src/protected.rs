@@ -59,7 +59,7 @@ impl<Store: AcceptorStore, Copies: SaveCopy<Store>> AcceptorStore for Protected<
         if calls.iter().all(|call| announced_by(call).is_none()) {
             return self.store.serve(calls);
         }
-        // Split the batch before each call that may need a copy, so that it has the earlier writes.
+        // Split the batch before each call that may need a copy, so the copy has earlier writes.
         let mut replies = Vec::with_capacity(calls.len());
         for mut group in calls.chunk_by(|_, next| announced_by(next).is_none()) {
             if announced_by(&group[0]).is_some() && !self.prepare_for(&group[0])? {

@@ -139,8 +139,8 @@ impl RedisStore {
         connect(&self.address, self.timeout)
     }
 
-    /// Fails if the data has the format of release 900dea8: an epoch without a cluster ID, and
-    /// `enrolled` as a flag. Later releases store the admission epoch there, even after a wipe.
+    /// Rejects data in the format of release 900dea8: an epoch without a cluster ID, and `enrolled`
+    /// as a flag. Later releases keep the admission epoch in that field, even after a wipe.
     fn reject_old_format(&self, connection: &mut Connection) -> Result<(), RedisError> {
         let mut read = redis::cmd("HMGET");
         read.arg(self.names.membership()).arg(&["cluster", "epoch", "enrolled"]);

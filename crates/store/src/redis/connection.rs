@@ -76,7 +76,6 @@ const AUTHORITY_VARIABLE: &str = "GRYADKA_REDIS_CACERT";
 const CERTIFICATE_VARIABLE: &str = "GRYADKA_REDIS_CERT";
 const KEY_VARIABLE: &str = "GRYADKA_REDIS_KEY";
 
-/// Reads the file that an environment variable names, if it is set.
 fn file_of(variable: &str) -> Result<Option<Vec<u8>>, String> {
     let path = env::var_os(variable).filter(|path| !path.is_empty());
     let Some(path) = path else { return Ok(None) };

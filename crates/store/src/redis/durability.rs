@@ -51,8 +51,8 @@ impl Counters {
         };
         let calls = |command: &str| count(command, "calls=");
         Counters {
-            // A failed CONFIG SET may apply a value and revert it. Before Redis 7 all
-            // subcommands share a counter, so every batch is followed by a verification.
+            // Count a failed CONFIG SET twice, as it may apply a value and revert it. Before Redis
+            // 7 all CONFIG subcommands share a counter, so every batch triggers a verification.
             changes: calls("config|set") + count("config|set", "failed_calls=") + calls("config"),
             role_changes: calls("replicaof") + calls("slaveof") + calls("failover"),
             reset: line("config|resetstat"),
@@ -118,7 +118,7 @@ impl Durability {
         if number("aof_enabled") != Some(1) {
             return Ok(false);
         }
-        // If no rewrite is running or scheduled, the AOF exists: Redis retries a failed first one.
+        // Redis retries the rewrite that creates the AOF, so if none is pending the AOF exists.
         if ["aof_rewrite_in_progress", "aof_rewrite_scheduled"].map(number) == [Some(0); 2] {
             return Ok(true);
         }
@@ -130,7 +130,7 @@ impl Durability {
             let (_, info) = self.run_with_info(connection, std::iter::once(load), "persistence")?;
             return Ok(info.get::<u64>("aof_buffer_length") > Some(0));
         }
-        // Turning the AOF off and on takes two changes, so after at most one it has stayed on.
+        // Turning the AOF off and on takes two changes, so with fewer the AOF has stayed on.
         let counters = Counters::of(info);
         let since_verified = self.verified().as_ref().is_some_and(|verified| {
             verified.run_id == info.get("run_id")

@@ -86,7 +86,6 @@ pub fn is_wiping(answer: &RedisValue) -> bool {
     fields.first() == Some(&RedisValue::BulkString(b"wiping".to_vec()))
 }
 
-/// The fields of a script's reply that have not been read yet.
 struct Fields(std::vec::IntoIter<RedisValue>);
 
 impl Fields {

@@ -124,8 +124,8 @@ impl Scripts {
         all.try_for_each(|step| step.script.load(connection).map(drop))
     }
 
-    /// The command that advances the store's generation, by which stale copies are detected, if the
-    /// Redis server has restarted. `run` is the server's `run_id`.
+    /// The command that advances the store's generation if the Redis server has restarted. The
+    /// generation is the counter that reveals stale copies. `run` is the server's `run_id`.
     pub fn begin(names: &Names, run: &str) -> Cmd {
         let mut command = redis::cmd("EVAL");
         command.arg(include_str!("../lua/begin.lua")).arg(1).arg(&names.membership);
