@@ -30,15 +30,15 @@ impl Names {
             has_any(&self.users) || common_name(leaf).is_some_and(|name| self.users.contains(&name))
         };
         match (parsed.subject_alternative_name(), parsed.extended_key_usage()) {
-            // Some CAs give every certificate serverAuth, so the names count too. A user who
-            // shares a name with a node or its host must not lock that node out.
+            // Some CAs give every certificate serverAuth, so check the names too. A node's name
+            // wins over a user's, so that a user with the same name cannot lock the node out.
             (Ok(Some(_)), Ok(Some(usages))) if usages.value.server_auth => {
                 LOOPBACK_NAMES.iter().all(|name| own.has(name))
                     || has_any(&self.nodes)
                     || !names_user()
             }
-            // A missing extension permits every usage (RFC 5280 §4.2.1.12), and is openssl's
-            // default for users too. An unknown name may belong to a removed user.
+            // A missing extension permits every usage (RFC 5280 §4.2.1.12), and openssl omits it
+            // for users too. So require a node's name: an unknown name may be a removed user's.
             (Ok(Some(_)), Ok(usages)) if usages.as_ref().is_none_or(|it| it.value.any) => {
                 has_any(&self.nodes) && !names_user()
             }

@@ -29,7 +29,7 @@ pub(crate) enum Usage {
     Client,
 }
 
-/// The trusted certificates of a CA file. One that is not a CA is trusted only as a leaf itself.
+/// The trusted certificates of a CA file. A non-CA certificate there is trusted only as a leaf.
 #[derive(Debug)]
 pub(crate) struct Trust {
     pub certificates: Vec<CertificateDer<'static>>,
