@@ -18,7 +18,7 @@ pub enum Kind {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Directory {
-    /// The index of its creation. As in etcd, this is also its modified index.
+    /// The index at which the directory was created. As in etcd, it is also the modified index.
     pub index: u64,
     /// False if it was only created as the parent of another node.
     pub is_explicit: bool,
@@ -87,7 +87,7 @@ pub trait NodesMut: Nodes {
     /// Replaces the remembered results of the requests on this path.
     fn set_requests(&mut self, key: &Key, requests: RequestTable) -> Result<(), Self::Error>;
 
-    /// Reports that no key has this path now, so that its remembered requests eventually expire.
+    /// Reports that no key has this path now, so that the path's request table eventually expires.
     fn retire_requests(&mut self, key: &Key) -> Result<(), Self::Error>;
 
     /// Completes a change: advances the index by one and reports the event.

@@ -108,7 +108,7 @@ pub fn write_with<N: NodesMut>(
     // Work out what the equivalent command would do, without storing anything.
     let outcome = kv::apply(&nodes.record(&key)?, &write.command(), index + 1);
     let was_live = outcome.before.is_live();
-    // Create the request table first, because removing the key schedules its table for expiry.
+    // Create the request table before the write, so that a delete can schedule its expiry.
     if requests.is_empty() {
         nodes.set_requests(&key, RequestTable::default())?;
     }
@@ -142,8 +142,8 @@ fn recall(
     write: &Write,
     index: u64,
 ) -> Option<Result<Event, Failure>> {
-    // Look the write up as a command first. `IdReused` may only mean that it has a receipt, which
-    // is stored under another fingerprint, so the second lookup tries that one.
+    // Look the write up as a command first. `IdReused` is not final: the write's result may be
+    // stored as a `Receipt` under another fingerprint, which the second lookup tries.
     let outcome = requests.recall(&Record::default(), &as_command(write))?;
     let is_command = write.is_plain() && outcome.verdict != Verdict::IdReused;
     if is_command || outcome.verdict == Verdict::Superseded {

@@ -8,7 +8,7 @@ use crate::nodes::{Kind, Lease};
 use kv::Key;
 use kv::v2::Ttl;
 
-/// A lease's remaining time is stored (checkpointed) after a tenth of it, but at most this often.
+/// The least time between checkpoints of a lease. One is due after a tenth of its remaining time.
 const MIN_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
 /// The limit on the total node size in one call of `Timers::due`, which bounds the expiry events.
 const MAX_ROUND_BYTES: u64 = 8 << 20;
