@@ -10,7 +10,7 @@ use super::lock::lock;
 
 /// The pause before the same text is repeated.
 const PAUSE: Duration = Duration::from_secs(10);
-/// The shorter pause before a text that differs from the last one is logged.
+/// The pause after a warning before a different text may be logged.
 const LEAST_PAUSE: Duration = Duration::from_secs(1);
 
 /// The last warning of one kind, and when it was logged.
