@@ -107,7 +107,7 @@ pub struct Follow(pub Configuration);
 pub struct ProposerView {
     cluster: OwnCluster,
     configuration: RwLock<Configuration>,
-    /// Copied from the configuration, because every request on every thread reads them.
+    /// Copies of two configuration fields, so that requests can read them without taking the lock.
     restore_mark: AtomicU64,
     feature_level: AtomicU8,
     /// The acceptor addresses of every configuration that has been active on this node.

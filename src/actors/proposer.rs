@@ -77,7 +77,6 @@ struct ListingUnderWay {
     page_at: Duration,
     /// Until this time, the listing restarts if too many acceptors fail to respond.
     retries_until: Duration,
-    /// The time of the next restart, if one is scheduled.
     retries_at: Option<Duration>,
     #[expect(dead_code, reason = "it is only held")]
     permit: Permit,
@@ -122,7 +121,6 @@ pub struct Proposer {
     unidentified: Option<(Unidentified, RepeatedWarning)>,
     /// Why self-repair has stopped all rounds.
     halted: Option<String>,
-    /// The time of the next scheduled timer check, if any.
     wakes_at: Option<Duration>,
     /// The time of the next check for writes whose clients have disconnected.
     withdraws_at: Duration,
@@ -245,7 +243,7 @@ impl Proposer {
         if let Some(reader) = &mut self.clock_reader {
             reader.read(now, &mut self.core, &self.clock, &self.published.time, &mut effects);
         }
-        // Link first, because a call may precede the effect that introduces its acceptor.
+        // Create the links first: a `Send` may come before the effect that names its acceptor.
         for effect in &effects {
             if let Effect::Seeks(configuration) | Effect::Configured(configuration) = effect {
                 self.link(configuration, ctx);
@@ -255,7 +253,7 @@ impl Proposer {
             match effect {
                 Effect::Send { to, token, call, may_wait } => {
                     // Do not delay the call if this node has watchers. Other nodes then probably
-                    // have some too, and those wait for this accept.
+                    // have watchers too, whose events depend on this accept.
                     let may_wait = may_wait && self.watchers.is_empty();
                     self.stalls.note_call(now, &to, &call);
                     self.send(&to, token, call, may_wait);

@@ -21,7 +21,7 @@ const REJECTION_LIFETIME: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub(crate) struct StoreProblems {
     own: OnceLock<(AcceptorId, Disk)>,
-    /// The cluster in whose quorums the embedded acceptor counts.
+    /// The cluster whose quorums may include the embedded acceptor, if any.
     counts_in: Mutex<Option<ClusterId>>,
     /// Whether the peers can reach the embedded acceptor.
     reach: Mutex<Reach>,
@@ -140,7 +140,7 @@ impl<S: AcceptorStore> AcceptorStore for ObservedStore<S> {
     }
 }
 
-/// Clears the store's recorded failure, because its replacement may not be observed.
+/// Clears the store's recorded failure, which would stay forever if the next store is not wrapped.
 impl<S> Drop for ObservedStore<S> {
     fn drop(&mut self) {
         self.problems.lock().remove(&self.id);

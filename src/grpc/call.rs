@@ -41,7 +41,7 @@ pub struct Node {
 #[derive(Clone)]
 pub struct Call {
     pub(super) node: Rc<Node>,
-    /// The rights from the users file that this call relies on. `None` if it needs no such user.
+    /// The rights from the users file that this call relies on. `None` if the call needs none.
     pub(super) grant: Option<Rc<Grant>>,
     /// The v3 handle with the caller's login, which enforces the permissions of etcd's Auth.
     pub(super) v3: Rc<V3>,

@@ -206,10 +206,9 @@ impl Handler<Inquire> for Proposer {
         // Without a call, return: dropping `answer` tells the caller that no reply will come.
         let Some(call) = self.core.call(&to, request) else { return };
         let id = self.next_serial();
-        // For a member, the configuration's address takes precedence.
+        // Ignore the caller's address for a member, whose address is in the configuration.
         let address = address.filter(|_| !self.is_member(&to));
         self.link_one(&to, address.as_ref(), ctx);
-        // Forget the inquiries whose callers have given up.
         self.inquiries.retain(|_, answer| !answer.is_closed());
         self.inquiries.insert(id, answer);
         self.links[&to].send(CallId::Inquiry(id), call, false);

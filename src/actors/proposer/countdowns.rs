@@ -35,7 +35,7 @@ impl Countdowns {
             match peer.page(after.clone()).await {
                 Ok((countdowns, more_after)) => {
                     let is_taken = self.0[0].send(LearnCountdowns(countdowns)).await.is_ok();
-                    // Stop after the last page too: there `more_after` is `None`, the lowest value.
+                    // This also stops after the last page, as a `more_after` of `None` sorts first.
                     if !is_taken || more_after <= after {
                         return;
                     }

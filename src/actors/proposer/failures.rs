@@ -22,7 +22,7 @@ impl Proposer {
                 let generic = |rest| format!("{}, or in memory", Failure::Full(rest));
                 Refusal::Full(self.with_reasons(full, generic))
             }
-            // Blame an unfinished restore only if a quorum responds, or it would hide an outage.
+            // Blame an unfinished restore only if a quorum responds, so as not to hide an outage.
             (Failure::Failed, None) if !mark.admits(None) && self.hears_quorum(MAX_SILENCE) => {
                 Refusal::Failed(mark.rejection().into())
             }

@@ -27,8 +27,9 @@ pub(crate) struct SubmitTimed {
     pub answer: oneshot::Sender<Result<(Answer, Leases), Refusal>>,
     /// Counts the command as in flight. `None` for a backup, which limits its own concurrency.
     pub permit: Option<Permit>,
-    /// The key's expired TTLs (*leases*), as found by the first shard, which times all of them. The
-    /// receiver first deletes the key if it still has one of these. Empty for the first shard.
+    /// The key's expired TTLs (*leases*), from the first shard, which times all leases. The
+    /// receiver first deletes the key if it still has one of them. Empty when sent to the first
+    /// shard.
     pub overdue: Vec<Lease>,
 }
 

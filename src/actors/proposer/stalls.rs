@@ -24,7 +24,7 @@ struct Unanswered {
     calls: u32,
     /// Whether the acceptor has answered a read since the stall began.
     has_read: bool,
-    /// Whether a write was sent after that read, so the stall is not left over from an outage.
+    /// Whether a write was sent after that read. If so, the acceptor is up and fails only writes.
     is_selective: bool,
 }
 

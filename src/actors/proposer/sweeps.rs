@@ -9,8 +9,8 @@ use super::{Operator, Proposer};
 use crate::caspaxos::{Collected, TombstoneFloor};
 use crate::kv::Key;
 
-/// Raises the *watermark*, the lowest ballot that acceptors serve, to at least `floor`. Tombstones
-/// below it can be removed once it is `retain` old. On a failure, `answer` is dropped.
+/// Raises the *watermark*, the lowest ballot that acceptors serve, to at least `floor`. Once a
+/// watermark has stood for `retain`, tombstones below it may go. A failure drops `answer`.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct RaiseWatermark {

@@ -8,7 +8,6 @@ use tokio::sync::mpsc::Receiver;
 use crate::actors::acceptor::end_with_broken_disk;
 use crate::raft::{Job, Store};
 
-/// The most queued jobs that are written to the disk together.
 const MAX_GROUP_JOBS: usize = 256;
 
 /// Starts the thread that writes to a replica's disk. While one group is written, the next one

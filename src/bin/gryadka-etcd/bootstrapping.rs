@@ -92,7 +92,7 @@ impl Bootstrapping<'_> {
         let (mut asked, mut warning) = (BTreeSet::new(), RepeatedWarning::default());
         let (began, (waits, latest_wait)) = (Instant::now(), watch::channel(None));
         actix::spawn(announce_wait(latest_wait));
-        // When the candidate last changed, or the number of other candidates last grew.
+        // `count` is the number of other candidates. `since` is when it last grew or `me` changed.
         let (mut since, mut count) = (began, 0);
         shown.send_replace(json(&PeerStatus::Candidate(me.clone().into())));
         loop {
@@ -181,7 +181,8 @@ impl Bootstrapping<'_> {
         let found = discover(me.origin.members.get(&me.id)?, &peers, Duration::ZERO).await;
         let (id, members) = match found {
             Ok(found) => found,
-            // Use the flags: the lookup fails without a leader, or on another spelling of the URL.
+            // The lookup fails without a leader, or if the URL is spelled differently. If a peer
+            // shows that this member has lost its data, take the identity from the flags.
             Err(_)
                 if me.origin.members.len() > 1 && me.has_lost_its_data(&lookout.borrow().heard) =>
             {

@@ -24,7 +24,7 @@ const RECORD_BYTES: u64 = 100;
 /// The space for the store's open segment, its next segment and its reserve.
 const FIXED_BYTES: u64 = 160 << 20;
 const MAX_LISTED_KEYS: usize = 20;
-/// How often etcd's files are read at most. A running etcd may compact or rotate its WAL meanwhile.
+/// The most attempts to read etcd's files. A running etcd may compact or rotate its WAL during one.
 const ATTEMPTS: usize = 3;
 
 /// Returns the text to print, and whether the switch will work.

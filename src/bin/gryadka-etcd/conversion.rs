@@ -22,8 +22,8 @@ use crate::plan::CLUSTER;
 
 /// The environment variable by which the operator agrees to convert without etcd's v2 keys.
 const SKIP_V2: &str = "GRYADKA_SKIP_V2_KEYS";
-/// The free space that a converted store must have. With the margin that `Disk::has_space_for`
-/// adds, it is a little over the store's reserve.
+/// The free space required after the conversion. `Disk::has_space_for` adds a margin, and the two
+/// together are a little more than the space that the store keeps in reserve.
 const HEADROOM_BYTES: u64 = 20 << 20;
 
 /// etcd's files, with the log already read.
@@ -172,8 +172,8 @@ impl Source {
     /// Returns etcd's membership in the form used for bootstrapping, without a data summary.
     pub fn members(&self) -> Origin {
         let History { id, members, committed_members, .. } = &self.history;
-        // If an uncommitted entry removes this member, use the committed list. The others may lack
-        // that entry, and then need this member's longer log.
+        // If an uncommitted entry removes this member, use the committed member list. The other
+        // members may lack that entry, in which case they need this member's longer log.
         let members = if members.removed.contains(id) { committed_members } else { members };
         let all = urls(committed_members).into_iter().chain(urls(members)).collect();
         let voters = |members: &Members| {

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use crate::layout::{create_private, failed};
 
 pub const STORE: &str = "store";
-/// An empty file that marks a joined member. It only saves opening the store to find that out.
+/// An empty file that marks a joined member, so that a start need not open the store to find out.
 pub const JOINED: &str = "joined";
 
 pub fn read(directory: &Path) -> Result<Option<Identity>, String> {

@@ -108,8 +108,8 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
         let was_down = |id| {
             saved.iter().flat_map(|it| &it.members).any(|it| it.id == id && it.name.is_empty())
         };
-        // Without current data, use what an earlier restore set aside, unless etcd has run since.
-        // Ignore it if it is from another cluster and the snapshot shows that this member was down.
+        // Without current data, use the data that an earlier restore set aside, unless etcd has run
+        // since. Ignore that data if it is from another cluster and its member `was_down`.
         let held = match (current, last_numbered(&layout.member().join(SET_ASIDE))) {
             (None, Some((_, earlier))) if etcd.is_none() => Held::read(&earlier)?.filter(|held| {
                 let is_current =

@@ -91,7 +91,7 @@ fn complete_file(mut file: Given, flags: &Given, variables: &[Variable]) -> Resu
         let is_replaced = variable.is_etcds() && Setting::find(&variable.flag()).is_some();
         match variable.name().as_str() {
             "ETCD_CONFIG_FILE" => {}
-            // A configuration file must not disable protection that the variable asks for.
+            // Apply this variable even with a file, which would otherwise drop root's password.
             "ETCD_ROOT_PASSWORD_FILE" => variable.apply(&mut file, true)?,
             Threads::VARIABLE => variable.apply(&mut file, !flags.has("threads"))?,
             name if is_replaced => replaced.push(name.to_owned()),

@@ -42,9 +42,9 @@ pub fn read_facts(Member { layout, peer_url, .. }: &Member) -> Result<Facts, Str
     })
 }
 
-/// Runs a check that `owner` needs for its decision, and records the result in `responses`. Opening
-/// a store may write to it, so with `is_dry` an existing store is assumed to have served, and any
-/// change to etcd's database counts as newer data.
+/// Runs a check that `owner` needs for its decision, and records the result in `responses`. With
+/// `is_dry` it opens no store, since that may write. It then assumes that an existing store has
+/// served, and that any change to etcd's database is newer data.
 pub fn inspect(
     layout: &Layout,
     inspection: Inspection,
@@ -156,8 +156,9 @@ fn file_times(own: &Path) -> Vec<FileTimes> {
 
 /// Whether the timestamps of this server's files show that it has not run since `moment`.
 ///
-/// Copied files with new timestamps prove nothing, so one file must look original. A copy writes
-/// files one after another, whereas a running store creates files while it still writes to others.
+/// A copy's new timestamps prove nothing, so at least one file must have original ones. It does if
+/// another file was created while it was being written, because a copy writes one file at a time.
+/// It also does if its creation time is unknown, or later than its modification time.
 fn is_after_last_use(moment: SystemTime, files: &[FileTimes]) -> bool {
     let is_original = |&(created, modified): &FileTimes| {
         let overlaps = |(other, _): &FileTimes| created < *other && *other < Some(modified);

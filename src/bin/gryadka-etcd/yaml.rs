@@ -49,8 +49,8 @@ pub fn read(text: &str) -> Result<Given, String> {
     Ok(given)
 }
 
-/// Returns a warning for a top-level key in `ADMISSION`, which etcd ignores and gryadka 0.3.0
-/// honoured. The two servers then admit different clients, unless the TLS section has that value.
+/// Returns a warning for a top-level key in `ADMISSION`. etcd ignores such a key and gryadka 0.3.0
+/// honoured it, so they admit different clients unless the TLS section sets the same value.
 fn hazard(key: &str, node: &Node, in_sections: &Given) -> Option<String> {
     let name = Setting::find(key).map(|it| it.name).filter(|name| ADMISSION.contains(name))?;
     let mut at_top = Given::default();
@@ -117,7 +117,7 @@ fn read_security(given: &mut Given, section: &str, key: &str, node: &Node) -> Re
         // Only peers' hosts are ever verified, so this has no meaning for clients.
         "skip-client-san-verification" if !is_peer => return Ok(()),
         key if is_peer => format!("peer-{key}"),
-        // One section must not change the rules of the other.
+        // Treat a peer key in the client section as unknown, so it cannot change the peers' rules.
         key if key.contains("peer-") => String::new(),
         key => key.to_owned(),
     };

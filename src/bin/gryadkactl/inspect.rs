@@ -76,8 +76,8 @@ pub fn status(Status { nodes, wait, watch, write, no_summary }: Status) -> ! {
             Chosen::Addresses(_) => {
                 let began = Instant::now();
                 let endpoints = settings.endpoints(options.within).await;
-                // Pass on at least 1 ms if `--wait` was given. With zero, a single node gets only a
-                // health check, which ignores repairs and corruption.
+                // If `--wait` was given, pass on at least 1 ms. A wait of zero would give a single
+                // node only a health check, which ignores repairs and corruption.
                 let left = options.within.saturating_sub(began.elapsed());
                 let within = left.max(options.within.min(Duration::from_millis(1)));
                 boxed::show_status_at(&endpoints, StatusOptions { within, ..options }).await

@@ -176,8 +176,8 @@ fn endpoints(run: &Run) -> Result<Vec<Endpoint>, String> {
 
 fn plan(run: Run) -> Result<LoadPlan, String> {
     let mut plan = LoadPlan::new(endpoints(&run)?, report_output(run.plot.as_deref()));
-    // The defaults are applied here, as in `suite`, and not declared to clap, which would use the
-    // default for an option whose value is missing.
+    // Apply the defaults here, as `suite` does. If clap knew them, it would silently use the
+    // default for an option that is given without a value.
     plan.api = run.api.unwrap_or(Api::EtcdV2);
     plan.api.require_client()?;
     plan.format = run.format.unwrap_or(LoadFormat::Totals);

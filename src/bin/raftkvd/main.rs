@@ -172,8 +172,8 @@ impl Arguments {
         Ok(options)
     }
 
-    /// Fills in the defaults of etcd's raftexample. They are not declared to clap, which would use
-    /// the default for an option whose value is missing.
+    /// Fills in the defaults of etcd's raftexample. If clap knew them, it would silently use the
+    /// default for an option that is given without a value.
     fn command_line(self, program: &'static str) -> CommandLine {
         let files = self.cert_file.zip(self.key_file).zip(self.trusted_ca_file);
         CommandLine {
@@ -237,7 +237,7 @@ fn main() {
     let admin = admin.unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
     deployment.listen.admin = admin;
     if let Some(cluster) = cluster {
-        // Disable self-repair, which restarts the process and so would rebuild the member again.
+        // Disable self-repair: its restart would run `--rebuild` and replace the member again.
         options.self_repair = false;
         let rebuilt = actix::System::new().block_on(rebuild::run(line, &deployment, &cluster));
         deployment = rebuilt.unwrap_or_else(|error| process::fail(1, error));
@@ -259,7 +259,7 @@ fn main() {
              start it without --force-new-cluster"
         );
         ctl::describe_loss(&deployment).iter().for_each(|loss| log::warn!("{loss}"));
-        // Exit instead of serving: a restart with the same flags would lose the later writes.
+        // Exit instead of serving. A restart with these flags would lose any writes served now.
         return;
     }
     process::run_node_with(program, deployment, options, false);

@@ -22,7 +22,8 @@ const SYMBOLS: [&[u8]; 13] = [
 pub fn decode(bytes: &[u8]) -> Option<Vec<u8>> {
     let bits =
         bytes.iter().flat_map(|byte| (0..8).rev().map(move |at| usize::from(byte >> at & 1)));
-    // `length` bits of a code are read. `rank` is their position among the unmatched prefixes.
+    // `length` bits of the current code have been read. `rank` is the position of that bit string
+    // among all strings of its length that are not, and do not begin with, a code.
     let (mut text, mut length, mut rank) = (Vec::new(), 0, 0);
     for bit in bits {
         let symbols = SYMBOLS.get(length)?;

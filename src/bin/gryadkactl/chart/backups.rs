@@ -44,7 +44,7 @@ pub async fn run(release: &Release, command: Command) -> Result {
             write(CLUSTER_ID, view.await?.cluster.to_string())
         }
         Command::Check { seconds } => {
-            // Succeed even if the cluster does not respond: its pods may need the next hook.
+            // Succeed even without a response: the next hook may be what brings the pods back.
             let found =
                 within(Duration::from_secs(seconds), async || restore_status(release).await);
             let Ok((status, cluster)) = found.await.inspect_err(|why| say(why)) else {

@@ -96,8 +96,8 @@ pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
     };
     let set = within(GRACE_PERIOD, disown).await?;
     if set.as_ref().zip(arguments.values).is_some_and(|(set, values)| set.has_values(&values)) {
-        // The new values are applied already. With `kubectl apply`, this hook runs after the
-        // change, concurrently with the `apply` hook.
+        // The new values are applied already, so there is nothing to prepare. That happens with
+        // `kubectl apply`, which runs this hook after the change, alongside the `apply` hook.
         return Ok(());
     }
     let mut change = Change {

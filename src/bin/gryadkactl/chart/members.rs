@@ -37,7 +37,7 @@ impl View {
     pub fn listing(&self, own: Ordinal) -> Listing {
         let Members { all, unsettled, needs_rescan, .. } = &self.members;
         let is_raft = !self.replicas.is_empty();
-        // A removed acceptor stays listed, and so keeps its data, until the keys are re-replicated.
+        // List a removed acceptor until the keys are re-replicated, so that its pod keeps its data.
         let acceptors = all.iter().chain(needs_rescan.then_some(&own)).map(|n| u64::from(*n));
         let ids =
             if is_raft { self.replicas.keys().copied().collect() } else { acceptors.collect() };

@@ -116,8 +116,8 @@ impl Volume<'_> {
                 other.display()
             ));
         }
-        // Dropping the users is allowed while the cluster responds to this pod, which has no login.
-        // That happens when an upgrade that adds users is rolled back before all pods have them.
+        // Allow a start without users if the cluster serves this pod without a login. That happens
+        // when an upgrade that adds users is rolled back before all pods have them.
         let is_open = async || {
             let cluster = self.stored(own).and_then(|it| it.cluster);
             members::confirmed(self.0).await.is_ok_and(|it| Some(it.cluster) == cluster)

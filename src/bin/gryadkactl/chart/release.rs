@@ -136,7 +136,7 @@ impl Release {
         let file = |name| self.tls().join(name);
         // Always offer a certificate on Raft: a pod with the old Helm values may still require one.
         let own = self.is_raft().then(|| (file("tls.crt"), file("tls.key")));
-        // The CA may be missing: after a TLS change, a hook has new Secrets and the old settings.
+        // Skip TLS without a CA file: after a TLS change, a hook has new Secrets but old settings.
         let is_mounted = self.kind().has_tls && file("ca.crt").exists();
         is_mounted.then(|| Files { authorities: file("ca.crt"), own })
     }
