@@ -124,7 +124,7 @@ pub(crate) fn start_and_run(
         }
         node.run_until(stop).await
     })?;
-    // The actors have stopped, so the storage threads exit once the connection threads have.
+    // The actors have stopped, so the storage threads exit after the connection threads exit.
     for thread in threads {
         if thread.join().is_err() {
             log::error!("a thread panicked");

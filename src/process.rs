@@ -53,7 +53,7 @@ pub fn arguments_from<Arguments: StructOpt>(
     words: Vec<OsString>,
     binary_argument: for<'a> fn(&'a ArgMatches<'a>) -> Option<&'a str>,
 ) -> Arguments {
-    // clap panics on other non-UTF-8 arguments, so parse a lossy copy to see where each belongs.
+    // clap panics on non-UTF-8 in any argument but `binary_argument`, so check a lossy copy first.
     let mut invalid = words.iter().skip(1).filter(|word| word.to_str().is_none());
     if let Some(first) = invalid.next() {
         let lossy = words.iter().map(|word| word.to_string_lossy().into_owned().into());

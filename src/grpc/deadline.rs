@@ -24,7 +24,7 @@ impl Deadline {
         Ok(Deadline((timeout <= MAX_TIMEOUT).then(|| Instant::now() + timeout)))
     }
 
-    /// Drops the work at the deadline, as when its client cancels it.
+    /// Runs `work` until the deadline. Then it drops `work`, as a client's cancellation would.
     pub async fn limit<T>(self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         match self.0 {
             Some(deadline) => timeout_at(deadline, work).await.unwrap_or_else(|_| Err(exceeded())),

@@ -76,7 +76,7 @@ async fn read(request: &mut ServiceRequest, max_bytes: usize) -> Result<(Bytes, 
         ApiError::TooLarge(_) => too_large(max_bytes),
         error => api_error(error),
     })?;
-    // These headers protect writes on the other APIs, so they must not be silently ignored.
+    // These headers protect writes on other APIs. Reject them, as v3 would silently ignore them.
     let options = ["idempotency-key", "if-match", "if-none-match"];
     match options.into_iter().find(|name| request.headers().contains_key(*name)) {
         Some(name) => Err(malformed(format!("v3 does not support {name}; use a transaction"))),

@@ -43,7 +43,7 @@ const MAX_STREAMS: u32 = MAX_LONG_CALLS + 1000;
 /// briefly outlives its stream, and a client may replace all its calls at once.
 const MAX_CALLS: u32 = 2 * MAX_STREAMS;
 /// The connection's flow-control window. It is practically unlimited, so that streams with unread
-/// requests cannot block others, such as lease renewals. The memory budgets bound those instead.
+/// requests cannot block others, such as lease renewals. Memory budgets limit the unread bytes.
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
 const MAX_HEADER_BYTES: u32 = 16 << 10;
 /// The header limit for requests that are relayed to the HTTP APIs. It matches HTTP/1, where a path
@@ -127,9 +127,9 @@ async fn accept_calls(
         .max_pending_accept_reset_streams(MAX_STREAMS as usize)
         .initial_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        // Disable h2's limit on buffered frames. It would close the connection on a burst of small
+        // Disable h2's limit on buffered frames, which closes the connection on a burst of small
         // frames, and keeps counting the frames of rejected streams. Few frames are buffered
-        // anyway, because every `Inbox` takes its own before the socket is read again.
+        // anyway, because every `Inbox` takes its stream's frames before the socket is read again.
         .data_frame_budget(usize::MAX)
         .max_header_list_size(max_header_bytes)
         .max_send_buffer_size(SEND_BUFFER_BYTES)

@@ -69,7 +69,7 @@ impl Grant {
     }
 }
 
-/// The last identity on a connection, which saves hashing a token for every call.
+/// Caches the identity of a connection's latest call, to avoid hashing a token for every call.
 #[derive(Default)]
 pub struct IdentityCache(RefCell<Option<Rc<Identity>>>);
 

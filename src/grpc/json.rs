@@ -10,7 +10,7 @@ const INEXACT: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
 pub fn normalize(value: &mut Value) {
     match value {
         Value::Object(fields) => fields.retain(|name, field| {
-            // Only integer fields are converted: in a bytes field, "1e10" is valid base64.
+            // Convert a string only in an integer field: in a bytes field, "1e10" is valid base64.
             let quoted =
                 field.as_str().filter(|text| is_integer(name) && text.contains(['.', 'e', 'E']));
             match quoted.and_then(|text| whole(text.parse().ok()?)) {
@@ -38,7 +38,6 @@ fn whole(number: f64) -> Option<i64> {
     (number.fract() == 0.0 && number.abs() < INEXACT).then_some(number as i64)
 }
 
-/// Whether the request field with this name is an integer.
 fn is_integer(name: &str) -> bool {
     matches!(name, "TTL" | "lease" | "limit" | "rev" | "version" | "watch_id" | "watchId")
         || name.ends_with("ID")

@@ -126,7 +126,7 @@ impl MethodMetrics {
 
     fn etcd_latency(&self, succeeded: bool) -> &Histogram {
         self.etcd_latencies[usize::from(succeeded)].get_or_init(|| {
-            // etcd names a request after its entry in the Raft log.
+            // etcd labels this metric with the type of the request's Raft entry, not the method.
             let request_type = match self.labels {
                 [.., "Compact"] => "Compaction".into(),
                 [_, "etcdserverpb.Auth", name] if !name.starts_with("Auth") => {

@@ -95,7 +95,7 @@ struct State {
     start: usize,
     /// How many unread bytes the window has already been opened for.
     released_bytes: usize,
-    /// The size of the large message that `message` has reserved memory for. 0 once it is taken.
+    /// The size of the large message that the `message` field covers, or 0 once it is taken.
     covered_bytes: usize,
     /// The reservation for the large message that is arriving, or was taken last.
     message: Option<Reservation>,
@@ -214,7 +214,6 @@ impl Inbox {
         arrived.map(drop)
     }
 
-    /// Waits for this many unread bytes like [`Inbox::wait_for`], but at most `REQUEST_TIMEOUT`.
     async fn wait_briefly_for(&self, bytes: usize) -> Result<bool, Error> {
         timeout(REQUEST_TIMEOUT, self.wait_for(bytes)).await.map_err(|_| too_slow())?
     }
@@ -308,7 +307,7 @@ impl State {
         }
     }
 
-    /// Assigns `reservation` to the next message, which has `bytes`, so that all of it may arrive.
+    /// Assigns `reservation` to the next message, of size `bytes`, and lets the client send it all.
     fn cover(&mut self, bytes: usize, reservation: Reservation) {
         (self.covered_bytes, self.message) = (bytes, Some(reservation));
         self.backlog.shrink_to(self.backlog_bytes(self.unread().len()));

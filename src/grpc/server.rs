@@ -307,8 +307,8 @@ impl Endpoint {
     }
 
     /// Whether this is a watch on a store that has history but no keys. Such a watch is served even
-    /// while a restore blocks clients, because the restore uses it to save the deleted keys. It
-    /// sees no more than a watch that was already open.
+    /// while a restore blocks clients, because the restore saves the deleted keys through a watch.
+    /// The new watch reveals no more than a watch that was already open.
     fn watches_emptied_store(&self) -> bool {
         let status = self.node.v3.status();
         let has_history = status.revision > status.compacted.max(1);

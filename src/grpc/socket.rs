@@ -44,7 +44,6 @@ struct State {
 #[derive(Default)]
 struct Output {
     buffer: Vec<u8>,
-    /// How many bytes of `buffer` have been written to the socket.
     written_bytes: usize,
     large: Option<SemaphorePermit<'static>>,
 }

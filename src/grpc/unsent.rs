@@ -30,7 +30,7 @@ pub async fn reserve(memory: Reservation, bytes: usize) -> Result<Option<Reserva
 #[derive(Default)]
 pub struct Unsent {
     /// Set by each stall check, and cleared when a chunk is sent. Each unsent response holds a
-    /// clone, so the `Arc`'s count shows whether any exist.
+    /// clone, so the `Arc`'s reference count shows whether any response is unsent.
     is_waiting: Arc<AtomicBool>,
 }
 

@@ -63,7 +63,7 @@ async fn list(replica: web::Data<Replica>) -> ApiResult {
 }
 
 /// etcd's `GET /members`, where Patroni's SRV discovery finds the client URLs. As in etcd, it needs
-/// no quorum. gryadka's members never request it, since a real etcd would respond the same way.
+/// no quorum. gryadka's members never use it: they could not tell the response from a real etcd's.
 fn list_as_etcd(replica: &Replica, cluster: &OwnCluster) -> ApiResult {
     let members = replica.state().members();
     let listed = Vec::from_iter(members.membership.nodes().map(|(id, member)| {

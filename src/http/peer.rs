@@ -109,7 +109,7 @@ pub async fn batch(
     {
         connections::note_caller(&request, *from);
         context().is_called.store(true, Relaxed);
-        // A follower seldom calls its leader, so it reads the leader's clock here.
+        // A follower seldom calls its leader, so take the sender's clock from incoming batches.
         if let Some(reading) = reading {
             context().clocks.note(clocks::replica_name(*from), reading);
         }
@@ -290,7 +290,7 @@ fn wanted<'a, Id: PartialEq + Display, Actor>(
 }
 
 /// Notifies this node's proposers of the ballots that another node asks the local acceptor to
-/// promise. Their own lower ballots on those keys will be rejected.
+/// promise, because the acceptor will then reject the proposers' lower ballots on those keys.
 fn announce_ballots(calls: &[Call], proposers: &[Recipient<Preempted>]) {
     if proposers.is_empty() {
         return;

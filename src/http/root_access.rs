@@ -90,8 +90,8 @@ fn is_read(request: &HttpRequest) -> bool {
 }
 
 /// Whether this member must catch up with the leader before it authorizes a write. The write's Raft
-/// entry names no user, so permissions must be current beforehand. Ending a restore changes the
-/// users, so that request cannot be checked afterwards either.
+/// entry names no user, so permissions must be current beforehand. A restore step always needs
+/// this: ending a restore changes the users, so the login cannot be checked afterwards.
 fn needs_quorum(request: &HttpRequest, has_users: bool) -> bool {
     // An injected fault must be removable without a quorum.
     let injects_faults = || route(request).is_some_and(|route| route.path.starts_with("/chaos"));

@@ -104,7 +104,7 @@ impl<'a> Assembly<'a> {
         Ok(())
     }
 
-    /// Starts the proposer, if the deployment has one. It calls the node's own acceptor directly.
+    /// Starts the proposer, if the deployment has one. It calls a local acceptor without HTTP.
     pub fn start_proposer(&mut self, threads: &mut Vec<JoinHandle<()>>) -> Result<(), StartError> {
         let Some(proposer) = &self.deployment.actors.proposer else { return Ok(()) };
         let running = start_proposer(
@@ -269,7 +269,7 @@ impl<'a> Assembly<'a> {
     }
 
     fn listen_for_peers(&self, pool: &Pool) -> Result<Option<Listener>, StartError> {
-        // Without a proposer, or a disk (opened by an acceptor or replica), no peer calls here.
+        // Peers call only a proposer, an acceptor or a replica. The latter two open the disk.
         if self.disk.opened().is_none() && self.acceptors.is_none() {
             return Ok(None);
         }

@@ -69,7 +69,7 @@ pub fn start_own_acceptor(
         }
         Some(opened) => {
             if self_repair && deployment.actors.proposer.is_none() {
-                // Always allow the repair: without a proposer, the other acceptors cannot be asked.
+                // Always allow the repair: this node has no proposer to ask the other acceptors.
                 spawn_background(repair_after_scrubs(async || true));
             }
             let heeds_callers = deployment.listen.peer.is_some() && !options.await_restore;
@@ -94,7 +94,7 @@ pub fn start_own_acceptor(
 pub struct RunningProposer {
     /// The state from which the listeners serve clients and operators.
     pub clients: ClientState,
-    /// The shards, which are notified when other proposers preempt them at this node's acceptor.
+    /// The proposer's shards, which are told of other nodes' ballots at this node's acceptor.
     pub proposers: Vec<Recipient<Preempted>>,
     /// The admin handle, through which the peer listener responds to peers that have restarted.
     pub acceptors: AcceptorAdmin,
@@ -122,8 +122,8 @@ pub fn start_proposer(
     };
     let founding = founding(deployment, proposer);
     let cluster = kept.as_ref().map(|kept| kept.cluster);
-    // Use the saved configuration only if its epoch is later than the initial one, which always
-    // comes from the deployment file. The acceptors confirm whether it is really the cluster's.
+    // Use the saved configuration only if it is newer than the initial one from the deployment
+    // file. The acceptors later confirm whether the saved one is really the cluster's.
     let newer = kept.map(|kept| kept.configuration).filter(|kept| kept.epoch > founding.epoch);
     let configuration = newer.unwrap_or_else(|| founding.clone());
     check_redis(deployment, &configuration)?;

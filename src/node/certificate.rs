@@ -44,7 +44,7 @@ pub fn node_names(deployment: &Deployment) -> Vec<String> {
 
 /// Verifies the certificate for a node called `name`, now and on every reload.
 ///
-/// An advertised host that peers do not dial only causes a warning if the certificate lacks it:
+/// If the certificate lacks an advertised host that peers do not dial, that is only a warning:
 /// clients may use a name that the deployment does not know. A reloaded certificate must keep the
 /// advertised hosts that the current one has.
 pub fn require(tls: &Tls, deployment: &Deployment, name: &str) -> Result<Vec<String>, TlsError> {

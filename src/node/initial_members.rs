@@ -14,8 +14,8 @@ const CATCH_UP_INTERVAL: Duration = Duration::from_millis(200);
 /// The members that the settings list.
 pub enum InitialMembers {
     ById(BTreeMap<ReplicaId, HttpUrl>),
-    /// For etcd's flags, which give no IDs. The store keeps no URLs of removed members, so the list
-    /// is known to be wrong only if it is longer than the number of members that there ever were.
+    /// The peer URLs from etcd's flags, which give no IDs. The store keeps no URLs of removed
+    /// members, so the list is provably wrong only if it outnumbers all past and present members.
     ByUrl(Vec<HttpUrl>),
 }
 

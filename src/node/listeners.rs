@@ -207,9 +207,10 @@ impl Listener {
 
 /// Starts an HTTP server on `socket`, under the TLS settings and connection limit of `entrance`.
 ///
-/// It accepts on the caller's event loop, and serves on the loops of `pool`. With a local pool, a
+/// It accepts on the caller's event loop, and serves on the loops of `pool`. With `Pool::local`, a
 /// request never waits for another thread to wake up, which on a small machine takes longer than
-/// the request itself. actix-web's own server cannot serve locally, and balances only by count.
+/// the request itself. actix-web's own server is not used, because it cannot serve on the caller's
+/// loop, and balances its threads only by their number of connections.
 fn serve(socket: Socket, entrance: Entrance, site: Site, pool: &Pool) -> Listener {
     let (site, shared) = (Arc::new(site), entrance.clone());
     let task = accept::start(socket, entrance, pool, move || http1::build(site.clone(), &shared));

@@ -133,8 +133,9 @@ impl MemoryWatch {
     }
 }
 
-/// Returns freed memory to the system often during a start or a compaction. Both free many buffers,
-/// which would otherwise add a third to the memory of a long history until the regular release.
+/// Returns freed memory to the system at short intervals during a start or a compaction. Both free
+/// many buffers. With a long history, those would add a third to the memory in use until the
+/// regular release.
 async fn release_promptly(replica: Replica) {
     let started_at = Instant::now();
     loop {

@@ -25,8 +25,8 @@ use crate::store::{Disk, OpenError, StoppedStore};
 const POLL: Duration = Duration::from_millis(250);
 /// The shortest and the longest pause before a store that failed is verified again.
 const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(300));
-/// The exit code that keeps systemd from restarting the node (`EX_UNAVAILABLE` of sysexits). The
-/// unit does restart it after other disk errors.
+/// The exit code that keeps systemd from restarting the node (`EX_UNAVAILABLE` of sysexits). Other
+/// disk errors exit with `DISK_STATUS`, after which systemd does restart the node.
 const CONDEMNED_STATUS: i32 = 69;
 /// If this environment variable is on, a store that keeps failing exits with `CONDEMNED_STATUS`.
 /// Otherwise it exits with `DISK_STATUS`, which the units and scripts of earlier releases expect.
@@ -180,7 +180,8 @@ impl Repair {
     /// While the member runs on a placeholder, verifies its store periodically, and restarts on
     /// that store if it is intact. The read errors may have been transient.
     fn retry_store(&self) {
-        // Do not retry a state that has diverged from the other members': it would pass checksums.
+        // Do not retry a store that has diverged from the other members: its checksums are valid,
+        // so it would pass as intact.
         if self.record().stage == Stage::Diverged {
             return;
         }

@@ -167,7 +167,7 @@ impl Security {
                 Err(error) if certificate::purpose(deployment) == Purpose::Peer => {
                     return Err(unusable(error));
                 }
-                // This is not fatal without peers, because clients may trust a different CA.
+                // Without peers, only log the error: clients may verify against a different CA.
                 Err(error) => log::error!("{node}: {error}"),
             }
         }

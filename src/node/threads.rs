@@ -25,8 +25,9 @@ use crate::config::Threads;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 /// A connection thread's stack size. It equals the main thread's, which may run the same handlers.
 const STACK_BYTES: usize = 8 << 20;
-/// How long a thread for blocking work may be idle before it exits. Each holds about 2 MiB of freed
-/// memory. Jobs rotate among them, so with Tokio's 10 s a few jobs a second would keep all alive.
+/// How long a thread for blocking work may be idle before it exits. Each such thread holds about 2
+/// MiB of freed memory. Jobs rotate among the threads, so with Tokio's default of 10 s, a few jobs
+/// per second would keep all of them alive.
 const BLOCKING_KEEP_ALIVE: Duration = Duration::from_millis(100);
 
 static CONNECTIONS: LazyLock<IntGaugeVec> = LazyLock::new(|| {
@@ -58,8 +59,8 @@ impl Pool {
     }
 
     /// Starts the threads that the setting or the available cores call for, and adds them to
-    /// `handles`. Join them only after the actors have stopped: their blocking tasks may wait for
-    /// an actor.
+    /// `handles`. Join them only after the actors have stopped, because the threads' blocking tasks
+    /// may wait for an actor.
     pub fn start(
         node: &str,
         setting: Option<Threads>,
@@ -112,7 +113,7 @@ impl Pool {
             let (serve, (sender, queue)) = (serve.clone(), mpsc::channel(capacity));
             let job = move || drop(spawn_background(serve(queue)));
             match self.threads.get::<usize>(index) {
-                // Ignore a failed send: only a panic, which exits, ends a thread early.
+                // Ignore a failed send: only a panic ends a thread early, and it exits the process.
                 Some(thread) => drop(thread.send(Box::new(job))),
                 None => job(),
             }

@@ -121,7 +121,6 @@ impl AcceptorAdmin {
     const STEP_TIMEOUT: Duration = Duration::from_secs(5);
     const WIPE_TIMEOUT: Duration = Duration::from_secs(60);
     const KEY_TIMEOUT: Duration = Duration::from_secs(5);
-    /// The number of keys that are rescanned concurrently.
     const KEYS_AT_ONCE: usize = 32;
     const PAGE_BYTES: u32 = 64 << 10;
 
@@ -264,7 +263,7 @@ impl AcceptorAdmin {
                 let request = Request::Register(key.clone(), request);
                 self.ask(id.clone(), None, request, Self::TIMEOUT)
             };
-            // Probe the promise: a prepare with the lowest ballot fails, and its reply reports it.
+            // A prepare with the lowest ballot fails, and the conflict reveals the promised ballot.
             let prepare = RegisterRequest::Prepare { ballot: Ballot::ZERO };
             let copy = match futures::join!(ask(RegisterRequest::Read), ask(prepare)) {
                 (
@@ -289,7 +288,7 @@ impl AcceptorAdmin {
     ) -> Result<(), WipeError> {
         let wipe = Request::Membership(MembershipRequest::Wipe);
         let reply = self.ask(id.clone(), address, wipe, Self::WIPE_TIMEOUT).await;
-        // The proposer does not send a wipe to a configured acceptor. Report that as `Member`.
+        // The proposer never wipes an acceptor of the configuration. Report that case as `Member`.
         let is_member = self.configuration().acceptors().any(|member| *member == id);
         match reply {
             Some(Reply::Wiped) => Ok(()),
@@ -397,7 +396,7 @@ impl AcceptorAdmin {
             let Ok(page) = page else { continue };
             responded.push(id);
             keys.extend(page.entries.into_iter().map(|entry| entry.key));
-            // The union is complete only up to the earliest end of a page.
+            // Keys after the end of any one page may be missing, so stop at the lowest such end.
             end = end.into_iter().chain(page.more_after).min();
         }
         keys.retain(|key| end.as_ref().is_none_or(|end| key <= end));

@@ -225,7 +225,7 @@ impl Collector {
                 if began.elapsed() > self.period() {
                     break;
                 }
-                // Wait for the other loop to refresh the tombstone counts.
+                // Wait for the loop that raises watermarks to refresh the tombstone counts.
                 sleep(self.interval() * 2).await;
             }
             progress.has_failed.set(!is_complete);

@@ -120,7 +120,7 @@ pub(crate) async fn repair_after_scrubs(take_turn: impl AsyncFn() -> bool) {
     let (mut is_found, mut warning) = (false, RepeatedWarning::default());
     loop {
         sleep(POLL).await;
-        // Act one poll after the finding, so that members scrubbing together learn of each other.
+        // Wait one more poll, so that members that find corruption together learn of each other.
         let was_found = std::mem::replace(&mut is_found, latest().has_found_damage);
         if was_found && is_found {
             if take_turn().await {

@@ -33,7 +33,6 @@ use crate::kv::v2::{
 use crate::kv::{Answer, Command, Consistency, Key, Refusal, Verdict};
 use crate::operations::acceptor_admin::AcceptorAdmin;
 
-/// How many keys a recursive delete removes concurrently.
 const CONCURRENT_DELETES: usize = 128;
 /// How many keys a restore writes concurrently.
 const CONCURRENT_LOADS: usize = 512;
@@ -140,7 +139,7 @@ impl ProposerKeyspace {
             });
             let mut deletes = deletes.buffer_unordered(CONCURRENT_DELETES);
             while let Some(result) = deletes.next().await {
-                // On a failure, set index 0 if any delete was sent, since it may still succeed.
+                // After a failure, `Some(0)` records that a delete was sent and may still succeed.
                 let (answer, _) =
                     result.inspect_err(|_| *highest_index = has_sent.get().then_some(0))?;
                 if answer.outcome.verdict == Verdict::Done {

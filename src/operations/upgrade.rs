@@ -43,13 +43,13 @@ impl Upgrader<'_> {
         self.index().await.map(|_| self.known_level())
     }
 
-    /// Returns the index that a new key's index would exceed, confirmed by a quorum.
+    /// Returns the cluster's change index, confirmed by a quorum. A new key gets a higher index.
     pub async fn index(&self) -> Result<u64, Refusal> {
         let absent = Key::try_from("\0absent").expect("a constant");
         let Some(acceptors) = self.acceptors else {
             let index = self.service.submit(absent.clone(), Command::Get).await?.index;
             let Some(level) = self.service.level_due() else { return Ok(index) };
-            // Commit the initial level now: a new cluster serves reads before its leader does so.
+            // A new cluster serves reads before its initial level is committed, so commit it now.
             let raised = self.service.raise(Raise::FeatureLevel(level)).await;
             raised.map_err(|error| Refusal::Failed(format!("the cluster is starting: {error}")))?;
             return Ok(self.service.submit(absent, Command::Get).await?.index);
@@ -84,7 +84,8 @@ impl Upgrader<'_> {
         let Some(acceptors) = self.acceptors else { return self.service.raise(raise).await };
         let Some(step) = acceptors.configuration().step_to_raise(raise) else { return Ok(()) };
         match acceptors.reconfigure(step).await {
-            // Make any call to all acceptors, so that those that missed the step record the level.
+            // Call all acceptors, so that any that missed the step record the new feature level.
+            // The result of the call does not matter.
             Ok(_) => drop(acceptors.copies(&Key::configuration()).await),
             Err(error @ ReconfigurationError::Unknown) => Err(Refusal::Unknown(error.to_string()))?,
             Err(error) => Err(Refusal::Failed(error.to_string()))?,

@@ -93,7 +93,6 @@ pub(crate) async fn serve(
 struct Client {
     server: Rc<Server>,
     socket: Socket,
-    /// The connection's slot under the connection limit.
     slot: Connection,
     parser: Parser,
     session: Session,

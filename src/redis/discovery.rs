@@ -88,9 +88,10 @@ impl Discovery {
         }
     }
 
-    /// Returns another node to name as the master during an outage, but only after one empty reply.
-    /// Most clients then ask the next Sentinel, but Predis gives up, so its retry needs an address.
-    /// Like the master that a real Sentinel names, that node may be down.
+    /// During an outage, returns another node to name as the master, but only within `RETRY_WINDOW`
+    /// of an earlier query. The first query gets an empty reply, and most clients then ask the next
+    /// Sentinel. Predis gives up instead, so its retry needs an address. As with a real Sentinel,
+    /// the named node may be down.
     fn substitute(&self) -> Option<Address> {
         self.service.quorum.outage()?;
         let mut refused_at = self.refused_at.lock().expect("a panic ends the process");

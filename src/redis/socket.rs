@@ -190,7 +190,7 @@ impl Socket {
             || rustix::io::ioctl_fionread(tcp(&self.stream)).is_ok_and(|bytes| bytes > 0)
     }
 
-    /// Sends the earlier replies, and then reserves memory for the one at `start`.
+    /// Sends the earlier replies, then reserves memory for the reply at offset `start` of `output`.
     async fn wait_for_memory(&mut self, start: usize) -> Result<(), Refusal> {
         let reply = self.output.split_off(start);
         let node = context();

@@ -75,7 +75,8 @@ const _: () = assert!(BATCH_BYTES + crate::raft::MAX_ENTRY_BYTES < MAX_REQUEST_B
 /// The largest request body for a replica, whose members may have raised the limit on v3 requests.
 pub const MAX_OVERSIZED_BYTES: usize = MAX_REQUEST_BYTES + mvcc::RequestLimits::HIGHEST.bytes;
 
-/// The most integers in a batch. Valid ones fit: a call's size counts over 4 bytes per integer.
+/// The most integers in a batch. A valid batch stays within this limit, because each integer of a
+/// call accounts for more than 4 of the batch's `BATCH_BYTES`.
 const MAX_BATCH_NUMBERS: usize = BATCH_BYTES / 4;
 
 /// The largest reply body; replies that do not fit are left out.

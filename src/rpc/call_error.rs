@@ -24,7 +24,7 @@ impl From<String> for CallError {
 impl From<ConnectError> for CallError {
     fn from(error: ConnectError) -> Self {
         let tls = if let ConnectError::Io(error) = &error { tls_cause(error) } else { None };
-        // Word two errors here: the client library's text advises variables that only tools read.
+        // Reword two errors: the client library suggests environment variables that nodes ignore.
         let why = match error {
             ConnectError::SslIsNotSupported => "https needs this node's peer certificate".into(),
             ConnectError::Io(error) => error.to_string(),

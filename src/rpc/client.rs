@@ -72,7 +72,7 @@ struct ClockProbe {
 struct Copies {
     needs_ticket: bool,
     resender: Resender,
-    /// The pool through which copies connect. Each copy closes its connection, so it stays empty.
+    /// The pool through which copies connect. It stays empty, as each copy closes its connection.
     pool: Pool,
     /// The next ticket of each idle session.
     tickets: RefCell<Vec<Ticket>>,
@@ -93,7 +93,7 @@ struct Post<'a> {
 enum Failure {
     /// No byte of the batch was sent.
     NotSent(CallError),
-    /// The receiver rejected the batch unserved: it could not decode it, or is the wrong node.
+    /// The receiver did not serve the batch, because it cannot decode it or is the wrong node.
     Unread(CallError),
     /// The node does not know the ticket or the path.
     NotFound(CallError),
@@ -224,8 +224,8 @@ impl PeerClient {
             }
             let ticket = copies.tickets.borrow_mut().pop();
             if let Some(ticket) = ticket {
-                // Retry over a broken connection only if the writes have IDs to look up in the Raft
-                // log. For others, a quick error keeps later writes from waiting for a dead leader.
+                // Resend after a broken connection only if the writes have IDs to look up in the
+                // Raft log. Otherwise fail quickly, so later writes do not wait for a dead leader.
                 let has_ids = batch.calls.has_write_ids();
                 let path = &format!("{BATCH_PATH}/{}/{}", ticket.session, ticket.number);
                 let result = self.send_with_copies(copies, Post { path, ..post }, has_ids).await;

@@ -116,7 +116,8 @@ impl Inquirer {
 
     /// Like [`Self::get`], but the error also carries the TLS cause, if any.
     pub async fn call(&self, peer: &HttpUrl, path: &str, body: &str) -> Result<Reply, CallError> {
-        // Reconnect regularly to follow DNS: without a cluster, a wrong responder goes unnoticed.
+        // Reconnect regularly to follow DNS changes. This member has no cluster ID yet, so it would
+        // not notice that an old address now leads to another cluster.
         if self.connected.get().elapsed() >= timeouts::election() {
             self.connected.set(Instant::now());
             self.pool.disconnect();

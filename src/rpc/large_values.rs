@@ -93,7 +93,7 @@ impl LargeValueLink {
         });
     }
 
-    /// Whether a batch is in flight. If the last one failed, this one must also be making progress.
+    /// Whether a batch is in flight. After a failed batch, it counts only while it makes progress.
     pub fn is_transferring(&self) -> bool {
         let lane = self.link.destination();
         match lane.has_failed.get() {

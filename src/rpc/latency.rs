@@ -29,7 +29,7 @@ pub struct Latency(Mutex<Observed>);
 
 #[derive(Default)]
 struct Observed {
-    /// The shortest response time since the latest overdue response, or zero without one.
+    /// The shortest response time since the latest overdue response. Zero if none was overdue.
     round_trip: Duration,
     responded_at: Option<Instant>,
     overloaded_at: Option<Instant>,

@@ -163,7 +163,8 @@ impl ReplicaLinks {
     }
 
     /// Returns the number of the link for a call. Lease renewals have their own links, so they
-    /// never wait behind other commands, and take the first with under a batch of open calls.
+    /// never wait behind other commands. A renewal takes the first such link that has fewer than
+    /// `MAX_BATCH_CALLS` open calls, or else the least busy one.
     fn choose(&self, to: ReplicaId, lane: Lane, call: &Call) -> usize {
         if matches!((lane, call), (Lane::Forward, Call::Identify)) {
             // This is a keep-alive. It alternates between the links for commands and for renewals.

@@ -54,13 +54,14 @@ impl Resender {
         self.round_trip.get().unwrap_or_default().max(MIN_ROUND_TRIP)
     }
 
-    /// Records that the original got its response although a copy had connected. The estimate rises
-    /// to twice that batch's `expected` time, so one pause doubles it once, not once per batch.
+    /// Records that the original batch got its response although a copy had connected. The
+    /// round-trip estimate rises to twice the time `expected` for that batch. So a pause that
+    /// delays many batches doubles the estimate only once.
     pub fn note_needless_copy(&self, expected: Duration) {
         self.round_trip.set(self.round_trip.get().max(Some(2 * expected)));
     }
 
-    /// Runs `copy` repeatedly, one at a time, until it succeeds; never ends otherwise. `connected`
+    /// Runs `copy` repeatedly, one at a time, and resolves only if a run succeeds. `connected`
     /// counts the copies that the node's host has accepted: after each of them the wait doubles,
     /// because the node may merely be slow.
     pub async fn resend<T>(&self, connected: &Cell<u32>, copy: impl AsyncFn() -> Option<T>) -> T {

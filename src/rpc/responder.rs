@@ -42,7 +42,8 @@ fn of_acceptor(own: Option<ClusterId>, reply: &caspaxos::Reply) -> Responder {
     }
 }
 
-/// Compares cluster IDs. A node without one may be a wiped member, or may join another cluster.
+/// Compares cluster IDs. If either is missing, the responder is `Unknown`: a node without an ID may
+/// be a wiped member, or may go on to join another cluster.
 fn compare(own: Option<ClusterId>, held: Option<ClusterId>) -> Responder {
     match own.zip(held) {
         Some((own, held)) if own == held => Responder::Expected,

@@ -61,8 +61,9 @@ pub struct Transfer<'t> {
 
 impl Request {
     /// For a large request that a proxy may still be forwarding, returns when the node last
-    /// responded to another request. That counts as progress: had this one arrived, it would have a
-    /// response too. Without this, large writes fail in scenario `proxies` of `bin/campaign links`.
+    /// responded to another request. That counts as progress: the node is responsive, so the large
+    /// request must still be on its way. Without this, large writes fail in scenario `proxies` of
+    /// `bin/campaign links`.
     fn advanced_unseen_at(&self, latency: &Latency) -> Option<Instant> {
         if self.bytes < LARGE_BYTES || self.progress.is_in_transit() {
             return None;
@@ -126,7 +127,8 @@ impl Transfers {
     }
 
     /// Keeps waiting for a timed-out request, in case it was [merely slow](super::latency). If so,
-    /// its connection stays in use. A large request holds memory, so it must be the first to wait.
+    /// its connection stays in use. A large request holds memory, so it is kept only if the link is
+    /// not waiting for any other timed-out request.
     fn listen<T: 'static, E>(
         &self,
         bytes: usize,

@@ -15,10 +15,12 @@ pub const SILENCE: Duration = Duration::from_secs(1);
 /// the batch, and one as a margin for the node's work.
 pub const ROUND_TRIPS: u32 = 5;
 
-/// The longest that a batch may take after late responses, and how long a link waits for those.
+/// The most time that a batch is allowed on a link whose responses have been late. A link also
+/// keeps listening for a timed-out batch's response until this long after sending it.
 pub const MAX_ALLOWANCE: Duration = SILENCE.saturating_mul(ROUND_TRIPS);
 
-/// How long a node counts as overloaded after a sign of it, and how long a TLS link then waits.
+/// How long a node counts as overloaded after a sign of overload. During an overload, a TLS link
+/// also waits this long for a response, to avoid a new handshake.
 pub const OVERLOAD: Duration = MAX_ALLOWANCE.saturating_mul(3);
 
 /// A timer that fires this late shows that this node is overloaded. Without that sign, starved
@@ -45,7 +47,7 @@ const TIME_PER_BYTE: Duration = Duration::from_micros(1);
 /// How long a proxy may take to pass on a byte. It lets eight requests share 1 Mbit/s.
 const PROXY_TIME_PER_BYTE: Duration = Duration::from_micros(64);
 
-/// How many round trips a new connection gets to bring a reply that identifies its node.
+/// How many round trips to wait for a reply that identifies the node, before reconnecting.
 const IDENTIFYING_ROUND_TRIPS: u32 = 10;
 
 /// Raises the current node's timeouts for connecting to a node and for calling it to at least

@@ -45,10 +45,10 @@ pub struct Window {
     fastest: Option<Duration>,
     /// How many of the latest round trips took at least [`MOVED`], and the shortest of them.
     long: Option<(u32, Duration)>,
-    /// The shortest round trip, which rises slowly while later ones are longer. It is only kept for
-    /// batches that wait for syncs.
+    /// The shortest recent round trip, which rises slowly while later ones are longer. `None`
+    /// unless the link's batches wait for fsyncs.
     recent: Option<Duration>,
-    /// How many calls below `MAX_BATCH_CALLS` the batch size has shrunk after timeouts.
+    /// The amount subtracted from `MAX_BATCH_CALLS` to shrink batches after timeouts.
     withheld: usize,
 }
 

@@ -238,7 +238,7 @@ struct Export {
 }
 
 impl Export {
-    /// Writes all lines, and returns their Raft log index. Without `stored`, v3 keys are omitted.
+    /// Writes all lines, and returns the Raft log index that they reflect. v3 keys need `stored`.
     fn run(mut self, view: &dyn LocalView, stored: Option<State>) -> Result<u64, Refusal> {
         let is_extended = self.writer.format() >= Format::Extended;
         let mut sent = Ok(());
@@ -252,7 +252,7 @@ impl Export {
             None => (view.export_nodes(&mut take)?, None),
         };
         sent?;
-        // The plain format may skip v3 data, because any v3 write came after the backup began.
+        // The plain format omits v3 data, of which there was none when this backup began.
         if let Some(reader) = v3.filter(|_| is_extended) {
             self.v3(&reader)?;
         }

@@ -139,7 +139,8 @@ async fn submit(call: &Call, request: MemberRequest) -> Result<(), ChangeError> 
     call.v3().raft().ask(context().timeout(), |reply| Task::ChangeMembers(request, reply)).await?
 }
 
-/// Translates the leader's result. `otherwise` is the error if `check` cannot explain a rejection.
+/// Converts the result of a membership change to etcd's errors. After a conflict, the error comes
+/// from running `check` on the members, or is `otherwise` if `check` passes.
 async fn conclude(
     call: &Call,
     result: Result<(), ChangeError>,

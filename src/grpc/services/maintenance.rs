@@ -57,9 +57,9 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusRespon
     })
 }
 
-/// Lists, raises or clears alarms. Besides the replicated ones, it lists NOSPACE for exactly as
-/// long as writes through this member fail for lack of room. `etcdctl endpoint health` fails on
-/// any.
+/// Lists, raises or clears alarms. Besides the replicated alarms, it lists NOSPACE while writes
+/// through this member fail for lack of room. It stops as soon as they can succeed, because
+/// `etcdctl endpoint health` fails on any alarm.
 pub async fn alarm(call: Call, request: AlarmRequest) -> Result<AlarmResponse> {
     let action = AlarmAction::try_from(request.action).map_err(malformed)?;
     let kind = AlarmType::try_from(request.alarm).map_err(malformed)?;
@@ -149,12 +149,13 @@ pub async fn defragment(call: Call, _: DefragmentRequest) -> Result<DefragmentRe
     Ok(DefragmentResponse { header: Some(call.header()) })
 }
 
-/// Frees the tombstones of the current revision, whose key names are most of their memory. A
-/// compaction at that revision keeps them, so this writes one more revision and compacts there.
+/// Frees the tombstones of the current revision, whose memory is mostly key names. A compaction at
+/// that revision keeps those tombstones, so this writes one more revision and compacts there.
 async fn free_deleted_names(v3: &V3) -> Result<()> {
     v3.try_catch_up().await?;
     let status = v3.status();
-    // The write below leaves two versions, so it pays only if there are more to free.
+    // Act only if the history is fully compacted and has more than two versions to free, because
+    // the write below adds two (a put and a delete).
     if status.compacted < status.revision || status.versions <= status.keys + 2 {
         return Ok(());
     }
@@ -172,7 +173,7 @@ async fn free_deleted_names(v3: &V3) -> Result<()> {
     // An alarm or a full disk rejects the write, and must not fail the defragmentation.
     let Ok(written) = v3.txn(write).await else { return Ok(()) };
     let revision = written.header.unwrap_or_default().revision;
-    // If another client's write came first, its history must stay.
+    // If another client wrote first, do not compact, because that write's history must stay.
     if revision != status.revision + 1 {
         return Ok(());
     }

@@ -42,10 +42,11 @@ struct Session {
 }
 
 impl Session {
-    /// Returns the next response. It reads requests only while none is ready, to bound the queue.
+    /// Returns the next response. Requests are read only while no response is ready, which bounds
+    /// the queue.
     ///
-    /// An event becomes visible together with all earlier changes of permissions. So checking them
-    /// before each response withholds every event that follows a revocation.
+    /// An event becomes visible together with all earlier changes of permissions. So checking the
+    /// permissions before each response withholds every event that follows a revocation.
     async fn next(&mut self) -> Result<Encoded> {
         loop {
             let mut response = tokio::select! {

@@ -41,8 +41,8 @@ pub async fn of_node(state: State) -> ApiResult {
 
 /// `GET /clients`: merges the reports of all nodes, which are asked with the caller's credentials.
 ///
-/// A client certificate cannot be forwarded, so this sends a token for its user instead. Nodes with
-/// a users file issue no such tokens. They accept this node's own certificate.
+/// A client certificate cannot be forwarded, so this sends a token for its user instead. With a
+/// users file there are no such tokens, and the other nodes accept this node's own certificate.
 pub async fn of_cluster(request: HttpRequest, state: State) -> HttpResponse {
     let mut urls = members::client_urls(&state);
     urls.entry(state.node.clone()).or_default();

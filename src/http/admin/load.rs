@@ -30,7 +30,8 @@ struct Options {
     run: Option<RestoreMark>,
     /// Without `run`: the ID of the backup whose restore is blocking clients, if any.
     backup: Option<NonZeroU32>,
-    /// Unused here. A merge sends it so that older releases, which would compact, reject the batch.
+    /// Unused here. A merge sends this parameter so that an older release rejects the batch as
+    /// having an unknown field, instead of compacting the history.
     #[serde(default, rename = "merge")]
     _merge: bool,
     preserve: Option<Preserve>,

@@ -105,8 +105,8 @@ async fn attempt(
 ) -> Result<Vec<Option<Error>>, Failure> {
     amend_audit(|entry| entry.plan_writes(writes.iter().map(path)));
     let errors: Vec<_> = if state.protocol == Protocol::Caspaxos {
-        // Send the writes singly, as CASPaxos does anyway. Its keys can share an index, so
-        // `match_errors` could not tell which write an error belongs to.
+        // Send the writes singly, as CASPaxos does anyway. On CASPaxos, keys can share a modified
+        // index, so `match_errors` could not tell which write an error belongs to.
         let loads = stream::iter(writes).map(|it| state.service.load(run, vec![it.clone()]));
         loads.buffered(CONCURRENT_KEYS).map_ok(|mut errors| errors.pop()).try_collect().await?
     } else {

@@ -93,7 +93,7 @@ pub fn allows_dns_name(head: &RequestHead, may_write: bool) -> bool {
     }
 }
 
-/// The timeout for another node's metrics, which includes probing its acceptors.
+/// The timeout for fetching another node's metrics, including that node's probes of its acceptors.
 const TIMEOUT: Duration = Duration::from_millis(1400);
 const MAX_BYTES: usize = 1 << 20;
 

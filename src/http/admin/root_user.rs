@@ -38,7 +38,8 @@ impl ClientState {
         });
     }
 
-    /// Whether authentication still has to be enabled. False during a restore that root can run.
+    /// Whether `--root-password-file` is set and authentication is still off. False during a
+    /// restore if that file is readable, because root can then log in to run the restore.
     pub(crate) fn lacks_users(&self) -> bool {
         let Some(v3) = self.service.v3().filter(V3::awaits_users) else { return false };
         self.check_no_restore_began(true).is_ok() || v3.root_password().is_err()

@@ -31,8 +31,8 @@ impl Indices {
 }
 
 /// Sets `X-Raft-Term` so that clients leave a node without a quorum. Patroni retries a 503 or 504
-/// on the same node until its lock has expired, unless the term is lower than one it has seen. So
-/// such responses get term 0. CASPaxos has no terms, so its other responses get term 1.
+/// on the same node until Patroni's lock has expired, unless the term is lower than one it has
+/// seen. So 503 and 504 get term 0. CASPaxos has no terms, so its other responses get term 1.
 pub fn complete_term(response: &mut HttpResponse, protocol: Protocol) {
     let term = match (response.status().as_u16(), protocol) {
         (503 | 504, _) => HeaderValue::from_static("0"),

@@ -145,7 +145,7 @@ async fn apply(
 }
 
 /// Serves a GET. With `after`, it returns one page. Otherwise it returns the key `name`, or else
-/// lists that directory. It skips the key for the root, and for `dir=true` if keys exist below it.
+/// lists that directory. It always lists for the root, and for `dir=true` if `name` has children.
 async fn get(
     request: &HttpRequest,
     state: &ClientState,

@@ -163,7 +163,7 @@ pub fn listing(name: &str, listing: &Listing, shown: Shown) -> String {
     let mut entries: Vec<Entry> = entries.collect();
     entries.sort_by_key(|(path, _)| *path);
     let mut keys = 0;
-    // Cut after `limit` keys. Hidden keys do not count, but a directory with only those is shown.
+    // Cut after `limit` visible keys. A directory that has only hidden keys is still shown.
     let end = entries.iter().position(|(path, node)| {
         let is_visible = shown.hidden || !path.split('/').any(|name| name.starts_with('_'));
         let is_beyond = is_visible && keys == shown.limit;

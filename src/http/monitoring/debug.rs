@@ -23,7 +23,7 @@ use crate::store::Usage;
 /// The variable that shows keys and values. `GET /debug` omits them, since they need a full scan.
 const LOG: &str = "log";
 
-/// `GET /debug/{variable}` measures these two only if asked for: they may wait for other nodes.
+/// `GET /debug/{variable}` skips these two unless it names them, as they may wait for other nodes.
 const HEALTH: &str = "health";
 const REDUNDANCY: &str = "redundancy";
 
@@ -96,7 +96,7 @@ fn pairs(listed: Listed) -> (Map<String, Value>, usize) {
 }
 
 async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStatus {
-    // Recount the data's size, so that a tool that checks right after a deletion sees the space.
+    // Measure the data again, so that a tool sees freed space right after a deletion.
     state.service.v3().as_ref().map(V3::count_data);
     let mut all = NodeStatus {
         node: state.node.clone(),

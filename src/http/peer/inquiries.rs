@@ -25,7 +25,7 @@ pub fn add_room(config: &mut web::ServiceConfig) {
 
 /// Adds CASPaxos's routes to a peer listener.
 pub fn add(config: &mut web::ServiceConfig, acceptors: AcceptorAdmin) {
-    // The handlers below, and the handler for batches in another file, read this app data.
+    // The handlers below and `peer::batch` read this app data.
     config.app_data(acceptors);
     config.service(inquiry(COUNTDOWNS_PATH, page)).service(inquiry(REACH_PATH, reach));
 }

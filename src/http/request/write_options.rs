@@ -165,7 +165,7 @@ fn is_condition(name: &str, letters: &str) -> bool {
             || QUALIFIERS.iter().any(|qualifier| others.contains(qualifier))
     });
     let is_misspelling_of = |condition: &&str| {
-        // The name must contain the condition's first letter, so `reindex` and `rematch` pass.
+        // Require the condition's first letter, or `reindex` and `rematch` would count as typos.
         letters.contains(&condition[..1])
             && condition.len().abs_diff(letters.len()) <= MAX_TYPOS
             && strsim::damerau_levenshtein(condition, letters) <= MAX_TYPOS

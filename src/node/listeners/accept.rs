@@ -31,7 +31,6 @@ const DISPLACE_POLL: Duration = Duration::from_millis(10);
 const QUEUED_SOCKETS: usize = 4;
 /// A client that has used its connection this recently may be about to send another request.
 const IDLE_TIME: Duration = Duration::from_secs(1);
-/// How often a closing listener checks whether its connections are idle.
 const CLOSE_POLL: Duration = Duration::from_millis(100);
 
 /// The task that accepts sockets. Dropping it closes the listener and all of its connections.

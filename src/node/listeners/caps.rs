@@ -41,7 +41,7 @@ impl Descriptors {
     }
 
     /// Returns a connection limit with extra slots for connections that watch keys. The slots are
-    /// the descriptors left after `CAPS` caps and one more cap's worth for rejected connections.
+    /// the descriptors that remain after `CAPS` caps, and one more cap for rejected connections.
     /// Other connections may borrow unused slots if memory allows. Fault injection (`has_chaos`)
     /// halves the slots, because it holds a second descriptor per connection.
     pub fn cap_with_watchers(self, has_chaos: bool, metrics: Option<&Metrics>) -> Cap {

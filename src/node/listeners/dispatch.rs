@@ -44,7 +44,6 @@ const UNSENT_BYTES: u32 = 128 << 10;
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// The first bytes of every HTTP/2 connection (RFC 9113 §3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// How often an incomplete preface is checked again.
 const PREFACE_PAUSE: Duration = Duration::from_millis(50);
 /// How long a gRPC connection waits for the member to join. Clients give up after 20 s.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(25);
@@ -62,7 +61,7 @@ pub struct Entrance {
     /// Fault injection, which may close the listener's connections.
     pub chaos: Chaos,
     pub rules: Rules,
-    /// True once the member has caught up with a leader, or while it hears from none. New gRPC
+    /// True once the member has caught up with a leader, or while it hears from no leader. New gRPC
     /// connections wait until it is true, so clients use other members or hold their calls back.
     pub has_joined: Option<watch::Receiver<bool>>,
     rejections: Arc<Mutex<RepeatedWarning>>,

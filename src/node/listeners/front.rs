@@ -33,9 +33,7 @@ use crate::rpc::{BATCH_PATH, BatchCalls, FOUNDING_PATH, decode_batch};
 use crate::store::Disk;
 use crate::tls::Callers;
 
-/// How often a starting member checks whether it has caught up.
 const JOIN_PAUSE: Duration = Duration::from_millis(50);
-/// The timeout of one attempt by a starting member to catch up with the leader.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A restarted member that hears from no leader for this long serves gRPC anyway.

@@ -190,7 +190,7 @@ impl Checks {
             let mut response = tokio::select! {
                 biased;
                 response = response => response,
-                // If the client leaves during a write, drop the handler, so that it is not retried.
+                // If the client leaves during a write, drop the handler to stop its retries.
                 () = presence::until(|| activity.is_withdrawn()), if write.is_some() => {
                     let path = write.as_ref().map_or("", Uri::path);
                     let response = http::refuse(path, Refusal::Unknown(ABANDONED.into()).into());

@@ -21,8 +21,9 @@ const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user i
 /// Clients recognize this wording, and continue without a password.
 const NO_USERS: &str = "ERR AUTH <password> called without any password configured for the \
                         default user. Are you sure your configuration is correct?";
-/// Liveness probes treat this error code as success, and readiness probes as a failure.
-/// The Go library rueidis panics unless the error names the command in this way.
+/// The reply to `PING` on a node that cannot serve. Liveness probes treat `MASTERDOWN` as success,
+/// and readiness probes as failure. The Go library rueidis panics unless the error names the
+/// command in this way.
 const NOT_SERVING: &str =
     "MASTERDOWN this node cannot serve commands; use another one (in reply to 'ping')";
 

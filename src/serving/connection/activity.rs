@@ -55,7 +55,7 @@ type Harm = LazyCell<bool, Box<dyn FnOnce() -> bool + Send + UnwindSafe>>;
 pub(crate) const ABANDONED: &str = "the client closed its connection before the write was done";
 
 /// Marks a write to be cancelled if its client disconnects and `is_harmful` is true: a late delete
-/// or short TTL could free the next holder's lock. Fails if it must be cancelled already.
+/// or short TTL could free the next holder's lock. Fails if the write is to be cancelled right now.
 pub(crate) fn withdraw_if_abandoned(
     request: &HttpRequest,
     is_harmful: impl FnOnce() -> bool + Send + UnwindSafe + 'static,

@@ -136,8 +136,8 @@ impl Connection {
             }
             None => {}
         }
-        // Connections beyond the cap count as borrowed. Update the counts under the pool's lock, so
-        // that the last thread to set them has seen every change.
+        // Connections beyond the cap use borrowed watcher slots. Update `lent`, `borrowed` and the
+        // gauge under the pool's lock, so that the last thread to set them has seen every change.
         served.with_len(|len| {
             let excess = len.saturating_sub(*cap);
             watching.lent.fetch_add(excess.wrapping_sub(borrowed.swap(excess, Relaxed)), Relaxed);

@@ -27,7 +27,8 @@ pub(crate) fn has_closed(tcp: &TcpStream) -> bool {
     matches!(tcp.ready(Interest::PRIORITY).now_or_never(), Some(Ok(ready)) if ready.is_read_closed())
 }
 
-/// When a connection was accepted or last responded to. Its next request counts as sent then.
+/// When a connection was accepted or last got a response. The node treats this as the time at which
+/// the connection's next request was sent.
 #[derive(Clone, Copy)]
 pub(crate) struct Since(Instant, Moment);
 

@@ -28,7 +28,7 @@ pub async fn read<E: From<Refusal>>(
         let deadline = *deadline.get_or_insert_with(|| Instant::now() + Service::TIMEOUT);
         // Reserve an eighth more, in case the data grows before the read is repeated.
         memory = context().memory().read_responses.reserve(bytes + bytes / 8, deadline).await?;
-        // Release the share of the common memory pool, because the read may need it too.
+        // Return this reservation's share of the common pool, which the repeated read may need.
         memory.release_pool();
     }
 }

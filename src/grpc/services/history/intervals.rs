@@ -78,8 +78,8 @@ impl<'a> Clock<'a> {
         Clock { reader, marks: Vec::new() }
     }
 
-    /// Returns a revision's time. `None` if it predates the conversion from etcd, or the upgrade to
-    /// a release that stores times.
+    /// Returns when a revision was written. `None` if the revision predates the conversion from
+    /// etcd, or the upgrade to a release that stores times.
     pub fn time_ms(&mut self, revision: i64) -> Option<i64> {
         let ends = self.marks.first().zip(self.marks.last());
         if !ends.is_some_and(|(first, last)| (first.revision..=last.revision).contains(&revision)) {

@@ -30,7 +30,7 @@ pub async fn whole(
     };
     // `limit` counts keys at every depth, so a limited listing must read recursively.
     pages.recursive |= parameters.limit.is_some();
-    // Only a complete listing yields a cursor for watches on CASPaxos, so that is tried first.
+    // On CASPaxos, only a complete listing yields a cursor for watches, so try it before paging.
     if parameters.limit.is_none() || !service.has_pages() {
         let (name, connection) = (name.to_owned(), Connections::id(request));
         match service
