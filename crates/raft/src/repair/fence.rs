@@ -75,8 +75,8 @@ impl Replica {
 
     /// Makes one attempt to let this replica rejoin. The error says what it is waiting for. With a
     /// *torn* store (which may lack its last writes) or a *stale* one (an older copy), the replica
-    /// first tries to resume, unless that would overwrite entries that only it holds. Otherwise it
-    /// asks a leader to admit it.
+    /// first tries to resume, unless the store is stale and may hold entries that the most complete
+    /// copy lacks. Otherwise it asks a leader to admit it.
     pub(crate) async fn try_fence(&self) -> Result<(), String> {
         let Condition::Fenced(doubt) = self.repair.condition() else { return Ok(()) };
         let what = doubt.describe();
@@ -114,8 +114,8 @@ impl Replica {
                     self.repair.note_resumption(&reports);
                 }
                 let count = (doubt == Doubt::Stale).then_some(count);
-                // If no log has changed since its process started (`has_served`), skip terms: the
-                // original stores, which the copies replace, may have used the next ones.
+                // When resuming from copies, skip terms if no log has changed since its process
+                // started (`has_served`): the original stores may have used the next ones.
                 let skips = is_from_copies && reports.values().all(|it| !it.has_served);
                 let term = if skips { unused_term(term, self.settings.seed) } else { term };
                 // A stale store continues as `Torn`, the only doubt that lets a replica vote while
