@@ -40,7 +40,9 @@ impl Gate {
     }
 }
 
-/// Middleware that checks the caller's etcd login before a request, and again after it if needed.
+/// Middleware that checks the caller's etcd login. If `needs_quorum` holds, a write is checked
+/// once, after this member has caught up with the leader. Any other request is checked against the
+/// local state before it runs and again afterwards, each time only if authentication is enabled.
 /// Rare paths are boxed, to keep each request's future small.
 pub(crate) async fn require_root(
     gate: Option<Rc<Gate>>,
@@ -50,6 +52,7 @@ pub(crate) async fn require_root(
     let Some(Gate { state, v3 }) = gate.as_deref() else { return routes.call(request).await };
     let (has_users, is_enabled) = (!v3.auth().is_empty(), v3.requires_login());
     let is_confirmed = !is_read(request.request()) && needs_quorum(request.request(), has_users);
+    // `None` if nothing is checked beforehand, and `Some(None)` if the route is open to everybody.
     let client = (is_confirmed || is_enabled).then(|| acting_for(request.request(), v3, state));
     if let Some(Some(client)) = &client {
         if let Err(error) = Box::pin(admit(client, is_confirmed)).await {

@@ -1,4 +1,6 @@
-//! The tasks that watch a node's memory: they measure its data, log warnings and poll the members.
+//! The tasks that look after a node's memory. They return freed memory to the system, measure the
+//! node's data, and warn when memory is low. They also ask the other voters for their free memory
+//! whenever the accountant needs that to decide whether to accept new data.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -54,6 +56,7 @@ impl MemoryWatch {
         spawn_background(watch.run());
     }
 
+    /// Periodically measures the memory that the stored data takes.
     async fn keep_counting(self: Rc<Self>) {
         loop {
             match self.voters.services.iter().find_map(Service::v3) {
@@ -67,6 +70,7 @@ impl MemoryWatch {
         }
     }
 
+    /// Periodically gives the accountant the voters' reports, and logs any shortage.
     async fn run(self: Rc<Self>) {
         let context = context();
         let mut peers = BTreeMap::new();

@@ -43,7 +43,7 @@ struct RoundCall {
 }
 
 impl LargeValueLink {
-    /// Creates a second link to the acceptor of `ordinary`, or `None` unless that one is remote.
+    /// Creates a second link to the acceptor of `ordinary`. Returns `None` for a local acceptor.
     pub fn beside(ordinary: &AcceptorLink) -> Option<LargeValueLink> {
         let url = ordinary.destination().url()?;
         Some(LargeValueLink::over(AcceptorRoute::Remote(PeerClient::new(url)), ordinary))

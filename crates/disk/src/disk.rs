@@ -101,7 +101,8 @@ impl Disk {
     }
 
     /// Returns a view of everything committed, durable or not. If another thread may drop a state,
-    /// read the current state's number from this view: any other number may not exist in it.
+    /// read the number that identifies the current state from this view. A number that was read
+    /// elsewhere may name a state that the view lacks.
     pub fn view(&self) -> DiskView {
         DiskView(self.0.view())
     }

@@ -1,4 +1,5 @@
-//! Neighboring records of a table. Of each field, a row has only the bytes that vary in the leaf.
+//! A leaf holds neighboring records of a table. A row stores only those bytes of each field that
+//! differ between the leaf's records.
 
 use std::array;
 use std::cmp::Ordering;

@@ -1,4 +1,4 @@
-//! Connects to the first address of a name that accepts.
+//! Tries the addresses of a host name, and returns the first connection that succeeds.
 
 use std::io;
 use std::net::SocketAddr;

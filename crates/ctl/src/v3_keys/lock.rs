@@ -262,7 +262,7 @@ fn revision_of(response: &RangeResponse) -> i64 {
     response.header.map_or(0, |header| header.revision)
 }
 
-/// Returns when a key of the range may have changed after `revision`, or after `longest`.
+/// Waits until a key of the range may have changed since `revision`, but for `longest` at most.
 async fn await_change(
     nodes: &mut Nodes,
     (key, range_end): (Bytes, Bytes),

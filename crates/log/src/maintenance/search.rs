@@ -18,8 +18,9 @@ pub struct Search {
     rest: Option<Rest>,
 }
 
+/// What remains to be searched.
 enum Rest {
-    /// The index from this space and position on.
+    /// The part of the in-memory index that begins at this keyspace and position.
     Index((u32, SearchPosition)),
     /// The segment's known puts that remain to be checked for liveness.
     Puts(std::vec::IntoIter<Put>),

@@ -35,7 +35,8 @@ pub enum Testimony {
 pub enum Match {
     /// It is the replica's own cluster. No further response changes this.
     Own,
-    /// Assumed to be the replica's own, as an old release gives no evidence and repair cannot wait.
+    /// Assumed to be the replica's own, because a member's old release gives no evidence.
+    /// Waiting for evidence would block this replica's repair.
     Presumed,
     Unknown,
     Foreign(ClusterId),
