@@ -38,8 +38,8 @@ optimize_unless_given() {
   case $status in
     0) GRYADKA_BIN=$root/target/optimized/bin ;;
     3)
-      echo "warning: building plain programs instead, which are slower" >&2
       build_unless_given --features zookeeper --target-dir "$root/target"
+      echo "warning: built plain programs, which are slower; bin/optimize says what it lacks" >&2
       GRYADKA_BIN=$root/target/release
       ;;
     *) exit "$status" ;;

@@ -10,6 +10,8 @@ COPY . .
 ARG GRYADKA_COMMIT
 # With "plain", the programs are slower, but take less than half as long to build.
 ARG GRYADKA_BUILD=optimized
+# Linking an optimized server takes 2.5 GB of memory for each job.
+ARG CARGO_BUILD_JOBS=default
 RUN case $GRYADKA_BUILD in \
     plain) cargo build --locked --release --bins --features zookeeper ;; \
     optimized) rustup component add llvm-tools && bin/optimize --zookeeper && \

@@ -28,7 +28,7 @@ class ShippedPrograms(unittest.TestCase):
     def test_missing_tools_lead_to_a_plain_build_with_a_warning(self) -> None:
         done = self.choose(3)
         self.assertEqual(done.stdout, "built\ntarget/release\n")
-        self.assertIn("warning: building plain programs", done.stderr)
+        self.assertIn("warning: built plain programs", done.stderr)
 
     def test_any_other_failure_packs_nothing(self) -> None:
         done = self.choose(101)
