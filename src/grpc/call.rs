@@ -12,8 +12,8 @@ use futures::stream::LocalBoxStream;
 use requests::V3;
 use requests::v3::v3_error;
 
-use super::Result;
 use super::codec::{Format, offload};
+use super::error::Result;
 use super::identity::{Grant, is_within};
 use crate::config::{Role, Users};
 use crate::serving::ClientState;

@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::Result;
+use super::error::Result;
 use super::json;
 
 /// Messages up to this size are converted on the event loop.

@@ -5,6 +5,8 @@ use requests::v3_error;
 
 use crate::serving::ApiError;
 
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
 pub fn api_error(error: impl Into<ApiError>) -> Error {
     let error = error.into();
     let code = match error {

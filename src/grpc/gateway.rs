@@ -19,11 +19,10 @@ use serde::de::IgnoredAny;
 use serde_json::{Deserializer, json};
 use tokio::time::timeout;
 
-use super::Result;
 use super::call::{Messages, Requests};
 use super::codec::{Format, malformed};
 use super::deadline::Deadline;
-use super::error::api_error;
+use super::error::{Result, api_error};
 use super::identity::IdentityCache;
 use super::method::{REQUEST_TIMEOUT, Shape};
 use super::metrics::RECEIVED_BYTES;

@@ -52,5 +52,3 @@ pub(crate) use authority::authority_of;
 
 pub(crate) use identity::{is_within, ranges_within};
 pub(crate) use server::{Api, Server};
-
-type Result<T, E = etcd_proto::Error> = std::result::Result<T, E>;

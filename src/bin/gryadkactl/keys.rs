@@ -23,7 +23,6 @@ use super::hints;
 use super::nodes::{Nodes, Prefer};
 use super::runtime;
 use super::settings::{Settings, admin_urls};
-use super::v3_options::WRITING;
 
 #[derive(StructOpt)]
 pub struct Target {
@@ -132,7 +131,8 @@ pub fn perform_with_ttl(options: &KeyOptions, command: KeyCommand, ttl: Option<D
         boxed::perform(&mut Keys::of(cluster, format).with_ttl(ttl), command).await
     };
     let hint = async |cluster: &ClusterHandle, key: &str| boxed::hint_at_v3(cluster, key).await;
-    run_with_hint(&options.target, is_destructive, perform, hint, WRITING)
+    let interrupted = "interrupted; the outcome is unknown";
+    run_with_hint(&options.target, is_destructive, perform, hint, interrupted)
 }
 
 /// Runs a key command and exits. If the key is missing, `hint` may report that the other keyspace

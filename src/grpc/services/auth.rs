@@ -10,10 +10,9 @@ use etcd_proto::{Code, Error, ResponseHeader, User};
 use mvcc::{Auth, AuthChange};
 use requests::clients;
 
-use super::Result;
 use crate::grpc::call::Call;
 use crate::grpc::codec::malformed;
-use crate::grpc::error::api_error;
+use crate::grpc::error::{Result, api_error};
 use crate::raft::AUTH_LEVEL;
 use crate::serving::credentials;
 

@@ -15,10 +15,9 @@ use etcd_proto::{
 use requests::context::context;
 use requests::raft_loop::Task;
 
-use super::Result;
 use crate::client;
 use crate::grpc::call::Call;
-use crate::grpc::error::api_error;
+use crate::grpc::error::{Result, api_error};
 use crate::identity::FeatureLevel;
 use crate::raft::{
     Admission, ChangeError, LEARNER_LEVEL, MAX_LEARNERS, MemberChange, MemberRequest, Members,

@@ -13,9 +13,9 @@ use futures::StreamExt;
 use futures::stream::try_unfold;
 use requests::v3::{WatchStream, queue};
 
-use super::Result;
 use super::{kv, lock};
 use crate::grpc::call::{Call, Messages};
+use crate::grpc::error::Result;
 
 pub async fn campaign(call: Call, request: CampaignRequest) -> Result<CampaignResponse> {
     let CampaignRequest { name, lease, value } = request;

@@ -4,8 +4,8 @@ use etcd_proto::{Code, Error};
 use futures::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
 
-use super::Result;
 use crate::grpc::call::{Call, Messages};
+use crate::grpc::error::Result;
 
 const SERVING: i32 = 1;
 const SERVICE_UNKNOWN: i32 = 3;

@@ -10,10 +10,10 @@ use tokio::time::Instant;
 
 use self::changes::{ChangesRequest, ChangesResponse};
 use self::intervals::{IntervalsRequest, IntervalsResponse};
-use super::Result;
 use crate::config::Role::Read;
 use crate::grpc::call::Call;
 use crate::grpc::codec::offload;
+use crate::grpc::error::Result;
 
 /// The memory that a read may use in addition to the size of the largest write.
 const SPARE_BYTES: usize = 1 << 20;

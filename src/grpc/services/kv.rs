@@ -9,10 +9,10 @@ use etcd_proto::{
 use requests::clients::amend_audit;
 use requests::memory::Reserved;
 
-use super::Result;
 use crate::config::Role::{Read, Write};
 use crate::grpc::call::Call;
 use crate::grpc::codec::WithMemory;
+use crate::grpc::error::Result;
 use crate::grpc::range::Range;
 use crate::grpc::subjects;
 

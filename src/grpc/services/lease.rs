@@ -13,10 +13,10 @@ use requests::clients::audit::{self, Action};
 use requests::memory::Reserved;
 use requests::v3::{V3, v3_error};
 
-use super::Result;
 use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
 use crate::grpc::codec::{WithMemory, offload};
+use crate::grpc::error::Result;
 
 /// Renewals that have arrived together are authorized and admitted in batches of up to this many.
 const BATCH_RENEWALS: usize = 256;

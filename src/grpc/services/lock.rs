@@ -7,10 +7,10 @@ use etcd_proto::{
 };
 use requests::v3::queue;
 
-use super::Result;
 use super::kv;
 use crate::config::Role;
 use crate::grpc::call::Call;
+use crate::grpc::error::Result;
 
 pub async fn lock(call: Call, request: LockRequest) -> Result<LockResponse> {
     let (entry, header) = acquire(call, &request.name, request.lease, Bytes::new()).await?;

@@ -13,5 +13,3 @@ pub mod range_stream;
 pub mod snapshot;
 pub mod watch;
 mod watchers;
-
-use super::Result;

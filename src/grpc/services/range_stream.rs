@@ -5,9 +5,9 @@ use futures::{StreamExt, stream};
 use mvcc::RangeCursor;
 use requests::memory::Reserved;
 
-use super::Result;
 use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
+use crate::grpc::error::Result;
 
 pub async fn range_stream(
     call: Call,

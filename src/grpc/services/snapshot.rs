@@ -13,8 +13,8 @@ use etcd_proto::{Code, Error, SnapshotRequest, SnapshotResponse};
 use futures::{StreamExt, TryStreamExt, stream};
 use sha2::{Digest, Sha256};
 
-use super::Result;
 use crate::grpc::call::{Call, Messages};
+use crate::grpc::error::Result;
 use crate::serving::backup::{Local, stream as stream_backup, stream_etcd};
 
 const SECTOR_BYTES: usize = 512;

@@ -8,11 +8,11 @@ use requests::clients;
 use requests::v3::WatchStream;
 use tokio::sync::watch::Receiver;
 
-use super::Result;
 use super::watchers::Watchers;
 use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
 use crate::grpc::codec::{Output, Response};
+use crate::grpc::error::Result;
 
 /// A response with more events than this is encoded off the event loop.
 const MAX_INLINE_EVENTS: usize = 8192;

@@ -9,7 +9,7 @@ use mvcc::{Auth, KeyRange, Principal};
 use requests::clients::Grant;
 use requests::context::context;
 
-use super::Result;
+use crate::grpc::error::Result;
 
 /// The watch ID of a progress notification for the whole stream.
 const WHOLE_STREAM: i64 = -1;
