@@ -29,7 +29,7 @@
 # Example:
 #
 #   real-node.sh prepare && real-node.sh up && cp -r configs target/real-node/labs/default/shared
-#   real-node.sh load 1 "$(real-node.sh build 1 gryadka:0.8.0 . target/release)"
+#   real-node.sh load 1 "$(real-node.sh build 1 gryadka:0.9.0 . target/release)"
 #   real-node.sh init /shared/configs/kubeadm-patches
 #   real-node.sh exec 1 helm install gryadka /shared/configs/chart --set resources.requests.cpu=100m
 #
