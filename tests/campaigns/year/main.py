@@ -57,6 +57,9 @@ The checks
   value, version and revisions.
 - The late levels of memory, disk and descriptors exceed the early ones by at most 15%, plus 8 MiB,
   64 MiB or 4 descriptors.
+- The largest member's memory may exceed that bound if the cause is fragmentation. It must then rise
+  by at most 8 MiB from the fourth fifth of the run to the last. After a final compaction of all
+  history, its gap to the smallest member may exceed the early gap by at most 8 MiB.
 - The late levels of CPU time, median latency and p99 latency are at most 1.5 times the early ones.
 
 A level is the median of the daily samples in the second or the last fifth of the run. Members are
@@ -114,13 +117,15 @@ def judge_levels(site: Site, samples: list[Sample]) -> list[str]:
         say(f"{what}: early {early:.4g}, late {late:.4g}, peak {peak:.4g}")
         return values
 
-    found = {}
+    found, compacted = {}, site.memory_without_history()
     for quantity, allowance in ALLOWANCES.items():
         lines = {it.name: daily(quantity, it.name) for it in site.machines}
         ranked = verdicts.by_rank([lines.pop(it.name) for it in site.members])
         for name, values in (*zip(RANKS, ranked, strict=True), *lines.items()):
             what = f"{quantity} of the {name}"
             found[what] = verdicts.growth(shown(what, values), allowance, verdicts.RESOURCE_FACTOR)
+        if quantity == "memory" and verdicts.is_fragmentation(ranked, compacted, allowance):
+            del found[f"memory of the {RANKS[-1]}"]
     for name in ("median", "p99"):
         pair = (shown(f"{name} {kind}", daily(kind, name)) for kind in ("latency", "reference"))
         found[f"{name} latency"] = verdicts.slowdown(*pair)
