@@ -38,6 +38,8 @@ class Contest:
         self._newest: dict[str, dict[Worker, str]] = {"lock": {}, "hit": {}}
         self._holds: list[tuple[Worker, Hold]] = []
         self._replies: list[tuple[str, str, str]] = []
+        # The limiter's keys whose counters the library has overwritten. They may admit too many requests.
+        self._overwritten: set[str] = set()
         self._go = go
         self._is_stopping = False
         offset = random.uniform(0, ROUND_SECONDS)
@@ -80,12 +82,9 @@ class Contest:
         """Takes the PTTL of each stored key and the counter's value, and adds to the failures."""
         if doubles := overlaps([hold for _, hold in self._holds]):
             self.failures.append(f"a lock had two holders {doubles} times")
-        if not self.library.fails_open and (
-            exceeded := [
-                key for key, replies in self._tally("hit").items() if replies["yes"] > LIMIT
-            ]
-        ):
-            self.failures.append(f"too many requests were admitted for {exceeded}")
+        exceeded = {key for key, replies in self._tally("hit").items() if replies["yes"] > LIMIT}
+        if not self.library.fails_open and (unexplained := exceeded - self._overwritten):
+            self.failures.append(f"too many requests were admitted for {sorted(unexplained)}")
         adds = self._tally("add")[self.counter_key]
         if not adds["yes"] <= count <= adds["yes"] + adds["error"]:
             self.failures.append(f"the counter is {count} after {dict(adds)}")
@@ -104,7 +103,8 @@ class Contest:
             for a in self.actions
         ]
         errors = sum(reply == "error" for _, _, reply in self._replies)
-        return ", ".join([*parts, f"{errors} errors"])
+        overwritten = [f"{len(self._overwritten)} counters overwritten"] if self._overwritten else []
+        return ", ".join([*parts, f"{errors} errors", *overwritten])
 
     def _own_keys(self, action: str, ttls: dict[str, int]) -> list[tuple[str, int]]:
         """Returns the keys and their TTLs, without the prefixes and suffixes that libraries add."""
@@ -123,6 +123,9 @@ class Contest:
 
     def _ask(self, worker: Worker, action: str, key: str) -> str:
         reply = worker.ask(action, key)
+        if reply == "overwritten":
+            self._overwritten.add(key)
+            reply = "error"
         self._replies.append((action, key, reply))
         return reply
 

@@ -7,7 +7,8 @@ the Sentinels in the given order. A line has an action, a key and a token:
 - `hit` asks a rate limiter to admit a request.
 - `add` increments a counter with WATCH. The workers that have it use database 1.
 
-The worker responds with `yes`, `no`, or `error` and a message.
+The worker responds with `yes`, `no`, or `error` and a message. It responds with `overwritten` if its
+rate limiter may have set the counter to a value that it had read, which erases concurrent increments.
 """
 
 import os
@@ -75,7 +76,7 @@ class Worker:
         self._attempts = 0
 
     def ask(self, action: str, key: str) -> str:
-        """Returns `yes`, `no` or `error`."""
+        """Returns `yes`, `no`, `error` or `overwritten`."""
         assert self.process.stdin and self.process.stdout
         # Each attempt has its own token, so that a late release cannot end a later hold.
         self._attempts += action == "lock"
@@ -83,13 +84,13 @@ class Worker:
         self.process.stdin.flush()
         line = self.process.stdout.readline().strip()
         reply, _, message = line.partition(" ")
-        assert reply in ("yes", "no", "error"), f"{self.name} {line or 'exited'}"
+        assert reply in ("yes", "no", "error", "overwritten"), f"{self.name} {line or 'exited'}"
         self.last_error = message or self.last_error
         return reply
 
     def succeeds(self, action: str, key: str) -> bool:
         reply = self.ask(action, key)
-        assert reply != "error", f"{self.name}: {action}: {self.last_error}"
+        assert reply in ("yes", "no"), f"{self.name}: {action}: {self.last_error}"
         return reply == "yes"
 
 

@@ -4,6 +4,7 @@ import os
 import sys
 from collections.abc import Callable
 from typing import Any
+from unittest.mock import patch
 
 from redis.client import Redis
 from redis.sentinel import Sentinel
@@ -16,6 +17,10 @@ URL = f"redis://127.0.0.1:{PORTS[0]}"
 MASTER = "mymaster"
 TTL = int(os.environ["TTL"])
 LIMIT = int(os.environ["LIMIT"])
+
+
+class CounterOverwritten(Exception):
+    pass
 
 
 def client() -> Redis:
@@ -52,7 +57,13 @@ def django_redis() -> Actions:
     settings.configure(CACHES={"default": backend})
 
     def hit(key: str) -> bool:
-        return cache.add(key, 1, TTL) or cache.incr(key) <= LIMIT
+        # After an error reply, `incr` falls back to TTL, GET and SET. A normal hit never calls `ttl`.
+        with patch.object(cache.client, "ttl", wraps=cache.client.ttl) as ttl:
+            try:
+                return cache.add(key, 1, TTL) or cache.incr(key) <= LIMIT
+            finally:
+                if ttl.called:
+                    raise CounterOverwritten
 
     return {"hit": hit, **locks(lambda key: cache.lock(key, timeout=TTL))}
 
@@ -119,6 +130,8 @@ def main() -> None:
         try:
             actions = actions or connect()
             reply = "yes" if actions[action](key) else "no"
+        except CounterOverwritten:
+            reply = "overwritten"
         except Exception as error:  # noqa: BLE001 - The libraries share no base class for errors.
             reply = f"error {error!r}"
         print(reply, flush=True)
