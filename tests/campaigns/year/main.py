@@ -30,12 +30,13 @@ The weeks
 ---------
 1 to 9     One of the four services restarts each week. Every third time, its whole host is killed.
 6          Also, another program fills m2's disk for 30 s.
-9          Also, another program takes all but 36 MiB of the free memory of m1's host for 30 s.
 from 10    Only m1 and m2 restart. Restarts of m3 and the archive would hide a slow leak.
 22 and 23  Instead, m1 is stopped, so that it needs a snapshot in week 24.
 25         Instead, m2's host is killed, and boots with an empty disk.
 26 to 29   Another host leaks connections, watches and leases, and tries to add 700,000 keys with
            names of 192 bytes. It then exits, and its leases expire.
+53 to 55   These weeks follow the year, and are not part of its levels. That host adds 150,000 such keys.
+           In week 54, another program takes all but 36 MiB of the free memory of m1's host for 30 s.
 
 A member is taken away only once `gryadkactl status --wait` has succeeded.
 
@@ -46,9 +47,9 @@ The checks
   last one. No single write takes over 30 s, including retries.
 - No watch event is repeated, or skipped without a notice of compaction. At least 99% arrive.
 - No lease ends early or remains. At least 95% are seen to end.
-- From the incidents of weeks 6 and 9 until a week after each, the number of kept revisions stays
+- From the incidents of weeks 6 and 54 until a week after each, the number of kept revisions stays
   above nine tenths of the previous week's lowest. The member must have reported a full disk, or
-  more history than its remaining memory allows.
+  more data and history than the target for its remaining memory.
 - The cluster rejects the leak, and the application never gets "database space exceeded". If the
   leak holds up a day by 60 s, the campaign ends it, and fails.
 - A member rejects at least twelve old client certificates as expired.
@@ -154,7 +155,7 @@ def judge(site: Site, schedule: Schedule) -> Faults:
     return {
         **cuts,
         "incidents that no member felt": sorted(schedule.unfelt),
-        "quantities that did not level off": judge_levels(site, schedule.samples),
+        "quantities that did not level off": judge_levels(site, schedule.samples[: schedule.year_days]),
         "unexpected exits": verdicts.unexpected_exits(lives),
         **schedule.faults,
         **site.judge(seen, len(schedule.samples) * schedule.options.daily),
@@ -167,8 +168,9 @@ def judge(site: Site, schedule: Schedule) -> Faults:
 def save(site: Site, schedule: Schedule) -> None:
     if schedule.samples:
         (OUTPUT / f"{site.name}.json").write_text(json.dumps(schedule.samples))
-        days = schedule.samples + [{}] * (7 * schedule.weeks - len(schedule.samples))
-        (OUTPUT / f"{site.name}.svg").write_text(plot.draw(days, schedule.spans))
+        days = (schedule.samples + [{}] * schedule.year_days)[: schedule.year_days]
+        spans = {name: span for name, span in schedule.spans.items() if span.start < schedule.year_days}
+        (OUTPUT / f"{site.name}.svg").write_text(plot.draw(days, spans))
     for machine in site.machines:
         (OUTPUT / f"{machine.name}.log").write_text(machine.journal())
     say(f"the plot, the samples and the journals are in {OUTPUT}")
@@ -186,7 +188,7 @@ def run(lab: Lab, name: str, options: argparse.Namespace) -> Faults:
     site = SITES[name](lab, options.disk_mib, options.day_seconds)
     renewals = Renewals(lab, site.renew, 30 * options.day_seconds)
     schedule = Schedule(site, renewals, options)
-    days, start = 7 * schedule.weeks, time.monotonic()
+    days, start = schedule.days, time.monotonic()
     with ThreadPoolExecutor() as pool:
         renewing = pool.submit(renewals.run)
 
@@ -202,8 +204,7 @@ def run(lab: Lab, name: str, options: argparse.Namespace) -> Faults:
             figure(f"{name}: {days} days, minutes", (time.monotonic() - start) / 60)
             wait_for("a month's certificates to expire", lambda: expired() >= days // 30, 1, 300)
             figure(f"{name}: renewals after which the old certificates expired", expired())
-            schedule.await_members()
-            schedule.client.finish()
+            schedule.finish()
             return judge(site, schedule)
         finally:
             renewals.ending.set()

@@ -17,6 +17,8 @@ APPLICATION, LEAKER = 5, 6
 # A leak that stops the application also stops the calendar, so it is then ended, as a fault.
 LEAK_PATIENCE_SECONDS = 60
 INCIDENT_SECONDS = 30
+# A member's caches shrink with its memory, so it feels a shortage only if it has this much live data.
+BALLAST_KEYS = 150_000
 # A day's measurements, by quantity and then by the name of a line in its plot.
 Sample = dict[str, dict[str, float]]
 
@@ -37,11 +39,16 @@ class Schedule:
         self.incidents: list[Incident] = []
         if site.name == "etcd":
             self.incidents = [FullDisk(site.members[1]), FullMemory(site.members[0])]
-        for incident, week in zip(self.incidents, (self.weeks // 10, self.weeks // 10 + 3), strict=False):
+        # The shortage of memory follows the year, because its ballast would change the levels.
+        for incident, week in zip(self.incidents, (self.weeks // 10, self.weeks + 1), strict=False):
             self.spans[incident.name] = range(7 * week + 2, 7 * week + 3)
+        self.year_days = 7 * self.weeks
+        # The history is judged until a week after each incident.
+        self.days = max([self.year_days, *(self.spans[it.name].stop + 7 for it in self.incidents)])
         self.unfelt = {it.name for it in self.incidents}
         self.client = Client(site.lab, APPLICATION, site.name)
         self.leak: Client | None = None
+        self.ballast: Client | None = None
         self.faults: Faults = {}
         self.samples: list[Sample] = []
 
@@ -80,6 +87,10 @@ class Schedule:
             self.leak.order(count=self.options.leaked_keys // len(self.leak_days), seconds=seconds)
         if day % 7 == 0:
             self.begin_week(day // 7)
+        if day == self.year_days:
+            self.ballast = Client(self.site.lab, LEAKER, "leak")
+            self.ballast.order(count=BALLAST_KEYS, seconds=seconds)
+            self.ballast.report()
         self.site.rotate_logs()
         for incident in self.incidents:
             if day in self.spans[incident.name] and isinstance(self.site, EtcdSite):
@@ -98,6 +109,12 @@ class Schedule:
         self.record(day, self.client.report())
         time.sleep(max(0, start + seconds - time.monotonic()))
 
+    def finish(self) -> None:
+        self.await_members()
+        for client in filter(None, (self.client, self.ballast)):
+            client.finish()
+        self.site.await_expiries()
+
     def cause(self, incident: Incident, site: EtcdSite) -> None:
         """It lasts by the clock, because a full member slows the calendar down."""
         with self.renewals.hosts_up:
@@ -107,6 +124,7 @@ class Schedule:
                 time.sleep(3)
                 if incident.is_felt(site.metrics(incident.machine)):
                     self.unfelt.discard(incident.name)
+                incident.persist()
             incident.end()
         say(f"the {incident.name} has ended; the member felt it: {incident.name not in self.unfelt}")
 

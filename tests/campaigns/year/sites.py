@@ -67,6 +67,10 @@ class EtcdSite:
             "revisions": {"kept": current - compacted},
         }
 
+    def await_expiries(self) -> None:
+        leases = ETCD_SHELL + "etcdctl lease list"
+        wait_for("all leases to end", lambda: "found 0 " in self.lab.run(OPERATOR, leases), 3, 300)
+
     def memory_without_history(self) -> list[float]:
         """Discards all history, and returns the memory that each member then has."""
         revision = guides.await_archive(self.lab)
@@ -96,8 +100,6 @@ class EtcdSite:
         figure("etcd: acknowledged writes, millions", sum(writes.values()) / 1e6)
         figure("etcd: compactions that overtook the year's watch", seen["events"].count(None))
         say(f"leases: {dict(Counter(seen['sessions']))}")
-        leases = ETCD_SHELL + "etcdctl lease list"
-        wait_for("all leases to end", lambda: "found 0 " in self.lab.run(OPERATOR, leases), 3, 300)
         lost = verdicts.lost_writes(seen["mismatches"])
         for host in MEMBERS:
             final = self.keys(host)
@@ -153,6 +155,10 @@ class LocksSite:
         """CASPaxos keeps none."""
         return {}
 
+    def await_expiries(self) -> None:
+        scan = "cd /shared; redis-cli -h 10.77.0.1 --tls --cacert ca.pem --cert app.pem --key app.pem --scan"
+        wait_for("all locks to expire", lambda: self.lab.run(OPERATOR, scan) == "counter", 3)
+
     def memory_without_history(self) -> list[float]:
         """There is no history to discard, so no rise in memory is excused."""
         return []
@@ -163,8 +169,6 @@ class LocksSite:
         figure("locks: attempts that found the lock taken", len(seen["refusals"]))
         assert len(holds) == ordered, "the clients have taken too few locks"
         assert seen["refusals"], "no lock was contended"
-        scan = "cd /shared; redis-cli -h 10.77.0.1 --tls --cacert ca.pem --cert app.pem --key app.pem --scan"
-        wait_for("all locks to expire", lambda: self.lab.run(OPERATOR, scan) == "counter", 3)
         return {
             "locks with two holders": ["a lock was granted while it was held"] * overlaps(holds),
             "lost or wrong writes": verdicts.wrong_counts(seen["counts"]),
