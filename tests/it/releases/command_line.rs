@@ -64,6 +64,7 @@ fn every_command_and_option_of_0_7_0_exists() {
     assert_commands_exist(include_str!("command_line_0.7.0.txt"), 34);
 }
 
+/// The programs of 0.9.0 have the same commands and options.
 #[test]
 fn every_command_and_option_of_0_8_0_exists() {
     assert_commands_exist(include_str!("command_line_0.8.0.txt"), 33);
@@ -93,7 +94,7 @@ fn assert_commands_exist(pinned: &str, count: usize) {
 fn every_released_script_exists() {
     let scripts = "autoconfig_remote_servers.sh bench campaign chaos-client.sh check client.sh \
         concurrent-suite.sh example.sh gryadka import-gryadka.sh init-proposer.sh init-redis.sh \
-        lab lint node-control.sh package raftexample raftkvd release start_server.sh \
+        lab lint node-control.sh optimize package raftexample raftkvd release start_server.sh \
         stop_server.sh suite.sh test.sh";
     for name in scripts.split(' ') {
         let mode = fs::metadata(format!("{ROOT}/bin/{name}")).expect(name).permissions().mode();

@@ -1,10 +1,10 @@
 //! Routes, JSON fields, metrics and JSON output of earlier releases.
 //!
 //! Each line of `http/*.jsonl` is a request and the shape of the responses that f643916, ac5bc9ee,
-//! 4fb07ad4, 0.7.0 and 0.8.0 gave. A response may gain parts, but must not lose any. To add the shapes of
-//! another release, set `GRYADKA_RECORD_FROM` to a directory with its binaries. Then remove the new
-//! parts that depend on the machine. A field that only a fault brings out belongs in a fixture whose
-//! test causes that fault.
+//! 4fb07ad4 and 0.7.0 to 0.9.0 gave. A response may gain parts, but must not lose any. To add the
+//! shapes of another release, set `GRYADKA_RECORD_FROM` to a directory with its binaries. Then remove
+//! the new parts that depend on the machine. A field that only a fault brings out belongs in a fixture
+//! whose test causes that fault.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
