@@ -478,8 +478,9 @@ campaign_v3-differential() {
 #
 # By default, the part `etcd` has 52 weeks, whose days have 82,500 writes and take at least 6 s. A
 # much shorter run ends before the leak's effects do. It batches 125 writes in each transaction, and
-# tries to leak 700,000 keys. The part `locks` has 13 weeks, with 3,000 locks in a day of 2 s. The
-# shortened periods scale with the day. Each disk has 1,024 MiB. GRYADKA_DEB names a package to use.
+# tries to leak 700,000 keys. 17 more days follow, with 150,000 extra keys and a shortage of memory.
+# The part `locks` has 13 weeks, with 3,000 locks in a day of 2 s. The shortened periods scale with the
+# day. Each disk has 1,024 MiB. GRYADKA_DEB names a package to use.
 #
 # tests/campaigns/year/main.py has the method. Plots, samples and journals go to target/year.
 # It needs what `bin/campaign real-hosts` needs, five loop devices and Go 1.26.

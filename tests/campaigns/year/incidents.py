@@ -6,7 +6,8 @@ from year.machines import MEMORY_MIB, MIB, Machine
 
 # What the other program leaves to the kernel and to the page cache, so that nothing is killed.
 SPARED_MIB = 36
-# What the other program leaves of the disk space that a member frees. This is less than the reserve.
+# What the other program leaves of the disk space that a member frees. The disk then still counts as full,
+# because the member's reserve is at least 32 MiB.
 SPARED_DISK_MIB = 24
 
 

@@ -29,14 +29,15 @@ The application uses etcd's Go client, with a certificate.
 The weeks
 ---------
 1 to 9     One of the four services restarts each week. Every third time, its whole host is killed.
-6          Also, another program fills m2's disk for 30 s.
+6          Also, another program fills m2's disk for 30 s, and keeps taking most of what m2 frees.
 from 10    Only m1 and m2 restart. Restarts of m3 and the archive would hide a slow leak.
 22 and 23  Instead, m1 is stopped, so that it needs a snapshot in week 24.
 25         Instead, m2's host is killed, and boots with an empty disk.
 26 to 29   Another host leaks connections, watches and leases, and tries to add 700,000 keys with
            names of 192 bytes. It then exits, and its leases expire.
-53 to 55   These weeks follow the year, and are not part of its levels. That host adds 150,000 such keys.
-           In week 54, another program takes all but 36 MiB of the free memory of m1's host for 30 s.
+53 to 55   17 more days follow the year, and do not count for its levels. On the first, the leak's host
+           adds 150,000 such keys, which stay until the end.
+54         Also, another program takes all but 36 MiB of the free memory of m1's host for 30 s.
 
 A member is taken away only once `gryadkactl status --wait` has succeeded.
 
@@ -58,12 +59,12 @@ The checks
   value, version and revisions.
 - The late levels of memory, disk and descriptors exceed the early ones by at most 15%, plus 8 MiB,
   64 MiB or 4 descriptors.
-- The largest member's memory may exceed that bound if the cause is fragmentation. It must then rise
-  by at most 8 MiB from the fourth fifth of the run to the last. After a final compaction of all
-  history, its gap to the smallest member may exceed the early gap by at most 8 MiB.
+- The largest member's memory may exceed that bound if the cause is fragmentation. It may then rise
+  by at most 8 MiB from the fourth fifth of the year to the last. A final compaction of all history must
+  bring it below its early level, and its gap to the smallest member within 8 MiB of the early gap.
 - The late levels of CPU time, median latency and p99 latency are at most 1.5 times the early ones.
 
-A level is the median of the daily samples in the second or the last fifth of the run. Members are
+A level is the median of the daily samples in the second or the last fifth of the year. Members are
 compared by rank, the largest with the largest, because the leader needs more and may change.
 
 After each single write, the client times a TCP round trip and a synced write of its own. If those
@@ -79,7 +80,8 @@ This part follows docs/run/three-hosts.md for CASPaxos, with `collection.retain_
 96 connections take 3,000 locks a day with `SET NX PX`, release them with a script, and abandon a
 tenth. Six of them contend for two locks. All other locks have new names of 187 bytes, which fill
 the nodes' caches in the first weeks. No two holds of a lock may overlap, no lock may remain, and a
-counter must keep every acknowledged INCR. Processes and levels are checked as above.
+counter must keep every acknowledged INCR. Processes and levels are checked as above, with no
+exception for fragmentation.
 """
 
 import argparse
@@ -109,7 +111,7 @@ SLOWEST_WRITE_SECONDS = 30
 RANKS = ("smallest member", "middle member", "largest member")
 
 
-def judge_levels(site: Site, samples: list[Sample]) -> list[str]:
+def judge_levels(site: Site, samples: list[Sample], compacted: list[float]) -> list[str]:
     def daily(quantity: str, name: str) -> list[float | None]:
         return [it.get(quantity, {}).get(name) for it in samples]
 
@@ -118,7 +120,7 @@ def judge_levels(site: Site, samples: list[Sample]) -> list[str]:
         say(f"{what}: early {early:.4g}, late {late:.4g}, peak {peak:.4g}")
         return values
 
-    found, compacted = {}, site.memory_without_history()
+    found = {}
     for quantity, allowance in ALLOWANCES.items():
         lines = {it.name: daily(quantity, it.name) for it in site.machines}
         ranked = verdicts.by_rank([lines.pop(it.name) for it in site.members])
@@ -126,7 +128,8 @@ def judge_levels(site: Site, samples: list[Sample]) -> list[str]:
             what = f"{quantity} of the {name}"
             found[what] = verdicts.growth(shown(what, values), allowance, verdicts.RESOURCE_FACTOR)
         if quantity == "memory" and verdicts.is_fragmentation(ranked, compacted, allowance):
-            del found[f"memory of the {RANKS[-1]}"]
+            for rise in found.pop(f"memory of the {RANKS[-1]}"):
+                say(f"the largest member's memory {rise}, but that is fragmentation")
     for name in ("median", "p99"):
         pair = (shown(f"{name} {kind}", daily(kind, name)) for kind in ("latency", "reference"))
         found[f"{name} latency"] = verdicts.slowdown(*pair)
@@ -144,9 +147,12 @@ def judge(site: Site, schedule: Schedule) -> Faults:
     for name, statistic in ("median", median), ("p99", p99):
         figure(f"{site.name}: {name} single write, ms", 1000 * statistic(seen["latency"]))
     figure(f"{site.name}: slowest single write, s", max(seen["latency"]), SLOWEST_WRITE_SECONDS)
+    # This comes first, because a member that crashed meanwhile would look small.
+    compacted = site.memory_without_history()
     for machine in site.machines:
         machine.end_life(stops=False)
     lives = [life for machine in site.machines for life in machine.lives]
+    year = schedule.samples[: schedule.year_days]
     kept = [it.get("revisions", {}).get("kept") for it in schedule.samples]
     cuts = {
         f"cuts in the history by the {it.name}": verdicts.shortened_history(kept, schedule.spans[it.name])
@@ -155,7 +161,7 @@ def judge(site: Site, schedule: Schedule) -> Faults:
     return {
         **cuts,
         "incidents that no member felt": sorted(schedule.unfelt),
-        "quantities that did not level off": judge_levels(site, schedule.samples[: schedule.year_days]),
+        "quantities that did not level off": judge_levels(site, year, compacted),
         "unexpected exits": verdicts.unexpected_exits(lives),
         **schedule.faults,
         **site.judge(seen, len(schedule.samples) * schedule.options.daily),

@@ -118,6 +118,7 @@ class Schedule:
     def cause(self, incident: Incident, site: EtcdSite) -> None:
         """It lasts by the clock, because a full member slows the calendar down."""
         with self.renewals.hosts_up:
+            assert not incident.is_felt(site.metrics(incident.machine)), "the shortage began too early"
             incident.begin()
             end = time.monotonic() + INCIDENT_SECONDS
             while time.monotonic() < end:

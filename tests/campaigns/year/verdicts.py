@@ -134,7 +134,7 @@ def fifth(days: int, number: int) -> slice:
 
 
 def periods(days: int) -> tuple[slice, slice]:
-    """The second fifth of the run, by which the history has filled its room, and the last."""
+    """The second fifth of the year, by which the history has filled its room, and the last."""
     return fifth(days, 2), fifth(days, 5)
 
 
@@ -163,9 +163,9 @@ def is_fragmentation(
     needs. The leader always needs more, and the early period shows how much.
     """
     smallest, *_, largest = ranked
-    before, late = (level(largest[fifth(len(largest), it)]) for it in (4, 5))
-    early_gap = levels(largest)[0] - levels(smallest)[0]
-    is_returned = bool(compacted) and max(compacted) - min(compacted) <= early_gap + allowance
+    early, before, late = (level(largest[fifth(len(largest), it)]) for it in (2, 4, 5))
+    early_gap = early - levels(smallest)[0]
+    is_returned = bool(compacted) and max(compacted) <= min(min(compacted) + early_gap + allowance, early)
     return is_returned and late <= before + allowance
 
 
