@@ -13,6 +13,8 @@
 # Each node is killed and cut off in turn. Locks must be exclusive, be extendable and expire, counters
 # must be exact, and no key may be left without its TTL. In one more test, a rate limiter and a lock share
 # one ioredis client on a slow disk. The Java libraries need a JDK and Maven.
+#
+# django-redis overwrites a counter after an error reply, so such a counter may admit too many requests.
 set -euo pipefail
 # shellcheck source=tests/campaigns/lib/run.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"

@@ -57,12 +57,12 @@ def django_redis() -> Actions:
     settings.configure(CACHES={"default": backend})
 
     def hit(key: str) -> bool:
-        # After an error reply, `incr` falls back to TTL, GET and SET. A normal hit never calls `ttl`.
-        with patch.object(cache.client, "ttl", wraps=cache.client.ttl) as ttl:
+        # After an error reply, `incr` falls back to TTL, GET and SET. `add` calls `set` only with `nx`.
+        with patch.object(cache.client, "set", wraps=cache.client.set) as sets:
             try:
                 return cache.add(key, 1, TTL) or cache.incr(key) <= LIMIT
             finally:
-                if ttl.called:
+                if any(not call.kwargs.get("nx") for call in sets.call_args_list):
                     raise CounterOverwritten
 
     return {"hit": hit, **locks(lambda key: cache.lock(key, timeout=TTL))}
