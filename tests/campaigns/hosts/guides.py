@@ -63,23 +63,17 @@ def start_nodes(lab: Lab, cluster_file: str, steps: str, before: str = "") -> st
     return follow(lab, "three-hosts.md", steps, before)
 
 
-def await_archive(lab: Lab) -> str:
-    """Waits until the archive has the cluster's current revision, and returns that revision."""
-    return lab.run(
+def restore_from_archive(lab: Lab) -> None:
+    """Deletes the data of all members of gryadka-etcd, and restores it as backup.md says."""
+    lab.run(
         OPERATOR,
         ETCD_SHELL
         + """last=$(etcdctl get any -w json | jq .header.revision)
         until [[ $(gryadkactl backup --verify /var/lib/gryadka-archive) == *" to $last,"* ]]; do
           sleep 2
-        done
-        echo $last""",
+        done""",
         seconds=300,
     )
-
-
-def restore_from_archive(lab: Lab) -> None:
-    """Deletes the data of all members of gryadka-etcd, and restores it as backup.md says."""
-    await_archive(lab)
     for host in MEMBERS:
         lab.run(host, "systemctl stop gryadka-etcd; rm -r /var/lib/gryadka-etcd")
     for host in MEMBERS:

@@ -59,9 +59,6 @@ The checks
   value, version and revisions.
 - The late levels of memory, disk and descriptors exceed the early ones by at most 15%, plus 8 MiB,
   64 MiB or 4 descriptors.
-- The largest member's memory may exceed that bound if the cause is fragmentation. It may then rise
-  by at most 8 MiB from the fourth fifth of the year to the last. A final compaction of all history must
-  bring it below its early level, and its gap to the smallest member within 8 MiB of the early gap.
 - The late levels of CPU time, median latency and p99 latency are at most 1.5 times the early ones.
 
 A level is the median of the daily samples in the second or the last fifth of the year. Members are
@@ -80,8 +77,7 @@ This part follows docs/run/three-hosts.md for CASPaxos, with `collection.retain_
 96 connections take 3,000 locks a day with `SET NX PX`, release them with a script, and abandon a
 tenth. Six of them contend for two locks. All other locks have new names of 187 bytes, which fill
 the nodes' caches in the first weeks. No two holds of a lock may overlap, no lock may remain, and a
-counter must keep every acknowledged INCR. Processes and levels are checked as above, with no
-exception for fragmentation.
+counter must keep every acknowledged INCR. Processes and levels are checked as above.
 """
 
 import argparse
@@ -111,7 +107,7 @@ SLOWEST_WRITE_SECONDS = 30
 RANKS = ("smallest member", "middle member", "largest member")
 
 
-def judge_levels(site: Site, samples: list[Sample], compacted: list[float]) -> list[str]:
+def judge_levels(site: Site, samples: list[Sample]) -> list[str]:
     def daily(quantity: str, name: str) -> list[float | None]:
         return [it.get(quantity, {}).get(name) for it in samples]
 
@@ -127,9 +123,6 @@ def judge_levels(site: Site, samples: list[Sample], compacted: list[float]) -> l
         for name, values in (*zip(RANKS, ranked, strict=True), *lines.items()):
             what = f"{quantity} of the {name}"
             found[what] = verdicts.growth(shown(what, values), allowance, verdicts.RESOURCE_FACTOR)
-        if quantity == "memory" and verdicts.is_fragmentation(ranked, compacted, allowance):
-            for rise in found.pop(f"memory of the {RANKS[-1]}"):
-                say(f"the largest member's memory {rise}, but that is fragmentation")
     for name in ("median", "p99"):
         pair = (shown(f"{name} {kind}", daily(kind, name)) for kind in ("latency", "reference"))
         found[f"{name} latency"] = verdicts.slowdown(*pair)
@@ -147,8 +140,6 @@ def judge(site: Site, schedule: Schedule) -> Faults:
     for name, statistic in ("median", median), ("p99", p99):
         figure(f"{site.name}: {name} single write, ms", 1000 * statistic(seen["latency"]))
     figure(f"{site.name}: slowest single write, s", max(seen["latency"]), SLOWEST_WRITE_SECONDS)
-    # This comes first, because a member that crashed meanwhile would look small.
-    compacted = site.memory_without_history()
     for machine in site.machines:
         machine.end_life(stops=False)
     lives = [life for machine in site.machines for life in machine.lives]
@@ -161,7 +152,7 @@ def judge(site: Site, schedule: Schedule) -> Faults:
     return {
         **cuts,
         "incidents that no member felt": sorted(schedule.unfelt),
-        "quantities that did not level off": judge_levels(site, year, compacted),
+        "quantities that did not level off": judge_levels(site, year),
         "unexpected exits": verdicts.unexpected_exits(lives),
         **schedule.faults,
         **site.judge(seen, len(schedule.samples) * schedule.options.daily),

@@ -3,7 +3,6 @@
 import base64
 import json
 import re
-import time
 from collections import Counter
 
 from harness import figure, say, wait_for
@@ -16,8 +15,6 @@ from year.clients import Report
 from year.machines import Machine
 
 Faults = dict[str, list[str]]
-# How long the members get to finish a compaction, and to return the memory that it frees.
-RELEASE_SECONDS = 30
 
 
 class EtcdSite:
@@ -70,16 +67,6 @@ class EtcdSite:
     def await_expiries(self) -> None:
         leases = ETCD_SHELL + "etcdctl lease list"
         wait_for("all leases to end", lambda: "found 0 " in self.lab.run(OPERATOR, leases), 3, 300)
-
-    def memory_without_history(self) -> list[float]:
-        """Discards all history, and returns the memory that each member then has."""
-        revision = guides.await_archive(self.lab)
-        self.lab.run(OPERATOR, ETCD_SHELL + f"etcdctl compact {revision}")
-        time.sleep(RELEASE_SECONDS)
-        memory = {it.name: it.sample()["memory"] for it in self.members}
-        for name, mib in memory.items():
-            figure(f"etcd: memory of {name} after a compaction of all history, MiB", mib)
-        return list(memory.values())
 
     def keys(self, host: int) -> dict[str, tuple[int, str, int, int]]:
         command = f"ETCDCTL_ENDPOINTS=10.77.0.{host}:2379 etcdctl get --prefix /app/ -w json"
@@ -158,10 +145,6 @@ class LocksSite:
     def await_expiries(self) -> None:
         scan = "cd /shared; redis-cli -h 10.77.0.1 --tls --cacert ca.pem --cert app.pem --key app.pem --scan"
         wait_for("all locks to expire", lambda: self.lab.run(OPERATOR, scan) == "counter", 3)
-
-    def memory_without_history(self) -> list[float]:
-        """There is no history to discard, so no rise in memory is excused."""
-        return []
 
     def judge(self, seen: Report, ordered: int) -> Faults:
         holds = [Hold.of(*it) for it in seen["holds"]]

@@ -80,15 +80,6 @@ class Levels(unittest.TestCase):
         for daily in slope, [100] * 180 + [130] * 184, [100] * 300 + [None] * 64, []:
             self.assertTrue(verdicts.growth(daily, 5, verdicts.RESOURCE_FACTOR))
 
-    def test_only_a_step_that_a_compaction_returns_is_fragmentation(self) -> None:
-        step, slope = [100] * 180 + [130] * 184, [100 + day / 6 for day in range(364)]
-        smallest, returned, kept = [90] * 364, [30, 31, 42], [30, 31, 70]
-        self.assertTrue(verdicts.is_fragmentation([smallest, step], returned, 8))
-        for compacted in kept, [120, 120, 130], []:
-            self.assertFalse(verdicts.is_fragmentation([smallest, step], compacted, 8))
-        for largest in slope, []:
-            self.assertFalse(verdicts.is_fragmentation([smallest, largest], returned, 8))
-
     def test_ranks_hide_a_change_of_leader_but_no_leak(self) -> None:
         ranks = verdicts.by_rank([[90, 70, None, 80], [70, 90, 90, 90]])
         self.assertEqual(ranks, [[70, 70, None, 80], [90, 90, None, 90]])

@@ -129,22 +129,18 @@ def by_rank(members: Sequence[Sequence[float | None]]) -> list[list[float | None
     return [list(rank) for rank in zip(*days, strict=True)]
 
 
-def fifth(days: int, number: int) -> slice:
-    return slice(days * (number - 1) // 5, days * number // 5)
-
-
 def periods(days: int) -> tuple[slice, slice]:
     """The second fifth of the year, by which the history has filled its room, and the last."""
-    return fifth(days, 2), fifth(days, 5)
-
-
-def level(period: Sequence[float | None]) -> float:
-    """The median. A period with too few samples gets NaN, which passes no test."""
-    known = [it for it in period if it is not None]
-    return median(known) if 2 * len(known) > len(period) else float("nan")
+    return slice(days // 5, days * 2 // 5), slice(days * 4 // 5, days)
 
 
 def levels(daily: Sequence[float | None]) -> tuple[float, float]:
+    """The medians of both periods. One with too few samples gets NaN, which passes no test."""
+
+    def level(period: Sequence[float | None]) -> float:
+        known = [it for it in period if it is not None]
+        return median(known) if 2 * len(known) > len(period) else float("nan")
+
     early, late = periods(len(daily))
     return level(daily[early]), level(daily[late])
 
@@ -152,21 +148,6 @@ def levels(daily: Sequence[float | None]) -> tuple[float, float]:
 def growth(daily: Sequence[float | None], allowance: float, factor: float) -> list[str]:
     early, late = levels(daily)
     return [] if late <= early * factor + allowance else [f"rose from {early:.4g} to {late:.4g}"]
-
-
-def is_fragmentation(
-    ranked: Sequence[Sequence[float | None]], compacted: Sequence[float], allowance: float
-) -> bool:
-    """Whether the largest member has stopped growing, and a compaction has returned its rise.
-
-    No compaction returns leaked memory. The smallest member restarts often, so it shows what the data
-    needs. The leader always needs more, and the early period shows how much.
-    """
-    smallest, *_, largest = ranked
-    early, before, late = (level(largest[fifth(len(largest), it)]) for it in (2, 4, 5))
-    early_gap = early - levels(smallest)[0]
-    is_returned = bool(compacted) and max(compacted) <= min(min(compacted) + early_gap + allowance, early)
-    return is_returned and late <= before + allowance
 
 
 def slowdown(daily: Sequence[float | None], reference: Sequence[float | None]) -> list[str]:
