@@ -53,6 +53,15 @@ class Verdicts(unittest.TestCase):
         self.assertIn("the counter is 2", failures(count=2))
         self.assertIn("have no TTL", failures(ttl=-1))
 
+    def test_an_overwritten_counter_excuses_only_its_own_key(self) -> None:
+        contest = Contest(Library("a", "", "hit"), [], Event())
+        keys = ["_a-hit-1", "_a-hit-2"]
+        for key in keys * (LIMIT + 1):
+            contest._ask(Mock(**{"ask.return_value": "yes"}), "hit", key)
+        contest._ask(Mock(**{"ask.return_value": "overwritten"}), "hit", "_a-hit-1")
+        contest.judge(dict.fromkeys(keys, 9), 0)
+        self.assertEqual(contest.failures, ["too many requests were admitted for ['_a-hit-2']"])
+
     def test_one_wrong_or_undecided_run_fails_a_failover(self) -> None:
         good = failover.Result(gap=1, overlaps=0, grants=1, unknown=0, counter="linearizable")
         self.assertTrue(failover.report("caspaxos", "kill", [good], None))
