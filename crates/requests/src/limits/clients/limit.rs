@@ -21,6 +21,8 @@ pub struct Grant {
     limit: Limit,
     holder: Holder,
     amount: usize,
+    /// The part of `amount` that comes from `try_borrow_to`. It is released first.
+    borrowed: usize,
 }
 
 /// The error when too many requests wait, and this request's client has the most of them.
@@ -58,6 +60,15 @@ impl Limit {
         self.change(|scheduler| scheduler.set_capacity(capacity));
     }
 
+    /// Changes the capacity and the most that a waiting request is granted. They change together,
+    /// because waiting requests are served after each change.
+    pub(crate) fn resize(&self, capacity: usize, largest: usize) {
+        self.change(|scheduler| {
+            scheduler.set_capacity(capacity);
+            scheduler.set_largest(largest);
+        });
+    }
+
     /// Grants nothing while `ceiling` or more is in use, and caps a bounded queue at that length.
     pub(crate) fn narrow(&self, ceiling: usize) {
         self.change(|scheduler| scheduler.narrow(ceiling));
@@ -82,7 +93,7 @@ impl Limit {
     }
 
     pub(crate) fn nothing_for(&self, holder: Holder) -> Grant {
-        Grant { limit: self.clone(), holder, amount: 0 }
+        Grant { limit: self.clone(), holder, amount: 0, borrowed: 0 }
     }
 
     /// Takes an amount if that needs no waiting.
@@ -134,7 +145,7 @@ impl Limit {
         // Unlocks first: a grant whose request is gone is dropped below, which takes the lock.
         drop(scheduler);
         for (holder, amount, waiter) in served {
-            let _ = waiter.send(Grant { limit: self.clone(), holder, amount });
+            let _ = waiter.send(Grant { limit: self.clone(), holder, amount, borrowed: 0 });
         }
         result
     }
@@ -167,7 +178,10 @@ impl Grant {
     pub fn try_borrow_to(&mut self, amount: usize, reserve: usize) -> bool {
         let more = amount.saturating_sub(self.amount);
         let has_grown = lock(&self.limit.0).try_borrow(self.holder, more, reserve);
-        self.amount += if has_grown { more } else { 0 };
+        if has_grown {
+            self.amount += more;
+            self.borrowed += more;
+        }
         has_grown
     }
 
@@ -175,8 +189,12 @@ impl Grant {
     pub fn shrink_to(&mut self, amount: usize) {
         let excess = self.amount.saturating_sub(amount);
         if excess > 0 {
-            self.amount = amount;
-            self.limit.change(|scheduler| scheduler.release(self.holder, excess));
+            let repaid = excess.min(self.borrowed);
+            (self.amount, self.borrowed) = (amount, self.borrowed - repaid);
+            self.limit.change(|scheduler| {
+                scheduler.repay(repaid);
+                scheduler.release(self.holder, excess);
+            });
         }
     }
 
@@ -208,6 +226,32 @@ mod tests {
     use futures::poll;
 
     use super::*;
+
+    #[test]
+    fn grants_beyond_a_lowered_capacity_do_not_use_up_the_reserve() {
+        let limit = Limit::new(1000);
+        let grant = |connection| limit.nothing_for(Holder { client: 1, connection });
+        let borrow_all = || {
+            let borrow = |mut it: Grant| it.try_borrow_to(10, 200).then_some(it);
+            Vec::from_iter((1..100).map(grant).map_while(borrow))
+        };
+        let mut upload = grant(0);
+        assert!(upload.try_grow_to(1000));
+        assert_eq!(borrow_all().len(), 8);
+        limit.set_capacity(600);
+        let mut borrowed = borrow_all();
+        assert_eq!(borrowed.len(), 8);
+        upload.shrink_to(700);
+        assert!(borrow_all().is_empty(), "only borrowers give the reserve back");
+        borrowed.iter_mut().for_each(|it| it.shrink_to(5));
+        assert_eq!(borrow_all().len(), 4);
+        drop(borrowed);
+        assert!(upload.try_borrow_to(750, 4000));
+        upload.shrink_to(700);
+        assert_eq!(borrow_all().len(), 8, "a grant releases its borrowed part first");
+        limit.throttle(500);
+        assert!(borrow_all().is_empty(), "a throttle still counts all that is in use");
+    }
 
     #[tokio::test]
     async fn a_full_queue_rejects_its_heaviest_client_and_the_newcomer_is_served_next() {

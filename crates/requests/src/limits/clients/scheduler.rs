@@ -47,12 +47,16 @@ impl Claim {
 /// The state of one limit. `W` is the handle that notifies a waiting request.
 pub struct Scheduler<W> {
     capacity: usize,
+    /// The most that a waiting request is granted.
+    largest: usize,
     /// Nothing is granted while more than this amount is in use.
     threshold: usize,
     max_waiting: usize,
     /// Nothing is granted while this much is in use. It also caps the length of a bounded queue.
     ceiling: usize,
     used: usize,
+    /// The part of `used` that `try_borrow` has granted.
+    borrowed: usize,
     clock: u64,
     clients: HashMap<u64, Share>,
     connections: HashMap<Holder, Share>,
@@ -68,10 +72,12 @@ impl<W> Scheduler<W> {
         let (clients, connections, client_order, connection_order, waiting) = Default::default();
         Scheduler {
             capacity,
+            largest: usize::MAX,
             threshold: usize::MAX,
             max_waiting,
             ceiling: usize::MAX,
             used: 0,
+            borrowed: 0,
             clock: 0,
             clients,
             connections,
@@ -96,6 +102,12 @@ impl<W> Scheduler<W> {
         self.capacity = capacity;
     }
 
+    /// Caps waiting requests at `largest`. A request that is capped only at a lowered capacity
+    /// needs the whole limit, so one lasting grant could block it.
+    pub fn set_largest(&mut self, largest: usize) {
+        self.largest = largest;
+    }
+
     /// Grants nothing while `ceiling` or more is in use, and caps a bounded queue at that length.
     /// Requests that are already queued stay.
     pub fn narrow(&mut self, ceiling: usize) {
@@ -108,7 +120,7 @@ impl<W> Scheduler<W> {
     }
 
     fn amount_of(&self, ticket: &Ticket) -> usize {
-        self.waiting[ticket].0.min(self.capacity)
+        self.waiting[ticket].0.min(self.capacity).min(self.largest)
     }
 
     /// How much must be released before an amount can be granted.
@@ -155,12 +167,22 @@ impl<W> Scheduler<W> {
             held if 2 * held > self.used => (self.holdings(holder, holder).0, reserve / 2),
             held => (held, reserve),
         };
-        let overdraft = (self.used + amount).saturating_sub(self.threshold());
+        let beyond = |bound| (self.used + amount).saturating_sub(bound);
+        // Only borrowed amounts use up the reserve, because other grants may exceed a capacity that
+        // has since been lowered. A throttle protects the memory, so all use beyond it counts.
+        let overdraft =
+            beyond(self.capacity).min(self.borrowed + amount).max(beyond(self.threshold));
         let fits = overdraft + 2 * (held + amount) <= reserve;
         if fits {
+            self.borrowed += amount;
             self.take(holder, amount);
         }
         fits
+    }
+
+    /// Gives a borrowed amount back to the reserve. The caller must also release it.
+    pub fn repay(&mut self, amount: usize) {
+        self.borrowed -= amount;
     }
 
     /// Releases an amount. Call [`Self::serve_next`] after this and after each method below.

@@ -126,12 +126,13 @@ impl Budget {
         Budget { pool: Some(pool.clone()), ..self }
     }
 
-    /// Changes the budget's size and its limit for large reservations. Reservations stay valid.
+    /// Changes the budget's size and its limit for large reservations. Reservations stay valid,
+    /// and waiting requests are capped like new ones.
     pub(super) fn resize(&self, limit_bytes: usize, large_bytes: usize) {
         let [units, large_units] = [limit_bytes, large_bytes].map(to_units);
         self.large_units.store(large_units, Relaxed);
         self.units.store(units, Relaxed);
-        self.all.set_capacity(units - self.kept_units(units));
+        self.all.resize(units - self.kept_units(units), large_units);
         self.large.set_capacity(large_units);
     }
 
@@ -436,6 +437,24 @@ mod tests {
         drop(list);
         assert_eq!(deletion.await.unwrap().pooled_bytes(), Some(45 * MIB));
         assert_eq!(pool.used_bytes(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_waiter_whose_budget_shrinks_still_fits_beside_a_lasting_reservation() {
+        for (grows_again, expected) in [(false, 30 * KIB), (true, 60 * KIB)] {
+            let budget = budget(100 * KIB);
+            let _spooled = budget.try_reserve(10 * KIB).unwrap();
+            let other = budget.try_reserve(60 * KIB).unwrap();
+            let mut list = Box::pin(budget.reserve(60 * KIB, soon()));
+            assert!(poll!(&mut list).is_pending());
+            budget.resize(40 * KIB, 30 * KIB);
+            assert!(poll!(&mut list).is_pending());
+            match grows_again {
+                true => budget.resize(200 * KIB, 150 * KIB),
+                false => drop(other),
+            }
+            assert_eq!(list.await.unwrap().bytes(), expected);
+        }
     }
 
     #[tokio::test(start_paused = true)]
