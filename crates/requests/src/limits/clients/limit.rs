@@ -244,7 +244,8 @@ mod tests {
         upload.shrink_to(700);
         assert!(borrow_all().is_empty(), "only borrowers give the reserve back");
         borrowed.iter_mut().for_each(|it| it.shrink_to(5));
-        assert_eq!(borrow_all().len(), 4);
+        // 40 are still borrowed, and each of these connections holds 5 of them.
+        assert_eq!(borrow_all().len(), 3);
         drop(borrowed);
         assert!(upload.try_borrow_to(750, 4000));
         upload.shrink_to(700);
