@@ -251,7 +251,7 @@ mod tests {
         upload.shrink_to(700);
         assert_eq!(borrow_all().len(), 8, "a grant releases its borrowed part first");
         limit.throttle(500);
-        assert!(borrow_all().is_empty(), "a throttle still counts all that is in use");
+        assert_eq!(borrow_all().len(), 8, "a throttle leaves the reserve as it is");
     }
 
     #[tokio::test]

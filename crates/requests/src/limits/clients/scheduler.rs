@@ -49,7 +49,7 @@ pub struct Scheduler<W> {
     capacity: usize,
     /// The most that a waiting request is granted.
     largest: usize,
-    /// Nothing is granted while more than this amount is in use.
+    /// Requests wait while more than this amount is in use, not counting `borrowed`.
     threshold: usize,
     max_waiting: usize,
     /// Nothing is granted while this much is in use. It also caps the length of a bounded queue.
@@ -125,7 +125,9 @@ impl<W> Scheduler<W> {
 
     /// How much must be released before an amount can be granted.
     fn lacking(&self, amount: usize) -> usize {
-        let excess = self.used.saturating_sub(self.threshold().min(self.ceiling - 1));
+        // A throttle ignores borrowed amounts, or borrowers could keep its queue waiting forever.
+        let throttled = self.used - self.borrowed;
+        let excess = throttled.saturating_sub(self.threshold().min(self.ceiling - 1));
         excess.max((self.used + amount).saturating_sub(self.capacity))
     }
 
@@ -157,21 +159,16 @@ impl<W> Scheduler<W> {
     /// lightest clients. A client that holds over half of all use is judged per connection, and may
     /// use only half of the reserve.
     ///
-    /// Under a throttle, the reserve begins at `threshold`. While more than that is in use, nobody
-    /// may borrow ahead of a waiting request, or borrowers could starve the queue forever.
+    /// Under a throttle, the reserve begins at `threshold`.
     pub fn try_borrow(&mut self, holder: Holder, amount: usize, reserve: usize) -> bool {
-        if self.threshold < self.used.min(self.capacity) && self.first().is_some() {
-            return false;
-        }
         let (held, reserve) = match self.held_by(holder.client) {
             held if 2 * held > self.used => (self.holdings(holder, holder).0, reserve / 2),
             held => (held, reserve),
         };
-        let beyond = |bound| (self.used + amount).saturating_sub(bound);
-        // Only borrowed amounts use up the reserve, because other grants may exceed a capacity that
-        // has since been lowered. A throttle protects the memory, so all use beyond it counts.
-        let overdraft =
-            beyond(self.capacity).min(self.borrowed + amount).max(beyond(self.threshold));
+        // Only borrowed amounts use up the reserve, because other grants may exceed a throttle, or
+        // a capacity that has since been lowered.
+        let excess = (self.used + amount).saturating_sub(self.threshold());
+        let overdraft = excess.min(self.borrowed + amount);
         let fits = overdraft + 2 * (held + amount) <= reserve;
         if fits {
             self.borrowed += amount;

@@ -195,10 +195,21 @@ fn borrowers_neither_pass_a_throttle_by_much_nor_starve_its_waiter() {
     assert_eq!(scheduler.used(), 180);
     let large = holder(99, 99);
     scheduler.enqueue(large, 500, ());
-    for client in 0..8 {
-        assert_eq!(scheduler.serve_next(), None);
-        assert!(!scheduler.try_borrow(holder(50, 50), 10, 100));
-        scheduler.release(holder(client, client), 10);
-    }
     assert_eq!(scheduler.serve_next(), Some((large, 500, ())));
+    assert!(!scheduler.try_borrow(holder(50, 50), 10, 100));
+}
+
+#[test]
+fn small_requests_pass_the_uploads_that_a_throttle_holds_back() {
+    let [running, waiting] = [1, 2].map(|connection| holder(1, connection));
+    let mut scheduler = Scheduler::new(1000, 10);
+    scheduler.throttle(100);
+    assert!(scheduler.try_take(running, 300));
+    scheduler.enqueue(waiting, 300, ());
+    let small = (3..100).filter(|at| scheduler.try_borrow(holder(1, *at), 10, 200)).count();
+    assert_eq!(small, 8);
+    scheduler.release(running, 199);
+    assert_eq!(scheduler.serve_next(), None);
+    scheduler.release(running, 1);
+    assert_eq!(scheduler.serve_next(), Some((waiting, 300, ())));
 }
