@@ -25,7 +25,7 @@ jobs:
       fail-fast: false
       matrix:
         # tests/campaigns/lib/test_nightly.py requires a campaign here for each ignored test.
-        name: [cgroup-v2, health, instructions, leader-loss, names, repeat, robustness, simulation, training, undo, upgrade]
+        name: [cgroup-v2, fairness, health, instructions, leader-loss, names, repeat, robustness, simulation, training, undo, upgrade]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     container:

@@ -130,14 +130,15 @@ campaign_expiring-keys() {
 # A modest client beside each of ten abusers, on both protocols, etcd and Redis
 #
 #   bin/campaign fairness [--systems raft caspaxos etcd redis] [--abusers NAME...]
-#                         [--variants apart shared] [--seconds 4]
+#                         [--variants apart shared container] [--seconds 4]
 #   bin/campaign fairness --crowds [--systems raft caspaxos] [--connections 10000] [--visits 100000]
 #
 # Abusers: watchers, streams, small-requests, large-values, slow-readers, slow-uploaders,
 # connections, passwords, scripts and pipelines. Each case gets a new cluster of one node.
 #
 # In the variant `apart`, the abuser has its own address and user. In `shared`, it has those of the
-# modest client, and the node has the smallest memory budget, 64 MiB. The variants
+# modest client, and the node has the smallest memory budget, 64 MiB. `container` is like
+# `shared`, but the node has the default budget and a memory limit of 512 MiB. The variants
 # same-address, same-user and small-memory separate these conditions. etcd and Redis run only `apart`.
 #
 # --crowds keeps many connections open, and measures the memory that short visits leave behind.

@@ -32,6 +32,8 @@ TITLES = {"raft": "Raft", "caspaxos": "CASPaxos", "etcd": "etcd", "redis": "Redi
 OTHER_ADDRESS = "127.0.0.2"
 # The smallest budget.
 SMALL_BUDGET_MIB = 64
+# A node with this little memory throttles large requests before its default budget is used up.
+CONTAINER_MIB = 512
 # How long an abuser may take to reach its full load.
 RAMP_SECONDS = 10
 SHOWN = ["user", "connections", "requestsPerSecond", "bytesPerSecond", "watchers", "rejections"]
@@ -39,20 +41,23 @@ SHOWN = ["user", "connections", "requestsPerSecond", "bytesPerSecond", "watchers
 
 @dataclass
 class Variant:
-    """The abuser's address and user, and the node's memory budget."""
+    """The abuser's address and user, and the node's memory budget and memory limit."""
 
     address: str
     user: str
     budget_mib: int | None = None
+    limit_mib: int | None = None
 
 
 VARIANTS = {
     "apart": Variant(OTHER_ADDRESS, ABUSER),
     "shared": Variant(HOST, MODEST, SMALL_BUDGET_MIB),
+    "container": Variant(HOST, MODEST, limit_mib=CONTAINER_MIB),
     "same-address": Variant(HOST, ABUSER),
     "same-user": Variant(HOST, MODEST),
     "small-memory": Variant(OTHER_ADDRESS, ABUSER, SMALL_BUDGET_MIB),
 }
+DEFAULT_VARIANTS = ["apart", "shared", "container"]
 
 
 @dataclass
@@ -92,8 +97,10 @@ def run_case(
     system: str, api: str, name: str, variant_name: str, parent: Path, seconds: float
 ) -> Result:
     abuser, variant, began = ABUSERS[name], VARIANTS[variant_name], time.monotonic()
-    open_files = FEW_FILES if api in abuser.few_files else None
-    with running(system, parent, variant.budget_mib, open_files) as site:
+    wrapper = ["prlimit", f"--nofile={FEW_FILES}"] if api in abuser.few_files else []
+    if variant.limit_mib:
+        wrapper += ["env", f"GRYADKA_MEMORY_LIMIT_BYTES={variant.limit_mib << 20}"]
+    with running(system, parent, variant.budget_mib, wrapper) as site:
         site.load(LISTED | {f"large/{number}": LARGE_VALUE for number in range(abuser.large_keys)})
         token = site.tokens.get(variant.user, "")
         abuse = Abuse(site.ports[api], variant.address, variant.user, token)
@@ -173,7 +180,7 @@ def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--systems", nargs="+", choices=list(APIS), default=list(APIS))
     parser.add_argument("--abusers", nargs="+", choices=list(ABUSERS), default=list(ABUSERS))
-    parser.add_argument("--variants", nargs="+", choices=VARIANTS, default=["apart", "shared"])
+    parser.add_argument("--variants", nargs="+", choices=VARIANTS, default=DEFAULT_VARIANTS)
     parser.add_argument("--seconds", type=float, default=4)
     parser.add_argument("--crowds", action="store_true")
     parser.add_argument("--connections", type=int, default=10_000)

@@ -5,7 +5,7 @@ import http.client
 import json
 import os
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -84,13 +84,12 @@ class Node(Cluster):
         parent: Path,
         users: list[str],
         budget_mib: int | None = None,
-        open_files: int | None = None,
+        wrapper: Sequence[str] = (),
     ) -> None:
         super().__init__(kind, parent, size=1, serves_redis=kind == "caspaxos")
         self.users = users
         self.budget_mib = budget_mib
-        if open_files:
-            self.wrapper = lambda _: ["prlimit", f"--nofile={open_files}"]
+        self.wrapper = lambda _: list(wrapper)
 
     def clients(self) -> list[dict[str, Any]]:
         """What `gryadkactl clients` shows, except the administrator, who loads the keys."""
@@ -170,7 +169,7 @@ class Site:
 
 @contextmanager
 def running(
-    system: str, parent: Path, budget_mib: int | None, open_files: int | None
+    system: str, parent: Path, budget_mib: int | None, wrapper: Sequence[str]
 ) -> Iterator[Site]:
     users, directory = [ADMIN, MODEST, ABUSER], Path(mkdtemp(dir=parent))
     if system == "redis":
@@ -180,7 +179,7 @@ def running(
             yield Site({"redis": REFERENCE_PORT})
         return
     has_v3 = "v3" in APIS[system]
-    with Node(system, directory, [] if has_v3 else users, budget_mib, open_files) as node:
+    with Node(system, directory, [] if has_v3 else users, budget_mib, wrapper) as node:
         site = Site.of(node)
         if has_v3:
             node.enable_auth()
