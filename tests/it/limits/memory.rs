@@ -7,7 +7,10 @@ use std::time::Duration;
 
 use ::client::v3::Client;
 use bytes::Bytes;
-use etcd_proto::{LeaseGrantRequest, LeaseKeepAliveRequest, RangeRequest};
+use etcd_proto::watch_request::RequestUnion;
+use etcd_proto::{
+    LeaseGrantRequest, LeaseKeepAliveRequest, RangeRequest, WatchCreateRequest, WatchRequest,
+};
 use futures::future::{join_all, select_all};
 use gryadka::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH};
 use prost::Message;
@@ -225,6 +228,38 @@ async fn a_second_list_neither_waits_for_a_slow_reader_nor_disconnects_it() {
 }
 
 #[tokio::test]
+async fn stalled_watchers_do_not_keep_another_of_their_client_from_catching_up() {
+    const STALLED: usize = 40;
+    const VALUE_BYTES: usize = 400_000;
+    const EVENTS: usize = 8;
+    let cluster = start(Protocol::Raft, 64);
+    let client = Client::connect(&cluster.url(0)).await.unwrap();
+    for _ in 0..EVENTS {
+        client.put("k", vec![7; VALUE_BYTES]).await.unwrap();
+    }
+    let create = WatchCreateRequest { key: "k".into(), start_revision: 1, ..Default::default() };
+    let watch = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create.clone())) };
+    let message = [vec![0, 0, 0, 0, watch.encoded_len() as u8], watch.encode_to_vec()].concat();
+    let url = cluster.url(0) + "/etcdserverpb.Watch/Watch";
+    let stall = async |_| {
+        let sender = connect(&cluster).await;
+        let (response, request) = call(&sender, &url, message.clone().into(), true).await;
+        (response.await.unwrap(), request)
+    };
+    let stalled = join_all((0..STALLED).map(stall)).await;
+    // A page takes twice its size from the pool.
+    let stalled_bytes = STALLED * 2 * VALUE_BYTES;
+    wait_until("they hold their pages", || share(&cluster, "pool", "used_bytes") >= stalled_bytes);
+
+    let (mut watch, mut events) = (client.watch(create).await.unwrap(), 0);
+    while events < EVENTS {
+        let response = tokio::time::timeout(TIMEOUT, watch.next()).await.expect("an event");
+        events += response.unwrap().events.len();
+    }
+    drop(stalled);
+}
+
+#[tokio::test]
 async fn v3_requests_beyond_the_budget_keep_out_neither_renewals_nor_small_requests() {
     let cluster = start(Protocol::Raft, 64);
     let client = Client::connect(&cluster.url(0)).await.unwrap();
@@ -236,7 +271,7 @@ async fn v3_requests_beyond_the_budget_keep_out_neither_renewals_nor_small_reque
     client.put("small", "passes").await.unwrap();
     let mut renewals = client.open(LeaseKeepAliveRequest { id: 1 }).await.unwrap();
     assert_eq!(renewals.next().await.unwrap().ttl, 9000);
-    assert!((7 * MIB..=8 * MIB).contains(&share(&cluster, "requests", "peak_bytes")));
+    assert!((9 * MIB..=10 * MIB).contains(&share(&cluster, "requests", "peak_bytes")));
 
     // Waiting calls that have sent a whole window overflow the backlog, and the excess fails.
     let part = Bytes::from([&prefix[..], &[0; 200_000]].concat());

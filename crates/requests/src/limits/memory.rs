@@ -8,7 +8,7 @@
 //! data leaves free, as computed by `room::Account`. Requests shrink the pool but never wait for
 //! it, because a request is held until its response, which needs the pool, has been built.
 //!
-//! All messages also share one *budget*: the configured size, or the free memory if that is less.
+//! Messages also share one *budget*: the configured size, or the free memory if that is less.
 //! Each kind of message has a *share* of it with its own queue, and may take only a fraction of
 //! what the other kinds leave, so no kind starves another. Nothing waits for a share while holding
 //! part of that share or of the pool, and work that needs several takes them in the order requests,
@@ -80,8 +80,11 @@ pub struct Memory {
     pub listings: Arc<Budget>,
     /// Events queued for v2 watchers.
     pub v2_watchers: Arc<Budget>,
-    /// Pages of history for lagging v3 watchers.
+    /// Large pages of history for lagging v3 watchers.
     pub v3_watchers: Arc<Budget>,
+    /// Small pages of history. Each stalled watcher holds some, and no connection is closed for so
+    /// little, so they are bounded by the pool and not by the smaller budget.
+    pub(crate) small_pages: Arc<Budget>,
     /// Moves the responses of slow readers to disk, which frees their memory.
     pub spool: Spool,
 }
@@ -97,7 +100,8 @@ impl Memory {
         let pool = Arc::new(Budget::new("pool", usize::MAX, clients.clone()));
         let memory = Memory {
             total_bytes,
-            requests: copied("requests").with_room_for_small().into(),
+            // Requests are copied too, but `resize` also throttles them by the free memory.
+            requests: budget("requests").share_of(&total, 6).with_room_for_small().into(),
             backlog: share("backlog").with_room_for_small().into(),
             renewals: share("renewals").into(),
             watch_requests: share("watch_requests").into(),
@@ -107,6 +111,7 @@ impl Memory {
             listings: share("listings").within(&pool).into(),
             v2_watchers: share("v2_watchers").into(),
             v3_watchers: copied("v3_watchers").within(&pool).into(),
+            small_pages: Budget::new("pages", usize::MAX, clients.clone()).within(&pool).into(),
             spool: Spool::new(),
             total,
             pool,
@@ -150,6 +155,8 @@ impl Memory {
         self.shares().iter().for_each(|share| share.fit_to_total());
         let pool_bytes = to_usize(memory.pool_bytes());
         self.pool.resize(pool_bytes, large_part(pool_bytes));
+        // A burst of pages can take twice what it has reserved, and reads need the pool too.
+        self.small_pages.resize(pool_bytes / 4, pool_bytes / 4);
         self.requests.throttle(to_usize(memory.request_bytes()));
         self.largest_bytes.store(large_part(to_usize(memory.idle_pool_bytes())), Relaxed);
         self.sure_bytes.store(memory.sure_response_bytes() as usize, Relaxed);

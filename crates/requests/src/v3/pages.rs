@@ -82,18 +82,18 @@ impl Pages {
     /// Reads a page of up to `SMALL_BYTES`. Its size is known only afterwards, so if that much
     /// memory is not free, the page is dropped and read again once it is. Waiters hold no memory.
     async fn read_small(&self, fetch: &Fetch) -> Result<Page, Error> {
-        let budget = &self.context.memory().v3_watchers;
+        let budget = &self.context.memory().small_pages;
         let mut memory = budget.nothing();
         loop {
             let turn = self.small_reads.take(1).await;
             let (result, turn) = self.run(fetch.clone(), SMALL_BYTES, turn).await?;
             let page = result?;
-            let bytes = page.size_bytes();
-            if memory.try_resize_with_pool(bytes, pooled_bytes(bytes)) {
+            let bytes = pooled_bytes(page.size_bytes());
+            if memory.try_resize(bytes) {
                 return Ok(with_memory(page, memory));
             }
             drop((page, memory, turn));
-            memory = budget.reserve_eventually(bytes, pooled_bytes(bytes)).await;
+            memory = budget.reserve_eventually(bytes, bytes).await;
         }
     }
 

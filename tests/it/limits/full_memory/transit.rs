@@ -153,8 +153,8 @@ async fn watchers_that_stall_leave_room_for_reads() {
     }
     client.put("large", vec![b'v'; 300_000]).await.unwrap();
     let stalled = join_all((0..100).map(|_| stalled_watch(&cluster))).await;
-    wait_until("their pages fill their share", || {
-        metric(&cluster, r#"gryadka_memory_waiting{share="v3_watchers"}"#) > 0.0
+    wait_until("their pages are reserved", || {
+        metric(&cluster, r#"gryadka_memory_peak_bytes{share="pool"}"#) > f64::from(16 << 20)
     });
     assert_eq!(client.get("large").await.unwrap().unwrap().value.len(), 300_000);
     assert!(client.call(LeaseLeasesRequest {}).await.unwrap().leases.is_empty());

@@ -50,7 +50,7 @@ impl Limit {
         lock(&self.0).used()
     }
 
-    /// Grants nothing while more than `threshold` is in use.
+    /// Makes requests wait while more than `threshold` is in use, not counting borrowed amounts.
     pub(crate) fn throttle(&self, threshold: usize) {
         self.change(|scheduler| scheduler.throttle(threshold));
     }

@@ -91,8 +91,8 @@ impl<W> Scheduler<W> {
         self.used
     }
 
-    /// Grants nothing while more than `threshold` is in use. Unlike a lower capacity, this still
-    /// grants large requests in full, but fewer at a time.
+    /// Makes requests wait while more than `threshold` is in use, not counting borrowed amounts.
+    /// Unlike a lower capacity, this still grants large requests in full, but fewer at a time.
     pub fn throttle(&mut self, threshold: usize) {
         self.threshold = threshold;
     }
@@ -126,8 +126,8 @@ impl<W> Scheduler<W> {
     /// How much must be released before an amount can be granted.
     fn lacking(&self, amount: usize) -> usize {
         // A throttle ignores borrowed amounts, or borrowers could keep its queue waiting forever.
-        let throttled = self.used - self.borrowed;
-        let excess = throttled.saturating_sub(self.threshold().min(self.ceiling - 1));
+        let throttled = (self.used - self.borrowed).saturating_sub(self.threshold());
+        let excess = throttled.max(self.used.saturating_sub(self.ceiling - 1));
         excess.max((self.used + amount).saturating_sub(self.capacity))
     }
 
@@ -157,9 +157,7 @@ impl<W> Scheduler<W> {
     /// Takes a small amount from a `reserve` beyond the capacity, ahead of waiting requests. The
     /// less a client holds, the more of the reserve it may use, so the last of it stays for the
     /// lightest clients. A client that holds over half of all use is judged per connection, and may
-    /// use only half of the reserve.
-    ///
-    /// Under a throttle, the reserve begins at `threshold`.
+    /// use only half of the reserve. A throttle does not close the reserve.
     pub fn try_borrow(&mut self, holder: Holder, amount: usize, reserve: usize) -> bool {
         let (held, reserve) = match self.held_by(holder.client) {
             held if 2 * held > self.used => (self.holdings(holder, holder).0, reserve / 2),

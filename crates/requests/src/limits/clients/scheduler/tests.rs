@@ -196,7 +196,6 @@ fn borrowers_neither_pass_a_throttle_by_much_nor_starve_its_waiter() {
     let large = holder(99, 99);
     scheduler.enqueue(large, 500, ());
     assert_eq!(scheduler.serve_next(), Some((large, 500, ())));
-    assert!(!scheduler.try_borrow(holder(50, 50), 10, 100));
 }
 
 #[test]

@@ -42,12 +42,6 @@ impl Reservation {
     /// Changes its size without waiting. Shrinking always succeeds; a failure changes nothing.
     #[must_use]
     pub fn try_resize(&mut self, bytes: usize) -> bool {
-        self.try_resize_with_pool(bytes, bytes)
-    }
-
-    /// Like `try_resize`, with a separate pool size for a message that is copied before sending.
-    #[must_use]
-    pub(crate) fn try_resize_with_pool(&mut self, bytes: usize, pooled_bytes: usize) -> bool {
         let held_bytes = self.bytes();
         if !self.try_resize_own(bytes) {
             return false;
@@ -58,7 +52,7 @@ impl Reservation {
             return true;
         }
         let pooled = self.pooled.get_or_insert_with(|| pool.nothing().into());
-        let fits = pooled.try_resize_own(pooled_bytes);
+        let fits = pooled.try_resize_own(bytes);
         if !fits {
             self.shrink_own(held_bytes);
         }
