@@ -37,8 +37,8 @@ raft:
   # How much v3 history to keep. "0" keeps all of it.
   autoCompactionRetention: 1h
 caspaxos:
-  # `key` commits different keys of one Redis connection concurrently; `connection` does not.
-  redisOrder: key
+  # With `connection`, a Redis connection's commands take effect in the order in which they were sent.
+  redisOrder: connection
 # More flags and variables for the server.
 extraArgs: []
 extraEnv: []

@@ -33,15 +33,15 @@ fn only_the_node_that_has_it_is_deployed_differently() {
 }
 
 #[test]
-fn only_the_shipped_file_for_locks_has_the_key_order() {
+fn the_shipped_files_keep_the_order_of_a_connection() {
     let locks = include_str!("../../../../configs/gryadka-locks-cluster.json");
     let compose = include_str!("../../../../configs/compose-cluster.json");
-    for (text, order) in [(locks, RedisOrder::Key), (compose, RedisOrder::Connection)] {
+    for text in [locks, compose] {
         let out = tempfile::tempdir().unwrap();
         for file in write_deployment(&cluster(text, &[]).unwrap(), &[], out.path()).unwrap() {
             let (_, options) = Deployment::load_with_options(&file).unwrap();
             assert!(options.redis.is_some());
-            assert_eq!(options.redis_order, order);
+            assert_eq!(options.redis_order, RedisOrder::Connection);
         }
     }
 }
