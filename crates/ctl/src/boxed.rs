@@ -79,6 +79,8 @@ boxed! {
     finish_upgrade(cluster: &'a ClusterHandle) -> Done = crate::upgrade::finish;
     check(cluster: &'a ClusterHandle) -> Result<(), String> = ClusterHandle::check;
     cluster_id(cluster: &'a ClusterHandle) -> Option<String> = ClusterHandle::id;
+    cluster_id_at(url: &'a str, security: &'a Security, timeout: Duration)
+        -> Option<String> = crate::handle::cluster_id_at;
     find_wrong_listener(cluster: &'a ClusterHandle, kind: &'a str)
         -> Option<String> = ClusterHandle::find_wrong_listener;
     debug(cluster: &'a ClusterHandle, path: &'a str, merges: bool)

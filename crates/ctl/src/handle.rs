@@ -16,7 +16,7 @@ use futures::future::join_all;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-pub(crate) use self::identity::etcd_id;
+pub(crate) use self::identity::{cluster_id_at, etcd_id};
 pub(crate) use self::node::Node;
 use crate::denial::is_denied;
 use crate::error::ControlError;

@@ -79,8 +79,6 @@ pub use handle::require_one_cluster;
 #[doc(hidden)]
 pub use handle::{ClusterHandle, Timeouts};
 pub use import::Import;
-#[doc(hidden)]
-pub use keys::directory::confirm;
 pub use keys::{KeyCommand, KeyError, Keys};
 pub use layout::{Layout, ProposerAt};
 pub use listing::KeyFormat;

@@ -8,9 +8,9 @@ use gryadka::ctl::{AcceptorControl, At, ControlError, Format, Layout, Pace, boxe
 use structopt::StructOpt;
 
 use super::cluster_file::ClusterFile;
-use super::credentials::path_variable;
-use super::destructive::announce;
 use super::runtime;
+use super::settings::announce;
+use super::variables::Effect;
 
 /// Show or change the membership of a running CASPaxos cluster
 ///
@@ -179,37 +179,37 @@ async fn perform(command: Acceptors) -> Result<(), ControlError> {
     match command {
         Acceptors::Grow { options, rescans, acceptor } => {
             let operation = Operation::Grow(acceptor.as_str().into());
-            boxed::operate(&open(&options)?, &operation, rescans.pace()).await
+            boxed::operate(&open(&options, Effect::Writes)?, &operation, rescans.pace()).await
         }
         Acceptors::Shrink { options, rescans, acceptor } => {
             let operation = Operation::Shrink(acceptor.as_str().into());
-            boxed::operate(&open(&options)?, &operation, rescans.pace()).await
+            boxed::operate(&open(&options, Effect::Writes)?, &operation, rescans.pace()).await
         }
         Acceptors::Replace { options, rescans, old, new } => {
             let (old, new) = (old.as_str().into(), new.as_str().into());
-            boxed::operate(&open(&options)?, &Operation::Replace { old, new }, rescans.pace()).await
+            boxed::operate(
+                &open(&options, Effect::Writes)?,
+                &Operation::Replace { old, new },
+                rescans.pace(),
+            )
+            .await
         }
         Acceptors::AddAccept(single) => step(SingleStep::AddAccept, single).await,
         Acceptors::AddPrepare(single) => step(SingleStep::AddPrepare, single).await,
         Acceptors::RmAccept(single) => step(SingleStep::RemoveAccept, single).await,
         Acceptors::RmPrepare(single) => step(SingleStep::RemovePrepare, single).await,
         Acceptors::Rescan { options, rescans } => {
-            boxed::rescan(&open(&options)?, rescans.pace()).await
+            boxed::rescan(&open(&options, Effect::Writes)?, rescans.pace()).await
         }
         Acceptors::Dump { options, write } => {
-            boxed::dump(&open(&options)?, write.unwrap_or(Format::Table)).await
+            boxed::dump(&open(&options, Effect::Reads)?, write.unwrap_or(Format::Table)).await
         }
         Acceptors::Ls { options, acceptor, deleted } => {
-            boxed::list_registers(&open(&options)?, &acceptor, deleted).await
+            boxed::list_registers(&open(&options, Effect::Reads)?, &acceptor, deleted).await
         }
         Acceptors::Wipe { options, acceptor } => {
-            let control = open(&options)?;
-            // clap does not say whether a value came from the option or from its variable.
-            let is_variable = path_variable("GRYADKA_CLUSTER") == Some(options.cluster.path)
-                && !std::env::args_os()
-                    .any(|word| word.as_encoded_bytes().starts_with(b"--cluster"));
-            let source = if is_variable { "GRYADKA_CLUSTER" } else { "--cluster" };
-            announce(&control.cluster, source).await?;
+            let control = open(&options, Effect::Destroys)?;
+            announce(&control.cluster, options.cluster.source()).await?;
             boxed::wipe(&control, &acceptor).await
         }
     }
@@ -217,9 +217,12 @@ async fn perform(command: Acceptors) -> Result<(), ControlError> {
 
 async fn step(step: SingleStep, single: Single) -> Result<(), ControlError> {
     let Single { options, at, acceptor, quorum } = single;
-    boxed::step(&open(&options)?, step, &at, &acceptor, quorum).await
+    boxed::step(&open(&options, Effect::Writes)?, step, &at, &acceptor, quorum).await
 }
 
-fn open(Options { cluster, timeout }: &Options) -> Result<AcceptorControl, ControlError> {
-    Ok(AcceptorControl::new(Layout::load(&cluster.path)?, timeout.unwrap_or(TIMEOUT)))
+fn open(
+    Options { cluster, timeout }: &Options,
+    effect: Effect,
+) -> Result<AcceptorControl, ControlError> {
+    Ok(AcceptorControl::new(Layout::load(&cluster.choose(effect))?, timeout.unwrap_or(TIMEOUT)))
 }

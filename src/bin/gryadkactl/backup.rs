@@ -10,9 +10,10 @@ use structopt::StructOpt;
 
 use super::address::Address;
 use super::follow;
-use super::nodes::{Nodes, Prefer};
+use super::nodes::Nodes;
 use super::runtime;
 use super::settings::{Chosen, Settings, admin_urls};
+use super::variables::Effect;
 
 /// Back up all keys of a running cluster to a file
 ///
@@ -163,13 +164,13 @@ pub fn run(Backup { nodes, etcd, verify, follow, following, file }: Backup) -> !
     let is_one_server = etcd.is_some();
     let nodes = nodes.or_only("--etcd", etcd);
     if follow {
-        follow::run(&nodes.settings(Prefer::ClusterFile), &file, following);
+        follow::run(&nodes.settings(Effect::Writes), &file, following);
     }
     if verify && file.is_dir() {
         let verified = runtime::in_background(move || verify_archive(&file));
         runtime::run(verified, ControlError::exit_status, "interrupted");
     }
-    let settings = (!verify).then(|| nodes.settings(Prefer::ClusterFile));
+    let settings = (!verify).then(|| nodes.settings(Effect::Writes));
     let done = async {
         let Some(settings) = &settings else {
             say(&format!("{} keys", verify_backup(&file)?));
@@ -205,7 +206,7 @@ pub fn report(file: &Path, line: &str) {
 
 /// Saves an etcd snapshot, and exits.
 pub fn run_export(ExportEtcd { nodes, file }: ExportEtcd) -> ! {
-    let settings = nodes.settings(Prefer::Endpoints);
+    let settings = nodes.settings(Effect::Writes);
     let done = async {
         let save = async |path: &Path| boxed::export_etcd(&settings.open().await?, path).await;
         let revision = FileKind::EtcdSnapshot.save(&file, save).await?;
@@ -227,8 +228,7 @@ pub fn run_restore(restore: Restore) -> ! {
         is_dry_run: dry_run,
     };
     let nodes = nodes.or_only("--etcd", etcd);
-    nodes.require_named();
-    let settings = nodes.settings(Prefer::ClusterFile);
+    let settings = nodes.settings(Effect::Destroys);
     let done = async {
         if options.replaces_expiring && merge != Some(Merge::Replace) {
             return Err(ControlError::Arguments("--replace-expiring needs --merge replace".into()));
@@ -249,8 +249,7 @@ pub fn run_restore(restore: Restore) -> ! {
 /// Ends an unfinished restore, and exits.
 pub fn run_abort(AbortRestore { nodes, etcd }: AbortRestore) -> ! {
     let nodes = nodes.or_only("--etcd", etcd);
-    nodes.require_named();
-    let settings = nodes.settings(Prefer::ClusterFile);
+    let settings = nodes.settings(Effect::Destroys);
     let done = async { boxed::abort_restore(&settings.open_destructive().await?).await };
     runtime::run(done, ControlError::exit_status, "interrupted; run it again")
 }

@@ -11,6 +11,7 @@ use structopt::StructOpt;
 
 use super::cluster_file::ClusterFile;
 use super::runtime;
+use super::variables::Effect;
 
 /// Inject faults: message loss, delays, partitions and crashes
 ///
@@ -126,7 +127,8 @@ pub fn run(command: Chaos) -> ! {
 }
 
 async fn perform(command: Chaos) -> Result<String, ControlError> {
-    let open = |cluster: &ClusterFile| ChaosControl::load(&cluster.path);
+    let effect = if matches!(command, Chaos::Get { .. }) { Effect::Reads } else { Effect::Writes };
+    let open = |cluster: &ClusterFile| ChaosControl::load(&cluster.choose(effect));
     match command {
         Chaos::Upload { cluster, file, delay } => {
             let (control, text) = (open(&cluster)?, read(&file)?);

@@ -5,8 +5,9 @@ use std::net::IpAddr;
 use gryadka::ctl::{ControlError, Format, boxed};
 use structopt::StructOpt;
 
-use super::nodes::{Nodes, Prefer};
+use super::nodes::Nodes;
 use super::runtime;
+use super::variables::Effect;
 
 #[derive(StructOpt)]
 #[structopt(
@@ -41,7 +42,8 @@ pub struct Arguments {
 /// Runs the command and exits.
 pub fn run(arguments: Arguments) -> ! {
     let Arguments { nodes, limit, write, disconnect_user, disconnect_address } = arguments;
-    let settings = nodes.settings(Prefer::Endpoints);
+    let disconnects = disconnect_user.is_some() || disconnect_address.is_some();
+    let settings = nodes.settings(if disconnects { Effect::Writes } else { Effect::Reads });
     let (limit, format) = (limit.unwrap_or(20), write.unwrap_or(Format::Table));
     let work = async {
         let cluster = settings.open().await?;

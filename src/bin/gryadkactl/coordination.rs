@@ -14,6 +14,7 @@ use super::hints::with_hints;
 use super::keys::Target;
 use super::runtime;
 use super::settings::Settings;
+use super::variables::Effect;
 
 const DEFAULT_TTL: Duration = Duration::from_secs(10);
 
@@ -151,7 +152,7 @@ pub fn parse_ttl(text: &str) -> Result<Duration, String> {
 
 /// Prints changes, then exits.
 pub fn watch(Watch { target, key, recursive, initial, count, write }: Watch) -> ! {
-    let settings = target.settings();
+    let settings = target.settings(Effect::Reads);
     let shown = async {
         let watcher = match recursive {
             true => connect(&settings).await?.watch_directory(&key).await?,
@@ -193,7 +194,7 @@ pub fn elect(Elect { contender, value, observe, .. }: Elect, keyspace: Keyspace)
         contend(contender, value.expect("required without --observe"), keyspace);
     }
     let Contender { target, key, .. } = contender;
-    let settings = target.settings();
+    let settings = target.settings(Effect::Reads);
     let shown = async {
         if keyspace == Keyspace::V2 {
             return boxed::show_leaders(watch_key(&settings, &key).await?).await;
@@ -209,7 +210,7 @@ fn contend(
     value: String,
     keyspace: Keyspace,
 ) -> ! {
-    let (settings, ttl) = (target.settings(), ttl.unwrap_or(DEFAULT_TTL));
+    let (settings, ttl) = (target.settings(Effect::Writes), ttl.unwrap_or(DEFAULT_TTL));
     let held = match keyspace {
         Keyspace::V2 => {
             let lock = async { Ok(connect(&settings).await?.lock(&key, &value, ttl)) };

@@ -7,8 +7,9 @@ use gryadka::ctl::{ControlError, Import, boxed};
 use gryadka::process::parse_duration;
 use structopt::StructOpt;
 
-use super::nodes::{Nodes, Prefer};
+use super::nodes::Nodes;
 use super::runtime;
+use super::variables::Effect;
 
 /// Import keys from the JavaScript Gryadka into a running cluster
 ///
@@ -50,9 +51,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Imports, and exits.
 pub fn run(arguments: Arguments) -> ! {
     let Arguments { nodes, acceptors, quorum, dry_run, timeout } = arguments;
-    nodes.require_named();
     let timeout = timeout.or(nodes.command_timeout()).unwrap_or(TIMEOUT);
-    let settings = nodes.settings(Prefer::ClusterFile);
+    let settings = nodes.settings(Effect::Destroys);
     let import = Import { acceptors, quorum, is_dry: dry_run };
     let interrupted = "interrupted; imported keys are kept; run the same command again to resume";
     let perform = async {

@@ -11,8 +11,9 @@ use structopt::StructOpt;
 
 use super::address::{Address, needs_tls};
 use super::credentials::{Certificates, ask_for_password, variable};
-use super::nodes::{Nodes, Prefer, may_be_etcdctls};
+use super::nodes::{Nodes, may_be_etcdctls};
 use super::runtime;
+use super::variables::Effect;
 
 /// Import the v3 keys and leases of a running etcd into a Raft cluster
 ///
@@ -139,8 +140,7 @@ pub fn run(Arguments { nodes, into, output, merge, bump_index, source }: Argumen
             return Ok(());
         }
         let nodes = nodes.or_only("--into", into).ignoring_etcdctl();
-        nodes.require_named();
-        let target = nodes.settings(Prefer::ClusterFile).open_destructive().await?;
+        let target = nodes.settings(Effect::Destroys).open_destructive().await?;
         let bump = bump_index.unwrap_or(DEFAULT_INDEX_BUMP);
         let written = boxed::import_etcd(&source.connect().await?, &target, merge, bump).await?;
         say(&format!("{written} keys written"));

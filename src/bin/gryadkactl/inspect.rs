@@ -6,9 +6,10 @@ use gryadka::ctl::{ControlError, Format, StatusOptions, boxed};
 use gryadka::process::parse_duration;
 use structopt::StructOpt;
 
-use super::nodes::{Nodes, Prefer};
+use super::nodes::Nodes;
 use super::runtime;
 use super::settings::{Chosen, admin_urls};
+use super::variables::Effect;
 
 /// Show node status and health
 #[derive(StructOpt)]
@@ -63,7 +64,7 @@ pub struct Top {
 pub fn status(Status { nodes, wait, watch, write, no_summary }: Status) -> ! {
     let is_omitted =
         std::env::var_os("GRYADKA_NO_SUMMARY").is_some_and(|it| !it.is_empty() && it != "0");
-    let settings = nodes.settings(Prefer::ClusterFile);
+    let settings = nodes.waiting(wait.unwrap_or_default()).settings(Effect::Reads);
     let options = StatusOptions {
         within: wait.unwrap_or_default(),
         watch,
@@ -94,7 +95,7 @@ pub fn status(Status { nodes, wait, watch, write, no_summary }: Status) -> ! {
 /// Shows the samples, and exits.
 pub fn top(Top { nodes, every, count }: Top) -> ! {
     let every = every.unwrap_or(Duration::from_secs(1));
-    let settings = nodes.settings(Prefer::ClusterFile);
+    let settings = nodes.settings(Effect::Reads);
     let shown = async {
         match &settings.nodes {
             Chosen::Addresses(_) => boxed::show_top_at(&settings.open().await?, every, count).await,

@@ -3,7 +3,6 @@
 use std::fs::File;
 use std::io::{Read, stdin};
 use std::num::NonZeroU16;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,15 +13,17 @@ use gryadka::ctl::{
     ClusterHandle, ControlError, KeyCommand, KeyError, KeyFormat, Keys, Timeouts, boxed, say,
 };
 use gryadka::kv::MAX_VALUE_BYTES;
-use gryadka::process::{fail, input_path, parse_duration};
+use gryadka::process::{fail, parse_duration};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use structopt::StructOpt;
 
+use super::cluster_file::ClusterFile;
 use super::credentials::variable;
 use super::hints;
-use super::nodes::{Nodes, Prefer};
+use super::nodes::Nodes;
 use super::runtime;
 use super::settings::{Settings, admin_urls};
+use super::variables::Effect;
 
 #[derive(StructOpt)]
 pub struct Target {
@@ -50,9 +51,8 @@ pub struct KeyOptions {
 
 #[derive(StructOpt)]
 pub struct DebugOptions {
-    /// The cluster file
-    #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str = input_path))]
-    cluster: Option<PathBuf>,
+    #[structopt(flatten)]
+    cluster: ClusterFile,
     /// For `debug key`, the key. Then, optionally, the admin address as IP PORT (default: the
     /// nodes in the cluster file)
     #[structopt(name = "ADDRESS")]
@@ -67,8 +67,8 @@ impl KeyOptions {
 }
 
 impl Target {
-    pub fn settings(&self) -> Settings {
-        self.nodes.settings_with(Prefer::Endpoints, Timeouts::within(self.timeout()))
+    pub fn settings(&self, effect: Effect) -> Settings {
+        self.nodes.settings_with(effect, Timeouts::within(self.timeout()))
     }
 
     fn timeout(&self) -> Duration {
@@ -83,10 +83,8 @@ impl Target {
     }
 }
 
-fn cluster(file: Option<&PathBuf>) -> Cluster {
-    let missing = "no nodes; give --cluster CLUSTER.json or set GRYADKA_CLUSTER (see --help)";
-    let file = file.unwrap_or_else(|| fail(EXIT_BAD_CONFIG, missing));
-    Cluster::load(file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error))
+fn cluster(file: &ClusterFile) -> Cluster {
+    Cluster::load(&file.choose(Effect::Reads)).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error))
 }
 
 /// Reads a value argument: the text itself, a file for `@FILE`, or standard input for `-`.
@@ -125,31 +123,35 @@ pub fn perform(options: &KeyOptions, command: KeyCommand) -> ! {
 
 /// Runs a key command and exits. A put makes its key expire after `ttl`, if that is given.
 pub fn perform_with_ttl(options: &KeyOptions, command: KeyCommand, ttl: Option<Duration>) -> ! {
-    let is_destructive = matches!(command, KeyCommand::DeleteAll { .. });
+    let effect = match command {
+        KeyCommand::Get(_) | KeyCommand::Save(..) | KeyCommand::List { .. } => Effect::Reads,
+        KeyCommand::Put(..)
+        | KeyCommand::Swap(..)
+        | KeyCommand::Delete(_)
+        | KeyCommand::Increment(_) => Effect::Writes,
+        KeyCommand::DeleteAll { .. } => Effect::Destroys,
+    };
     let format = options.write.unwrap_or(KeyFormat::Simple);
     let perform = async |cluster: &ClusterHandle| {
         boxed::perform(&mut Keys::of(cluster, format).with_ttl(ttl), command).await
     };
     let hint = async |cluster: &ClusterHandle, key: &str| boxed::hint_at_v3(cluster, key).await;
     let interrupted = "interrupted; the outcome is unknown";
-    run_with_hint(&options.target, is_destructive, perform, hint, interrupted)
+    run_with_hint(&options.target, effect, perform, hint, interrupted)
 }
 
 /// Runs a key command and exits. If the key is missing, `hint` may report that the other keyspace
 /// (v2 or v3) has it. `interrupted` is the message for Ctrl-C.
 pub fn run_with_hint(
     target: &Target,
-    is_destructive: bool,
+    effect: Effect,
     command: impl AsyncFnOnce(&ClusterHandle) -> Result<(), KeyError>,
     hint: impl AsyncFnOnce(&ClusterHandle, &str) -> Option<String>,
     interrupted: &str,
 ) -> ! {
-    if is_destructive {
-        target.nodes.require_named();
-    }
-    let settings = target.settings();
+    let settings = target.settings(effect);
     let explained = async {
-        let cluster = open(&settings, is_destructive).await;
+        let cluster = open(&settings, effect).await;
         let cluster = cluster.map_err(|error| (error.exit_status(), error.to_string()))?;
         let Err(error) = command(&cluster).await else { return Ok(()) };
         let hint = match &error {
@@ -164,10 +166,10 @@ pub fn run_with_hint(
 /// Opens the cluster. The future is boxed, so that it is not compiled again for each command.
 fn open(
     settings: &Settings,
-    is_destructive: bool,
+    effect: Effect,
 ) -> LocalBoxFuture<'_, Result<ClusterHandle, KeyError>> {
     Box::pin(async move {
-        if !is_destructive {
+        if effect != Effect::Destroys {
             return Ok(settings.handle().await);
         }
         settings.open_destructive().await.map_err(|error| match error {
@@ -193,7 +195,7 @@ pub fn debug(options: &DebugOptions, variable: &str) -> ! {
         name => format!("/debug/{}", utf8_percent_encode(name, NON_ALPHANUMERIC)),
     };
     let urls: Vec<String> = match address {
-        [] => admin_urls(&cluster(options.cluster.as_ref())),
+        [] => admin_urls(&cluster(&options.cluster)),
         [ip, port] => match port.parse::<NonZeroU16>() {
             Ok(port) => match authority(ip, port).parse::<Endpoint>() {
                 Ok(endpoint) => vec![endpoint.url().to_owned()],

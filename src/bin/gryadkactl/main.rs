@@ -13,7 +13,6 @@ mod cluster_file;
 mod coordination;
 mod credentials;
 mod deploy;
-mod destructive;
 mod etcdctl;
 mod follow;
 mod hints;
@@ -33,6 +32,7 @@ mod upgrade;
 mod user;
 mod v3;
 mod v3_options;
+mod variables;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -79,6 +79,10 @@ ENVIRONMENT:
     GRYADKA_TOKEN              authentication token
     GRYADKA_CERT, GRYADKA_KEY  client certificate and key, instead of a token
     GRYADKA_PLAINTEXT_TOKEN=1  send the token to other hosts even without TLS
+
+    Without --cluster and --endpoints, GRYADKA_CLUSTER names the nodes, or else
+    GRYADKA_ENDPOINTS. Every command fails if the two name different clusters.
+    A command that writes also fails if ETCDCTL_ENDPOINTS names another one.
 
     Without --cluster, --endpoints and their variables, a command connects as
     etcdctl does: to ETCDCTL_ENDPOINTS or else 127.0.0.1:2379. ETCDCTL_CACERT,

@@ -1,5 +1,5 @@
 //! Which nodes a command addresses, and with which credentials. Options override `GRYADKA_`
-//! variables, which override etcdctl's.
+//! variables, which override etcdctl's; `variables` checks that those agree.
 //!
 //! The variables are read here and not by clap, which would not distinguish them from options.
 
@@ -14,10 +14,9 @@ use structopt::StructOpt;
 
 use super::address::Address;
 use super::credentials::{self, Certificates, Credentials, Switch, path_variable, variable};
-use super::settings::{BareScheme, Chosen, ETCDCTL_ENDPOINTS, Settings};
+use super::settings::{BareScheme, Chosen, Settings};
+use super::variables::{ETCDCTL_ENDPOINTS, Effect, OUR_CLUSTER, OUR_ENDPOINTS, require_agreement};
 
-const OUR_ENDPOINTS: &str = "GRYADKA_ENDPOINTS";
-const OUR_CLUSTER: &str = "GRYADKA_CLUSTER";
 const ETCDCTL_DISCOVERY: &str = "ETCDCTL_DISCOVERY_SRV";
 /// The address that is used if nothing names the nodes. etcdctl has the same default.
 const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
@@ -60,14 +59,9 @@ pub struct Nodes {
     /// The option that has replaced `--endpoints`.
     #[structopt(skip)]
     option: Option<&'static str>,
-}
-
-/// Whether `GRYADKA_ENDPOINTS` or `GRYADKA_CLUSTER` wins if both are set. Commands that once took
-/// only a cluster file prefer the file, so that they still reach the same cluster.
-#[derive(Clone, Copy, PartialEq)]
-pub enum Prefer {
-    Endpoints,
-    ClusterFile,
+    /// How long the command waits for nodes to start.
+    #[structopt(skip)]
+    wait: Duration,
 }
 
 impl Nodes {
@@ -86,6 +80,11 @@ impl Nodes {
         Nodes { ignores_etcdctl: true, ..self }
     }
 
+    /// Lets the nodes take this long to start, before they show that the variables agree.
+    pub fn waiting(self, wait: Duration) -> Nodes {
+        Nodes { wait, ..self }
+    }
+
     /// Whether the nodes are chosen as etcdctl would: no option or `GRYADKA_` variable names them.
     pub fn follows_etcdctl(&self) -> bool {
         self.endpoints.is_empty()
@@ -93,9 +92,9 @@ impl Nodes {
             && [OUR_CLUSTER, OUR_ENDPOINTS].iter().all(|name| path_variable(name).is_none())
     }
 
-    /// Exits unless an option or a variable names the nodes. Destructive commands call this, so
-    /// that a forgotten option cannot destroy the data of whatever runs at the default endpoint.
-    pub fn require_named(&self) {
+    /// Exits unless an option or a variable names the nodes, so that a forgotten option cannot
+    /// destroy the data of whatever runs at the default endpoint.
+    fn require_named(&self) {
         let why = match path_variable(ETCDCTL_ENDPOINTS) {
             _ if !self.follows_etcdctl() => return,
             Some(_) if !self.ignores_etcdctl => return,
@@ -110,15 +109,18 @@ impl Nodes {
     }
 
     /// Resolves the settings, and installs the credentials process-wide. Exits if any is invalid.
-    pub fn settings(&self, prefer: Prefer) -> Settings {
+    pub fn settings(&self, effect: Effect) -> Settings {
         let default = Timeouts::default();
         let request = self.command_timeout.unwrap_or(default.request);
-        self.settings_with(prefer, Timeouts { request, ..default })
+        self.settings_with(effect, Timeouts { request, ..default })
     }
 
     /// Resolves the settings with the command's own timeouts, and installs the credentials.
-    pub fn settings_with(&self, prefer: Prefer, timeouts: Timeouts) -> Settings {
-        let (nodes, source) = self.choose(prefer);
+    pub fn settings_with(&self, effect: Effect, timeouts: Timeouts) -> Settings {
+        if effect == Effect::Destroys {
+            self.require_named();
+        }
+        let (nodes, source) = self.choose();
         let urls = nodes.urls();
         let loaded = self.security(&urls);
         let (security, bare_scheme) = loaded.unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
@@ -126,6 +128,8 @@ impl Nodes {
             warn("note: --keepalive-time and --keepalive-timeout have no effect");
         }
         secure(security.clone());
+        let wait = self.dial_timeout.unwrap_or(Timeouts::default().dial).max(self.wait);
+        require_agreement(source, || nodes.addresses(), effect, wait);
         Settings {
             nodes,
             source,
@@ -138,7 +142,7 @@ impl Nodes {
     }
 
     /// The nodes, and the option or variable that names them.
-    fn choose(&self, prefer: Prefer) -> (Chosen, &'static str) {
+    fn choose(&self) -> (Chosen, &'static str) {
         if !self.endpoints.is_empty() {
             if self.cluster.is_some() {
                 warn("warning: --endpoints overrides --cluster");
@@ -151,23 +155,19 @@ impl Nodes {
         if let Some(file) = &self.cluster {
             return (of_file(file), "--cluster");
         }
-        let file = path_variable(OUR_CLUSTER);
-        let name = if self.follows_etcdctl() { ETCDCTL_ENDPOINTS } else { OUR_ENDPOINTS };
-        let addresses = Address::list_in(name);
-        if let (Some(file), Ok(addresses)) = (&file, &addresses) {
-            warn_of_conflict(file, addresses, prefer);
+        if let Some(file) = path_variable(OUR_CLUSTER) {
+            return (of_file(&file), OUR_CLUSTER);
         }
-        match (file, addresses) {
-            (Some(file), _) if prefer == Prefer::ClusterFile => (of_file(&file), OUR_CLUSTER),
-            (_, Err(why)) => fail(EXIT_BAD_CONFIG, format!("{name}: {why}")),
-            (_, Ok(addresses)) if !addresses.is_empty() => (Chosen::Addresses(addresses), name),
-            (Some(file), _) => (of_file(&file), OUR_CLUSTER),
+        let name = if self.follows_etcdctl() { ETCDCTL_ENDPOINTS } else { OUR_ENDPOINTS };
+        match Address::list_in(name) {
+            Err(why) => fail(EXIT_BAD_CONFIG, format!("{name}: {why}")),
+            Ok(addresses) if !addresses.is_empty() => (Chosen::Addresses(addresses), name),
             // Do not use the default endpoint, because etcdctl would discover a different cluster.
-            (None, _) if variable(ETCDCTL_DISCOVERY).is_some() => fail(
+            Ok(_) if variable(ETCDCTL_DISCOVERY).is_some() => fail(
                 EXIT_BAD_CONFIG,
                 format!("no nodes; {HOW_TO_NAME} ({ETCDCTL_DISCOVERY} is not supported)"),
             ),
-            (None, _) => {
+            Ok(_) => {
                 let default = DEFAULT_ENDPOINT.parse().expect("it is valid");
                 (Chosen::Addresses(vec![default]), "the default")
             }
@@ -228,19 +228,5 @@ pub fn may_be_etcdctls(urls: &[String]) -> bool {
         Ok(theirs) if theirs.is_empty() => variable(ETCDCTL_DISCOVERY).is_none(),
         Ok(theirs) => urls.iter().any(|url| theirs.iter().any(|it| it.is_at(url))),
         Err(_) => false,
-    }
-}
-
-fn warn_of_conflict(file: &Path, addresses: &[Address], prefer: Prefer) {
-    let Some(first) = addresses.first() else { return };
-    let Ok(cluster) = Cluster::load(file) else { return };
-    if !cluster.endpoints().iter().any(|(_, url)| addresses.iter().any(|it| it.is_at(url))) {
-        let used = match prefer {
-            Prefer::Endpoints => first.url(),
-            Prefer::ClusterFile => file.display().to_string(),
-        };
-        warn(format!(
-            "warning: GRYADKA_CLUSTER and GRYADKA_ENDPOINTS name different nodes; using {used}"
-        ));
     }
 }

@@ -3,8 +3,9 @@
 use gryadka::ctl::{ControlError, boxed};
 use structopt::StructOpt;
 
-use super::nodes::{Nodes, Prefer};
+use super::nodes::Nodes;
 use super::runtime;
+use super::variables::Effect;
 
 #[derive(StructOpt)]
 #[structopt(
@@ -25,7 +26,7 @@ pub struct Arguments {
 
 /// Runs the command and exits.
 pub fn run(Arguments { nodes }: Arguments) -> ! {
-    let settings = nodes.settings(Prefer::Endpoints);
+    let settings = nodes.settings(Effect::Reads);
     let done = async { boxed::scrub(&settings.open().await?).await };
     runtime::run(done, ControlError::exit_status, "interrupted; the nodes go on")
 }

@@ -11,8 +11,8 @@ use tokio::time::{Instant, sleep};
 
 use super::address::{Address, needs_tls};
 use super::hints;
+use super::variables::addresses_of;
 
-pub const ETCDCTL_ENDPOINTS: &str = "ETCDCTL_ENDPOINTS";
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// The nodes, in the form in which they were given.
@@ -42,6 +42,14 @@ pub struct Settings {
 }
 
 impl Chosen {
+    /// The client listeners' addresses.
+    pub fn addresses(&self) -> Vec<Address> {
+        match self {
+            Chosen::Addresses(addresses) => addresses.clone(),
+            Chosen::Cluster(cluster) => addresses_of(cluster),
+        }
+    }
+
     /// The client listeners' URLs. An address without a scheme gets `http://`.
     pub fn urls(&self) -> Vec<String> {
         match self {
@@ -113,11 +121,28 @@ impl Settings {
         checked(self.handle().await).await
     }
 
+    /// Connects to the cluster, and [announces](announce) its ID before data is destroyed.
+    pub async fn open_destructive(&self) -> Result<ClusterHandle, ControlError> {
+        let cluster = self.handle().await;
+        announce(&cluster, self.source).await?;
+        Ok(cluster)
+    }
+
     /// Returns a handle on `urls`, such as admin listeners, after checking that they are a cluster.
     pub async fn open_at(&self, urls: Vec<String>) -> Result<ClusterHandle, ControlError> {
         self.report(urls.iter().map(String::as_str).collect());
         checked(ClusterHandle::at(urls).with_timeouts(self.timeouts)).await
     }
+}
+
+/// Checks that the nodes form one cluster, and prints its ID. `source` is the option or variable
+/// that named them.
+pub async fn announce(cluster: &ClusterHandle, source: &str) -> Result<(), ControlError> {
+    boxed::check(cluster).await.map_err(ControlError::Refused)?;
+    let id = boxed::cluster_id(cluster).await;
+    let name = id.map_or("a cluster whose ID is unknown".into(), |id| format!("cluster {id}"));
+    warn(format!("using {name} at {}, from {source}", cluster.urls().join(", ")));
+    Ok(())
 }
 
 async fn checked(cluster: ClusterHandle) -> Result<ClusterHandle, ControlError> {

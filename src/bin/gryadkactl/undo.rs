@@ -9,6 +9,7 @@ use structopt::StructOpt;
 use super::keys::Target;
 use super::runtime;
 use super::v3_options::{Options, READING, bytes};
+use super::variables::Effect;
 
 const REVERTING: &str = "interrupted; some keys may be reverted. To go on, repeat the command with the revision that it was reverting to";
 
@@ -95,7 +96,9 @@ pub fn history(arguments: History) -> ! {
     let History { options, key, prefix: is_prefix, since, until, limit, from } = arguments;
     let count = limit.unwrap_or(usize::MAX);
     let query = HistoryQuery { key, is_prefix, since, until, count };
-    let Some(path) = from else { options.run(READING, |keys| boxed::v3_history(keys, query)) };
+    let Some(path) = from else {
+        options.run(Effect::Reads, READING, |keys| boxed::v3_history(keys, query))
+    };
     let format = options.write.unwrap_or(KeyFormat::Simple);
     let list = runtime::in_background(move || query.of_archive(&path, format));
     runtime::run(list, KeyError::exit_status, READING)
@@ -116,5 +119,9 @@ pub fn revert(arguments: Revert) -> ! {
         is_confirmed: yes,
     };
     let (options, run) = (Options { target, write: None }, |keys| boxed::v3_revert(keys, revert));
-    if yes { options.run_destructive(REVERTING, run) } else { options.run(READING, run) }
+    if yes {
+        options.run(Effect::Destroys, REVERTING, run)
+    } else {
+        options.run(Effect::Reads, READING, run)
+    }
 }

@@ -3,8 +3,9 @@
 use gryadka::ctl::{ControlError, boxed};
 use structopt::StructOpt;
 
-use super::nodes::{Nodes, Prefer};
+use super::nodes::Nodes;
 use super::runtime;
+use super::variables::Effect;
 
 /// Show or raise the cluster's feature level after a rolling upgrade
 ///
@@ -28,11 +29,10 @@ pub enum Command {
 
 /// Runs the command and exits.
 pub fn run(command: Command) -> ! {
-    let (Command::Status(nodes) | Command::Finish(nodes)) = &command;
-    if matches!(command, Command::Finish(_)) {
-        nodes.require_named();
-    }
-    let settings = nodes.settings(Prefer::Endpoints);
+    let settings = match &command {
+        Command::Status(nodes) => nodes.settings(Effect::Reads),
+        Command::Finish(nodes) => nodes.settings(Effect::Destroys),
+    };
     let done = async {
         match command {
             Command::Status(_) => boxed::show_upgrade(&settings.open().await?).await,

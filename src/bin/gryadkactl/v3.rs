@@ -14,6 +14,7 @@ use super::coordination::{self, Keyspace, parse_ttl};
 use super::keys::{Target, value_up_to};
 use super::undo;
 use super::v3_options::{Options, READING, WRITING, bytes};
+use super::variables::Effect;
 
 /// Read, write, watch, lock and revert etcd v3 keys (Raft only)
 ///
@@ -146,20 +147,20 @@ pub fn binary_key<'a>(matches: &'a ArgMatches<'a>) -> Option<&'a str> {
 pub fn run(command: Command) -> ! {
     match command {
         Command::Get { options: ReadOptions { target, write, rev }, key } => {
-            Options { target, write }.run(READING, async |mut keys| {
+            Options { target, write }.run(Effect::Reads, READING, async |mut keys| {
                 let revision = boxed::v3_resolve(&mut keys, key.clone(), rev).await?;
                 boxed::v3_get(keys, key, revision).await
             })
         }
         Command::Ls { options: ReadOptions { target, write, rev }, prefix, limit } => {
-            Options { target, write }.run(READING, async |mut keys| {
+            Options { target, write }.run(Effect::Reads, READING, async |mut keys| {
                 let prefix = prefix.unwrap_or_default();
                 let revision = boxed::v3_resolve(&mut keys, prefix.clone(), rev).await?;
                 boxed::v3_list(keys, prefix, revision, limit).await
             })
         }
         Command::Watch { options, key, prefix, rev, count } => {
-            options.run(READING, async |mut keys| {
+            options.run(Effect::Reads, READING, async |mut keys| {
                 let when = rev.unwrap_or(When::Current);
                 let revision = boxed::v3_resolve(&mut keys, key.clone(), when).await?;
                 let start = revision + i64::from(matches!(when, When::Time(_)));
@@ -173,16 +174,16 @@ pub fn run(command: Command) -> ! {
             if value.len() > MAX_REQUEST_BYTES {
                 fail(EXIT_BAD_CONFIG, format!("the value exceeds {MAX_REQUEST_BYTES} bytes"));
             }
-            options.run(WRITING, |keys| boxed::v3_put(keys, key, value, ttl))
+            options.run(Effect::Writes, WRITING, |keys| boxed::v3_put(keys, key, value, ttl))
         }
         Command::Del { options, key, prefix: true, yes } => {
-            options.run_destructive(WRITING, |keys| boxed::v3_delete_prefix(keys, key, yes))
+            options.run(Effect::Destroys, WRITING, |keys| boxed::v3_delete_prefix(keys, key, yes))
         }
         Command::Del { options, key, .. } => {
-            options.run(WRITING, |keys| boxed::v3_delete(keys, key))
+            options.run(Effect::Writes, WRITING, |keys| boxed::v3_delete(keys, key))
         }
         Command::Compact { options, revision } => {
-            options.run_destructive(WRITING, |keys| match revision {
+            options.run(Effect::Destroys, WRITING, |keys| match revision {
                 Extent::Before(when) => boxed::v3_compact(keys, when),
                 Extent::All => boxed::v3_compact_all(keys),
             })

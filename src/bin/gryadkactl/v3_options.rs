@@ -7,6 +7,7 @@ use gryadka::ctl::{ClusterHandle, KeyError, KeyFormat, V3Keys, boxed};
 use structopt::StructOpt;
 
 use super::keys::{Target, run_with_hint};
+use super::variables::Effect;
 
 #[derive(StructOpt)]
 pub struct Options {
@@ -27,27 +28,10 @@ pub const READING: &str = "interrupted";
 pub const WRITING: &str = "interrupted; the outcome is unknown";
 
 impl Options {
+    /// Runs a command, and exits. `interrupted` is the message for Ctrl-C.
     pub fn run(
         self,
-        interrupted: &str,
-        command: impl AsyncFnOnce(V3Keys) -> Result<(), KeyError>,
-    ) -> ! {
-        self.run_as(false, interrupted, command)
-    }
-
-    /// Like `run`, for a command that destroys data. It rejects the default endpoint, and prints
-    /// the cluster's ID first.
-    pub fn run_destructive(
-        self,
-        interrupted: &str,
-        command: impl AsyncFnOnce(V3Keys) -> Result<(), KeyError>,
-    ) -> ! {
-        self.run_as(true, interrupted, command)
-    }
-
-    fn run_as(
-        self,
-        is_destructive: bool,
+        effect: Effect,
         interrupted: &str,
         command: impl AsyncFnOnce(V3Keys) -> Result<(), KeyError>,
     ) -> ! {
@@ -55,6 +39,6 @@ impl Options {
         let run =
             async |cluster: &ClusterHandle| command(boxed::v3_keys(cluster, format).await?).await;
         let hint = async |cluster: &ClusterHandle, key: &str| boxed::hint_at_v2(cluster, key).await;
-        run_with_hint(&self.target, is_destructive, run, hint, interrupted)
+        run_with_hint(&self.target, effect, run, hint, interrupted)
     }
 }

@@ -141,8 +141,8 @@ fn mistakes_are_not_read_as_the_syntax_of_900dea8() {
     for (line, expected) in [
         ("gryadkactl status a.json --cluster b.json", "'a.json' which wasn't expected"),
         ("gryadkactl status a.json b.json", "wasn't expected"),
-        ("gryadkactl acceptors grow a4", "required arguments"),
-        ("gryadkactl chaos get p1", "required arguments"),
+        ("gryadkactl acceptors grow a4", "give --cluster"),
+        ("gryadkactl chaos get p1", "give --cluster"),
         ("gryadkactl put --endpoints 127.0.0.1:1 k two words", "'words' which wasn't expected"),
         ("client.sh c.json put k --", "Invalid operation"),
     ] {

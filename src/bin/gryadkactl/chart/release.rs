@@ -12,6 +12,7 @@ use structopt::StructOpt;
 use tokio::process::Command;
 
 use super::attempts::Result;
+use crate::variables::{ETCDCTL_ENDPOINTS, OUR_CLUSTER, OUR_ENDPOINTS};
 
 /// The most replicas that the chart allows.
 pub const MAX_REPLICAS: Ordinal = 7;
@@ -177,9 +178,12 @@ impl Release {
     pub async fn gryadkactl(&self, pods: impl IntoIterator<Item = Ordinal>) -> Result<Command> {
         let mut command = Command::new(std::env::current_exe().map_err(|it| it.to_string())?);
         let urls = Vec::from_iter(pods.into_iter().map(|n| self.url(n)));
-        command
-            .kill_on_drop(true)
-            .envs((!urls.is_empty()).then(|| ("GRYADKA_ENDPOINTS", urls.join(","))));
+        command.kill_on_drop(true);
+        if !urls.is_empty() {
+            // The pod's own variables may name other pods, which need not be running.
+            command.env_remove(OUR_CLUSTER).env_remove(ETCDCTL_ENDPOINTS);
+            command.env(OUR_ENDPOINTS, urls.join(","));
+        }
         if let Some(Files { authorities, own }) = self.tls_files() {
             command.env("GRYADKA_CACERT", authorities);
             command.envs(

@@ -37,7 +37,8 @@ fn the_default_endpoint_serves_all_but_destructive_commands() {
         export ETCDCTL_USER
         for ETCDCTL_ENDPOINTS in '' 127.0.0.1:1 unix://x; do for ETCDCTL_USER in ann ann:x; do
           [[ $(gryadkactl v3 get --endpoints 127.0.0.1:2379 k --timeout 100s 2>&1) == old ]]
-          GRYADKA_ENDPOINTS=127.0.0.1:2379 gryadkactl put k v --timeout 100s
+          gryadkactl put --endpoints 127.0.0.1:2379 k v --timeout 100s
+          GRYADKA_ENDPOINTS=127.0.0.1:2379 gryadkactl get k --timeout 100s
         done; done
         gryadkactl backup --verify saved
         fails 'ETCDCTL_CACERT was not used' gryadkactl status --endpoints 127.0.0.1:1

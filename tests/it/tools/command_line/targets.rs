@@ -32,13 +32,16 @@ fn an_option_beats_the_environment() {
     let invalid = "GRYADKA_ENDPOINTS=x GRYADKA_TIMEOUT=x";
     run(&format!("{invalid} gryadkactl get --cluster cluster.json --timeout 100s shop/2"));
 
-    // Between the variables, each command keeps the choice of 0.2.0.
-    let (listed, warning) = run("GRYADKA_CLUSTER=cluster.json gryadkactl ls");
-    assert_eq!(listed, "shop/1\n");
-    assert!(warning.contains(&format!("different nodes; using http://{other_host}")), "{warning}");
-    let (saved, warning) = run("GRYADKA_CLUSTER=cluster.json gryadkactl backup saved");
-    assert_eq!(saved, "2 keys\n");
-    assert!(warning.contains("different nodes; using cluster.json"), "{warning}");
+    // No command picks one of two clusters.
+    for words in ["ls", "backup saved", "status", "scrub", "del shop/1", "restore saved"] {
+        let line = format!("GRYADKA_CLUSTER=cluster.json gryadkactl {words} --dial-timeout 100s");
+        let error = shell(dir, &format!("{exports}; {line}"), 2).1;
+        let (id, other_id) = (named.id(), other.id());
+        let conflict = format!("cluster {id}, but GRYADKA_ENDPOINTS names cluster {other_id};");
+        assert!(error.contains(&conflict), "{words}: {error}");
+    }
+    let deleted = run("gryadkactl del shop --recursive --yes").1;
+    assert!(deleted.ends_with("from GRYADKA_CLUSTER\n"), "{deleted}");
 }
 
 #[test]
