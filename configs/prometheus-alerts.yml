@@ -76,6 +76,11 @@ groups:
           summary: >-
             Writes through {{ $labels.instance }} fail:
             {{ if eq $labels.cause "others_full" }}the disks or memory of other members are full{{ else }}its {{ $labels.cause }} is full{{ end }}
+      - alert: GryadkaDataDirectoryGone
+        expr: max without (cause) (gryadka_health_fault{job=~"gryadka.*",cause="data_directory"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "the data directory of {{ $labels.instance }} was deleted, moved or mounted over; save a backup before you restart it"
       - alert: GryadkaQuotaLow
         expr: >-
           max by (job) (gryadka_health_warning{job=~"gryadka.*",cause="quota_low"}) == 1

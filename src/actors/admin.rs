@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, RwLock};
@@ -11,6 +10,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use actix::{Message, Recipient};
+use disk::{Directory, RealDirectory, replace_json_in};
 use tokio::sync::oneshot;
 
 use super::acceptor::end_with_broken_disk;
@@ -21,7 +21,7 @@ use crate::caspaxos::{
 };
 use crate::identity::{ClusterId, FeatureLevel, OwnCluster, RestoreMark};
 use crate::kv::Key;
-use crate::store::{StoredConfiguration, write_configuration};
+use crate::store::StoredConfiguration;
 
 /// Performs one step of a configuration change.
 #[derive(Message)]
@@ -192,27 +192,32 @@ type Job = Box<dyn FnOnce() + Send>;
 
 /// Saves a proposer's configuration on disk, using a dedicated thread.
 pub struct ConfigurationKeeper {
-    path: PathBuf,
+    directory: RealDirectory,
     jobs: Sender<Job>,
 }
 
 impl ConfigurationKeeper {
+    /// The file's name in the data directory.
+    pub const FILE: &str = "configuration.json";
+
     /// Starts the thread; it ends when the keeper is dropped.
-    pub fn start(path: PathBuf) -> std::io::Result<(Self, JoinHandle<()>)> {
+    pub fn start(directory: RealDirectory) -> std::io::Result<(Self, JoinHandle<()>)> {
         let (jobs, queue) = channel::<Job>();
         let thread = std::thread::Builder::new().name("configuration".into());
         let thread = thread.spawn(move || queue.into_iter().for_each(|job| job()))?;
-        Ok((ConfigurationKeeper { path, jobs }, thread))
+        Ok((ConfigurationKeeper { directory, jobs }, thread))
     }
 
     /// Saves the cluster ID and the configuration in the background.
     pub fn keep(&self, kept: StoredConfiguration) {
-        let path = self.path.clone();
+        let (directory, path) = (self.directory.clone(), self.directory.path(Self::FILE));
         self.then(move || {
-            match write_configuration(&path, &kept) {
+            match replace_json_in(&directory, Self::FILE, &kept) {
                 Ok(()) => {}
-                // Not fatal: the previous file is intact, and acceptors know the new configuration.
-                Err(error) if error.kind() == ErrorKind::StorageFull => {
+                // A full disk or a deleted directory is not fatal: acceptors know the configuration.
+                Err(error)
+                    if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::NotFound) =>
+                {
                     log::error!("{}: cannot save the configuration: {error}", path.display());
                 }
                 Err(error) => {

@@ -37,8 +37,11 @@ struct Problems {
 }
 
 impl StoreProblems {
-    /// Says whether the disk or the memory is full, if either is.
+    /// Says whether the disk or the memory is full, or the data directory is gone.
     fn of_disk(disk: &Disk) -> Option<&'static str> {
+        if disk.is_displaced() {
+            return Some(disk::DISPLACED);
+        }
         match disk.account().shortage()? {
             room::Shortage::Disk => Some("its disk is full"),
             _ => Some("its memory is full"),
@@ -69,7 +72,7 @@ impl StoreProblems {
 
     /// The embedded acceptor, if it takes no new data.
     pub fn own_if_full(&self) -> Option<AcceptorId> {
-        self.own.get().filter(|(_, disk)| disk.rejects_growth()).map(|(id, _)| id.clone())
+        self.own.get().filter(|(_, disk)| Self::of_disk(disk).is_some()).map(|(id, _)| id.clone())
     }
 
     /// Wraps an external store so that its failures are recorded here.

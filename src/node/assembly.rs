@@ -63,7 +63,6 @@ impl<'a> Assembly<'a> {
         let disk = NodeDisk::new(&deployment.data_dir);
         safety_copies::review(&deployment.data_dir);
         spawn_background(safety_copies::watch(deployment.data_dir.clone()));
-        context().memory().spool.set_directory(&deployment.data_dir);
         let chaos = match deployment.chaos {
             ChaosAccess::Nobody => Chaos::default(),
             ChaosAccess::Loopback => Chaos::allowed(&deployment.node, false),
@@ -191,6 +190,9 @@ impl<'a> Assembly<'a> {
 
     /// Starts the tasks that account for memory usage and release freed memory.
     pub fn start_memory_watch(&self) {
+        if let Some(directory) = self.disk.data.opened() {
+            context().memory().spool.set_directory(directory);
+        }
         let chaos = self.chaos.clone();
         MemoryWatch { voters: self.voters(), disk: self.disk.opened(), chaos }.start();
         for arbiter in &self.arbiters {

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use actix::{Addr, Arbiter, ArbiterHandle, Recipient};
+use disk::DataDirectory;
 use rand::seq::IndexedRandom;
 use requests::context::context;
 use requests::{Service, clocks};
@@ -50,7 +50,7 @@ pub fn start_own_acceptor(
     // Wiping a shared store would also destroy the replica's Raft log.
     let self_repair = options.self_repair && deployment.actors.raft.is_none();
     let flags = Flags { self_repair, ..Flags::default() };
-    let repair = Repair::new(format!("acceptor {acceptor}"), &deployment.data_dir, flags);
+    let repair = Repair::new(format!("acceptor {acceptor}"), &disk.data, flags);
     let unopened = |error| StartError::Store { acceptor: acceptor.clone(), error };
     let open = |disk: &mut NodeDisk| {
         let opened = disk.get().and_then(|it| {
@@ -58,6 +58,7 @@ pub fn start_own_acceptor(
         });
         let store = opened.map_err(unopened)?;
         let is_member = store.membership().cluster.is_some();
+        disk.had_data |= is_member;
         Ok((store, is_member))
     };
     // `None` means that the store is unusable and awaits repair. An empty store opens normally:
@@ -74,7 +75,7 @@ pub fn start_own_acceptor(
             }
             let heeds_callers = deployment.listen.peer.is_some() && !options.await_restore;
             let guard = heeds_callers.then(Default::default);
-            let copies = SafetyCopies::new(acceptor.clone(), &deployment.data_dir);
+            let copies = SafetyCopies::new(acceptor.clone(), &disk.data);
             // `Protected` saves safety copies, and `Followed` keeps the repair record current.
             Box::new(Followed::new(
                 Protected::new(acceptor.clone(), opened, copies),
@@ -112,7 +113,11 @@ pub fn start_proposer(
     chaos: &Chaos,
     threads: &mut Vec<JoinHandle<()>>,
 ) -> Result<RunningProposer, StartError> {
-    let path = deployment.data_dir.join("configuration.json");
+    let path = deployment.data_dir.join(ConfigurationKeeper::FILE);
+    let directory = disk.data.root().map_err(|error| {
+        let path = path.display().to_string();
+        StartError::Configuration(ConfigurationFileError::Unreadable { path, error })
+    })?;
     let kept = match read_configuration(&path) {
         Err(ConfigurationFileError::Damaged { path, .. }) if self_repair => {
             log::warn!("{path} is damaged; fetching the configuration from the acceptors");
@@ -127,7 +132,7 @@ pub fn start_proposer(
     let newer = kept.map(|kept| kept.configuration).filter(|kept| kept.epoch > founding.epoch);
     let configuration = newer.unwrap_or_else(|| founding.clone());
     check_redis(deployment, &configuration)?;
-    let (keeper, thread) = ConfigurationKeeper::start(path)
+    let (keeper, thread) = ConfigurationKeeper::start(directory.clone())
         .map_err(|error| StartError::Thread { of: "the configuration".into(), error })?;
     threads.push(thread);
     // Without a local acceptor, pick a random one as the nearest, so that proposers spread out.
@@ -137,7 +142,7 @@ pub fn start_proposer(
     let links = Links {
         cluster: deployment.cluster.clone(),
         node: deployment.node.clone(),
-        data_dir: deployment.data_dir.clone(),
+        data: disk.data.clone(),
         own,
         founding: founding.addresses,
         chaos: chaos.clone(),
@@ -187,8 +192,7 @@ pub fn start_proposer(
         chaos: chaos.clone(),
         chaos_nodes: deployment.chaos_nodes.clone(),
         disk: disk.opened(),
-        metrics: Metrics::new(disk.opened().as_ref(), deployment.slow())
-            .with_directory(disk.directory()),
+        metrics: Metrics::new(disk.opened().as_ref(), deployment.slow()),
     };
     Ok(RunningProposer { clients, proposers, acceptors, arbiters })
 }
@@ -299,7 +303,7 @@ fn founding(deployment: &Deployment, proposer: &ProposerActor) -> Configuration 
 struct Links {
     cluster: String,
     node: String,
-    data_dir: PathBuf,
+    data: DataDirectory,
     own: Option<(AcceptorId, Recipient<ServeAcceptor>)>,
     /// The addresses in the deployment file, which override those in the cluster's configuration.
     founding: BTreeMap<AcceptorId, AcceptorAddress>,
@@ -330,7 +334,7 @@ impl Links {
                         context().clocks.note(name.clone(), reading);
                     }
                 }));
-                let copies = SafetyCopies::new(id.clone(), &self.data_dir);
+                let copies = SafetyCopies::new(id.clone(), &self.data);
                 let store = match is_transient {
                     // A transient store gets no safety copies: it may be stale after each restart.
                     true => self.problems.observe(id, store),

@@ -2,41 +2,58 @@
 //! and makes the file changes that follow. A store that is being replaced is *set aside*: its files
 //! move to a subdirectory of `store/`, since `store/` itself may be a mount point or a link.
 
+use std::io;
 use std::path::Path;
 use std::time::SystemTime;
-use std::{fs, io};
+
+use disk::{DataDirectory, Directory, RealDirectory};
 
 use crate::identity::start::{Facts, Record};
-use crate::store::sync_directory;
 
 /// The name of the repair record in the data directory. It exists once the member has joined.
 pub const REPAIR_RECORD: &str = "repair.json";
 
 /// Inspects a data directory without changing it. A corrupt repair record is read as empty.
 pub fn read_facts(data_dir: &Path) -> Facts {
-    let read = |name| fs::read(data_dir.join(name)).unwrap_or_default();
-    let entries = fs::read_dir(data_dir.join("store")).into_iter().flatten().flatten();
-    let directories = entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir()));
+    let [root, store] = [data_dir, &data_dir.join("store")].map(|it| RealDirectory::at(it).ok());
+    facts_in(root.as_ref(), store.as_ref())
+}
+
+/// Like [`read_facts`], for the directories that this node has opened.
+pub fn own_facts(data: &DataDirectory) -> Facts {
+    facts_in(data.root().ok(), data.store().ok())
+}
+
+fn facts_in(root: Option<&RealDirectory>, store: Option<&RealDirectory>) -> Facts {
+    let read = |directory: Option<&RealDirectory>, name: &str| {
+        directory.and_then(|it| it.read(name).ok()).unwrap_or_default()
+    };
+    let mut directories = store.and_then(|it| it.names().ok()).unwrap_or_default();
+    directories.retain(|name| store.is_some_and(|it| it.is_subdirectory(name)));
     let id = |manifest: Vec<u8>| Some(u64::from_le_bytes(*manifest.get(8..)?.first_chunk()?));
     Facts {
-        record: serde_json::from_slice(&read(REPAIR_RECORD)).unwrap_or_default(),
-        store_id: id(read("store/manifest")),
-        set_aside: directories.filter_map(|it| it.file_name().into_string().ok()).collect(),
+        record: serde_json::from_slice(&read(root, REPAIR_RECORD)).unwrap_or_default(),
+        store_id: id(read(store, "manifest")),
+        set_aside: directories.into_iter().collect(),
         now: SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs(),
     }
 }
 
-pub fn write_record(data_dir: &Path, record: &Record) -> io::Result<()> {
-    disk::replace_json(&data_dir.join(REPAIR_RECORD), record)
+pub fn write_record(data: &DataDirectory, record: &Record) -> io::Result<()> {
+    disk::replace_json_in(data.root()?, REPAIR_RECORD, record)
 }
 
-/// Moves a store's files into `target`, which is a subdirectory of the store.
-pub fn move_files(store: &Path, target: &Path) -> io::Result<()> {
-    disk::create_directory(target)?;
-    for entry in fs::read_dir(store)?.collect::<io::Result<Vec<_>>>()? {
-        if !entry.file_type()?.is_dir() {
-            fs::rename(entry.path(), target.join(entry.file_name()))?;
-        }
+/// Moves a store's files into its subdirectory `name`.
+pub fn set_aside(data: &DataDirectory, name: &str) -> io::Result<()> {
+    let store = data.store().map_err(io::Error::other)?;
+    let target = store.create_subdirectory(name)?;
+    for file in store.names()?.iter().filter(|it| !store.is_subdirectory(it)) {
+        store.move_into(file, &target)?;
     }
-    sync_directory(target).and_then(|()| sync_directory(store))
+    target.sync().and_then(|()| store.sync())
+}
+
+/// Deletes the store that was set aside under this name.
+pub fn delete_set_aside(data: &DataDirectory, name: &str) -> io::Result<()> {
+    data.store().map_err(io::Error::other)?.remove_tree(name)
 }

@@ -5,6 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use disk::DataDirectory;
 use requests::context::context;
 
 use super::error::StartError;
@@ -14,7 +15,10 @@ use crate::store::{Disk, OpenError, SimulatedDirectory};
 /// A node's disk, opened on first use.
 pub struct NodeDisk {
     directory: PathBuf,
-    was_there: bool,
+    /// The directories that everything on the node writes to.
+    pub(super) data: DataDirectory,
+    /// Whether the node's acceptor or replica has found data from before this start.
+    pub(super) had_data: bool,
     disk: Option<Disk>,
     /// The store problems that this node's acceptor reports to its proposer.
     pub(super) problems: Arc<StoreProblems>,
@@ -23,9 +27,9 @@ pub struct NodeDisk {
 impl NodeDisk {
     /// Prepares to use `store/` in the data directory, without opening it yet.
     pub fn new(data_dir: &Path) -> Self {
-        let directory = data_dir.join("store");
-        let was_there = directory.exists();
-        NodeDisk { directory, was_there, disk: None, problems: Arc::default() }
+        let data = DataDirectory::new(data_dir);
+        let directory = data.store_path();
+        NodeDisk { directory, data, had_data: false, disk: None, problems: Arc::default() }
     }
 
     /// Returns the disk, opening it on the first call.
@@ -34,7 +38,7 @@ impl NodeDisk {
             Some(disk) => Ok(disk.clone()),
             None => {
                 let ledger = context().accountant.ledger.clone();
-                let disk = Disk::open(&self.directory)?.with_ledger(ledger);
+                let disk = Disk::open_in(self.data.store()?)?.with_ledger(ledger);
                 disk.on_failure(|error| end_with_broken_disk("store", error));
                 Ok(self.disk.insert(disk).clone())
             }
@@ -43,6 +47,7 @@ impl NodeDisk {
 
     /// Replaces the disk with an empty in-memory one, on which the node runs until it is repaired.
     pub fn use_stand_in(&mut self) {
+        self.had_data = true;
         self.disk = Some(Disk::simulated(&SimulatedDirectory::default(), 64 << 10));
     }
 
@@ -72,7 +77,7 @@ impl fmt::Display for NodeDisk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let full = std::fs::canonicalize(&self.directory);
         let directory = full.as_ref().unwrap_or(&self.directory);
-        let age = if self.was_there { "with existing data" } else { "new and empty" };
+        let age = if self.had_data { "with existing data" } else { "new and empty" };
         write!(f, "{}, {age}", directory.display())
     }
 }

@@ -136,6 +136,7 @@ impl HealthWatch {
 fn status_line(health: &Health) -> String {
     let state = match (health.serves_reads, health.serves_writes) {
         (true, true) => "serving",
+        (true, false) if health.has(Cause::DataDirectory) => "serving only reads",
         (true, false) => "serving only reads and deletes",
         (false, _) => "not serving",
     };

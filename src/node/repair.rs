@@ -3,17 +3,18 @@
 //! the store, moving it aside or restarting the process. `Repair` executes them.
 
 use std::collections::BTreeMap;
+use std::env;
 use std::fs::{File, TryLockError};
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use std::{env, fs};
 
+use disk::{DataDirectory, Directory};
 use util::lock;
 
-use super::data_directory::{move_files, read_facts, write_record};
+use super::data_directory::{delete_set_aside, own_facts, set_aside, write_record};
 use super::disk::NodeDisk;
 use super::error::{DISK_STATUS, StartError};
 use crate::actors::damage;
@@ -37,16 +38,16 @@ const STAY_DOWN: &str = "GRYADKA_STAY_DOWN";
 pub struct Repair {
     /// The acceptor or replica that owns the store, for log messages.
     name: String,
-    data_dir: PathBuf,
+    data: DataDirectory,
     flags: Flags,
     /// The repair record, locked while a plan runs. It is newer than the file if a write failed.
     record: Arc<Mutex<Record>>,
 }
 
 impl Repair {
-    pub fn new(name: String, data_dir: &Path, flags: Flags) -> Repair {
-        let record = Mutex::new(read_facts(data_dir).record).into();
-        Repair { name, data_dir: data_dir.into(), flags, record }
+    pub fn new(name: String, data: &DataDirectory, flags: Flags) -> Repair {
+        let record = Mutex::new(own_facts(data).record).into();
+        Repair { name, data: data.clone(), flags, record }
     }
 
     pub fn record(&self) -> Record {
@@ -111,12 +112,12 @@ impl Repair {
     }
 
     fn warn_of_kept_stores(&self) {
-        for name in read_facts(&self.data_dir).kept() {
+        for name in own_facts(&self.data).kept() {
             log::warn!(
                 "{}: an earlier store is kept in {}. Delete it if the cluster has the right data; \
                  otherwise see docs/run/disasters.md#members-started-from-old-data",
                 self.name,
-                self.data_dir.join("store").join(name).display()
+                self.data.store_path().join(name).display()
             );
         }
     }
@@ -135,33 +136,33 @@ impl Repair {
     /// Plans the reaction to `response` and executes its actions. Stops at the first action that
     /// verifies, opens or runs the store, and returns that action for the caller to perform.
     fn execute(&self, response: Response) -> Result<Option<Action>, Error> {
-        let (mut current, store) = (lock(&self.record), self.data_dir.join("store"));
-        let facts = Facts { record: current.clone(), ..read_facts(&self.data_dir) };
+        let (mut current, store) = (lock(&self.record), self.data.store_path());
+        let facts = Facts { record: current.clone(), ..own_facts(&self.data) };
         for action in plan(&facts, self.flags, response)? {
             match action {
                 Action::Write(record) => {
-                    write_record(&self.data_dir, &record).unwrap_or_else(|error| give_up(error));
+                    write_record(&self.data, &record).unwrap_or_else(|error| give_up(error));
                     *current = record;
                 }
                 Action::Note(record) => {
-                    if let Err(error) = write_record(&self.data_dir, &record) {
+                    if let Err(error) = write_record(&self.data, &record) {
                         log::warn!(
                             "{}: the repair record cannot be written: {error}",
-                            self.data_dir.display()
+                            self.data.path().display()
                         );
                     }
                     *current = record;
                 }
                 Action::SetAside(name) => {
-                    let target = store.join(name);
-                    move_files(&store, &target).unwrap_or_else(|error| give_up(error));
+                    let target = store.join(&name);
+                    set_aside(&self.data, &name).unwrap_or_else(|error| give_up(error));
                     log::warn!(
                         "a quorum of the others is intact; the store is now in {}",
                         target.display()
                     );
                 }
                 Action::Delete(name) => {
-                    if let Err(error) = fs::remove_dir_all(store.join(name)) {
+                    if let Err(error) = delete_set_aside(&self.data, &name) {
                         log::warn!("the store that was set aside cannot be deleted: {error}");
                     }
                 }
@@ -174,7 +175,7 @@ impl Repair {
 
     /// Returns whether a store exists, or an error if it is not intact.
     fn verify(&self) -> Result<bool, OpenError> {
-        Ok(StoppedStore::open(&self.data_dir.join("store"))?.verify()?.is_some())
+        Ok(StoppedStore::open_in(self.data.store()?)?.verify()?.is_some())
     }
 
     /// While the member runs on a placeholder, verifies its store periodically, and restarts on
@@ -189,7 +190,7 @@ impl Repair {
         let retry = move || {
             let began = Instant::now();
             // Back off after recent failures: a store may pass verification and still fail to open.
-            let failures = repair.record().recent_failures(read_facts(&repair.data_dir).now);
+            let failures = repair.record().recent_failures(own_facts(&repair.data).now);
             let mut pause = RETRY_PAUSES.0 * (1 << failures.min(7));
             loop {
                 std::thread::sleep(pause);
@@ -213,7 +214,9 @@ impl Repair {
     fn guard(&self, disk: Disk) {
         let repair = self.clone();
         damage::on_damage(move |is_certain| {
-            if is_certain || disk.log().is_damaged() {
+            // A scrub misses deleted files too. A restart would then lose what may be the only copy.
+            let is_displaced = matches!(disk.log().is_in_place(), Ok(false));
+            if !is_displaced && (is_certain || disk.log().is_damaged()) {
                 repair.handle(Response::Corrupt);
             }
         });
@@ -258,6 +261,12 @@ impl Repair {
     }
 
     fn restart(&self) -> ! {
+        if self.data.store().is_ok_and(|store| matches!(store.is_at_its_path(), Ok(false))) {
+            give_up(format_args!(
+                "{} is no longer the directory that this member opened; check it before a restart",
+                self.data.store_path().display()
+            ));
+        }
         log::warn!("{}: starting again, to repair the store", self.name);
         let mut arguments = env::args_os();
         // Prefer the binary's path, because running `/proc/self/exe` would rename the process. That

@@ -12,7 +12,7 @@ use requests::raft_loop::RaftLoop;
 use requests::v3::{FeedSettings, V3Feed};
 use requests::{Service, V3};
 use serde_json::json;
-use util::spawn_background;
+use util::{lock, spawn_background};
 
 use super::directories::snapshot_dir;
 use super::disk::NodeDisk;
@@ -68,7 +68,7 @@ pub async fn start_replica(
     // Wiping a shared store would also destroy the acceptor's registers.
     let self_repair = options.self_repair && deployment.actors.acceptor.is_none();
     let flags = Flags { self_repair, is_alone: actor.members.len() <= 1, ..Flags::default() };
-    let repair = Repair::new(format!("replica {id}"), &deployment.data_dir, flags);
+    let repair = Repair::new(format!("replica {id}"), &disk.data, flags);
     let open = |disk: &mut NodeDisk| open_store(deployment, id, disk);
     let (store, mode) = repair.start(disk, open, |error| StartError::ReplicaStore { id, error })?;
     let mut store = match store {
@@ -168,8 +168,7 @@ pub async fn start_replica(
         chaos: chaos.clone(),
         chaos_nodes: deployment.chaos_nodes.clone(),
         disk: disk.opened(),
-        metrics: Metrics::new(disk.opened().as_ref(), deployment.slow())
-            .with_directory(disk.directory()),
+        metrics: Metrics::new(disk.opened().as_ref(), deployment.slow()),
     };
     let repair = repair.map(|repair| (repair, store_cluster));
     Ok(RunningReplica { replica, clients, address: (id, address.recipient()), repair })
@@ -207,6 +206,9 @@ fn open_store(
     // for messages in transit, it does not shrink as the stored data grows.
     let limit_bytes = context().accountant.account().memory.available_bytes().unwrap_or(u64::MAX);
     store.state().set_memory_budget(context().memory().total_bytes.min(limit_bytes / 4));
+    // A new cluster's store holds only its members, in term 0. A converted one also has keys.
+    let has_entries = lock(store.log()).last.is_some_and(|id| **id.committed_leader_id() > 0);
+    disk.had_data |= has_entries || store.state().v3_status().revision > 1;
     let is_member = store.cluster().is_some();
     Ok((store, is_member))
 }

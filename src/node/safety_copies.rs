@@ -5,18 +5,18 @@
 use std::error::Error;
 use std::fs;
 use std::io::BufWriter;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant, SystemTime};
 
+use disk::{DataDirectory, Directory, RealDirectory};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use requests::context::context;
 
 use super::data_directory::read_facts;
 use crate::caspaxos::AcceptorId;
 use crate::caspaxos::safety_copy::Cause;
-use crate::store::{EmbeddedStore, RedisStore, SaveCopy, sync_directory};
+use crate::store::{EmbeddedStore, RedisStore, SaveCopy};
 
 const DIRECTORY: &str = "safety-copies";
 /// The prefix of a copy's name until the copy is complete.
@@ -57,13 +57,13 @@ fn has_copy(data_dir: &Path) -> bool {
 /// Saves the copies of one acceptor.
 pub struct SafetyCopies {
     acceptor: AcceptorId,
-    directory: PathBuf,
+    data: DataDirectory,
     failure: Option<(Instant, String)>,
 }
 
 impl SafetyCopies {
-    pub fn new(acceptor: AcceptorId, data_dir: &Path) -> Self {
-        SafetyCopies { acceptor, directory: data_dir.join(DIRECTORY), failure: None }
+    pub fn new(acceptor: AcceptorId, data: &DataDirectory) -> Self {
+        SafetyCopies { acceptor, data: data.clone(), failure: None }
     }
 
     /// Saves a copy, which `fill` writes into a directory. `way_back` is logged as rollback advice.
@@ -71,7 +71,7 @@ impl SafetyCopies {
         &mut self,
         cause: Cause,
         way_back: &str,
-        fill: impl FnOnce(&Path) -> Result<(), Box<dyn Error>>,
+        fill: impl FnOnce(&RealDirectory) -> Result<(), Box<dyn Error>>,
     ) -> Result<(), String> {
         if let Some((_, why)) = self.failure.as_ref().filter(|(at, _)| at.elapsed() < RETRY_AFTER) {
             return Err(why.clone());
@@ -81,7 +81,7 @@ impl SafetyCopies {
             Cause::Repair => "its repair",
         };
         let path = self.create(fill).map_err(|error| {
-            let directory = self.directory.display();
+            let directory = self.data.path().join(DIRECTORY).display().to_string();
             let why = format!(
                 "{event} waits until a safety copy can be saved in {directory} ({MANUAL}): {error}"
             );
@@ -98,29 +98,32 @@ impl SafetyCopies {
 
     fn create(
         &self,
-        fill: impl FnOnce(&Path) -> Result<(), Box<dyn Error>>,
+        fill: impl FnOnce(&RealDirectory) -> Result<(), Box<dyn Error>>,
     ) -> Result<PathBuf, Box<dyn Error>> {
-        disk::create_directory(&self.directory)?;
-        let incomplete = tempfile::Builder::new()
-            .prefix(INCOMPLETE)
-            .permissions(fs::Permissions::from_mode(0o700))
-            .tempdir_in(&self.directory)?;
-        fill(incomplete.path())?;
-        sync_directory(incomplete.path())?;
-        let acceptor = utf8_percent_encode(&self.acceptor.0, NON_ALPHANUMERIC);
-        let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
-        let path = self.directory.join(format!("{acceptor}-{}", time.replace([':', '-'], "")));
-        // This fails rather than replace a directory that has files.
-        fs::rename(incomplete.path(), &path)?;
-        sync_directory(&self.directory)?;
-        Ok(path)
+        let copies = self.data.root()?.create_subdirectory(DIRECTORY)?;
+        let incomplete = format!("{INCOMPLETE}{:016x}", rand::random::<u64>());
+        let copy = copies.create_subdirectory(&incomplete)?;
+        let saved = fill(&copy).and_then(|()| {
+            copy.sync()?;
+            let acceptor = utf8_percent_encode(&self.acceptor.0, NON_ALPHANUMERIC);
+            let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
+            let name = format!("{acceptor}-{}", time.replace([':', '-'], ""));
+            // This fails rather than replace a directory that has files.
+            copies.rename(&incomplete, &name)?;
+            copies.sync()?;
+            Ok(copies.path(&name))
+        });
+        // If the partial copy cannot be removed now, the next start removes it.
+        saved.inspect_err(|_| drop(copies.remove_tree(&incomplete)))
     }
 }
 
 impl SaveCopy<EmbeddedStore> for SafetyCopies {
     fn save(&mut self, store: &mut EmbeddedStore, cause: Cause) -> Result<(), String> {
         let way_back = "start each on its safety copy or on its right data directory";
-        self.save_with(cause, way_back, |copy| store.disk().copy_to_directory(&copy.join("store")))
+        self.save_with(cause, way_back, |copy| {
+            store.disk().copy_to_directory(&copy.create_subdirectory("store")?)
+        })
     }
 }
 
@@ -128,7 +131,7 @@ impl SaveCopy<RedisStore> for SafetyCopies {
     fn save(&mut self, store: &mut RedisStore, cause: Cause) -> Result<(), String> {
         let way_back = "load each acceptor's copy into an empty server with `redis-cli --pipe`";
         self.save_with(cause, way_back, |copy| {
-            let mut file = BufWriter::new(fs::File::create_new(copy.join("commands.resp"))?);
+            let mut file = BufWriter::new(copy.create_file("commands.resp")?);
             store.export(&mut file)?;
             Ok(file.into_inner()?.sync_all()?)
         })

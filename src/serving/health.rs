@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use health::{Facts, Health};
+use health::{Cause, Facts, Finding, Health};
 use node_status::Redundancy;
 use requests::context::context;
 
@@ -68,6 +68,9 @@ impl ClientState {
 
     /// Fails while this node's acceptor or replica is not ready to count towards quorums.
     pub(crate) async fn check_store(&self) -> Result<(), String> {
+        if self.disk.as_ref().is_some_and(|disk| disk.is_displaced()) {
+            return Err(Finding::from(Cause::DataDirectory).message);
+        }
         let problem = || match &self.configuration {
             Configurations::Acceptors { acceptors, .. } => acceptors.own_problem(),
             Configurations::Fixed(_) => {

@@ -1,7 +1,6 @@
 //! A node's Prometheus metrics for requests, connections, disk syncs and its process.
 
 use std::cell::OnceCell;
-use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
@@ -34,8 +33,6 @@ pub struct Metrics {
     slow: Duration,
     slow_ones: Arc<Mutex<RepeatedWarning>>,
     operations: Arc<Operations>,
-    /// The store's directory.
-    directory: Option<PathBuf>,
 }
 
 /// A request whose latency is being measured.
@@ -101,18 +98,7 @@ impl Metrics {
             slow,
             slow_ones,
             operations: Arc::default(),
-            directory: None,
         }
-    }
-
-    pub(crate) fn with_directory(self, directory: &Path) -> Self {
-        Metrics { directory: Some(directory.into()), ..self }
-    }
-
-    /// The free space of the store's file system.
-    pub(crate) fn free_bytes(&self) -> Option<u64> {
-        let disk = rustix::fs::statvfs(self.directory.as_ref()?).ok()?;
-        (disk.f_blocks > 0).then(|| disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
     pub(crate) fn operations(&self) -> &Operations {

@@ -44,6 +44,11 @@ pub struct ClientState {
 }
 
 impl ClientState {
+    /// The free space of the store's file system, if that has a size.
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
+        Some(self.disk.as_ref()?.log().free_bytes()).filter(|bytes| *bytes < u64::MAX)
+    }
+
     /// How this node serves etcd's API.
     pub(crate) fn etcd(&self) -> &EtcdOptions {
         &self.service.etcd

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use disk::RealDirectory;
 use gryadka::identity::OwnCluster;
 use gryadka::raft::{Blocking, Snapshots};
 use gryadka::store::{
@@ -15,8 +16,12 @@ use tempfile::TempDir;
 
 type Record = (Vec<u8>, Vec<u8>);
 
+fn opened(directory: &Path) -> RealDirectory {
+    RealDirectory::at(directory).unwrap()
+}
+
 fn write(directory: &Path, name: &str, records: &[Record]) -> SnapshotFile {
-    let mut writer = SnapshotWriter::create(directory, name, b"the header").unwrap();
+    let mut writer = SnapshotWriter::create(&opened(directory), name, b"the header").unwrap();
     for (key, value) in records {
         writer.push(key.clone().into(), value.clone().into()).unwrap();
     }
@@ -171,8 +176,8 @@ fn unfinished_files_go_at_the_start() {
     let directory = crate::directory();
     write(directory.path(), "good", &records(1));
     // As when the process is killed.
-    std::mem::forget(SnapshotWriter::create(directory.path(), "abandoned", b"").unwrap());
-    let mut receiver = SnapshotReceiver::new(directory.path());
+    std::mem::forget(SnapshotWriter::create(&opened(directory.path()), "abandoned", b"").unwrap());
+    let mut receiver = SnapshotReceiver::new(&opened(directory.path()));
     receiver.take("incoming", 0, b"x", 10).unwrap();
     assert_eq!(names(&directory), [".incoming.tmp", "abandoned.tmp", "good"]);
     drop(prepare_snapshots(directory.path()).unwrap());
@@ -184,9 +189,9 @@ fn unfinished_files_go_at_the_start() {
 #[test]
 fn a_file_that_cannot_be_finished_goes_at_once() {
     let directory = crate::directory();
-    drop(SnapshotWriter::create(directory.path(), "abandoned", b"").unwrap());
+    drop(SnapshotWriter::create(&opened(directory.path()), "abandoned", b"").unwrap());
     assert_eq!(names(&directory), [""; 0]);
-    let mut receiver = SnapshotReceiver::new(directory.path());
+    let mut receiver = SnapshotReceiver::new(&opened(directory.path()));
     receiver.take("incoming", 0, b"x", 10).unwrap();
     receiver.give_up_after(Duration::from_secs(3600));
     assert_eq!(names(&directory), [".incoming.tmp"]);
@@ -200,7 +205,7 @@ fn a_directory_is_that_of_one_replica() {
     let directory = crate::directory();
     let open = || Snapshots::open(directory.path(), OwnCluster::default(), Blocking::AtOnce);
     let first = open().unwrap();
-    let receiver = &mut SnapshotReceiver::new(directory.path());
+    let receiver = &mut SnapshotReceiver::new(&opened(directory.path()));
     receiver.take("incoming", 0, b"x", 10).unwrap();
     let message = open().err().unwrap().to_string();
     let expected = format!(
@@ -234,9 +239,9 @@ fn names_stay_in_the_directory() {
         "a\0",
         &"a".repeat(201),
     ] {
-        let error = SnapshotWriter::create(directory.path(), name, b"").err().unwrap();
+        let error = SnapshotWriter::create(&opened(directory.path()), name, b"").err().unwrap();
         assert!(matches!(error, SnapshotError::Refused { .. }), "{name:?}: {error}");
-        let mut receiver = SnapshotReceiver::new(directory.path());
+        let mut receiver = SnapshotReceiver::new(&opened(directory.path()));
         assert!(receiver.take(name, 0, b"x", 10).is_err(), "{name:?}");
     }
     assert!(names(&directory).is_empty());
@@ -268,7 +273,7 @@ impl Transfer {
     fn new() -> Self {
         let (_directory, content, _) = small();
         let directory = crate::directory();
-        let receiver = SnapshotReceiver::new(directory.path());
+        let receiver = SnapshotReceiver::new(&opened(directory.path()));
         Transfer { content, directory, receiver }
     }
 

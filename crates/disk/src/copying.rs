@@ -1,13 +1,11 @@
 //! Copies an open store into a new one.
 
 use std::ops::Bound;
-use std::path::Path;
 
-use durable_log::{Change, Error, Loader, Log};
+use durable_log::{Change, Error, Loader, Log, RealDirectory};
 
 use super::disk::{Disk, SEGMENT_BYTES, behind, broken, lock_directory};
 use super::error::StoreError;
-use super::files::create_directory;
 use super::snapshot_file::check_space;
 use super::writes::{STATES, Space};
 
@@ -16,13 +14,15 @@ const PAGE_BYTES: usize = 4 << 10;
 
 #[doc(hidden)]
 impl Disk {
-    /// Creates a store in a new directory, with the present contents of this one. Fails early if
+    /// Creates a store in an empty directory, with the present contents of this one. Fails early if
     /// the copy would use up this store's reserved disk space.
-    pub fn copy_to_directory(&self, path: &Path) -> Result<(), Box<dyn std::error::Error>> {
-        create_directory(path)?;
+    pub fn copy_to_directory(
+        &self,
+        directory: &RealDirectory,
+    ) -> Result<(), Box<dyn std::error::Error>> {
         let copy_bytes = self.size_bytes().next_multiple_of(SEGMENT_BYTES.into());
-        check_space(path, copy_bytes + self.cleaning_bytes())?;
-        let (target, _) = Log::open(lock_directory(path)?, SEGMENT_BYTES, rand::random())?;
+        check_space(directory, copy_bytes + self.cleaning_bytes())?;
+        let (target, _) = Log::open(lock_directory(directory)?, SEGMENT_BYTES, rand::random())?;
         Ok(self.copy_to_log(target)?)
     }
 

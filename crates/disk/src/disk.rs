@@ -8,7 +8,6 @@
 //! A disk may hold several *states*, which are copies of the state machine's data. A snapshot is
 //! installed by filling a new state, committing it as the current one, and dropping the old one.
 
-use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::ops::Bound;
 use std::path::Path;
@@ -33,6 +32,10 @@ pub(super) const SEGMENT_BYTES: u32 = 64 << 20;
 /// The most unwritten bytes that are buffered in memory. A low memory limit reduces it.
 const MAX_UNWRITTEN_BYTES: usize = 16 << 20;
 
+/// Why a member whose store [is displaced](Disk::is_displaced) rejects a write.
+pub const DISPLACED: &str =
+    "its data directory was deleted, moved or mounted over, so it takes no writes";
+
 /// A key and its value.
 pub type Pair = (Bytes, Bytes);
 
@@ -48,7 +51,13 @@ impl Disk {
     /// Opens what a node has stored in a directory, which is created if it is missing.
     pub fn open(path: &Path) -> Result<Disk, OpenError> {
         create_directory(path).map_err(|error| unusable(path, "creating it", &error))?;
-        let directory = lock_directory(path)?;
+        Disk::open_in(&open_directory(path)?)
+    }
+
+    /// Opens what a node has stored in a directory that is already open.
+    pub fn open_in(directory: &RealDirectory) -> Result<Disk, OpenError> {
+        let path = directory.location();
+        let directory = lock_directory(directory)?;
         refuse_old_format(path)?;
         let opened = Log::open(directory, SEGMENT_BYTES, rand::random());
         let (log, torn) = opened.map_err(|error| not_opened(path, error))?;
@@ -168,7 +177,14 @@ impl Disk {
     /// Attaches the node's shared record of memory and disk usage, which sizes the buffers.
     #[doc(hidden)]
     pub fn with_ledger(self, ledger: Arc<Ledger>) -> Disk {
+        ledger.follow(self.0.displacement().clone());
         Disk(self.0, ledger)
+    }
+
+    /// Whether the store's directory or files have left their path, so that the next start would
+    /// not find them. Callers must then acknowledge no write. Reads still work.
+    pub fn is_displaced(&self) -> bool {
+        self.0.displacement().is_displaced()
     }
 
     /// The node's shared record of memory and disk usage.
@@ -383,11 +399,16 @@ fn check_state(space: Space, contains: impl FnOnce(&[u8]) -> bool) {
     assert!(contains(&number.to_be_bytes()), "{space:?} does not exist");
 }
 
-/// Locks a directory against other processes.
-pub(super) fn lock_directory(path: &Path) -> Result<RealDirectory, OpenError> {
-    let locked = File::open(path).and_then(|handle| Ok((lock_file(&handle)?, handle)));
+pub(super) fn open_directory(path: &Path) -> Result<RealDirectory, OpenError> {
+    RealDirectory::at(path).map_err(|error| failed(path, "opening it", &error))
+}
+
+/// Locks a directory against other processes, until the result is dropped.
+pub(super) fn lock_directory(directory: &RealDirectory) -> Result<RealDirectory, OpenError> {
+    let path = directory.location();
+    let locked = directory.reopen().and_then(|own| Ok((lock_file(own.handle())?, own)));
     match locked.map_err(|error| failed(path, "opening it", &error))? {
-        (true, handle) => Ok(RealDirectory::new(path, handle)),
+        (true, own) => Ok(own),
         (false, _) => Err(OpenError::InUse { directory: path.display().to_string() }),
     }
 }

@@ -1,12 +1,12 @@
 //! Files and directories that are still there after a power failure.
 
-use std::fs::{self, DirBuilder, File, TryLockError};
+use std::fs::{DirBuilder, File, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::time::Duration;
 
-use durable_log::{create_private, inherit_owner};
+use durable_log::{Directory, RealDirectory};
 use serde::Serialize;
 
 /// Creates a directory with mode 0700 so that it is still there after a power failure: an
@@ -16,17 +16,20 @@ pub fn create_directory(directory: &Path) -> io::Result<()> {
     let missing: Vec<&Path> = directory.ancestors().take_while(is_missing).collect();
     DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
     for path in missing.into_iter().rev() {
-        inherit_owner(&File::open(path)?, path)?;
-        path.parent().map_or(Ok(()), sync_directory)?;
+        let parent = parent_of(path)?;
+        parent.pass_on_owner(&File::open(path)?)?;
+        parent.sync()?;
     }
     Ok(())
 }
 
 /// Makes the names in a directory survive a power failure.
 pub fn sync_directory(directory: &Path) -> io::Result<()> {
-    // `Path::parent` of a bare name is the empty path, which means the current directory.
-    let directory = if directory.as_os_str().is_empty() { Path::new(".") } else { directory };
-    File::open(directory)?.sync_all()
+    RealDirectory::at(directory)?.sync()
+}
+
+fn parent_of(path: &Path) -> io::Result<RealDirectory> {
+    RealDirectory::at(path.parent().unwrap_or(path))
 }
 
 /// Locks a file until it is closed. Returns false if another process or handle still holds the
@@ -44,15 +47,26 @@ pub fn lock_file(file: &File) -> io::Result<bool> {
     Ok(false)
 }
 
-/// Atomically and durably replaces the file `NAME.json` with a value's JSON. The content is first
-/// written to `NAME.json.new`.
+/// As [`replace_json_in`], in the directory to which the path leads now. A running node must use
+/// the directory that it opened instead.
 pub fn replace_json(path: &Path, value: &impl Serialize) -> io::Result<()> {
-    let new = path.with_extension("json.new");
-    let mut file = create_private(&new)?;
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    replace_json_in(&parent_of(path)?, &name, value)
+}
+
+/// Atomically and durably replaces the file `NAME` with a value's JSON. The content is first
+/// written to `NAME.new`.
+pub fn replace_json_in(
+    directory: &RealDirectory,
+    name: &str,
+    value: &impl Serialize,
+) -> io::Result<()> {
+    let new = format!("{name}.new");
+    let mut file = directory.create_file(&new)?;
     let mut text = serde_json::to_vec_pretty(value)?;
     text.push(b'\n');
     file.write_all(&text)?;
     file.sync_all()?;
-    fs::rename(&new, path)?;
-    sync_directory(path.parent().unwrap_or(Path::new(".")))
+    directory.rename(&new, name)?;
+    directory.sync()
 }

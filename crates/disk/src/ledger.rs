@@ -3,8 +3,9 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Mutex, MutexGuard, OnceLock};
 
+use durable_log::Displacement;
 use room::{Account, Stage};
 
 /// Listings of this size are served however full the memory is.
@@ -17,6 +18,7 @@ pub struct Ledger {
     /// Copied from `account`, so that commits can size buffers without a lock. 0 means no limit.
     available_bytes: AtomicU64,
     is_low: AtomicBool,
+    displacement: OnceLock<Displacement>,
 }
 
 impl Ledger {
@@ -25,6 +27,15 @@ impl Ledger {
 
     fn lock(&self) -> MutexGuard<'_, Account> {
         self.account.lock().expect("nothing panics while it holds the lock")
+    }
+
+    pub(super) fn follow(&self, displacement: Displacement) {
+        self.displacement.get_or_init(|| displacement);
+    }
+
+    /// Whether the node has a store that [is displaced](crate::Disk::is_displaced).
+    pub fn is_displaced(&self) -> bool {
+        self.displacement.get().is_some_and(Displacement::is_displaced)
     }
 
     /// The memory and disk usage as of the latest update.

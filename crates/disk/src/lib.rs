@@ -6,6 +6,7 @@
 //! [`SnapshotWriter`], [`SnapshotReceiver`] and [`SnapshotReader`]. Start reading at `disk.rs`.
 
 mod copying;
+mod data_directory;
 mod disk;
 pub mod encoding;
 mod error;
@@ -27,11 +28,14 @@ mod stopped;
 mod unpacking;
 mod writes;
 
-pub use disk::{Disk, DiskView, Durability, Pair, Pairs, Usage, Work, behind};
-pub use durable_log::{Contents, RESERVE_BYTES, SimulatedDirectory, TornTail};
+pub use data_directory::DataDirectory;
+pub use disk::{DISPLACED, Disk, DiskView, Durability, Pair, Pairs, Usage, Work, behind};
+pub use durable_log::{
+    Contents, Directory, RESERVE_BYTES, RealDirectory, SimulatedDirectory, TornTail,
+};
 pub use encoding::{decode, encode, encode_at, encode_behind, encoded_level};
 pub use error::StoreError;
-pub use files::{create_directory, replace_json, sync_directory};
+pub use files::{create_directory, replace_json, replace_json_in, sync_directory};
 pub use open_error::{OpenError, STORE_FORMAT};
 pub use owner::{Owner, ReplicaIdentity, claim};
 pub use snapshot_content::{SnapshotReader, SnapshotWriter};

@@ -8,16 +8,17 @@
 //! The checksum is the XXH3 of the content, seeded with the previous checksum. So it also detects
 //! missing, duplicated and reordered frames. It guards against accidents, not against forgery.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use bytes::Bytes;
+use durable_log::{Directory, RealDirectory};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::disk::Pair;
 use super::snapshot_file::{
-    MAGIC, SnapshotError, SnapshotFile, TEMPORARY, failed, path_of, publish,
+    MAGIC, SnapshotError, SnapshotFile, TEMPORARY, check_name, failed, publish,
 };
 use super::writes::Writes;
 
@@ -91,8 +92,9 @@ pub(super) fn read_block(block: &Bytes) -> Result<Vec<Pair>, String> {
 /// Writes a snapshot file. Dropping the writer removes an unfinished file.
 pub struct SnapshotWriter {
     file: File,
-    path: PathBuf,
-    temporary: PathBuf,
+    directory: RealDirectory,
+    name: String,
+    temporary: String,
     block: Vec<Pair>,
     block_bytes: usize,
     chain: Chain,
@@ -101,19 +103,25 @@ pub struct SnapshotWriter {
 impl Drop for SnapshotWriter {
     fn drop(&mut self) {
         // Remove the unfinished file. A finished one has been renamed, so this fails harmlessly.
-        let _ = fs::remove_file(&self.temporary);
+        let _ = self.directory.remove(&self.temporary);
     }
 }
 
 impl SnapshotWriter {
     /// Creates a file. [`SnapshotReader::header`] later returns the header.
-    pub fn create(directory: &Path, name: &str, header: &[u8]) -> Result<Self, SnapshotError> {
-        let path = path_of(directory, name)?;
-        let temporary = directory.join(format!("{name}.{TEMPORARY}"));
-        let file =
-            durable_log::create_private(&temporary).map_err(failed(&temporary, "creating it"))?;
+    pub fn create(
+        directory: &RealDirectory,
+        name: &str,
+        header: &[u8],
+    ) -> Result<Self, SnapshotError> {
+        check_name(name)?;
+        let temporary = format!("{name}.{TEMPORARY}");
+        let file = directory.create_file(&temporary);
+        let file = file.map_err(failed(&directory.path(&temporary), "creating it"))?;
+        let (directory, name) = (directory.clone(), name.to_owned());
         let (block, block_bytes, chain) = (Vec::new(), 0, Chain::default());
-        let mut writer = SnapshotWriter { file, path, temporary, block, block_bytes, chain };
+        let mut writer =
+            SnapshotWriter { file, directory, name, temporary, block, block_bytes, chain };
         writer.write(MAGIC)?;
         writer.write_frame(|to| to.extend(header))?;
         Ok(writer)
@@ -134,7 +142,7 @@ impl SnapshotWriter {
     pub fn finish(mut self) -> Result<SnapshotFile, SnapshotError> {
         self.write_block()?;
         self.write_frame(|_| ())?;
-        publish(&self.file, &self.temporary, &self.path)
+        publish(&self.directory, &self.file, &self.temporary, &self.name)
     }
 
     fn write_block(&mut self) -> Result<(), SnapshotError> {
@@ -153,7 +161,8 @@ impl SnapshotWriter {
     }
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
-        self.file.write_all(bytes).map_err(failed(&self.temporary, "writing it"))
+        let written = self.file.write_all(bytes);
+        written.map_err(failed(&self.directory.path(&self.temporary), "writing it"))
     }
 }
 

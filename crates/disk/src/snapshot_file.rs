@@ -3,7 +3,7 @@
 //! A file is called `NAME.tmp` until it is complete and synced. The directory also holds the empty
 //! file `LOCK`, which keeps other replicas out.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::panic::AssertUnwindSafe;
@@ -11,9 +11,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use durable_log::{Directory, RESERVE_BYTES, RealDirectory, create_private};
+use durable_log::{Directory, RESERVE_BYTES, RealDirectory};
 
-use super::files::{create_directory, lock_file, sync_directory};
+use super::files::{create_directory, lock_file};
 use super::staged::Staged;
 
 /// The extension of a file that is still being written.
@@ -73,45 +73,55 @@ pub fn failed(path: &Path, what: &'static str) -> impl Fn(io::Error) -> Snapshot
 
 /// The lock on a snapshot directory, which is held until this is dropped.
 #[derive(Debug)]
-pub struct SnapshotLock(#[expect(dead_code, reason = "closing the file gives it up")] File);
+pub struct SnapshotLock {
+    directory: RealDirectory,
+    _file: File,
+}
+
+impl SnapshotLock {
+    /// The directory that is locked.
+    pub fn directory(&self) -> &RealDirectory {
+        &self.directory
+    }
+}
 
 /// Creates the snapshot directory if needed, locks it, and removes unfinished files. Returns the
 /// lock and the remaining files, sorted by name. Call it at startup, before anything is written.
-pub fn prepare_snapshots(directory: &Path) -> Result<(SnapshotLock, Vec<PathBuf>), SnapshotError> {
-    create_directory(directory).map_err(failed(directory, "creating it"))?;
-    let path = directory.join(LOCK);
-    let file = create_private(&path).map_err(failed(&path, "opening it"))?;
-    if !lock_file(&file).map_err(failed(&path, "locking it"))? {
-        return Err(SnapshotError::InUse { directory: directory.display().to_string() });
+pub fn prepare_snapshots(path: &Path) -> Result<(SnapshotLock, Vec<PathBuf>), SnapshotError> {
+    create_directory(path).map_err(failed(path, "creating it"))?;
+    let directory = RealDirectory::at(path).map_err(failed(path, "opening it"))?;
+    let file = directory.create_file(LOCK).map_err(failed(&directory.path(LOCK), "opening it"))?;
+    if !lock_file(&file).map_err(failed(&directory.path(LOCK), "locking it"))? {
+        return Err(SnapshotError::InUse { directory: path.display().to_string() });
     }
-    let entries = fs::read_dir(directory).map_err(failed(directory, "listing it"))?;
     let mut finished = Vec::new();
-    for entry in entries {
-        let path = entry.map_err(failed(directory, "listing it"))?.path();
+    for name in directory.names().map_err(failed(path, "listing it"))? {
+        let path = directory.path(&name);
         match is_unfinished_snapshot(&path) {
-            true => remove_snapshot(&path)?,
+            true => remove_snapshot(&directory, &path)?,
             false => finished.push(path),
         }
     }
     finished.sort_unstable();
-    Ok((SnapshotLock(file), finished))
+    Ok((SnapshotLock { directory, _file: file }, finished))
 }
 
 /// Fails if a file of this size would use up the free space that the store reserves.
-pub fn check_space(directory: &Path, bytes: u64) -> Result<(), SnapshotError> {
-    let free = File::open(directory).and_then(|it| RealDirectory::new(directory, it).free_bytes());
-    let free = free.map_err(failed(directory, "reading its free space"))?;
+pub fn check_space(directory: &RealDirectory, bytes: u64) -> Result<(), SnapshotError> {
+    let path = directory.location();
+    let free = directory.free_bytes().map_err(failed(path, "reading its free space"))?;
     if free >= bytes.saturating_add(RESERVE_BYTES) {
         return Ok(());
     }
     let why = format!("it needs up to {} MiB, and {} MiB are free", bytes >> 20, free >> 20);
     let error = io::Error::new(io::ErrorKind::StorageFull, why);
-    Err(failed(directory, "making room for a snapshot")(error))
+    Err(failed(path, "making room for a snapshot")(error))
 }
 
-/// Deletes a snapshot file. An open `SnapshotFile` can still read it.
-pub fn remove_snapshot(path: &Path) -> Result<(), SnapshotError> {
-    fs::remove_file(path).map_err(failed(path, "removing it"))
+/// Deletes one of a directory's snapshot files. An open `SnapshotFile` can still read it.
+pub fn remove_snapshot(directory: &RealDirectory, path: &Path) -> Result<(), SnapshotError> {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    directory.remove(&name).map_err(failed(path, "removing it"))
 }
 
 /// Whether a file is an unfinished snapshot. It checks the magic bytes, because other programs'
@@ -126,14 +136,13 @@ fn is_temporary(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == TEMPORARY)
 }
 
-/// The path of a snapshot. Names come from peers too, and must not lead out of
-/// the directory.
-pub fn path_of(directory: &Path, name: &str) -> Result<PathBuf, SnapshotError> {
+/// Checks a snapshot's name. Names come from peers too, and must not lead out of the directory.
+pub fn check_name(name: &str) -> Result<(), SnapshotError> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     let is_good = (1..=200).contains(&name.len()) && name.bytes().all(is_plain);
     let is_taken = name == LOCK || is_temporary(Path::new(name));
     match is_good && !name.starts_with('.') && !is_taken {
-        true => Ok(directory.join(name)),
+        true => Ok(()),
         false => {
             let why = "its name must be 1 to 200 letters, digits, '-', '_' and '.', not begin \
                        with '.', not end with '.tmp' and not be 'LOCK'";
@@ -143,12 +152,17 @@ pub fn path_of(directory: &Path, name: &str) -> Result<PathBuf, SnapshotError> {
 }
 
 /// Syncs a complete file and durably renames it.
-pub fn publish(file: &File, temporary: &Path, path: &Path) -> Result<SnapshotFile, SnapshotError> {
-    file.sync_all().map_err(failed(temporary, "fsync"))?;
-    fs::rename(temporary, path).map_err(failed(temporary, "renaming it"))?;
-    let directory = path.parent().expect("a path of a directory and a name");
-    sync_directory(directory).map_err(failed(directory, "fsync"))?;
-    SnapshotFile::open(path)
+pub fn publish(
+    directory: &RealDirectory,
+    file: &File,
+    temporary: &str,
+    name: &str,
+) -> Result<SnapshotFile, SnapshotError> {
+    let path = directory.path(temporary);
+    file.sync_all().map_err(failed(&path, "fsync"))?;
+    directory.rename(temporary, name).map_err(failed(&path, "renaming it"))?;
+    directory.sync().map_err(failed(directory.location(), "fsync"))?;
+    SnapshotFile::open_in(directory, name)
 }
 
 /// A finished snapshot. Its content can be read as long as this is held, even
@@ -173,7 +187,15 @@ enum Content {
 impl SnapshotFile {
     /// Opens a file without checking its content.
     pub fn open(path: &Path) -> Result<Self, SnapshotError> {
-        let file = File::open(path).map_err(failed(path, "opening it"))?;
+        Self::of(path, File::open(path))
+    }
+
+    pub(super) fn open_in(directory: &RealDirectory, name: &str) -> Result<Self, SnapshotError> {
+        Self::of(&directory.path(name), directory.open_file(name))
+    }
+
+    fn of(path: &Path, opened: io::Result<File>) -> Result<Self, SnapshotError> {
+        let file = opened.map_err(failed(path, "opening it"))?;
         let size_bytes = file.metadata().map_err(failed(path, "reading its size"))?.len();
         Ok(SnapshotFile { path: path.into(), size_bytes, content: Content::File(file).into() })
     }

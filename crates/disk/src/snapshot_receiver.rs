@@ -1,19 +1,21 @@
 //! Receives a snapshot file in chunks.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::Write;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use durable_log::{Directory, RealDirectory};
+
 use super::snapshot_content::SnapshotReader;
 use super::snapshot_file::{
-    INCOMING, SnapshotError, SnapshotFile, check_space, failed, path_of, publish,
+    INCOMING, SnapshotError, SnapshotFile, check_name, check_space, failed, publish,
 };
 
 /// Receives the chunks of one file at a time. The file gets its final name once it is complete and
 /// verified. The first chunk of a new file discards the previous one.
 pub struct SnapshotReceiver {
-    directory: PathBuf,
+    directory: RealDirectory,
     incoming: Option<Incoming>,
 }
 
@@ -40,10 +42,9 @@ impl SnapshotReceiver {
     /// The size of the largest file that is accepted.
     pub const MAX_TOTAL_BYTES: u64 = 64 << 30;
 
-    /// A receiver that puts files into a directory, which must exist. No other
-    /// receiver may work on it.
-    pub fn new(directory: impl Into<PathBuf>) -> Self {
-        SnapshotReceiver { directory: directory.into(), incoming: None }
+    /// A receiver that puts files into a directory. No other receiver may work on it.
+    pub fn new(directory: &RealDirectory) -> Self {
+        SnapshotReceiver { directory: directory.clone(), incoming: None }
     }
 
     /// Receives the chunk at `offset` of the file `name`, which is `total_bytes` long. An
@@ -60,7 +61,7 @@ impl SnapshotReceiver {
     ) -> Result<Received, SnapshotError> {
         if offset == 0 && self.incoming.take().is_some() {
             // Remove the abandoned file first, because the new one may need its space.
-            let _ = fs::remove_file(self.temporary());
+            let _ = self.directory.remove(INCOMING);
         }
         let incoming = match self.incoming.take() {
             _ if offset == 0 => self.begin(name, total_bytes)?,
@@ -75,20 +76,20 @@ impl SnapshotReceiver {
         let result = self.append(incoming, offset, chunk);
         if result.is_err() {
             // Remove the partial file. If that fails, the next transfer or startup disposes of it.
-            let _ = fs::remove_file(self.temporary());
+            let _ = self.directory.remove(INCOMING);
         }
         result
     }
 
     fn begin(&self, name: &str, total_bytes: u64) -> Result<Incoming, SnapshotError> {
-        path_of(&self.directory, name)?;
+        check_name(name)?;
         if total_bytes > Self::MAX_TOTAL_BYTES {
             let why = format!("{total_bytes} bytes exceed the limit of {}", Self::MAX_TOTAL_BYTES);
             return Err(SnapshotError::Refused { name: name.into(), why });
         }
         check_space(&self.directory, total_bytes)?;
         let path = self.temporary();
-        let file = durable_log::create_private(&path).map_err(failed(&path, "creating it"))?;
+        let file = self.directory.create_file(INCOMING).map_err(failed(&path, "creating it"))?;
         Ok(Incoming {
             name: name.into(),
             last: Instant::now(),
@@ -102,7 +103,7 @@ impl SnapshotReceiver {
     /// stopped or is no longer the leader.
     pub fn give_up_after(&mut self, silence: Duration) {
         if self.incoming.take_if(|incoming| incoming.last.elapsed() > silence).is_some() {
-            let _ = fs::remove_file(self.temporary());
+            let _ = self.directory.remove(INCOMING);
         }
     }
 
@@ -128,13 +129,12 @@ impl SnapshotReceiver {
             self.incoming = Some(incoming);
             return Ok(Received::Next(next));
         }
-        SnapshotReader::open(&self.temporary())?.verify()?;
-        let path = path_of(&self.directory, &incoming.name)?;
-        publish(&incoming.file, &self.temporary(), &path).map(Received::Whole)
+        SnapshotReader::new(&SnapshotFile::open_in(&self.directory, INCOMING)?)?.verify()?;
+        publish(&self.directory, &incoming.file, INCOMING, &incoming.name).map(Received::Whole)
     }
 
     /// The incoming file's path. It cannot collide with a snapshot, whose name has no leading dot.
     fn temporary(&self) -> PathBuf {
-        self.directory.join(INCOMING)
+        self.directory.path(INCOMING)
     }
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use durable_log::{Contents, RealDirectory};
 
-use super::disk::{lock_directory, not_opened, refuse_old_format};
+use super::disk::{lock_directory, not_opened, open_directory, refuse_old_format};
 use super::open_error::{OpenError, failed};
 use super::writes::Space;
 
@@ -18,7 +18,13 @@ pub struct StoppedStore {
 impl StoppedStore {
     /// Locks the store in a directory.
     pub fn open(path: &Path) -> Result<StoppedStore, OpenError> {
-        Ok(StoppedStore { path: path.into(), directory: lock_directory(path)? })
+        Self::open_in(&open_directory(path)?)
+    }
+
+    /// Locks the store in a directory that is already open.
+    pub fn open_in(directory: &RealDirectory) -> Result<StoppedStore, OpenError> {
+        let path = directory.location().into();
+        Ok(StoppedStore { path, directory: lock_directory(directory)? })
     }
 
     /// Verifies every byte without changing anything. Returns `None` if there is no store.

@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Cause {
+    /// The member's data directory was deleted, moved or mounted over while it runs.
+    DataDirectory,
     /// The member reaches no quorum, or does not keep up with one.
     NoQuorum,
     /// The protocol works, but clients are rejected, as during a restore.
@@ -34,7 +36,8 @@ pub enum Cause {
 
 impl Cause {
     /// The causes that stop writes.
-    pub const FAULTS: [Cause; 9] = [
+    pub const FAULTS: [Cause; 10] = [
+        Self::DataDirectory,
         Self::NoQuorum,
         Self::Closed,
         Self::CorruptAlarm,
@@ -51,6 +54,7 @@ impl Cause {
     /// The cause's name in JSON and in metric labels.
     pub fn name(self) -> &'static str {
         match self {
+            Self::DataDirectory => "data_directory",
             Self::NoQuorum => "no_quorum",
             Self::Closed => "closed",
             Self::CorruptAlarm => "corrupt_alarm",
@@ -79,6 +83,11 @@ impl Cause {
 
     pub(crate) fn message(self) -> &'static str {
         match self {
+            Self::DataDirectory => {
+                "its data directory was deleted, moved or mounted over, so it takes no writes; put \
+                 the directory back, or save a backup before a restart loses its data; see \
+                 docs/run/disasters.md#the-data-directory-is-gone"
+            }
             Self::NoQuorum => "it has no quorum",
             Self::Closed => "it does not admit clients yet",
             Self::CorruptAlarm => "the alarm CORRUPT is active, so v3 writes are rejected",

@@ -63,6 +63,8 @@ pub struct Facts {
     pub read_error: Option<String>,
     /// Whether a read was just tried. If not, `assess` infers from the other facts if reads work.
     pub is_probed: bool,
+    /// Whether the store's directory or files are no longer at the path where they were opened.
+    pub is_displaced: bool,
     /// Why clients are rejected even if a read succeeds.
     pub closure: Option<String>,
     /// Whether the replicated alarm CORRUPT is active.
@@ -97,6 +99,7 @@ impl Facts {
     /// Decides whether clients can read and write through the member.
     pub fn assess(self) -> Health {
         let shortage = match self {
+            Facts { is_displaced: true, .. } => None,
             Facts { falls_behind: false, is_cluster_full: false, .. } => {
                 self.rejects_all_writers.then_some(Cause::Memory)
             }
@@ -120,7 +123,9 @@ impl Facts {
         ];
         let explained = [(Cause::NoQuorum, self.read_error), (Cause::Closed, self.closure)]
             .map(|(cause, message)| Some(Finding { cause, message: message? }));
-        let findings = explained.into_iter().chain(causes.map(|cause| cause.map(Finding::from)));
+        let displaced = [self.is_displaced.then(|| Cause::DataDirectory.into())];
+        let causes = causes.map(|cause| cause.map(Finding::from));
+        let findings = displaced.into_iter().chain(explained).chain(causes);
         let health = Health::from_iter(findings.flatten());
         Health { serves_reads: health.serves_reads && !misses_writes, ..health }
     }
@@ -159,6 +164,16 @@ mod tests {
         assert!(!full.clone().assess().serves_reads);
         assert!(Facts { is_probed: true, ..full.clone() }.assess().serves_reads);
         assert!(Facts { is_cluster_full: true, ..full }.assess().serves_reads);
+    }
+
+    #[test]
+    fn a_displaced_member_serves_reads_until_it_falls_behind() {
+        let alone = Facts { is_displaced: true, ..Facts::default() };
+        let health = alone.clone().assess();
+        assert!(health.serves_reads && !health.serves_writes && health.lack_of_space().is_none());
+        let follower = Facts { falls_behind: true, ..alone };
+        assert!(!follower.clone().assess().serves_reads);
+        assert_eq!(causes(follower), [Cause::DataDirectory]);
     }
 
     #[test]

@@ -40,7 +40,8 @@ pub struct Health {
     pub serves_reads: bool,
     /// Whether writes that add data succeed.
     pub serves_writes: bool,
-    /// The reasons why requests fail. Faults that stop reads come first.
+    /// The reasons why requests fail. A lost data directory comes first, since it may cause the
+    /// others, and then the faults that stop reads.
     pub faults: Vec<Finding>,
     /// Conditions that will need an operator's attention.
     pub warnings: Vec<Finding>,

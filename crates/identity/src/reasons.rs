@@ -25,6 +25,9 @@ reasons! {
     }
     RestoreEnded "this restore has " { RESTORE_ENDED = "ended, or another has begun", }
     LevelTooLow "this needs feature level " { NEEDS_LEVEL = "", }
+    Displaced "a member takes no writes, because its data directory " {
+        DIRECTORY_GONE = "was deleted, moved or mounted over",
+    }
     ReplicaStopped "the replica has stopped" { REPLICA_STOPPED = "", }
     NodeStopped "the node stopped " {
         STOPPED_BEFORE_ANSWER = "before it had an answer",

@@ -1,13 +1,14 @@
-//! The file system interface of a log, and its implementation for real files.
+//! The file system interface of a log, and its implementation for real files. Real directories are
+//! in `real_directory.rs`.
 
 use std::fs;
 use std::io::{self, IoSliceMut};
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, fchown};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustix::fs::{Advice, FallocateFlags, IFlags};
+use rustix::fs::{Advice, FallocateFlags, MemfdFlags};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
 use crate::frame::PHYSICAL_SECTOR;
@@ -52,14 +53,43 @@ pub trait Directory: Send + Sync + 'static {
     /// A file's path, for messages.
     fn path(&self, name: &str) -> PathBuf;
 
+    /// Whether the path at which the directory was opened still leads to it. An error may pass.
+    fn is_at_its_path(&self) -> io::Result<bool> {
+        Ok(true)
+    }
+
+    /// Whether a name in the directory still leads to this open file. An error may pass.
+    fn holds(&self, _name: &str, _file: &dyn File) -> io::Result<bool> {
+        Ok(true)
+    }
+
     /// The deliberate bug, if any, that a test has enabled to check that it gets detected.
     fn bug(&self) -> Option<Bug> {
         None
     }
 }
 
+/// A file's device and inode numbers, which no other file has while it is open.
+pub type FileId = (u64, u64);
+
+pub fn file_id(metadata: &fs::Metadata) -> FileId {
+    (metadata.dev(), metadata.ino())
+}
+
+/// Creates a file of zeros in memory. Only the parts that are written take space.
+pub fn create_in_memory(size_bytes: u64) -> io::Result<Arc<dyn File>> {
+    let file = fs::File::from(rustix::fs::memfd_create("segment", MemfdFlags::CLOEXEC)?);
+    file.set_len(size_bytes)?;
+    Ok(Arc::new(file))
+}
+
 /// An open file. Threads may share it.
 pub trait File: Send + Sync + 'static {
+    /// The file's device and inode numbers, unless it is simulated.
+    fn id(&self) -> io::Result<Option<FileId>> {
+        Ok(None)
+    }
+
     /// The file's size.
     fn size_bytes(&self) -> io::Result<u64>;
 
@@ -86,104 +116,6 @@ pub trait File: Send + Sync + 'static {
     fn sync(&self) -> io::Result<()>;
 }
 
-/// A directory of the file system.
-pub struct RealDirectory {
-    path: PathBuf,
-    handle: fs::File,
-}
-
-impl RealDirectory {
-    /// Wraps an open directory. The caller's lock on `handle` keeps other processes out.
-    pub fn new(path: &Path, handle: fs::File) -> Self {
-        RealDirectory { path: path.into(), handle }
-    }
-}
-
-impl Directory for RealDirectory {
-    fn names(&self) -> io::Result<Vec<String>> {
-        let names = fs::read_dir(&self.path)?;
-        names.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
-    }
-
-    fn create(&self, name: &str) -> io::Result<Arc<dyn File>> {
-        let file = create_private(&self.path(name))?;
-        disable_copy_on_write(&file);
-        Ok(Arc::new(file))
-    }
-
-    fn open(&self, name: &str) -> io::Result<Arc<dyn File>> {
-        Ok(Arc::new(fs::File::options().read(true).write(true).open(self.path(name))?))
-    }
-
-    fn open_uncached(&self, name: &str) -> io::Result<Arc<dyn File>> {
-        let direct = rustix::fs::OFlags::DIRECT.bits() as i32;
-        let file = fs::File::options().read(true).custom_flags(direct).open(self.path(name));
-        match file.map(Uncached).and_then(|file| file.read_at(&mut [0], 0).map(|()| file)) {
-            Ok(file) => Ok(Arc::new(file)),
-            // Not every file system supports direct I/O.
-            Err(error) if error.kind() == io::ErrorKind::InvalidInput => self.open(name),
-            Err(error) => Err(error),
-        }
-    }
-
-    fn remove(&self, name: &str) -> io::Result<()> {
-        fs::remove_file(self.path(name))
-    }
-
-    fn rename(&self, name: &str, to: &str) -> io::Result<()> {
-        fs::rename(self.path(name), self.path(to))
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        self.handle.sync_all()
-    }
-
-    fn free_bytes(&self) -> io::Result<u64> {
-        let disk = rustix::fs::fstatvfs(&self.handle)?;
-        Ok(if disk.f_blocks == 0 { u64::MAX } else { disk.f_bavail.saturating_mul(disk.f_frsize) })
-    }
-
-    fn capacity_bytes(&self) -> Option<u64> {
-        let disk = rustix::fs::fstatvfs(&self.handle).ok().filter(|disk| disk.f_blocks > 0)?;
-        Some(disk.f_blocks.saturating_mul(disk.f_frsize))
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.path.join(name)
-    }
-}
-
-/// Creates a file with mode 0600, or empties an existing one. See also [`inherit_owner`].
-pub fn create_private(path: &Path) -> io::Result<fs::File> {
-    let mut options = fs::File::options();
-    options.read(true).write(true).create(true).truncate(true).mode(0o600);
-    // Do not follow symlinks, or root could change the owner of a link's target.
-    let file = options.custom_flags(rustix::fs::OFlags::NOFOLLOW.bits() as i32).open(path)?;
-    inherit_owner(&file, path)?;
-    Ok(file)
-}
-
-/// Gives a file or directory that root created at `path` to the owner of its parent, so that a
-/// service can still open its data after an administrator ran a tool on it.
-pub fn inherit_owner(file: &fs::File, path: &Path) -> io::Result<()> {
-    if rustix::process::geteuid().is_root() {
-        let parent = fs::metadata(path.with_file_name("."))?;
-        if parent.uid() != 0 {
-            // Ignore failure: some containers and network file systems forbid `chown` even to root.
-            let _ = fchown(file, Some(parent.uid()), Some(parent.gid()));
-        }
-    }
-    Ok(())
-}
-
-/// Makes btrfs overwrite a new, empty file in place (`chattr +C`). Otherwise each write to
-/// preallocated space needs new space. Other file systems reject or ignore the flag.
-fn disable_copy_on_write(file: &fs::File) {
-    if let Ok(flags) = rustix::fs::ioctl_getflags(file) {
-        let _ = rustix::fs::ioctl_setflags(file, flags | IFlags::NOCOW);
-    }
-}
-
 /// The pauses between retries of a failed read. Unlike a sync, a read is safe to retry.
 const READ_PAUSES: [Duration; 3] =
     [Duration::from_millis(10), Duration::from_millis(200), Duration::from_secs(1)];
@@ -194,6 +126,10 @@ fn is_transient(error: &io::Error) -> bool {
 }
 
 impl File for fs::File {
+    fn id(&self) -> io::Result<Option<FileId>> {
+        Ok(Some(file_id(&self.metadata()?)))
+    }
+
     fn size_bytes(&self) -> io::Result<u64> {
         Ok(self.metadata()?.len())
     }
@@ -244,7 +180,7 @@ impl File for fs::File {
 }
 
 /// A file that was opened for direct reads, which need aligned memory, offsets and lengths.
-struct Uncached(fs::File);
+pub struct Uncached(pub fs::File);
 
 impl File for Uncached {
     fn size_bytes(&self) -> io::Result<u64> {

@@ -56,6 +56,7 @@
 
 mod cold;
 mod deletes;
+mod displacement;
 mod error;
 mod files;
 mod frame;
@@ -68,6 +69,7 @@ mod manifest;
 mod planted;
 mod readable;
 mod reading;
+mod real_directory;
 mod record;
 mod recovery;
 mod reference;
@@ -86,8 +88,9 @@ mod worker;
 
 #[doc(hidden)]
 pub use cold::without_waiting;
+pub use displacement::Displacement;
 pub use error::{Damage, Error};
-pub use files::{Directory, File, RealDirectory, create_private, inherit_owner};
+pub use files::{Directory, File, FileId};
 #[doc(hidden)]
 pub use index::IndexMemory;
 #[doc(hidden)]
@@ -95,6 +98,7 @@ pub use log::loader::Loader;
 pub use log::{Log, Usage};
 pub use maintenance::RESERVE_BYTES;
 pub use planted::Bug;
+pub use real_directory::RealDirectory;
 pub use record::Change;
 pub use recovery::TornTail;
 pub use shared::{Durability, Pair, Work};

@@ -17,6 +17,7 @@ use std::{fs, io, thread};
 
 use bytes::Bytes;
 
+use crate::displacement::Displacement;
 use crate::error::Error;
 use crate::files::Directory;
 use crate::frame::SECTOR;
@@ -91,6 +92,7 @@ impl Log {
         let files = state.segments.clone();
         let shared = Shared {
             directory: Box::new(directory),
+            displacement: Displacement::default(),
             log_id: manifest.log_id,
             segment_bytes: manifest.segment_bytes,
             state: Mutex::new(state),
@@ -245,6 +247,12 @@ impl Log {
         self.shared.is_full.load(Ordering::Acquire)
     }
 
+    /// Shows whether the log's directory or files have left their path. Only a log with a
+    /// [worker](Log::with_worker) checks that periodically.
+    pub fn displacement(&self) -> &Displacement {
+        &self.shared.displacement
+    }
+
     /// Whether another directory is on the same file system.
     pub fn shares_disk_with(&self, other: &Path) -> bool {
         let device = |path: &Path| fs::metadata(path).ok().map(|it| it.dev());
@@ -354,6 +362,11 @@ impl Log {
     /// Whether this `open` removed an incomplete write, or an earlier one did since `guard_tail`.
     pub fn was_torn(&self) -> bool {
         self.was_torn
+    }
+
+    /// Checks now whether a start at the log's path would find its files.
+    pub fn is_in_place(&self) -> io::Result<bool> {
+        self.shared.is_in_place()
     }
 
     /// Whether the log has failed because a read found corruption.

@@ -23,7 +23,7 @@ use self::policy::{Census, Pressure};
 use self::search::Search;
 use self::stage::Cleaning;
 use crate::error::Error;
-use crate::files::{Directory, File};
+use crate::files::{Directory, File, create_in_memory};
 use crate::manifest::{self, Manifest};
 use crate::planted::Bug;
 use crate::segment;
@@ -72,6 +72,8 @@ pub struct Maintenance {
     has_cleaned_oldest: bool,
     /// Whether the disk is running out or cleaning is behind.
     is_urgent: bool,
+    /// Whether a segment is in memory, because the log's files were deleted.
+    has_segment_in_memory: bool,
 }
 
 /// A removed segment's file, which is being filled with zeros for reuse.
@@ -131,6 +133,7 @@ impl Maintenance {
             deletes,
             has_cleaned_oldest: false,
             is_urgent: false,
+            has_segment_in_memory: false,
         }
     }
 
@@ -219,7 +222,7 @@ impl Maintenance {
             directory.rename(TEMPORARY, manifest::FILE).map(|()| file)
         });
         self.manifest_file = match written {
-            Err(error) if is_full(&error) => return Ok(false),
+            Err(error) if is_full(&error) || self.shared.notice_lost_files() => return Ok(false),
             written => written.map_err(failed)?,
         };
         directory.sync().map_err(failed)?;
@@ -260,27 +263,20 @@ impl Maintenance {
         let is_there = state.segments.contains_key(&segment);
         drop(state);
         if !is_there {
-            let (directory, bytes) = (&*self.shared.directory, self.shared.segment_bytes);
-            let spare = self.spare.take_if(|spare| spare.zeros_end == bytes);
-            let is_spare = spare.is_some();
-            let file = match spare {
-                Some(spare) => name_spare(directory, segment, spare.file)?,
-                None => create_segment(directory, segment, bytes)?,
+            let (file, is_zeroed) = match self.shared.notice_lost_files() {
+                true => (self.add_segment_in_memory(segment)?, true),
+                false => self.add_segment(segment)?,
             };
-            self.manifest.last = segment;
-            self.write_segment_range()?;
             let mut state = self.shared.lock();
             self.shared.readable_mut(&state).files.insert(segment, file.clone());
             state.segments.insert(segment, file);
-            if is_spare {
-                state.room = (segment, bytes);
+            if is_zeroed {
+                state.room = (segment, self.shared.segment_bytes);
                 return Ok(Done::Step);
             }
         }
         let name = segment::name(segment);
-        // Use a separate handle. The kernel reports a write-back error once per handle, so a sync
-        // on a shared handle could hide the error from the writer of frames.
-        let file = self.shared.directory.open(&name);
+        let file = self.reopen(segment);
         let file = file.map_err(|error| failed(&*self.shared.directory, &name, &error))?;
         let filled = self.fill(&*file, offset);
         let end = filled.map_err(|error| failed(&*self.shared.directory, &name, &error))?;
@@ -292,6 +288,42 @@ impl Maintenance {
         })?;
         self.shared.lock().room = (segment, end);
         Ok(Done::Step)
+    }
+
+    /// Adds a segment's file to the directory and the manifest. Returns whether it is preallocated.
+    fn add_segment(&mut self, number: u32) -> Result<(Arc<dyn File>, bool), Error> {
+        let (directory, bytes) = (&*self.shared.directory, self.shared.segment_bytes);
+        let added = match self.spare.take_if(|spare| spare.zeros_end == bytes) {
+            Some(spare) => (name_spare(directory, number, spare.file)?, true),
+            None => (create_segment(directory, number, bytes)?, false),
+        };
+        self.manifest.last = number;
+        self.write_segment_range().map(|()| added)
+    }
+
+    /// Provides a segment to a log whose files were deleted, so that the writes in flight do not
+    /// fail it. There is only one such segment, which bounds the memory.
+    fn add_segment_in_memory(&mut self, number: u32) -> Result<Arc<dyn File>, Error> {
+        let file = match std::mem::replace(&mut self.has_segment_in_memory, true) {
+            false => create_in_memory(self.shared.segment_bytes.into()),
+            true => Err(io::ErrorKind::NotFound.into()),
+        };
+        file.map_err(|error| failed(&*self.shared.directory, &segment::name(number), &error))
+    }
+
+    /// Opens a separate handle of a segment. The kernel reports a write-back error once per handle,
+    /// so a sync on a shared handle could hide the error from the writer of frames. A segment that
+    /// was deleted or replaced has only the shared handle.
+    fn reopen(&self, number: u32) -> io::Result<Arc<dyn File>> {
+        let held = self.shared.lock().segments[&number].clone();
+        match self.shared.directory.open(&segment::name(number)) {
+            Ok(file) if file.id()? == held.id()? => Ok(file),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            _ => {
+                self.shared.displacement.set(true);
+                Ok(held)
+            }
+        }
     }
 
     /// Fills the next part of a file with zeros, from `offset` on, and returns where it stopped.
@@ -333,7 +365,12 @@ impl Maintenance {
     fn remove_spare(&mut self) -> Result<(), Error> {
         let directory = &*self.shared.directory;
         let removed = self.spare.take().map_or(Ok(()), |_| directory.remove(SPARE));
-        removed.map_err(|error| Error::io(directory.path(SPARE), "removing it", &error))
+        match removed {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(Error::io(directory.path(SPARE), "removing it", &error))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Reports the duration of a step to the log's observer.

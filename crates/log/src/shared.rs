@@ -12,6 +12,7 @@ use std::sync::{
 };
 use std::time::{Duration, Instant};
 
+use crate::displacement::Displacement;
 use crate::error::Error;
 use crate::files::{Directory, File};
 use crate::frame::{HEADER_BYTES, Header, SECTOR, frame_bytes};
@@ -46,6 +47,7 @@ const MAX_BUFFER_BYTES: usize = 8 << 20;
 /// What all handles of a log share.
 pub struct Shared {
     pub directory: Box<dyn Directory>,
+    pub displacement: Displacement,
     pub log_id: u64,
     pub segment_bytes: u32,
     pub state: Mutex<State>,

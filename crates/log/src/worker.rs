@@ -5,11 +5,13 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use crate::displacement::Sightings;
 use crate::error::Error;
 use crate::maintenance::{Done, Maintenance, lock};
 use crate::shared::{Shared, State};
 
-/// How often the manifest records the durable end of the log.
+/// How often the manifest records the durable end of the log, and how often the thread checks that
+/// the log is still at its path.
 const MARK_EVERY: Duration = Duration::from_secs(1);
 
 /// How often the thread checks whether the read snapshots that block cleaning have ended.
@@ -26,7 +28,7 @@ impl Worker {
         let is_ending = Arc::new(AtomicBool::new(false));
         let ends = is_ending.clone();
         let run = move || {
-            let mut marked = Instant::now();
+            let (mut marked, mut sightings) = (Instant::now(), Sightings::default());
             while !ends.load(Ordering::Acquire) {
                 // Let blocked writers take the lock first. It is unfair, so they could starve.
                 while shared.blocked_writers.load(Ordering::Relaxed) > 0 {
@@ -35,7 +37,12 @@ impl Worker {
                 let began = Instant::now();
                 let done = if marked.elapsed() >= MARK_EVERY {
                     marked = began;
+                    if let Some(is_displaced) = sightings.judge(shared.is_in_place().ok()) {
+                        shared.displacement.set(is_displaced);
+                    }
                     lock(&tasks).mark_periodically().map(|()| Done::Step)
+                } else if shared.displacement.is_displaced() {
+                    shared.check().map(|()| Done::Nothing)
                 } else {
                     lock(&tasks).tidy()
                 };
@@ -52,6 +59,8 @@ impl Worker {
                     }
                     // Retry later if the disk is full. Writers detect a full disk on their own.
                     Ok(Done::Nothing) | Err(Error::Full { .. }) => thread::park_timeout(MARK_EVERY),
+                    // The open files may be the only copy now, so they must stay readable.
+                    Err(_) if shared.check().is_ok() && shared.notice_lost_files() => {}
                     Err(error) => {
                         let error = shared.fail(error);
                         if let Some(handler) = shared.on_failure.get() {

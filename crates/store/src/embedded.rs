@@ -345,11 +345,13 @@ impl Registers for DiskRegisters {
     }
 
     fn is_full(&self) -> bool {
-        self.disk.rejects_growth()
+        self.disk.rejects_growth() || self.disk.is_displaced()
     }
 
     fn has_space_for_deletes(&self) -> bool {
-        self.disk.has_space_for_deletes(self.writes.size_bytes() as u64)
+        // A displaced store acknowledges no change at all, because its next start would lack it.
+        !self.disk.is_displaced()
+            && self.disk.has_space_for_deletes(self.writes.size_bytes() as u64)
     }
 
     fn has_space_for_refreshes(&self) -> bool {
@@ -370,6 +372,6 @@ impl AcceptorStore for EmbeddedStore {
     }
 
     fn why_full(&self) -> String {
-        self.disk().why_full().into()
+        if self.disk().is_displaced() { disk::DISPLACED } else { self.disk().why_full() }.into()
     }
 }

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use disk::replace_json;
+use disk::{Directory, RealDirectory, replace_json};
 use etcd_bootstrap::agreement::{Candidate, Charter};
 use etcd_bootstrap::directory::{self, Action, Identity, Record, Responses};
 use etcd_bootstrap::origin::Origin;
@@ -119,8 +119,11 @@ fn bootstrap(
         Ok(Bootstrap::Existing { .. }) | Err(_) => Default::default(),
     };
     let (id, origin, files) = (initial.own, Origin::empty(initial.urls.clone()), layout.clone());
+    // The wait for the other members may be long, and a disk may be mounted meanwhile.
+    let opened = RealDirectory::at(&layout.data_dir).map_err(failed(&layout.data_dir))?;
+    let same = opened.clone();
     let prepare = move || match source {
-        directory::Source::Etcd => convert(&files, cost),
+        directory::Source::Etcd => check_in_place(&same).and_then(|()| convert(&files, cost)),
         directory::Source::Recorded(candidate) => Ok(*candidate),
         directory::Source::Flags => Ok(Candidate::new(id, Nonce(rand::random()), origin)),
     };
@@ -138,6 +141,7 @@ fn bootstrap(
         awaits_restore: plan.node.await_restore && !gryadka::process::is_on(RESTORE_NEEDS_ALL),
         member_urls,
         save: &|me, urls| {
+            check_in_place(&opened)?;
             bind(layout, &Record { candidate: me.clone(), charter: None, member_urls: urls.into() })
         },
     };
@@ -147,7 +151,9 @@ fn bootstrap(
         let charter = candidate.alone();
         (candidate, charter)
     } else {
-        match bootstrapping.run(prepare)? {
+        let outcome = bootstrapping.run(prepare)?;
+        check_in_place(&opened)?;
+        match outcome {
             (candidate, Outcome::Bootstrap(charter)) => (candidate, *charter),
             (_, Outcome::Rejoin(identity)) => return identity::write(&identity, &layout.own()),
         }
@@ -155,6 +161,18 @@ fn bootstrap(
     let (cluster, founders, all) = (charter.cluster, charter.founders.len(), charter.urls.len());
     log::info!("cluster {cluster} has been founded by {founders} of {all} members");
     bind(layout, &Record { candidate, charter: Some(charter), member_urls: Vec::new() })
+}
+
+/// Fails if the data directory's path no longer leads to the directory that the start inspected.
+fn check_in_place(opened: &RealDirectory) -> Result<(), String> {
+    let path = opened.location();
+    opened.is_at_its_path().map_err(failed(path))?.then_some(()).ok_or_else(|| {
+        format!(
+            "{} is no longer the directory that this member opened: it was deleted, moved or \
+             mounted over; start the member again",
+            path.display()
+        )
+    })
 }
 
 /// Persists the bootstrap state. Once this member has promised a ballot or knows the cluster's

@@ -51,7 +51,7 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusRespon
         errors: alarms.chain(outage).collect(),
         is_learner: replica.state().members().is_learner(metrics.id),
         storage_version: etcd_proto::STORAGE_VERSION.into(),
-        db_size_quota: call.v3().size_limit(call.state().metrics.free_bytes()).unwrap_or(0) as i64,
+        db_size_quota: call.v3().size_limit(call.state().free_bytes()).unwrap_or(0) as i64,
         downgrade_info: Some(DowngradeInfo::default()),
     })
 }

@@ -168,7 +168,7 @@ fn describe_disk(state: &ClientState) -> Option<DiskStatus> {
         written_bytes: Some(written_bytes),
         live_bytes,
         is_full: disk.is_full(),
-        free_bytes: state.metrics.free_bytes(),
+        free_bytes: state.free_bytes(),
     })
 }
 
@@ -195,7 +195,7 @@ fn describe_v3(v3: &V3, state: &ClientState) -> V3Status {
         leases: Some(status.leases),
         watchers: Some(state.metrics.gauge("gryadka_v3_watchers").unwrap_or_default() as u64),
         size_bytes: Some(size_bytes),
-        quota_bytes: v3.size_limit(state.metrics.free_bytes()),
+        quota_bytes: v3.size_limit(state.free_bytes()),
         has_quota: v3.quota_bytes().is_some(),
         alarms: Alarms {
             nospace: is_active(AlarmType::Nospace),

@@ -96,7 +96,9 @@ fn replica_problem(replica: &ReplicaStatus, id: u64) -> Option<Member> {
         return Some(full());
     }
     if replica.unfit_members.contains(&id) {
-        return Some(failed("it is being repaired, or cannot reach a quorum"));
+        return Some(failed(
+            "it is being repaired, cannot reach a quorum, or has lost its directory",
+        ));
     }
     if replica.id == Some(id) {
         return (!replica.is_confirmed).then(|| failed(UNCONFIRMED));

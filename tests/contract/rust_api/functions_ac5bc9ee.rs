@@ -2,7 +2,7 @@
 
 functions! {
     disk: behind(_) create_directory(_);
-    durable_log: create_private(_) destroy(_) inherit_owner(_, _);
+    durable_log: destroy(_);
     etcd_files: is_snapshot(_) verify_hash(_);
     files: lock(_) replace(_, _, _);
     gryadka::actors: v3_error(_);

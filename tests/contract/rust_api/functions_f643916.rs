@@ -29,7 +29,7 @@ functions! {
     gryadka::raft::message: entry_bytes(_);
     gryadka::rpc: decode_batch(_) encode_replies(_, _);
     gryadka::store: check_space(_, _) claim(_, _, _) prepare_snapshots(_) read_configuration(_)
-        remove_snapshot(_) sync_directory(_) write_configuration(_, _);
+        remove_snapshot(_, _) sync_directory(_) write_configuration(_, _);
 }
 
 methods! {

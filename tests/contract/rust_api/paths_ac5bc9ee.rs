@@ -7,7 +7,7 @@ paths! {
     client: v3;
     disk: Owner behind create_directory replace_json;
     disk::encoding: VERSION;
-    durable_log: create_private destroy inherit_owner;
+    durable_log: destroy;
     etcd_files: DataDirectory Database Member Members RaftState Snapshot Source is_snapshot
         verify_hash;
     etcd_proto: AlarmMember AlarmRequest AlarmResponse AlarmType AuthDisableRequest

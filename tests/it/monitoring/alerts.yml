@@ -162,6 +162,15 @@ tests:
             exp_annotations: {summary: "Writes through b fail: the disks or memory of other members are full"}
           - exp_labels: {job: gryadka, instance: c, cause: memory, severity: critical}
             exp_annotations: {summary: "Writes through c fail: its memory is full"}
+  - interval: 1m
+    input_series:
+      - {series: 'gryadka_health_fault{job="gryadka",instance="a",cause="data_directory"}', values: 1+0x20}
+      - {series: 'gryadka_health_fault{job="gryadka",instance="b",cause="data_directory"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing",alertname!="GryadkaArchiveBehind"})
+        eval_time: 70s
+        exp_samples:
+          - {labels: '{alertname="GryadkaDataDirectoryGone",instance="a",severity="critical"}', value: 1}
   # A full CASPaxos node serves while a quorum has room.
   - interval: 1m
     input_series:

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::future::{LocalBoxFuture, join_all};
 use tokio::time::{Instant, timeout_at};
 
+use super::displacement::displaced_refusal;
 use super::forwarding::{APPLY_TIMEOUT, Attempt, Executed, NotAppended};
 use super::leader::PAUSE;
 use super::writes;
@@ -95,8 +96,13 @@ impl Replica {
         is_withdrawn: &'a dyn Fn(usize) -> bool,
     ) -> LocalBoxFuture<'a, Vec<Executed>> {
         Box::pin(async move {
+            // A displaced replica would never apply the commands, which renewals do not wait for.
+            let are_renewals = commands.iter().all(Command::is_renewal);
+            if self.is_displaced() && !are_renewals {
+                return vec![Err(displaced_refusal()); commands.len()];
+            }
             let results = self.commit_all(&commands, deadline, is_withdrawn).await;
-            if !commands.iter().all(Command::is_renewal) {
+            if !are_renewals {
                 self.await_revisions(&commands, &results, deadline).await;
             }
             results

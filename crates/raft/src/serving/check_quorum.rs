@@ -127,6 +127,7 @@ impl Replica {
             reaches_prober: reachability.reaches(now, from),
             is_eligible: (!is_full || self.frees_enough(&account))
                 && !self.disk_hangs()
+                && !self.is_displaced()
                 && self.doubt().is_none()
                 && self.consensus.with_membership(|it| reachability.is_eligible(now, it)),
             is_full,
@@ -212,8 +213,8 @@ impl Replica {
         }
     }
 
-    /// Checks that a quorum can call this replica, and that it has space. If not, and another voter
-    /// can lead, this replica lets the others campaign first, and hands over if it is the leader.
+    /// Checks that a quorum can call this replica, and that it can store data. If not, and another
+    /// voter can lead, this replica lets the others campaign first, and hands over if it leads.
     async fn check_callable(&self, now: Instant, metrics: &Metrics, looks: &mut Looks) {
         if is_planted(self.settings.bug, Bug::LeadsUnreachable) {
             return;
@@ -223,7 +224,8 @@ impl Replica {
         let reachability = &self.quorum.reachability;
         let (cut_off, eligible) = (reachability.cut_off(now), reachability.eligible(now));
         let is_uncalled = !cut_off.is_empty() && !reachability.is_eligible(now, membership);
-        let yields = (is_uncalled || self.state.disk().rejects_growth()) && !eligible.is_empty();
+        let why_unwritable = self.why_unwritable();
+        let yields = (is_uncalled || why_unwritable.is_some()) && !eligible.is_empty();
         self.quorum.allow_campaigns(!yields);
         // Waits for the successor to catch up: it would otherwise reject the transfer.
         let may_hand_over = is_uncalled || self.placement.is_successor_caught_up();
@@ -238,7 +240,7 @@ impl Replica {
                 ),
                 false => log::warn!(
                     "replica {me}: transferring leadership because {}",
-                    self.state.disk().why_full()
+                    why_unwritable.unwrap_or_default()
                 ),
             }
             if is_uncalled {

@@ -105,6 +105,9 @@ impl Replica {
         ids: Vec<Option<WriteId>>,
         deadline: Instant,
     ) -> Vec<Written> {
+        if self.is_displaced() {
+            return vec![self.reject_while_displaced(); commands.len()];
+        }
         self.thrifty.note_queued(true);
         let (count, (written, results)) = (commands.len(), oneshot::channel());
         self.queues.push_write(queue, WaitingWrite { commands, ids, deadline, written });

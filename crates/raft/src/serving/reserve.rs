@@ -147,7 +147,7 @@ impl Replica {
         }
     }
 
-    fn has_successor_with_room(&self) -> bool {
+    pub(super) fn has_successor_with_room(&self) -> bool {
         self.full_quorum().is_none()
             && !self.quorum.reachability.eligible(Instant::now()).is_empty()
     }

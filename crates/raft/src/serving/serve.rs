@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use super::displacement::is_served_while_displaced;
 use super::leader::PAUSE;
 use crate::envelope::{Envelope, PeerRequest, PeerResponse};
 use crate::machine::command::{Command, Output};
@@ -35,6 +36,9 @@ impl Replica {
     /// Serves a validated call, other than a client's command. `Err` is the reply that rejects it.
     pub(super) async fn answer(&self, from: ReplicaId, call: Call) -> Result<Reply, Reply> {
         let deadline = |timeout_ms: u32| Instant::now() + Duration::from_millis(timeout_ms.into());
+        if self.is_displaced() && !is_served_while_displaced(&call) {
+            return Err(refused(disk::DISPLACED));
+        }
         // A full replica rejects the call, but keeps its leader, and catches up once it has space.
         if !self.has_space_for(from, &call) {
             let why = self.state.disk().why_full();

@@ -7,7 +7,7 @@
 //! only `Space::State`, so all replicated data belongs in its [rows](crate::machine::rows).
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -67,9 +67,8 @@ impl Blocking {
 /// until the last clone is dropped.
 #[derive(Clone)]
 pub struct Snapshots {
-    directory: PathBuf,
     cluster: OwnCluster,
-    _lock: Arc<SnapshotLock>,
+    lock: Arc<SnapshotLock>,
     pub(crate) blocking: Blocking,
     /// The newest snapshot, up to which the log may be purged.
     newest: Arc<Mutex<Option<SnapshotMeta>>>,
@@ -101,16 +100,17 @@ impl Snapshots {
         blocking: Blocking,
     ) -> Result<Self, SnapshotError> {
         let (lock, files) = prepare_snapshots(directory)?;
-        files.iter().filter(|path| is_snapshot(path)).try_for_each(|path| remove_snapshot(path))?;
+        let mut leftovers = files.iter().filter(|path| is_snapshot(path));
+        leftovers.try_for_each(|path| remove_snapshot(lock.directory(), path))?;
+        let incoming = SnapshotReceiver::new(lock.directory());
         Ok(Snapshots {
-            directory: directory.into(),
             cluster,
-            _lock: Arc::new(lock),
+            lock: Arc::new(lock),
             blocking,
             newest: Arc::default(),
             written: Arc::default(),
             writing: Arc::default(),
-            incoming: Arc::new(Mutex::new(SnapshotReceiver::new(directory))),
+            incoming: Arc::new(Mutex::new(incoming)),
         })
     }
 
@@ -155,12 +155,12 @@ impl Snapshots {
 
     /// The directory of the snapshot files.
     pub fn directory(&self) -> &Path {
-        &self.directory
+        self.lock.directory().location()
     }
 
     /// Fails if the disk lacks space for a snapshot file of a state of this size.
     pub fn check_space(&self, state_bytes: u64) -> io::Result<()> {
-        check_space(&self.directory, state_bytes).map_err(io::Error::other)
+        check_space(self.lock.directory(), state_bytes).map_err(io::Error::other)
     }
 
     /// Removes the written file and any partly received file, if they have been unused for a while.
@@ -171,7 +171,7 @@ impl Snapshots {
         }
         let is_unused = |written: &mut Written| written.used.elapsed() > UNUSED_FILE_STAYS;
         let unused = lock(&self.written).take_if(is_unused);
-        unused.iter().for_each(|unused| remove(&unused.file));
+        unused.iter().for_each(|unused| self.remove(&unused.file));
     }
 
     pub(crate) fn header(&self, summary: &Summary) -> io::Result<Vec<u8>> {
@@ -192,7 +192,7 @@ impl Snapshots {
     ) -> io::Result<(SnapshotMeta, SnapshotFile)> {
         let meta = summary.snapshot_meta();
         let (header, failed) = (self.header(summary)?, io::Error::other::<SnapshotError>);
-        let create = SnapshotWriter::create(&self.directory, &name(&meta), &header);
+        let create = SnapshotWriter::create(self.lock.directory(), &name(&meta), &header);
         let mut writer = create.map_err(failed)?;
         for row in rows(view, summary.state_number) {
             let (key, value) = row.map_err(io::Error::other)?;
@@ -201,14 +201,21 @@ impl Snapshots {
         let file = writer.finish().map_err(failed)?;
         let written = Written { meta: meta.clone(), file: file.clone(), used: Instant::now() };
         let old = lock(&self.written).replace(written);
-        old.iter().filter(|old| old.file.path != file.path).for_each(|old| remove(&old.file));
+        old.iter().filter(|old| old.file.path != file.path).for_each(|old| self.remove(&old.file));
         Ok((meta, file))
     }
 
     /// Removes a file that was sent or installed. Readers that have it open can still finish.
     pub fn discard(&self, file: &SnapshotFile) {
         lock(&self.written).take_if(|written| written.file.path == file.path);
-        remove(file);
+        self.remove(file);
+    }
+
+    fn remove(&self, file: &SnapshotFile) {
+        // Another sender may have removed it already. Leftovers are removed at the next start.
+        if let Err(error) = remove_snapshot(self.lock.directory(), &file.path) {
+            log::debug!("{error}");
+        }
     }
 
     /// Writes a chunk that a leader sent. Returns the file once it is complete.
@@ -231,13 +238,6 @@ impl Snapshots {
 }
 
 const EXTENSION: &str = "snap";
-
-fn remove(file: &SnapshotFile) {
-    // Another sender may have removed it already. Leftovers are removed at the next start.
-    if let Err(error) = remove_snapshot(&file.path) {
-        log::debug!("{error}");
-    }
-}
 
 /// Whether [`name`] could have produced this file name. Other files are the operator's.
 fn is_snapshot(path: &Path) -> bool {

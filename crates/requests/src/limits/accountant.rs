@@ -85,6 +85,9 @@ impl Accountant {
         if cost.live_bytes + cost.history_bytes == 0 && !cost.adds_data() {
             return Ok(());
         }
+        if self.ledger.is_displaced() {
+            return Err(Refusal::Failed(identity::reasons::DIRECTORY_GONE.into()));
+        }
         let account = self.account();
         let bytes = account.lasting_bytes(cost);
         let is_heavy = bytes > 0
@@ -116,7 +119,9 @@ impl Accountant {
     ) -> Result<Cost, Refusal> {
         let account = self.account();
         let is_delete = estimate.history_bytes > 0;
-        let may_reject = account.holds_back_deletes() || account.limits_clients() && !is_delete;
+        let may_reject = self.ledger.is_displaced()
+            || account.holds_back_deletes()
+            || account.limits_clients() && !is_delete;
         // Boxed to keep the futures of ordinary requests small.
         let cost = if may_reject { Box::pin(exact()).await? } else { estimate };
         self.admit(cost).map(|()| cost)

@@ -18,6 +18,7 @@ impl Context {
             Some(DiskSpace { limit_bytes, room_bytes, data_bytes: disk.size_bytes() })
         };
         Facts {
+            is_displaced: disk.is_some_and(Disk::is_displaced),
             disk: disk.and_then(space),
             is_disk_full: account.is_disk_full,
             is_memory_full: account.stage >= Stage::Full,

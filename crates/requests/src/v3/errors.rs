@@ -22,9 +22,9 @@ pub fn v3_error(refusal: Refusal) -> Error {
     match refusal {
         Refusal::Failed(why) => match classify(&why) {
             // These need an operator, and etcd has no error for them.
-            Some(Reason::Restoring | Reason::RestoreEnded | Reason::LevelTooLow) => {
-                Error::new(Code::Unavailable, why)
-            }
+            Some(
+                Reason::Restoring | Reason::RestoreEnded | Reason::LevelTooLow | Reason::Displaced,
+            ) => Error::new(Code::Unavailable, why),
             Some(Reason::ReplicaStopped | Reason::NodeStopped) => Error::Stopped,
             None => {
                 if LOGGED.is_due(&why) {

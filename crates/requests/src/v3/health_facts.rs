@@ -34,7 +34,9 @@ impl V3 {
                 fits_history: self.fits_history(),
                 rejected_bytes: self.member.rejected_bytes.load(Relaxed),
             }),
-            falls_behind: replica.rejects_entries(),
+            falls_behind: replica.rejects_entries()
+                || replica.state().disk().is_displaced()
+                    && replica.leader() != Some(self.member_id()),
             is_stalled: replica.replication_lags().values().any(|lag| lag.blocks_writes),
             is_cluster_full: replica.is_cluster_full(),
             ..self.context().health_facts(Some(replica.state().disk()))

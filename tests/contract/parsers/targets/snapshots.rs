@@ -5,7 +5,9 @@ use std::fs;
 use std::path::Path;
 
 use bytes::Bytes;
-use disk::{Pair, Received, SnapshotError, SnapshotReader, SnapshotReceiver, SnapshotWriter};
+use disk::{
+    Pair, RealDirectory, Received, SnapshotError, SnapshotReader, SnapshotReceiver, SnapshotWriter,
+};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::Target;
@@ -38,7 +40,8 @@ fn read(path: &Path) -> Result<Content, SnapshotError> {
 }
 
 fn receive(directory: &Path, file: &[u8]) -> Option<Content> {
-    let (mut receiver, mut offset) = (SnapshotReceiver::new(directory), 0);
+    let directory = RealDirectory::at(directory).unwrap();
+    let (mut receiver, mut offset) = (SnapshotReceiver::new(&directory), 0);
     for chunk in file.chunks(1 + xxh3_64(file) as usize % file.len().max(1)) {
         match receiver.take("received", offset, chunk, file.len() as u64).ok()? {
             Received::Next(next) => offset = next,
@@ -49,7 +52,8 @@ fn receive(directory: &Path, file: &[u8]) -> Option<Content> {
 }
 
 fn write_and_check(directory: &Path, content @ (header, pairs): &Content) -> Vec<u8> {
-    let mut writer = SnapshotWriter::create(directory, "written", header).unwrap();
+    let directory = RealDirectory::at(directory).unwrap();
+    let mut writer = SnapshotWriter::create(&directory, "written", header).unwrap();
     pairs.iter().cloned().for_each(|(key, value)| writer.push(key, value).unwrap());
     let path = writer.finish().unwrap().path;
     assert_eq!(&read(&path).unwrap(), content);

@@ -220,7 +220,7 @@ mod tests {
         }
         sleep(2 * QUICK).await;
         assert_eq!(budget.used_bytes(), (241 + 251) * 8192);
-        context().memory().spool.set_directory(directory.path());
+        context().memory().spool.set_directory(&disk::RealDirectory::at(directory.path()).unwrap());
         sleep(QUICK).await;
         assert_eq!(budget.used_bytes(), 2 * WINDOW_BYTES);
         for (first, outgoing, bytes) in readers {

@@ -6,10 +6,10 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use bytes::Bytes;
+use disk::RealDirectory;
 use rustix::fs::{FallocateFlags, fallocate};
 use util::lock;
 
@@ -22,7 +22,7 @@ const MAX_BYTES: u64 = 8 << 30;
 
 /// A node's temporary file for the responses of slow readers.
 pub struct Spool {
-    directory: OnceLock<PathBuf>,
+    directory: OnceLock<RealDirectory>,
     file: Mutex<Weak<Blocks>>,
     /// Counts each client's blocks. Its capacity is 0: each write borrows from free disk space.
     pub(super) space: Limit,
@@ -54,15 +54,15 @@ impl Spool {
     }
 
     /// Sets the directory for the spool file. Until then, nothing can be spooled.
-    pub fn set_directory(&self, directory: &Path) {
-        let _ = self.directory.set(directory.into());
+    pub fn set_directory(&self, directory: &RealDirectory) {
+        let _ = self.directory.set(directory.clone());
     }
 
     /// Writes `bytes` to disk, and blocks meanwhile. The blocks are charged to `space`, which must
     /// be an empty grant. Fails with `StorageFull` if the client may take no more.
     pub(super) fn write(&self, bytes: &[u8], mut space: Grant) -> io::Result<Spooled> {
         let directory = self.directory.get().ok_or(io::ErrorKind::NotFound)?;
-        let disk = rustix::fs::statvfs(directory)?;
+        let disk = rustix::fs::fstatvfs(directory.handle())?;
         let used_bytes = self.space.used() as u64 * BLOCK_BYTES as u64;
         let free_bytes = disk.f_bavail.saturating_mul(disk.f_frsize).saturating_add(used_bytes);
         let max_bytes = MAX_BYTES.min(free_bytes.saturating_sub(KEPT_FREE_BYTES) / 2);
@@ -80,13 +80,13 @@ impl Spool {
         Ok(spooled)
     }
 
-    fn open(&self, directory: &Path) -> io::Result<Arc<Blocks>> {
+    fn open(&self, directory: &RealDirectory) -> io::Result<Arc<Blocks>> {
         let mut current = lock(&self.file);
         if let Some(blocks) = current.upgrade() {
             return Ok(blocks);
         }
         let blocks =
-            Arc::new(Blocks { file: tempfile::tempfile_in(directory)?, unused: Mutex::default() });
+            Arc::new(Blocks { file: directory.create_unnamed()?, unused: Mutex::default() });
         *current = Arc::downgrade(&blocks);
         Ok(blocks)
     }

@@ -1,0 +1,90 @@
+//! Notices that an open log is *displaced*: its directory or its files are no longer at their path,
+//! because they were deleted, moved, replaced or hidden by a mount. The next start would not find
+//! what is written then, so the log's owner must stop acknowledging writes.
+//!
+//! A displaced log does not fail, because its open files may be the only copy of the data. It
+//! serves reads, completes the writes in flight, and pauses its maintenance. It is in place again
+//! once the directory is back.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crate::segment;
+use crate::shared::Shared;
+
+/// Shows whether a log is displaced. It does not keep the log open.
+#[derive(Clone, Debug, Default)]
+pub struct Displacement(Arc<AtomicBool>);
+
+impl Displacement {
+    /// Whether the log is displaced, as of the latest check, which is at most a second old.
+    pub fn is_displaced(&self) -> bool {
+        self.0.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set(&self, is_displaced: bool) {
+        self.0.store(is_displaced, Ordering::Release);
+    }
+}
+
+/// The results of the periodic checks so far.
+#[derive(Default)]
+pub struct Sightings {
+    was_missing: bool,
+}
+
+impl Sightings {
+    /// Takes the result of a check, and returns whether the log is displaced, if that is certain.
+    /// It takes two checks in a row, because a path is briefly missing while a link is replaced.
+    pub fn judge(&mut self, is_in_place: Option<bool>) -> Option<bool> {
+        let is_missing = !is_in_place?;
+        let was_missing = std::mem::replace(&mut self.was_missing, is_missing);
+        (was_missing || !is_missing).then_some(is_missing)
+    }
+}
+
+impl Shared {
+    /// Whether a start at the log's path would find the files that are being written.
+    pub fn is_in_place(&self) -> io::Result<bool> {
+        Ok(self.directory.is_at_its_path()? && self.has_its_files()?)
+    }
+
+    /// Whether the newest segment is still in the open directory. Cleaning never removes that one.
+    fn has_its_files(&self) -> io::Result<bool> {
+        let newest = self.lock().segments.last_key_value().map(|(n, file)| (*n, file.clone()));
+        newest
+            .map_or(Ok(true), |(number, file)| self.directory.holds(&segment::name(number), &*file))
+    }
+
+    /// Checks now whether the log's files were deleted or replaced, and if so, marks it displaced.
+    pub fn notice_lost_files(&self) -> bool {
+        let are_lost = matches!(self.has_its_files(), Ok(false));
+        if are_lost {
+            self.displacement.set(true);
+        }
+        are_lost
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_miss_or_an_error_changes_nothing() {
+        let mut sightings = Sightings::default();
+        for (is_in_place, is_displaced) in [
+            (Some(false), None),
+            (Some(true), Some(false)),
+            (None, None),
+            (None, None),
+            (Some(false), None),
+            (Some(false), Some(true)),
+            (None, None),
+            (Some(true), Some(false)),
+        ] {
+            assert_eq!(sightings.judge(is_in_place), is_displaced);
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! What a replica does while its store [is displaced](disk::Disk::is_displaced).
+//!
+//! The next start would not find what it stores now. So it appends no command as the leader, and
+//! counts towards no command's quorum as a follower. It still votes and takes heartbeats, so that
+//! it can hand over its leadership, and so that reads and backups work if it has the only copy.
+
+use disk::DISPLACED;
+use kv::Refusal;
+
+use super::writes::Written;
+use crate::message::{Call, NotLeader};
+use crate::replica::Replica;
+use crate::types::Payload;
+
+/// Whether a displaced replica serves a peer's call. It takes the blank entry with which a new
+/// leader begins, because that leader serves no reads until the entry is committed.
+pub(super) fn is_served_while_displaced(call: &Call) -> bool {
+    match call {
+        Call::Append(rpc) => rpc.entries.iter().all(|it| matches!(it.payload, Payload::Blank)),
+        Call::Snapshot(_) => false,
+        _ => true,
+    }
+}
+
+pub(super) fn displaced_refusal() -> Refusal {
+    Refusal::Failed(identity::reasons::DIRECTORY_GONE.into())
+}
+
+impl Replica {
+    pub(super) fn is_displaced(&self) -> bool {
+        self.state.disk().is_displaced()
+    }
+
+    /// The outcome of a command that reaches a displaced replica as the leader. If another member
+    /// leads or is about to, the sender tries again there.
+    pub(super) fn reject_while_displaced(&self) -> Written {
+        match self.leader() == Some(self.settings.id) && !self.has_successor_with_room() {
+            true => Ok(Err(displaced_refusal())),
+            false => Err(NotLeader(None)),
+        }
+    }
+
+    /// Why this replica should not lead, if it cannot store new data.
+    pub(super) fn why_unwritable(&self) -> Option<&'static str> {
+        let disk = self.state.disk();
+        disk.is_displaced().then_some(DISPLACED).or(disk.rejects_growth().then(|| disk.why_full()))
+    }
+}
