@@ -393,6 +393,24 @@ fn nothing_is_acknowledged_once_a_connected_server_becomes_unsafe() {
 }
 
 #[test]
+fn a_server_that_has_evicted_keys_stays_unsafe_under_a_safe_policy() {
+    let server = RedisServer::start(&[]);
+    let server = server.lock().unwrap();
+    let mut store = admitted(store_on(&server));
+    store.serve(&[put("k", 1, "a")]).unwrap();
+    server.command("CONFIG SET maxmemory-policy allkeys-lru");
+    server.command("CONFIG SET maxmemory 1");
+    server.command("CONFIG SET maxmemory 0");
+    server.command("CONFIG SET maxmemory-policy noeviction");
+    let error = store.serve(&[read("k")]).unwrap_err().to_string();
+    assert!(error.contains("has evicted") && error.contains("config resetstat"), "{error}");
+    assert!(matches!(store_on(&server).check(), Err(RedisError::Unsafe { .. })));
+    server.command("FLUSHDB");
+    server.command("CONFIG RESETSTAT");
+    wait_until("the server is used again", || store_on(&server).check().is_ok());
+}
+
+#[test]
 fn restarting_the_aof_between_two_batches_is_detected() {
     for after in ["PING", "CONFIG RESETSTAT"] {
         let server = RedisServer::start(&SLOW_SAVES);

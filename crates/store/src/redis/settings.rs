@@ -21,8 +21,8 @@ const NEEDED: [(&str, &str, &str); 4] = [
 /// Advice for errors that `isTransient` avoids. A transient server must still permit `INFO`.
 const OR_TRANSIENT: &str = "; or set \"isTransient\": true if losing its data is fine";
 
-/// Rejects a server whose settings would let it lose data. Returns its `INFO`, which was
-/// read before the settings.
+/// Rejects a server whose settings would let it lose data, or have done so. Returns its `INFO`,
+/// which was read before the settings.
 pub fn check(connection: &mut Connection, address: &RedisAddress) -> Result<InfoDict, RedisError> {
     let host_port = format!("-h {} -p {}", address.host, address.port);
     let gets = NEEDED.map(|(setting, ..)| redis::cmd("CONFIG").arg("GET").arg(setting).clone());
@@ -43,6 +43,17 @@ pub fn check(connection: &mut Connection, address: &RedisAddress) -> Result<Info
                 ),
             });
         }
+    }
+    // A safe policy does not bring back what an earlier one has evicted.
+    if let Some(count @ 1..) = info.get::<u64>("evicted_keys") {
+        return Err(RedisError::Unsafe {
+            server: name(address),
+            why: format!("it has evicted {count} keys, so it may have forgotten promises"),
+            remedy: format!(
+                "if it was an acceptor at that time, empty it, so that it is repaired; then run \
+                 redis-cli {host_port} config resetstat{OR_TRANSIENT}"
+            ),
+        });
     }
     match info.get::<String>("role").as_deref() {
         Some("master") => Ok(info),
