@@ -70,6 +70,27 @@ impl Shared {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{Change, Durability, Log, RealDirectory};
+
+    #[test]
+    fn a_deleted_log_takes_one_more_segment_of_writes_and_stays_readable() {
+        let root = tempfile::tempdir().unwrap();
+        let directory = RealDirectory::at(root.path()).unwrap();
+        let log = Log::open(directory, 64 << 10, 1).unwrap().0.with_worker().unwrap();
+        let put = |number: u8| {
+            let change = Change::Put { space: 0, key: &[number], value: &[number; 20_000] };
+            log.commit(&[change], Durability::Now)
+        };
+        put(0).unwrap();
+        assert!(log.is_in_place().unwrap() && !log.displacement().is_displaced());
+        // The worker may add a file meanwhile.
+        while std::fs::remove_dir_all(root.path()).is_err() {}
+        let count = (1..100).find(|number| put(*number).is_err()).expect("memory is bounded");
+        assert!(count > 3 && log.displacement().is_displaced(), "{count}");
+        for number in 0..count {
+            assert_eq!(log.get(0, &[number]).unwrap(), Some(vec![number; 20_000]));
+        }
+    }
 
     #[test]
     fn one_miss_or_an_error_changes_nothing() {

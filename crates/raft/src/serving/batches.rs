@@ -98,7 +98,7 @@ impl Replica {
         Box::pin(async move {
             // A displaced replica would never apply the commands, which renewals do not wait for.
             let are_renewals = commands.iter().all(Command::is_renewal);
-            if self.is_displaced() && !are_renewals {
+            if self.is_displaced_for(&commands) && !are_renewals {
                 return vec![Err(displaced_refusal()); commands.len()];
             }
             let results = self.commit_all(&commands, deadline, is_withdrawn).await;

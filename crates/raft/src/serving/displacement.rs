@@ -6,8 +6,10 @@
 
 use disk::DISPLACED;
 use kv::Refusal;
+use mvcc::{AuthChange, AuthCommand};
 
 use super::writes::Written;
+use crate::machine::command::Command;
 use crate::message::{Call, NotLeader};
 use crate::replica::Replica;
 use crate::types::Payload;
@@ -22,6 +24,16 @@ pub(super) fn is_served_while_displaced(call: &Call) -> bool {
     }
 }
 
+/// Whether a command only offers the key for login tokens. The cluster's first login writes it, and
+/// that login may be the one for a backup. If the key is lost, clients just log in again.
+fn is_token_key(command: &Command) -> bool {
+    let Command::V3(proposal) = command else { return false };
+    matches!(
+        proposal.command(),
+        Ok(mvcc::Command::Auth(AuthCommand { change: Some(AuthChange::OfferTokenKey(_)) }))
+    )
+}
+
 pub(super) fn displaced_refusal() -> Refusal {
     Refusal::Failed(identity::reasons::DIRECTORY_GONE.into())
 }
@@ -29,6 +41,11 @@ pub(super) fn displaced_refusal() -> Refusal {
 impl Replica {
     pub(super) fn is_displaced(&self) -> bool {
         self.state.disk().is_displaced()
+    }
+
+    /// Whether this replica must reject these commands because it is displaced.
+    pub(super) fn is_displaced_for(&self, commands: &[Command]) -> bool {
+        self.is_displaced() && !commands.iter().all(is_token_key)
     }
 
     /// The outcome of a command that reaches a displaced replica as the leader. If another member

@@ -105,7 +105,7 @@ impl Replica {
         ids: Vec<Option<WriteId>>,
         deadline: Instant,
     ) -> Vec<Written> {
-        if self.is_displaced() {
+        if self.is_displaced_for(&commands) {
             return vec![self.reject_while_displaced(); commands.len()];
         }
         self.thrifty.note_queued(true);
