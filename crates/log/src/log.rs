@@ -208,6 +208,7 @@ impl Log {
                 }
             }
             let is_room_due = state.room_bytes(&self.shared) < state.ahead_bytes(&self.shared) / 2;
+            let room = state.room;
             drop(state);
             if let Some(worker) = self.worker.as_ref().filter(|_| is_room_due || self.is_full()) {
                 worker.wake();
@@ -218,7 +219,10 @@ impl Log {
                     self.shared.blocked_writers.fetch_add(1, Ordering::Relaxed);
                     let mut maintenance = lock(&self.maintenance);
                     self.shared.blocked_writers.fetch_sub(1, Ordering::Relaxed);
-                    maintenance.make_room_for_writer()?;
+                    // The worker may have made room meanwhile, and more may not be available.
+                    if self.shared.lock().room == room {
+                        maintenance.make_room_for_writer()?;
+                    }
                 }
             }
         }
