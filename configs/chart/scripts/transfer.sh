@@ -5,7 +5,8 @@
 #   transfer.sh download FILE|latest    does nothing unless /tmp/wanted exists
 #
 # A file's name includes its cluster's ID. So a cluster that has started again empty neither deletes
-# the backups of its predecessor, nor hides them behind its own.
+# the backups of its predecessor, nor hides them behind its own. A backup without keys has a file
+# NAME.empty beside it, and never displaces its cluster's last backup with keys.
 set -eu
 
 # list CLUSTER SUFFIX: prints the names of $OWNER's files, oldest first. CLUSTER may be a pattern.
@@ -14,10 +15,21 @@ list() {
     sort /tmp/list
 }
 
-# prune KEEP [NAME]: deletes this cluster's backups other than NAME and the newest KEEP.
+last_with_keys() {
+  empty=$(list "$cluster" empty) && all=$(list "$cluster" backup) || return
+  echo "$all" | grep -vxF "$(echo "${empty:-none}" | sed 's/empty$/backup/')" | tail -n 1
+}
+
+delete() {
+  rclone deletefile "$PLACE/$1" || return
+  case $(list "$cluster" empty) in *"${1%backup}empty"*) rclone deletefile "$PLACE/${1%backup}empty" ;; esac
+}
+
+# prune KEEP [NAME]: deletes this cluster's backups other than NAME, the newest KEEP, and the last with keys.
 prune() {
+  spared=$(last_with_keys) || return
   for old in $(list "$cluster" backup | grep -vxF "${2:-none}" | sort -r | tail -n "+$(($1 + 1))"); do
-    rclone deletefile "$PLACE/$old" || return
+    [ "$old" = "$spared" ] || delete "$old" || return
   done
 }
 
@@ -27,14 +39,15 @@ free_kib() { df -Pk "$PLACE" | awk 'END { print $4 }'; }
 make_room() {
   needed=$(($(wc -c </tmp/backup) / 1000 + 64))
   [ "$(free_kib)" -lt "$needed" ] || return 0
-  older=$(list "$cluster" backup | sed '$d')
+  spared=$(last_with_keys)
+  older=$(list "$cluster" backup | sed '$d' | awk -v spared="$spared" '$0 != spared')
   possible=$(free_kib)
   for old in $older; do possible=$((possible + $(du -k "$PLACE/$old" | cut -f1))); done
   [ "$possible" -ge "$needed" ] || { echo "error: $PLACE has no room for two backups; enlarge it" && return 1; }
   for old in $older; do
     [ "$(free_kib)" -lt "$needed" ] || break
     echo "warning: deleting $old, because $PLACE has no room for backup.keep backups"
-    rclone deletefile "$PLACE/$old"
+    delete "$old"
   done
 }
 
@@ -46,6 +59,7 @@ upload() {
   # A file gets the name of a backup only after it has been read back.
   rclone copyto /tmp/backup "$PLACE/$name.unverified"
   rclone cat "$PLACE/$name.unverified" | cmp - /tmp/backup
+  [ ! -e /tmp/empty ] || rclone copyto /tmp/empty "$PLACE/$name.empty"
   rclone moveto "$PLACE/$name.unverified" "$PLACE/$name.backup"
   # rclone does not sync a local file.
   [ ! -d "$PLACE" ] || sync "$PLACE/$name.backup" "$PLACE"

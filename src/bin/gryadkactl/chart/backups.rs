@@ -5,7 +5,7 @@ use std::fs;
 use std::time::Duration;
 
 use gryadka::ctl::rollout::GRACE_PERIOD;
-use gryadka::ctl::say;
+use gryadka::ctl::{say, verify_backup};
 use serde_json::Value;
 use structopt::StructOpt;
 
@@ -15,6 +15,8 @@ use super::release::{Release, TIMEOUT, failed};
 
 const BACKUP: &str = "backup";
 const CLUSTER_ID: &str = "cluster-id";
+/// A marker file that exists if the backup has no keys.
+const EMPTY: &str = "empty";
 const STATUS: &str = "status";
 /// A marker file that exists if the cluster waits for a restore, or has an unfinished one.
 const WANTED: &str = "wanted";
@@ -40,6 +42,9 @@ pub async fn run(release: &Release, command: Command) -> Result {
     match command {
         Command::Save => {
             release.run(all, &["backup", &backup]).await?;
+            if verify_backup(&path(BACKUP)).map_err(|error| error.to_string())? == 0 {
+                write(EMPTY, String::new())?;
+            }
             let view = within(GRACE_PERIOD, async || members::confirmed(release).await);
             write(CLUSTER_ID, view.await?.cluster.to_string())
         }
