@@ -146,8 +146,8 @@ restore:
   # name and namespace. A new installation serves no client until it has restored that backup.
   # The same file is restored again only with another `bumpIndex`.
   from: ""
-  # How far revisions and fencing tokens continue above the backup's. Add another 1000000000 for
-  # each restore or recovery that has happened since the backup was taken.
+  # Revisions and fencing tokens continue above all earlier ones. Another value than this one skips
+  # that many more, and 0 keeps the backup's.
   bumpIndex: 1000000000
 
 # The jobs that change the membership, replace pods and create users.

@@ -147,7 +147,11 @@ impl Write for Sending {
 }
 
 /// Starts a backup, which stops when the result is dropped. Without `local`, it needs a quorum.
-pub(crate) async fn stream(state: ClientState, local: Option<Local>) -> Result<Parts, ApiError> {
+pub(crate) async fn stream(
+    state: ClientState,
+    local: Option<Local>,
+    has_users_file: bool,
+) -> Result<Parts, ApiError> {
     let turn = take_turn()?;
     let Some(cluster_id) = state.cluster_id.get() else {
         return Err(ApiError::NotFound(
@@ -171,8 +175,14 @@ pub(crate) async fn stream(state: ClientState, local: Option<Local>) -> Result<P
         _ if is_raised => Format::Extended,
         _ => Format::Plain,
     };
-    let (writer, heading) =
-        Writer::begin_at(&state.cluster, cluster_id.to_string(), protocol, Some(index), format);
+    let (writer, heading) = Writer::begin_protected(
+        &state.cluster,
+        cluster_id.to_string(),
+        protocol,
+        Some(index),
+        format,
+        has_users_file,
+    );
     let (mut lines, body) = mpsc::channel(MAX_PARTS);
     spawn_background(async move {
         let written = match (lines.send(Ok(heading.into())).await, local) {

@@ -80,6 +80,9 @@ struct Heading {
     /// The v2 index that the cluster had reached. It can exceed the index of every live key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     index: Option<u64>,
+    /// Whether the source requires logins, of users that the backup does not have.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    protected: bool,
 }
 
 /// Encodes a backup as chunks of lines, each with a checksum. The caller writes out the bytes.
@@ -103,8 +106,21 @@ impl Writer {
         index: Option<u64>,
         format: Format,
     ) -> (Writer, Vec<u8>) {
-        let (cluster, protocol) = (cluster.to_owned(), protocol.to_owned());
-        let heading = Heading { backup: format as u32, cluster, cluster_id, protocol, index };
+        Writer::begin_protected(cluster, cluster_id, protocol, index, format, false)
+    }
+
+    /// Starts a backup that says whether its source requires logins of users that it lacks.
+    #[doc(hidden)]
+    pub fn begin_protected(
+        cluster: &str,
+        cluster_id: String,
+        protocol: &str,
+        index: Option<u64>,
+        format: Format,
+        protected: bool,
+    ) -> (Writer, Vec<u8>) {
+        let (backup, cluster, protocol) = (format as u32, cluster.to_owned(), protocol.to_owned());
+        let heading = Heading { backup, cluster, cluster_id, protocol, index, protected };
         let mut writer = Writer { checksum: Xxh3::new(), keys: 0, format };
         let line = writer.line(&heading);
         (writer, line)
@@ -228,6 +244,8 @@ pub struct Origin {
     /// The source cluster's ID. `None` for input that has only key lines and no header.
     pub cluster_id: Option<String>,
     pub highest_index: u64,
+    /// Whether the header says that the source requires logins.
+    pub is_protected: bool,
     /// A checksum of the backup's lines, by which a resumed restore recognizes the same backup.
     pub digest: u64,
 }
@@ -243,6 +261,7 @@ impl<R: BufRead> Reader<R> {
         }
         reader.origin.cluster_id = Some(heading.cluster_id);
         reader.origin.highest_index = heading.index.unwrap_or(0);
+        reader.origin.is_protected = heading.protected;
         reader.checksum.update(&first);
         Ok(reader)
     }

@@ -53,6 +53,9 @@ pub struct Segment {
     /// Whether `times` are known to come from the cluster, rather than being arrival times.
     #[prost(bool, tag = "10")]
     pub has_cluster_times: bool,
+    /// In the last part, the version of the users and roles after the last change, if it is known.
+    #[prost(uint64, optional, tag = "11")]
+    pub users_version: Option<u64>,
 }
 
 impl Segment {

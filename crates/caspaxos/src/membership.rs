@@ -232,9 +232,12 @@ impl Membership {
         }
         let is_valid = fence.configuration.as_ref().is_none_or(Configuration::is_usable);
         let age = known.age.max(Age::before(known.epoch.max(carried)));
+        let configurations = known.configuration.iter().chain(&fence.configuration);
+        let index =
+            configurations.map(Configuration::index_floor).fold(known.floor.index, u64::max);
         let is_near = is_near(known.epoch.0, carried.0)
             && is_near(age.0, fence.age.0)
-            && is_near(known.floor.index, fence.floor.index)
+            && is_near(index, fence.floor.index)
             && is_near(counter, fence.floor.counter);
         (!is_valid || !is_near).then_some(Reply::TooHigh)
     }

@@ -4,6 +4,7 @@
 //! `archive.rs` reads one. For restores, start with `restoring.rs`: it scans the file (`Input`),
 //! decides what to write (`Plan`), and chooses how to write it (`Method`).
 
+mod access;
 mod archive;
 mod batched;
 mod comparison;
@@ -43,6 +44,7 @@ pub use self::export::export_etcd;
 pub use self::follow::{ArchiveHealth, Retention, follow};
 pub use self::hold::abort_restore;
 pub(super) use self::hold::abort_restore_in;
+pub(super) use self::input::Input;
 pub use self::input::verify;
 pub(super) use self::kept_source::KeptSource;
 pub use self::listed::back_up_listed;

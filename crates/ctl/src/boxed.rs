@@ -11,7 +11,7 @@ use client::{Endpoint, Security, Watcher};
 use config::Cluster;
 use futures::future::LocalBoxFuture;
 
-use crate::backup::{ArchiveHealth, EtcdSource, Merge, RestoreOptions, Retention};
+use crate::backup::{ArchiveHealth, EtcdSource, RestoreOptions, Retention};
 use crate::dump::Format;
 use crate::error::ControlError;
 use crate::handle::ClusterHandle;
@@ -62,7 +62,7 @@ boxed! {
     connect_to_etcd(endpoint: &'a Endpoint, security: &'a Security, login: Option<(&'a str,
         &'a str)>) -> Result<EtcdSource, ControlError> = EtcdSource::connect;
     back_up_etcd(source: &'a EtcdSource, path: &'a Path) -> Counted = EtcdSource::back_up;
-    import_etcd(source: &'a EtcdSource, cluster: &'a ClusterHandle, merge: Option<Merge>, bump: u64)
+    import_etcd(source: &'a EtcdSource, cluster: &'a ClusterHandle, options: RestoreOptions)
         -> Counted = EtcdSource::import_into;
     show_status_at(nodes: &'a [Endpoint], options: StatusOptions) -> Done = crate::show_status_at;
     show_status_of(cluster: &'a Cluster, options: StatusOptions) -> Done = crate::show_status_of;

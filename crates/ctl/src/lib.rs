@@ -30,6 +30,7 @@ mod denial;
 mod destination;
 mod dump;
 mod error;
+mod floor;
 mod handle;
 mod import;
 #[doc(hidden)]
@@ -45,6 +46,7 @@ mod output;
 pub mod plan;
 mod rebuild;
 mod recover;
+mod replacing;
 mod rescan;
 #[doc(hidden)]
 pub mod rollout;
@@ -91,6 +93,8 @@ pub use rebuild::{RebuildError, RebuildPlan, replace_member, write_members};
 #[doc(hidden)]
 pub use recover::describe_loss;
 pub use recover::{WHAT_MAY_BE_LOST, found_anew, lock_own_store, parse_index_bump, recover};
+#[doc(hidden)]
+pub use replacing::commit_backup;
 pub use status::show_status;
 #[doc(hidden)]
 pub use status::{StatusOptions, show_status_at, show_status_of};

@@ -3,6 +3,7 @@
 
 use std::error::Error;
 use std::path::Path;
+use std::time::SystemTime;
 use std::{fs, io};
 
 use disk::Owner;
@@ -15,6 +16,8 @@ use store::{
     AcceptorIdentity, CompleteUntil, Disk, EmbeddedStore, OpenError, ReplicaIdentity, Space,
     StoppedStore, StoredConfiguration, claim, decode, sync_directory, write_configuration,
 };
+
+use crate::floor::{Counter, floor, revision_floor};
 
 /// The warning that an operator must see before a recovery.
 pub const WHAT_MAY_BE_LOST: &str = "\
@@ -43,7 +46,7 @@ pub fn found_anew(deployment: &Deployment) -> Result<(ClusterId, Vec<String>), B
 }
 
 /// Bootstraps a new cluster from a stopped node, as [`found_anew`] does. The cluster's indices
-/// continue `bump` above the highest that the node knows.
+/// continue above any that were issued before, and `bump` is the value of `--bump-index`.
 pub fn recover(
     deployment: &Deployment,
     bump: u64,
@@ -52,7 +55,7 @@ pub fn recover(
     verify(deployment, &directory)?;
     let cluster = ClusterId::new(rand::random::<u64>().max(1)).expect("it is not 0");
     let (disk, mut left_behind) = (Disk::open(&directory)?, Vec::new());
-    let name = &deployment.cluster;
+    let (name, now) = (&deployment.cluster, SystemTime::now());
     // On a node with both roles, neither changes until both have passed their checks.
     let mut acceptor = None;
     if let Some(AcceptorActor { id, .. }) = &deployment.actors.acceptor {
@@ -65,7 +68,7 @@ pub fn recover(
         if known.as_ref().is_some_and(|known| known.acceptors().all(|member| member != id)) {
             return Err(format!("acceptor {id} was taken out of the cluster before").into());
         }
-        let floor = store.highest_index()?.saturating_add(bump);
+        let floor = floor(Counter::Key, store.highest_index()?, bump, now)?;
         Raise::IndexFloor(floor).check(Configuration::MAX_INDEX_FLOOR)?;
         let others = known.iter().flat_map(|known| known.acceptors()).filter(|other| *other != id);
         left_behind.extend(others.map(|other| format!("acceptor {other}")));
@@ -75,9 +78,11 @@ pub fn recover(
         let id = actor.id;
         claim(&disk, &directory, ReplicaIdentity { cluster: name.clone(), id }.into())?;
         let mut store = raft::Store::open(disk, Nonce(rand::random()), None)?;
-        let floor = store.highest_index()?.saturating_add(bump);
+        let floor = floor(Counter::Cluster, store.highest_index()?, bump, now)?;
         Raise::IndexFloor(floor).check(raft::MAX_INDEX_FLOOR)?;
-        let others = store.recover_at(id, Some(actor.peer_url().to_string()), cluster, floor)?;
+        let revision = revision_floor(store.state().v3_status().revision, bump, now)?;
+        let (url, revision) = (actor.peer_url().to_string(), (bump > 0).then_some(revision));
+        let others = store.recover_at(id, Some(url), cluster, floor, revision)?;
         let others =
             others.ok_or_else(|| format!("replica {id} is not a member of its cluster"))?;
         left_behind.extend(others.iter().map(|other| format!("member {other}")));

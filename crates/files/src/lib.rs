@@ -48,6 +48,11 @@ impl Replacement {
         self.staged.path()
     }
 
+    /// The file that is replaced, after following symbolic links.
+    pub fn target(&self) -> &Path {
+        &self.target
+    }
+
     /// Puts the new contents in place, durably.
     pub fn commit(self) -> io::Result<()> {
         self.staged.as_file().sync_all()?;

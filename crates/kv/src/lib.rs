@@ -37,6 +37,6 @@ pub const MAX_VALUE_BYTES: usize = 1 << 20;
 /// The maximum size of a listing, in bytes ([`Listed::entry_bytes`]).
 pub const MAX_LISTING_BYTES: usize = 32 << 20;
 
-/// How much is added to the modified index by default after a restore or a recovery. It must exceed
-/// the number of lost changes, whose indices clients may still hold.
+/// The default of `--bump-index`: how many lost changes a restore or a recovery allows for if the
+/// indices are ahead of the clock, from which it otherwise derives them.
 pub const DEFAULT_INDEX_BUMP: u64 = 1_000_000_000;

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use disk::Disk;
 use etcd_bootstrap::directory::{Identity, Owner, Record};
 use etcd_files::{Database, Listed, NewMember, Provenance, Snapshot, verify_hash};
+use gryadka::ctl::commit_backup;
 use gryadka::http::provenance;
 use gryadka::identity::Nonce;
 use gryadka::kv::DEFAULT_INDEX_BUMP;
@@ -83,7 +84,7 @@ pub fn save(member: &Member, file: &Path) -> Result<String, String> {
                 BufWriter::with_capacity(1 << 20, files::Replacement::begin(file, 0o600)?);
             snapshot.write(&mut out)?;
             out.flush()?;
-            out.into_parts().0.commit().map(|()| snapshot.revision())
+            commit_backup(out.into_parts().0).map(|()| snapshot.revision())
         };
         let revision = write().map_err(failed(file))?;
         let omitted = if remains.has_other_keys { ", without the v2 keys" } else { "" };

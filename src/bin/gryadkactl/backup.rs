@@ -19,6 +19,7 @@ use super::variables::Effect;
 ///
 /// On Raft the backup is a point-in-time snapshot. On CASPaxos each key has a value it held at
 /// some time during the backup. The file is zstd-compressed, with one JSON line per key.
+/// An existing FILE that the new backup does not supersede is kept as FILE.kept-N.
 ///
 /// With --follow, it keeps running and maintains an archive of full backups and all v3 changes.
 #[derive(StructOpt)]
@@ -36,8 +37,9 @@ EXIT CODES:
     0  the backup is complete and intact
     1  no node could list its keys, or the file could not be written
     2  invalid arguments, a corrupt file, or FILE exists and is not a backup
-    3  the nodes belong to different clusters; with --follow, also rejected
-       credentials, or another process that writes the archive")]
+    3  the nodes belong to different clusters, or the user's role would omit keys;
+       with --follow, also rejected credentials, or another process that writes
+       the archive")]
 pub struct Backup {
     #[structopt(flatten)]
     nodes: Nodes,
@@ -85,6 +87,7 @@ pub struct ExportEtcd {
 /// time they had left (from a restarted CASPaxos node: up to the full TTL).
 /// Directories that the target cannot store are reported before any write. An empty cluster
 /// rejects clients until the restore has finished; if it is interrupted, run it again.
+/// Users and roles are restored too, except with --merge or --lines.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl restore --cluster new.json monday.backup
@@ -99,7 +102,8 @@ EXIT CODES:
     1  incomplete: the message names the missing keys or says how to resume
     2  invalid arguments, or a corrupt file; nothing was written
     3  the cluster is not empty (see --merge), its indices cannot be raised
-       (see --bump-index), it cannot store TTLs or v3 keys, the keys do not fit,
+       (see --bump-index), it cannot store or serve the keys, they do not fit,
+       it requires no logins although the source did (see --allow-open),
        another restore is unfinished, or the nodes belong to different clusters")]
 pub struct Restore {
     #[structopt(flatten)]
@@ -119,15 +123,19 @@ pub struct Restore {
     /// Write even if the keys seem not to fit the quota, the memory or the disk
     #[structopt(long)]
     ignore_limits: bool,
+    /// Write keys from a store that requires logins into a cluster that does not
+    #[structopt(long)]
+    allow_open: bool,
     /// Show what would change, and write nothing
     #[structopt(long)]
     dry_run: bool,
-    /// Read plain JSON lines without checksums: lines from a backup, or lines such as {"key":
-    /// "color", "value": "green"}
+    /// Read plain JSON lines without checksums: lines from a backup, or lines such as {"v3Key":
+    /// "color", "value": "green", "createRevision": 1, "modRevision": 1, "version": 1} or, for a v2
+    /// key, {"key": "color", "value": "green"}
     #[structopt(long)]
     lines: bool,
-    /// Continue indices and revisions N above the highest known one. N must cover all lost writes and any
-    /// bump that this data missed; with 0, indices may be reused (default: 1000000000)
+    /// Skip N more indices and revisions than the clock requires; with 0, nothing is skipped and
+    /// fencing tokens may be reused
     #[structopt(long, value_name = "N", parse(try_from_str = gryadka::ctl::parse_index_bump))]
     bump_index: Option<u64>,
     /// Restore an archive as of this revision or time (default: its end)
@@ -226,6 +234,7 @@ pub fn run_restore(restore: Restore) -> ! {
         replaces_expiring: restore.replace_expiring,
         ignores_limits: restore.ignore_limits,
         is_dry_run: dry_run,
+        allows_open: restore.allow_open,
     };
     let nodes = nodes.or_only("--etcd", etcd);
     let settings = nodes.settings(Effect::Destroys);

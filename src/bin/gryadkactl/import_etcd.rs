@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use std::slice;
 
 use gryadka::client::Security;
-use gryadka::ctl::{ControlError, EtcdSource, FileKind, Merge, Timeouts, boxed, say};
+use gryadka::ctl::{
+    ControlError, EtcdSource, FileKind, Merge, RestoreOptions, Timeouts, boxed, say,
+};
 use gryadka::kv::DEFAULT_INDEX_BUMP;
 use structopt::StructOpt;
 
@@ -30,8 +32,9 @@ EXIT CODES:
     0  all keys were copied, and no write was missed
     1  incomplete, or etcd is still being written: run the command again
     2  invalid arguments or certificates
-    3  the cluster is not empty (see --merge), cannot store the keys, or lacks
-       writes that etcd received during the import")]
+    3  the cluster is not empty (see --merge), cannot store the keys, lacks
+       writes that etcd received during the import, or requires no logins
+       although etcd does (see --allow-open)")]
 pub struct Arguments {
     #[structopt(flatten)]
     nodes: Nodes,
@@ -40,14 +43,17 @@ pub struct Arguments {
     into: Option<Address>,
     /// Save a backup file instead of importing; - is standard output
     #[structopt(long, value_name = "FILE", parse(from_os_str))]
-    #[structopt(conflicts_with_all = &["into", "endpoints", "merge", "bump-index"])]
+    #[structopt(conflicts_with_all = &["into", "endpoints", "merge", "bump-index", "allow-open"])]
     output: Option<PathBuf>,
     /// Allow a non-empty cluster, and keep or replace the keys that already exist
     #[structopt(long, value_name = "keep|replace")]
     merge: Option<Merge>,
-    /// Continue revisions N above etcd's (default: 1000000000)
+    /// Skip N more revisions than the clock requires; with 0, they continue from etcd's
     #[structopt(long, value_name = "N", parse(try_from_str = gryadka::ctl::parse_index_bump))]
     bump_index: Option<u64>,
+    /// Write keys from a store that requires logins into a cluster that does not
+    #[structopt(long)]
+    allow_open: bool,
     #[structopt(flatten)]
     source: Source,
 }
@@ -130,7 +136,9 @@ fn login(user: String, is_etcdctls: bool) -> Result<(String, String), ControlErr
 }
 
 /// Imports, and exits.
-pub fn run(Arguments { nodes, into, output, merge, bump_index, source }: Arguments) -> ! {
+pub fn run(
+    Arguments { nodes, into, output, merge, bump_index, allow_open, source }: Arguments,
+) -> ! {
     let done = async {
         if let Some(path) = output {
             let save =
@@ -141,8 +149,9 @@ pub fn run(Arguments { nodes, into, output, merge, bump_index, source }: Argumen
         }
         let nodes = nodes.or_only("--into", into).ignoring_etcdctl();
         let target = nodes.settings(Effect::Destroys).open_destructive().await?;
-        let bump = bump_index.unwrap_or(DEFAULT_INDEX_BUMP);
-        let written = boxed::import_etcd(&source.connect().await?, &target, merge, bump).await?;
+        let bump = bump_index.or(Some(DEFAULT_INDEX_BUMP));
+        let options = RestoreOptions { merge, bump, allows_open: allow_open, ..<_>::default() };
+        let written = boxed::import_etcd(&source.connect().await?, &target, options).await?;
         say(&format!("{written} keys written"));
         Ok(())
     };

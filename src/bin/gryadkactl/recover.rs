@@ -33,8 +33,8 @@ pub struct Arguments {
     /// Confirm that writes stored only on other nodes may be lost
     #[structopt(long)]
     yes_i_lose: bool,
-    /// Continue indices N above the highest known one. N must cover all lost writes and any
-    /// bump that this data missed; with 0, indices may be reused (default: 1000000000)
+    /// Skip N more indices and revisions than the clock requires; with 0, nothing is skipped and
+    /// fencing tokens may be reused
     #[structopt(long, value_name = "N", parse(try_from_str = gryadka::ctl::parse_index_bump))]
     bump_index: Option<u64>,
 }

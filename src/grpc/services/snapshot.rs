@@ -44,7 +44,9 @@ async fn of_etcd(call: Call, local: Local) -> Result<Messages<SnapshotResponse>>
 }
 
 async fn of_backup(call: Call, local: Local) -> Result<Messages<SnapshotResponse>> {
-    let lines = stream_backup(call.state().clone(), Some(local)).await.map_err(unavailable)?;
+    let lines = stream_backup(call.state().clone(), Some(local), call.users().is_some())
+        .await
+        .map_err(unavailable)?;
     let start = Some((lines, Packer::new().map_err(unavailable)?));
     let header = Some(call.header());
     let responses = stream::try_unfold(start, move |state| async move {

@@ -6,12 +6,14 @@
 use actix_web::{HttpRequest, HttpResponse};
 use futures::{StreamExt, stream};
 
+use crate::http::request::authorization::Authorization;
 use crate::http::{ApiError, ApiResult, ClientState, State};
 use crate::serving::backup::{Local, stream, stream_etcd};
 
 /// Streams the backup once a quorum has responded. A later read error truncates the response.
-pub async fn all(state: State) -> ApiResult {
-    let lines = stream(ClientState::clone(&state), None).await?;
+pub async fn all(state: State, request: HttpRequest) -> ApiResult {
+    let has_users_file = request.conn_data::<Authorization>().is_some();
+    let lines = stream(ClientState::clone(&state), None, has_users_file).await?;
     Ok(HttpResponse::Ok().content_type("application/x-ndjson").streaming(lines))
 }
 
@@ -19,7 +21,7 @@ pub async fn all(state: State) -> ApiResult {
 pub(crate) async fn in_any_format(state: State, request: HttpRequest) -> ApiResult {
     let mut query = form_urlencoded::parse(request.query_string().as_bytes());
     let accepts_stale = match query.find(|(name, _)| name == "format").map(|it| it.1).as_deref() {
-        None => return all(state).await,
+        None => return all(state, request.clone()).await,
         Some("etcd") => false,
         Some("etcd-stale") => true,
         Some(_) => return Err(ApiError::Malformed("format must be etcd or etcd-stale".into())),

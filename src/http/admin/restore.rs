@@ -66,6 +66,12 @@ pub async fn status(request: HttpRequest, state: State) -> ApiResult {
             None => "disabled",
         });
     }
+    // This includes a member that will enable authentication when the restore ends.
+    if request.conn_data::<Authorization>().is_some()
+        || state.service.v3().is_some_and(|v3| v3.requires_login())
+    {
+        status["requiresLogin"] = json!(true);
+    }
     Ok(HttpResponse::Ok().json(status))
 }
 

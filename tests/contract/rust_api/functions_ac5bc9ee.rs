@@ -137,7 +137,7 @@ methods! {
         get_node(_, _) list_nodes(_, _, _) page(_, _) pin_v3(_) restore_mark(_) row_count(_)
         ttl_count(_) v3(_) v3_status(_);
     gryadka::raft::Store: highest_index(_) open_with_clock(_, _, _, _) recover(_, _, _, _)
-        recover_at(_, _, _, _, _);
+        recover_at(_, _, _, _, _, _);
     gryadka::raft::V3Reader: auth(_) compacted(_) delete_response(_, _, _) export(_) export_auth(_)
         hash_history(_, _) hash_kv(_, _) history(_, _, _, _, _) lease(_, _) lease_keys(_, _)
         leases(_) put_response(_, _, _) range(_, _) range_part(_, _) revision(_) set_budget(_, _)

@@ -57,7 +57,9 @@ fn a_backup_goes_to_a_real_etcd_and_back() {
     std::os::unix::fs::symlink(&theirs, &link).unwrap();
     let mut backup = Command::new(program("gryadkactl"));
     backup.args(["backup", "--etcd", &raft.host(0)]).arg(&link);
-    assert_eq!(said(&backup.output().unwrap()), "4 keys\n");
+    let name = theirs.display();
+    let kept = format!("the previous {name} comes from another cluster, so it is kept as {name}");
+    assert_eq!(said(&backup.output().unwrap()), format!("4 keys\nwarning: {kept}.kept-1\n"));
     assert!(link.is_symlink());
     let merged = gryadkactl("restore", &other, &theirs, &["--merge", "keep"]);
     assert_eq!(said(&merged), "1 keys written\nnote: 3 existing keys were kept\n");

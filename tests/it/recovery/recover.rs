@@ -1,5 +1,6 @@
 //! A new cluster from what one node has, when the others are lost for good.
 
+use std::path::Path;
 use std::process::{Command, Output};
 
 use serde_json::{Value, json};
@@ -10,6 +11,7 @@ use crate::support::{Cluster, Protocol, get, program, put, request, wait_until, 
 on_both_protocols! {
     one_node_is_enough_for_a_new_cluster
     indices_never_go_back
+    a_repeated_restore_or_recovery_repeats_no_index
 }
 
 fn recover(cluster: &Cluster, confirmation: &[&str]) -> Output {
@@ -115,6 +117,67 @@ fn indices_never_go_back(protocol: Protocol) {
         let url = format!("{}/v2/admin/{route}", cluster.url(0));
         let response = request("POST", &url, Some(("application/json", body.as_bytes()))).unwrap();
         assert_eq!(response.status, status, "{body}");
+    }
+}
+
+fn run_ctl(cluster: &Cluster, words: &str, file: &Path) {
+    let mut command = Command::new(program("gryadkactl"));
+    command.args([words, "--etcd", &cluster.host(0)]).arg(file).env("GRYADKA_TIMEOUT", "2m");
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+fn a_repeated_restore_or_recovery_repeats_no_index(protocol: Protocol) {
+    let mut issued = 0;
+    let mut issue = |cluster: &Cluster| {
+        let indices = [(); 5].map(|()| next_index(cluster, 0, "lock"));
+        assert!(indices[0] > issued, "{indices:?} after {issued}");
+        // Release 0.9.0 can still run the cluster.
+        assert!(protocol == Protocol::Raft || indices[4] < 1 << 39);
+        issued = indices[4];
+    };
+    let mut cluster = Cluster::start(protocol, 1);
+    let [first, second, data, copy] =
+        ["first", "second", "data", "copy"].map(|name| cluster.dir.path().join(name));
+    issue(&cluster);
+    run_ctl(&cluster, "backup", &first);
+    cluster.kill(0);
+    std::fs::rename(&data, &copy).unwrap();
+    for _ in 0..2 {
+        assert!(Command::new("cp").arg("-a").args([&copy, &data]).status().unwrap().success());
+        // The first recovery is never applied.
+        (0..2).for_each(|_| assert!(recover(&cluster, &["--yes-i-lose"]).status.success()));
+        cluster.launch(0);
+        cluster.wait_ready(0);
+        issue(&cluster);
+        run_ctl(&cluster, "backup", &second);
+        cluster.kill(0);
+        std::fs::remove_dir_all(&data).unwrap();
+    }
+    for file in [&first, &first, &second, &second, &first] {
+        let restored = Cluster::start(protocol, 1);
+        run_ctl(&restored, "restore", file);
+        issue(&restored);
+    }
+}
+
+#[test]
+fn caspaxos_continues_above_the_indices_of_a_recovered_raft_cluster() {
+    let mut raft = Cluster::start(Protocol::Raft, 1);
+    next_index(&raft, 0, "lock");
+    raft.kill(0);
+    assert!(recover(&raft, &["--yes-i-lose"]).status.success());
+    raft.launch(0);
+    raft.wait_ready(0);
+    let file = raft.dir.path().join("saved");
+    run_ctl(&raft, "backup", &file);
+    let mut issued = next_index(&raft, 0, "lock");
+    for _ in 0..2 {
+        let caspaxos = Cluster::start(Protocol::Caspaxos, 1);
+        run_ctl(&caspaxos, "restore", &file);
+        let index = next_index(&caspaxos, 0, "lock");
+        assert!(index > issued, "{index} after {issued}");
+        issued = index;
     }
 }
 

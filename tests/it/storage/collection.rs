@@ -258,3 +258,27 @@ fn collection_waits_for_an_acceptor_that_is_down() {
     must_be_absent(&agent, url.clone());
     assert!(set(&agent, url) > created + 1);
 }
+
+/// Such a floor comes with the backup of a restored Raft cluster.
+#[test]
+fn keys_above_a_high_index_floor_are_collected() {
+    const FLOOR: u64 = 1 << 50;
+    for is_redis in [false, true] {
+        let address = own_address();
+        let ports = (6381..6384).filter(|_| is_redis);
+        let _servers = Vec::from_iter(ports.map(|port| RedisServer::at(&address, port, &[])));
+        let cluster = Cluster::of_file(Protocol::Caspaxos, &cluster(&address, is_redis), address);
+        let (agent, url) = (agent(), format!("{}/v2/keys/gone/k", cluster.url(0)));
+        let (route, body) =
+            (format!("{}/v2/admin/index-floor", cluster.url(0)), json!({ "index": FLOOR }));
+        wait_until("the floor is raised", || {
+            let raised =
+                request("POST", &route, Some(("application/json", body.to_string().as_bytes())));
+            raised.is_ok_and(|it| it.status == 204)
+        });
+        let created = set(&agent, url.clone());
+        delete(&agent, url.clone());
+        wait_until_collected(&cluster);
+        assert!(created > FLOOR && set(&agent, url) > created + 1);
+    }
+}

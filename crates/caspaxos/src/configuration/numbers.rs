@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 use super::{AcceptorAddress, AcceptorId, Configuration, ConfigurationStep};
 use identity::{FeatureLevel, Raise, RestoreMark};
 
-/// The name of the feature level's entry. `crates/store/src/lua/common.lua` reads it too.
+/// The name of the feature level's entry. The scripts in `crates/store/src/lua` read it too, and
+/// the index floor.
 const FEATURE_LEVEL: &str = "#feature-level";
 const INDEX_FLOOR: &str = "#index-floor";
 const RESTORE: &str = "#restore";
@@ -28,9 +29,9 @@ fn raise(entries: &mut Entries, name: &str, number: u64) {
 }
 
 impl Configuration {
-    /// The highest allowed index floor. It is half of [`MAX_LEAP`](crate::MAX_LEAP), because
-    /// acceptors reject a garbage collection whose indices jump further than `MAX_LEAP`.
-    pub const MAX_INDEX_FLOOR: u64 = 1 << 39;
+    /// The highest allowed index floor. It equals Raft's, so that any backup of a Raft cluster can
+    /// be restored. Release 0.9.0 accepts no configuration with a floor above 2^39.
+    pub const MAX_INDEX_FLOOR: u64 = 1 << 52;
 
     /// The feature level of the cluster.
     pub fn feature_level(&self) -> FeatureLevel {

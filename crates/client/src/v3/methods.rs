@@ -50,6 +50,7 @@ methods! {
     "Maintenance/Defragment": DefragmentRequest => DefragmentResponse,
     "Maintenance/HashKV": HashKvRequest => HashKvResponse,
     "Maintenance/MoveLeader": MoveLeaderRequest => MoveLeaderResponse,
+    "Auth/AuthStatus": AuthStatusRequest => AuthStatusResponse,
     "Auth/Authenticate": AuthenticateRequest => AuthenticateResponse,
 }
 

@@ -7,6 +7,7 @@ mod choice;
 pub mod directory;
 pub mod name;
 mod output;
+pub mod users;
 mod verification;
 
 use std::collections::{HashMap, HashSet};
@@ -17,6 +18,7 @@ use self::choice::{Choice, Chooser, NoChoice, SegmentTimes};
 use self::directory::Directory;
 use self::name::{FileName, Kind};
 use self::output::Output;
+use self::users::{Point, Stated, Witnesses, version_in};
 pub use self::verification::{fingerprint, verify_archive};
 use super::input::{Ceiling, Input, reading_progress, unspooled};
 use crate::ControlError;
@@ -166,8 +168,8 @@ impl Archive {
     }
 
     /// Builds a temporary backup: the v3 keys as of `when`, and all other data from the preceding
-    /// full backup.
-    pub fn to_backup(&self, when: When) -> Result<Input, ControlError> {
+    /// full backup. With `needs_users`, it fails unless that backup's users held at `when`.
+    pub fn to_backup(&self, when: When, needs_users: bool) -> Result<Input, ControlError> {
         let choice = self.resolve(when)?;
         if choice.may_be_early {
             return Err(self.directory.invalid(&format!(
@@ -193,19 +195,27 @@ impl Archive {
         }
         let state = self.read(&choice, when, &Selection::all())?;
         let (revision, full) = (state.revision, state.base.time.exact());
-        warn(match revision {
-            0 => format!("note: restoring the full backup of {full}"),
-            _ => format!(
-                "note: restoring the v3 keys of revision {revision}; users and all other keys are \
-                 as of the full backup of {full}"
-            ),
-        });
         let mut base = Input::open(&self.directory.path(&state.base), false)?;
         if revision == 0 {
+            warn(format!("note: restoring the full backup of {full}"));
             return Ok(base);
         }
-        let cluster_id = base.entries()?.into_origin().cluster_id.unwrap_or_default();
-        let mut output = Output::new(cluster_id).map_err(unspooled)?;
+        let doubt = match self.check_users(&choice, when, &state.base, version_in(&mut base)?) {
+            Err(doubt) if needs_users => return Err(doubt),
+            checked => checked.is_err(),
+        };
+        let last = choice.chain.between(state.base.last, revision).last();
+        let is_unrecorded = |it| Stated::read(&self.directory, it) == Stated::Nothing;
+        let rest =
+            if last.is_some_and(is_unrecorded) { "users and all other" } else { "all other" };
+        warn(format!(
+            "note: restoring the v3 keys of revision {revision}; {rest} keys are as of the full \
+             backup of {full}"
+        ));
+        let Origin { cluster_id, is_protected, .. } = base.entries()?.into_origin();
+        // The unknown change of users may have turned authentication on.
+        let output = Output::new(cluster_id.unwrap_or_default(), is_protected || doubt);
+        let mut output = output.map_err(unspooled)?;
         // The leases and v3 keys of a backup come last.
         for entry in base.entries()? {
             match entry? {
@@ -216,6 +226,39 @@ impl Archive {
         }
         let file = output.finish(revision, state.keys, &state.leases).map_err(unspooled)?;
         Ok(Input { name: self.directory.root().into(), file, are_lines: false })
+    }
+
+    /// Fails unless the users of the full backup `base`, which have this `version`, held at `when`.
+    /// `base` precedes the chosen one if that is corrupt.
+    fn check_users(
+        &self,
+        choice: &Choice,
+        when: When,
+        base: &FileName,
+        version: u64,
+    ) -> Result<(), ControlError> {
+        let stated = &|file: &FileName| Stated::read(&self.directory, file);
+        let (witnesses, chosen) =
+            (Witnesses { chain: choice.chain, version, stated }, choice.base());
+        let held_at = |point| {
+            (base == chosen || witnesses.held_in(chosen)) && witnesses.held_at(chosen, point)
+        };
+        if match when {
+            When::Revision(revision) if revision == base.last => true,
+            When::Time(time) => held_at(Point::Time(time)),
+            When::Revision(_) | When::Current => held_at(Point::Revision(choice.revision)),
+        } {
+            return Ok(());
+        }
+        let until = witnesses.held_until(base).exact();
+        let later =
+            witnesses.next_full(base).map(|next| format!(", restore the later file {next}"));
+        Err(self.directory.invalid(&format!(
+            "it does not show which users and roles held at that point, because they may have \
+             changed after {until}. Pass --at {until}{}, or restore the keys without users with \
+             --merge",
+            later.unwrap_or_default()
+        )))
     }
 
     fn read_full(&self, base: &FileName, selection: &Selection) -> Result<State, ControlError> {

@@ -13,6 +13,7 @@ use etcd_proto::{KeyValue, LeaseLeasesRequest, LeaseTimeToLiveRequest, ResponseH
 use futures::{StreamExt, stream};
 use tokio::time::timeout;
 
+use super::access::is_v3_protected;
 use super::input::{Ceiling, Input};
 use super::output::{COMPRESSION, Unfinished, unwritten};
 use super::restoring::{RestoreOptions, restore_input};
@@ -136,20 +137,21 @@ impl EtcdSource {
     }
 
     /// Copies the source to a temporary file and restores it. Returns the number of written keys.
+    /// Fails if the source requires logins and the target does not.
     pub async fn import(
         &self,
         endpoints: &[Endpoint],
         merge: Option<Merge>,
         bump: u64,
     ) -> Result<u64, ControlError> {
-        self.import_into(&ClusterHandle::new(endpoints, Timeouts::default()), merge, bump).await
+        let target = ClusterHandle::new(endpoints, Timeouts::default());
+        self.import_into(&target, RestoreOptions::new(merge, Some(bump))).await
     }
 
     pub(crate) async fn import_into(
         &self,
         target: &ClusterHandle,
-        merge: Option<Merge>,
-        bump: u64,
+        options: RestoreOptions,
     ) -> Result<u64, ControlError> {
         let mut keys = self.read().await?;
         if !self.catch_up(&mut keys).await? {
@@ -167,7 +169,7 @@ impl EtcdSource {
             self.export(keys, &mut |lines| file.write_all(lines).map_err(&unwritten)).await?;
         let (name, file) = (self.name.as_str().into(), file.finish().map_err(&unwritten)?);
         let input = Input { name, file, are_lines: false };
-        let (revision, options) = (copied.revision, RestoreOptions::new(merge, Some(bump)));
+        let revision = copied.revision;
         let count = restore_input(input, target, options, Ceiling::default()).await?;
         self.check_unchanged(copied).await.map(|()| count).map_err(|why| {
             ControlError::Refused(format!(
@@ -216,8 +218,16 @@ impl EtcdSource {
         Keys { cluster_id, revision, sorter }: Keys,
         write: &mut dyn FnMut(&[u8]) -> Result<(), ControlError>,
     ) -> Result<Copied, ControlError> {
-        let (mut writer, heading) =
-            Writer::begin_at("etcd", format!("{cluster_id:x}"), "etcd", None, Format::Extended);
+        let is_protected = is_v3_protected(&self.client).await.map_err(failed(&self.name))?;
+        let cluster_id = format!("{cluster_id:x}");
+        let (mut writer, heading) = Writer::begin_protected(
+            "etcd",
+            cluster_id,
+            "etcd",
+            None,
+            Format::Extended,
+            is_protected,
+        );
         write(&[heading, writer.entries([Entry::Revision(revision)])].concat())?;
         let (directory, mut leases) = (std::env::temp_dir(), Leases::new());
         let mut keys = sorter.finish().map_err(unwritten(&directory))?.peekable();

@@ -11,9 +11,9 @@ use files::Replacement;
 use super::download::{ROUTE, node_error_first};
 use super::output::unwritten;
 use super::writes::TIMEOUT;
-use crate::ControlError;
 use crate::handle::{ClusterHandle, Node};
 use crate::output::warn;
+use crate::{ControlError, commit_backup};
 use ::backup::EtcdHeading;
 use client::{Operator, OperatorError};
 
@@ -44,7 +44,7 @@ async fn save(
     let mut file = Replacement::begin(path, 0o600)?;
     let heading = download(node, accepts_stale, &mut file).await?;
     if let Ok(heading) = &heading {
-        file.commit()?;
+        commit_backup(file)?;
         report(heading, node.url());
     }
     Ok(heading.map(|it| it.revision))

@@ -7,7 +7,8 @@
 //!
 //! A *session* follows one node until something fails. Each session finds its position in the
 //! archive's files, so a lost connection and a crash of this process are the same case. Start at
-//! `follow`. `recording` writes the segments, and `fulls` takes the full backups.
+//! `follow`. `recording` writes the segments, and `fulls` takes the full backups, also
+//! whenever `users` has noticed a change.
 
 mod cautious_clock;
 mod clock;
@@ -19,8 +20,10 @@ mod recording;
 mod source;
 mod stop;
 mod summary;
+mod users;
 
 use std::cell::Cell;
+use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
@@ -36,6 +39,7 @@ use self::stop::Stop;
 use super::archive::catalog::{Chain, obsolete};
 use super::archive::directory::Directory;
 use super::archive::name::FileName;
+use super::archive::{origin, parse_id};
 use crate::ControlError;
 use crate::denial::{is_denied, is_denied_call};
 use crate::handle::ClusterHandle;
@@ -191,8 +195,14 @@ impl Follower<'_> {
         drop(chain);
         *is_broken = false;
         let calls = client.clone().with_timeout(nodes.share());
-        let recording =
-            Recording::new(&self.directory, &self.clock, calls, bulk, position.unwrap_or(fresh));
+        let recording = Recording::new(
+            &self.directory,
+            &self.clock,
+            nodes.url(),
+            calls,
+            bulk,
+            position.unwrap_or(fresh),
+        );
         let source =
             Source { url: nodes.url(), etcd: is_etcd.then(|| client.with_timeout(TIMEOUT)) };
         let fulls = self.take_fulls(&recording, &source);
@@ -245,10 +255,32 @@ impl Follower<'_> {
         self.clock.certainly_passed().map_or(Time(i64::MIN), |it| it.minus(self.retention.keep))
     }
 
+    /// Whether a chain ends with the last backup of a lost cluster. `next` is the first full backup
+    /// after it. A marker records the verdict, because `next` expires in its turn.
+    fn is_lost(&self, chain: &Chain, next: &FileName) -> bool {
+        let Some(last) = chain.fulls.last() else { return false };
+        let marker = self.directory.lost_marker(last);
+        if marker.exists() {
+            return true;
+        }
+        let cluster = |full| origin(&self.directory, full).map(|it| parse_id(it.cluster_id));
+        // Keep the files for now if a header cannot be read.
+        let (Ok(before), Ok(after)) = (cluster(last), cluster(next)) else { return true };
+        let is_lost = chain.is_lost(next, before == after);
+        if is_lost && File::create(marker).is_ok() {
+            warn(format!(
+                "note: {} is the last backup of a lost cluster, so it stays until you delete it",
+                self.directory.path(last).display()
+            ));
+        }
+        is_lost
+    }
+
     /// Removes the files that are too old, and returns the newest chain.
     fn prune(&self) -> Result<Option<Chain>, ControlError> {
         let mut files = self.directory.list()?;
-        let mut old = obsolete(&Chain::split(&files), self.oldest(), self.clock.now());
+        let is_lost = &|chain: &Chain, next: &FileName| self.is_lost(chain, next);
+        let mut old = obsolete(&Chain::split(&files), self.oldest(), self.clock.now(), is_lost);
         self.directory.remove(&old)?;
         old.sort_unstable();
         files.retain(|file| old.binary_search(file).is_err());

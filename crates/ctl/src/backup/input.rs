@@ -59,7 +59,7 @@ impl Input {
     }
 
     /// Iterates over the entries from the beginning.
-    pub(super) fn entries(&mut self) -> Result<Entries<'_>, ControlError> {
+    pub(crate) fn entries(&mut self) -> Result<Entries<'_>, ControlError> {
         let mut file = BufReader::with_capacity(BUFFER_BYTES, &self.file);
         let are_lines = self.are_lines;
         let begin = move || {
@@ -107,7 +107,7 @@ pub(super) fn unspooled(error: io::Error) -> ControlError {
 }
 
 /// One pass over an [`Input`].
-pub(super) struct Entries<'a> {
+pub(crate) struct Entries<'a> {
     name: &'a Path,
     reader: Reader<Box<dyn BufRead + 'a>>,
 }

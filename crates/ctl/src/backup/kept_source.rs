@@ -1,6 +1,7 @@
 //! A revert (`gryadkactl v3 revert`) resets keys to a past revision. This saves those past keys in
 //! a file until it has finished, so that a rerun works even if the revision has been compacted.
 
+use std::cell::RefCell;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -26,6 +27,8 @@ pub struct KeptSource {
     name: String,
     cluster_id: u64,
     revision: i64,
+    /// The files of this name that come from another history, whose only copy they may be.
+    foreign: RefCell<Vec<PathBuf>>,
 }
 
 impl KeptSource {
@@ -35,7 +38,7 @@ impl KeptSource {
         patterns.sort();
         let keys = BuildHasherDefault::<DefaultHasher>::default().hash_one((prefixes, patterns));
         let name = format!("revert-{cluster_id:x}-{revision}-{keys:016x}");
-        KeptSource { name, cluster_id, revision }
+        KeptSource { name, cluster_id, revision, foreign: RefCell::default() }
     }
 
     /// Lists the unfinished reverts of this selection. Each entry has the target revision, the time
@@ -45,6 +48,7 @@ impl KeptSource {
             let revision = rest.split('-').next()?.parse().ok()?;
             let name = KeptSource::new(cluster_id, revision, selection).name;
             let time = path.file_name()?.to_str()?.strip_prefix(&name)?.strip_prefix('-');
+            let time = time.map(|it| it.trim_end_matches('+'));
             Some((revision, time.and_then(|it| it.parse().ok()).map(Time), path))
         };
         saved_keys::list(&format!("revert-{cluster_id:x}-")).into_iter().filter_map(parse).collect()
@@ -59,16 +63,17 @@ impl KeptSource {
         selection: &Selection,
         present: i64,
     ) -> Result<Option<PathBuf>, ControlError> {
-        for path in saved_keys::list(&self.name).values() {
-            match self.objection(path, nodes, selection, present).await? {
-                None => return Ok(Some(path.clone())),
-                Some(why) => warn(format!(
-                    "warning: ignoring {}. They come from another history: {why}",
-                    KeptSource::describe(path)
-                )),
-            }
+        let mut own = None;
+        for path in saved_keys::list(&self.name).into_values() {
+            let Some(why) = self.objection(&path, nodes, selection, present).await? else {
+                own = own.or(Some(path));
+                continue;
+            };
+            let saved = KeptSource::describe(&path);
+            warn(format!("warning: ignoring {saved}. They come from another history: {why}"));
+            self.foreign.borrow_mut().push(path);
         }
-        Ok(None)
+        Ok(own)
     }
 
     async fn objection(
@@ -112,10 +117,13 @@ impl KeptSource {
 
     /// Saves the file, or only warns if that fails: just an interrupted revert needs the file.
     pub fn save(&self, draft: io::Result<Draft>, to: Option<When>) {
-        let name = match to {
+        let mut name = match to {
             Some(When::Time(time)) => format!("{}-{}", self.name, time.0),
             _ => self.name.clone(),
         };
+        while self.foreign.borrow().iter().any(|path| path.ends_with(&name)) {
+            name.push('+');
+        }
         warn(match draft.map_err(explain).and_then(|draft| draft.save(&name)) {
             Ok(path) => format!(
                 "note: the keys are saved in {} until the revert has finished",
@@ -130,6 +138,6 @@ impl KeptSource {
     }
 
     pub fn remove(&self) {
-        saved_keys::remove(&self.name);
+        saved_keys::remove(&self.name, &self.foreign.borrow());
     }
 }

@@ -2,39 +2,51 @@
 
 use std::path::Path;
 
+use etcd_proto::RangeRequest;
+
+use super::access::V2_AUTH_ROUTE;
 use super::download::{ROUTE, download};
 use super::output::Unfinished;
 use super::writes::TIMEOUT;
 use crate::ControlError;
-use crate::denial::{explain, explain_v2};
+use crate::denial::{explain, explain_v2, is_denied_call};
 use crate::listing::ImpliedDirectories;
 use crate::output::warn;
 use crate::upgrade::reached_index;
 use ::backup::{Format, Item, Writer};
+use client::v3::{Client, prefix_range};
 use client::{ClientError, Connection, Endpoint, Entry, Operator, OperatorError, Pages};
 use kv::Key;
 
 /// Saves the keys of a server through its client listener, and returns their number.
 ///
 /// gryadka nodes stream a complete backup to administrators. Otherwise the keys are listed through
-/// the v2 API, with a warning on standard error about what that misses. A real etcd replaces
-/// invalid UTF-8 with U+FFFD; each key that may be affected is also marked in the backup.
+/// the v2 API, with a warning on standard error about what that misses. It is an error if a
+/// missing role would omit v3 keys. A real etcd replaces invalid UTF-8 with U+FFFD; each key that
+/// may be affected is also marked in the backup.
 pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, ControlError> {
     let mut backup = Unfinished::new(path)?;
     let server = Operator::new(endpoint.url());
-    let is_gryadka = server.get("/version", TIMEOUT).await?["gryadka"].is_string();
+    let version = server.get("/version", TIMEOUT).await?;
+    let (is_gryadka, mut is_protected) = (version["gryadka"].is_string(), false);
     if is_gryadka {
         match download(&server, ROUTE, &mut backup).await? {
             Err(OperatorError::Refused { status: 404, .. }) => {}
             Err(OperatorError::Refused { status: 403, .. }) => {
-                warn(
-                    "warning: without the admin role, a backup has no v3 keys and is not a snapshot",
-                );
+                if version["protocol"] == "raft" {
+                    require_no_v3_keys(endpoint).await?;
+                }
+                is_protected = true;
+                warn("warning: without the admin role, a backup is not a snapshot of one moment");
             }
             sent => return sent.map_err(|it| explain(it).into()).and_then(|()| backup.finish()),
         }
     } else {
         warn("warning: etcd does not list hidden keys (_name) or v3 keys; they are not saved");
+        is_protected = match server.get(V2_AUTH_ROUTE, TIMEOUT).await {
+            Err(OperatorError::Refused { status, .. }) => matches!(status, 401 | 403),
+            shown => shown?["enabled"] == true,
+        };
     }
     let mut listing = Listing {
         connection: Connection::new(endpoint.url(), TIMEOUT),
@@ -49,13 +61,32 @@ pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, Con
     let cluster_id = server.cluster_id(TIMEOUT).await?.unwrap_or_default();
     let index = reached_index(&server).await?;
     let (mut writer, heading) =
-        Writer::begin_at(endpoint.name(), cluster_id, "etcd", index, format);
+        Writer::begin_protected(endpoint.name(), cluster_id, "etcd", index, format, is_protected);
     backup.write(&[heading, writer.items(first)].concat())?;
     while let Some(items) = listing.next().await? {
         backup.write(&writer.items(items))?;
     }
     backup.write(&writer.end(None))?;
     backup.finish()
+}
+
+/// Fails unless this user can see that the node has no v3 keys.
+async fn require_no_v3_keys(endpoint: &Endpoint) -> Result<(), ControlError> {
+    let (key, range_end) = prefix_range("");
+    let count = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
+    let counted = async { Client::connect(endpoint.url()).await?.call(count).await };
+    let found = match counted.await {
+        Ok(response) if response.count == 0 => return Ok(()),
+        Ok(response) => format!("{} v3 keys", response.count),
+        Err(status) if is_denied_call(&status) => "any v3 keys".into(),
+        Err(status) => {
+            return Err(ControlError::NotNow(format!("{}: {}", endpoint.name(), status.message())));
+        }
+    };
+    Err(ControlError::Refused(format!(
+        "without the admin role, the backup would omit {found}; nothing was saved. Log in as a \
+         user with that role"
+    )))
 }
 
 struct Listing {

@@ -104,9 +104,8 @@ impl Method {
         }
         let hold_compacts = has_v3 && !status.can_preserve;
         // If blocking clients would compact the history, a merge does not block them, and omits the
-        // leases. But a backup with authentication enabled always needs clients blocked.
-        let needs_hold =
-            if hold_compacts && is_merge { plan.users.is_enabled() } else { plan.needs_hold() };
+        // leases.
+        let needs_hold = plan.needs_hold() && !(hold_compacts && is_merge);
         if !needs_hold && (is_merge || hold_compacts) {
             return Ok((Method::Online, History::Stays));
         }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use files::Replacement;
 
-use crate::ControlError;
+use crate::{ControlError, commit_backup};
 use ::backup::Trailer;
 
 /// Zstandard's fastest regular level.
@@ -44,7 +44,7 @@ impl Unfinished {
             zstd::stream::copy_decode(File::open(file.staged_path())?, &mut trailer)?;
             let incomplete = || io::Error::other("the backup is incomplete; nothing was saved");
             let keys = trailer.keys().ok_or_else(incomplete)?;
-            file.commit().map(|()| keys)
+            commit_backup(file).map(|()| keys)
         };
         finish().map_err(unwritten(&self.path))
     }

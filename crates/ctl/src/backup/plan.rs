@@ -43,6 +43,8 @@ pub struct Plan {
     /// Only keys that start with one of these prefixes are restored. Empty selects all keys.
     prefixes: Vec<String>,
     pub v3_keys: u64,
+    /// The number of v2 and Redis keys.
+    pub v2_keys: u64,
     leased_keys: u64,
     expiring: u64,
     overlong: u64,
@@ -71,6 +73,7 @@ impl Plan {
         }
         plan.saved_revision = plan.revision;
         plan.origin = entries.into_origin();
+        plan.origin.is_protected |= plan.users.is_enabled();
         let mut entries = input.entries()?;
         while !plan.directories.is_empty()
             && let Some(entry) = entries.next()
@@ -135,6 +138,7 @@ impl Plan {
                 self.overlong += u64::from(item.ttl > Some(MAX_TTL));
                 self.lossy += u64::from(item.is_lossy);
                 if let Some(value) = &item.value {
+                    self.v2_keys += 1;
                     self.growth.add_other(item.key.as_str().len() + value.len());
                     self.unleased_growth.add_other(item.key.as_str().len() + value.len());
                     self.binary += u64::from(str::from_utf8(value).is_err());

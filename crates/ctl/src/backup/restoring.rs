@@ -5,6 +5,7 @@
 //! until the restore ends. A *merge* into a cluster that has keys takes no hold.
 
 use std::path::Path;
+use std::time::SystemTime;
 
 use super::archive::Archive;
 use super::batched::Loader;
@@ -19,8 +20,9 @@ use super::preview::Preview;
 use super::run::Preserve;
 use super::users::Authentication;
 use super::writes::{Merge, Progress, connect, unread_id};
-use super::{directories, lineage, one_by_one};
+use super::{access, directories, lineage, one_by_one};
 use crate::ControlError;
+use crate::floor::{Counter, floor, revision_floor};
 use crate::handle::{ClusterHandle, Timeouts};
 use crate::output::warn;
 use crate::upgrade::raise_index_floor;
@@ -40,6 +42,8 @@ pub struct RestoreOptions {
     pub replaces_expiring: bool,
     pub ignores_limits: bool,
     pub is_dry_run: bool,
+    /// Whether keys from a store that requires logins may go into one that does not.
+    pub allows_open: bool,
 }
 
 impl RestoreOptions {
@@ -63,7 +67,7 @@ pub async fn restore(
 }
 
 /// Restores a backup as [`restore`] does. The cluster's v2 indices and v3 revisions then continue
-/// `bump` above the backup's highest, so that clients do not see them go back. 0 adds nothing.
+/// at least `bump` above the backup's highest, or with the default at the clock's. 0 keeps them.
 pub async fn restore_with_bump(
     path: &Path,
     are_lines: bool,
@@ -84,12 +88,12 @@ pub async fn restore_at(
     target: &ClusterHandle,
     options: RestoreOptions,
 ) -> Result<u64, ControlError> {
-    let path = path.to_owned();
+    let (path, needs_users) = (path.to_owned(), options.merge.is_none());
     // Open on another thread, so that a blocking pipe does not delay Ctrl-C.
     let opened = tokio::task::spawn_blocking(move || match at {
         _ if path.is_dir() && !are_lines => {
             let archive = Archive::open(&path)?;
-            Ok((archive.to_backup(at.unwrap_or(When::Current))?, archive.ceiling()))
+            Ok((archive.to_backup(at.unwrap_or(When::Current), needs_users)?, archive.ceiling()))
         }
         None => Ok((Input::open(&path, are_lines)?, Ceiling::default())),
         Some(_) => Err(ControlError::Arguments(format!(
@@ -112,6 +116,9 @@ pub async fn restore_input(
     if plan.revision > 0 {
         plan.revision = plan.revision.max(ceiling.revision);
     }
+    if options.merge.is_some() || input.are_lines {
+        plan.users.leave_out("only a whole restore changes the cluster's own");
+    }
     target.check().await.map_err(ControlError::Refused)?;
     let status = hold::status(target).await?;
     if let Err(Some(why)) = &status {
@@ -126,6 +133,7 @@ pub async fn restore_input(
             .await?;
     let mut restore = Restore { target, status, method, history, plan, options };
     restore.fit_plan().await?;
+    restore.check_access().await?;
     let extent = restore.check_room(&mut input).await?;
     restore.announce_history(extent);
     restore.run(&mut input, extent).await
@@ -191,13 +199,45 @@ impl Restore<'_> {
             }
         }
         let authentication = status.as_ref().and_then(|status| status.authentication);
-        plan.users.fit(authentication, options.merge.is_some() && !method.holds_clients())?;
+        plan.users.fit(authentication, options.allows_open)?;
         plan.fit(target).await?;
         // Skip the check if the cluster blocks clients: it then serves no reads, and was empty.
         if !status.as_ref().is_some_and(Status::holds_clients) {
             directories::check(&mut connect(target, 0), plan).await?;
         }
         Ok(())
+    }
+
+    /// Fails if no client could read some keys, or if everybody could read keys that needed a login.
+    async fn check_access(&self) -> Result<(), ControlError> {
+        let Restore { target, status, plan, options, .. } = self;
+        let v2_keys = plan.v2_keys;
+        if v2_keys > 0 && status.is_some() && access::lacks_v2(target).await? {
+            return Err(ControlError::Refused(format!(
+                "{v2_keys} keys are v2 or Redis keys, which no client could read, because the \
+                 cluster's v2 API is off. No key was written. Start every member with --enable-v2, \
+                 or give --lines only v3 keys, which `gryadkactl restore --help` shows"
+            )));
+        }
+        // An operator who has turned authentication off has opened this cluster's keys already.
+        let is_own_merge = async || {
+            options.merge.is_some() && lineage::has_same_id(plan, target).await == Some(true)
+        };
+        if !plan.origin.is_protected
+            || plan.users.is_enabled()
+            || options.allows_open
+            || access::is_protected(target).await?
+            || is_own_merge().await
+        {
+            return Ok(());
+        }
+        Err(ControlError::Refused(
+            "the keys come from a store that requires logins, but this cluster does not, and the \
+             command brings no users. No key was written. Turn its authentication on first, or \
+             restore a whole backup or etcd snapshot that has the users. To let everybody read the \
+             keys, add --allow-open"
+                .into(),
+        ))
     }
 
     /// Fails if the keys do not fit into the target, and returns how much of its history can stay
@@ -262,7 +302,6 @@ impl Restore<'_> {
     /// the v3 keys get new revisions, and `is_same` that the backup is taken to be this cluster's.
     async fn run(mut self, input: &mut Input, extent: Extent) -> Result<u64, ControlError> {
         let RestoreOptions { merge, bump, .. } = self.options;
-        let origin = &self.plan.origin;
         let merges_v3 = self.history == History::Stays && self.plan.revision > 0;
         // Plain key lines have no cluster ID, so a merge assumes that they are from this cluster.
         let is_same = (input.are_lines && merge.is_some())
@@ -286,15 +325,7 @@ impl Restore<'_> {
             Preview::new(lookup, merge, self.keeps_expiring()).print(input, &self.plan).await?;
             return Ok(0);
         }
-        let bump = bump.unwrap_or(DEFAULT_INDEX_BUMP);
-        // Raise the index even in the backup's own cluster: its disks may have been rolled back.
-        if bump > 0 && (origin.cluster_id.is_some() || origin.highest_index > 0) {
-            let floor = origin.highest_index.saturating_add(bump);
-            raise_index_floor(self.target, floor, is_same).await?;
-        }
-        if self.plan.revision > 0 {
-            self.plan.revision = self.plan.revision.saturating_add_unsigned(bump);
-        }
+        self.raise_floors(bump.unwrap_or(DEFAULT_INDEX_BUMP), is_same).await?;
         let written = self.write(input, merges_v3, deleted).await?.finish()?;
         match self.plan.keys.saturating_sub(written) {
             0 => {}
@@ -308,6 +339,31 @@ impl Restore<'_> {
             lost => warn(format!("warning: the leases of {lost} keys expired during the restore")),
         }
         Ok(written)
+    }
+
+    /// Raises the v2 index, and puts the revision from which v3 continues into the plan.
+    async fn raise_floors(&mut self, bump: u64, is_same: bool) -> Result<(), ControlError> {
+        let (origin, now) = (&self.plan.origin, SystemTime::now());
+        if bump == 0 {
+            return Ok(());
+        }
+        // Raise the index even in the backup's own cluster: its disks may have been rolled back.
+        if origin.cluster_id.is_some() || origin.highest_index > 0 {
+            let is_raft = self.target.ask("/version", None).await?["protocol"] == "raft";
+            let counter = if is_raft { Counter::Cluster } else { Counter::Key };
+            let floor = floor(counter, origin.highest_index, bump, now)?;
+            raise_index_floor(self.target, floor, is_same).await?;
+        }
+        // A backup may lack v3 data, although an earlier restore of it has led to v3 tokens.
+        let is_new = |it: &Status| it.merges.is_some() && it.history().is_none();
+        let starts_v3 = origin.cluster_id.is_some()
+            && self.method.holds_clients()
+            && self.history == History::Goes
+            && self.status.as_ref().is_some_and(is_new);
+        if self.plan.revision > 0 || starts_v3 {
+            self.plan.revision = revision_floor(self.plan.revision, bump, now)?;
+        }
+        Ok(())
     }
 
     async fn write(

@@ -20,9 +20,11 @@ pub fn list(start: &str) -> BTreeMap<String, PathBuf> {
     files(start).filter(|(_, path)| *path != partial(path)).collect()
 }
 
-/// Removes the files whose names begin with `start`. Errors are ignored: a leftover is harmless.
-pub fn remove(start: &str) {
-    files(start).for_each(|(_, path)| drop(fs::remove_file(path)));
+/// Removes the files whose names begin with `start`, except those in `spared`. Errors are ignored:
+/// a leftover is harmless.
+pub fn remove(start: &str, spared: &[PathBuf]) {
+    let paths = files(start).map(|(_, path)| path).filter(|path| !spared.contains(path));
+    paths.for_each(|path| drop(fs::remove_file(path)));
 }
 
 fn files(start: &str) -> impl Iterator<Item = (String, PathBuf)> {

@@ -48,21 +48,19 @@ impl Users {
         self.state.is_some_and(|(enabled, _)| enabled)
     }
 
-    /// Drops the users and roles, with a warning, unless the target accepts them. Except in a
-    /// merge, it fails if the backup has authentication enabled and the target cannot store users.
+    /// Drops the users and roles, with a warning, unless the target accepts them. Unless
+    /// `allows_open`, it fails if they have authentication enabled and the target cannot store them.
     pub fn fit(
         &mut self,
         target: Option<Authentication>,
-        is_merge: bool,
+        allows_open: bool,
     ) -> Result<(), ControlError> {
         let why = match target {
-            _ if self.entries.is_empty() && self.state.is_none() => return Ok(()),
-            _ if is_merge => "a merge keeps the cluster's own",
-            None if self.is_enabled() => {
+            None if self.is_enabled() && !allows_open => {
                 return Err(ControlError::Refused(
                     "the backup has authentication enabled, which needs a gryadka Raft cluster at \
                      feature level 3 and the admin role. No key was written. To restore the keys \
-                     unprotected, select them with --lines"
+                     without the users, add --allow-open"
                         .into(),
                 ));
             }
@@ -73,9 +71,15 @@ impl Users {
             }
             Some(Authentication::Enabled | Authentication::Disabled) => return Ok(()),
         };
-        warn(format!("warning: the backup's users and roles are left out: {why}"));
-        *self = Users::default();
+        self.leave_out(why);
         Ok(())
+    }
+
+    /// Drops the users and roles, and says why if there are any.
+    pub fn leave_out(&mut self, why: &str) {
+        if std::mem::take(self).entries().next().is_some() {
+            warn(format!("warning: the backup's users and roles are left out: {why}"));
+        }
     }
 
     /// Returns the entries in the order in which they are sent.

@@ -6,6 +6,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use super::{JSON, exits, pipe, run};
+use crate::recovery::clock_floor;
 use crate::support::fake::Fake;
 use crate::support::{Cluster, Protocol, request, require};
 
@@ -46,22 +47,23 @@ fn fill(etcd: &Cluster) -> [String; 2] {
 fn keys_leases_and_revisions_survive_import_backup_and_snapshot() {
     let etcd = Cluster::etcd(1);
     let leases = fill(&etcd);
-    let (mut revision, keys) = contents(&etcd);
+    let (revision, keys) = contents(&etcd);
     let [imported, restored, last] = [1; 3].map(|size| Cluster::start(Protocol::Raft, size));
     let import = format!("import-etcd {}", etcd.host(0));
     assert_eq!(run(&imported, &format!("{import} --bump-index 0")), "42 keys written\n");
     assert!(exits(&imported, &import, "", 3).contains("not empty"));
     run(&imported, "put large v2");
     assert_eq!(run(&imported, "backup saved"), "43 keys\n");
+    let mut floors = vec![clock_floor()];
     assert_eq!(restore(&restored, &imported.dir.path().join("saved"), 0), "43 keys written\n");
     etcdctl(&restored, "snapshot save saved", b"");
     let snapshot = restored.dir.path().join("saved");
+    floors.push(clock_floor());
     assert_eq!(restore(&last, &snapshot, 0), "43 keys written\n");
 
-    for (cluster, bump) in [(&imported, 0), (&restored, 1_000_000_000), (&last, 1_000_000_000)] {
+    for (cluster, floor) in [(&imported, revision), (&restored, floors[0]), (&last, floors[1])] {
         let found = contents(cluster);
-        assert!(found.0 >= revision + bump && found.1 == keys, "at revision {}", found.0);
-        revision = found.0;
+        assert!(found.0 >= floor && found.1 == keys, "at revision {}", found.0);
     }
     assert_eq!(run(&last, "get large"), "v2\n");
     for lease in leases {

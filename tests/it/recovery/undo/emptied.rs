@@ -19,6 +19,10 @@ fn is_compacted(cluster: &Cluster, revision: i64) -> bool {
     read.is_err_and(|status| status.message().contains("compacted"))
 }
 
+fn has_ann(cluster: &Cluster) -> bool {
+    on_user(cluster, "get", "ann")["header"].is_object()
+}
+
 fn delete_all(cluster: &Cluster) {
     run(cluster, "v3 del --prefix --yes ");
 }
@@ -47,7 +51,7 @@ fn its_own_backup_keeps_the_history_and_brings_back_users_but_no_lock() {
         has(&output, STAYS);
         // A waiter that found its key again would hold the lock, because no key is older than it was.
         assert_eq!(contents(&cluster), "a=saved");
-        assert!(on_user(&cluster, "get", "ann")["header"].is_object());
+        assert_eq!(has_ann(&cluster), !restore.contains("--merge"));
         assert_eq!(keys(&cluster, today)[3].value, "only copy");
         // The backup's own revision need not be in the history.
         if !is_compacted(&cluster, today - 1) {
@@ -173,7 +177,7 @@ fn a_rebuilt_cluster_ends_old_watches_although_it_has_the_same_id_and_a_history(
         has(&run(&cluster, restore), "v3 history, revisions 1 to 3,");
         assert!(is_compacted(&cluster, seen + 1));
         assert_eq!(contents(&cluster), "a=saved");
-        assert!(on_user(&cluster, "get", "ann")["header"].is_object());
+        assert_eq!(has_ann(&cluster), !restore.contains("--merge"));
     }
 }
 

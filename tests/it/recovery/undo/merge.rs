@@ -4,6 +4,7 @@ use std::fs;
 
 use super::{command, contents, exits, has, keys, put, run};
 use crate::api::redis::{ask, connect, prepare};
+use crate::recovery::clock_floor;
 use crate::support::{Cluster, Protocol, get, start, wait_for_end};
 
 #[test]
@@ -26,10 +27,11 @@ fn a_merge_keeps_the_history_and_the_watches_and_uses_no_revision_twice() {
     put(&other, "c", "foreign", 0);
     run(&other, "backup foreign");
     fs::copy(other.dir.path().join("foreign"), cluster.dir.path().join("foreign")).unwrap();
+    let floor = clock_floor();
     has(&run(&cluster, "restore foreign --merge keep"), "1 keys written");
 
     assert_eq!(contents(&cluster), "a=saved b=saved c=foreign");
-    assert_eq!(keys(&cluster, 0)[2].mod_revision, 1_000_000_003);
+    assert!((floor..clock_floor()).contains(&keys(&cluster, 0)[2].mod_revision.unsigned_abs()));
     assert_eq!(keys(&cluster, newer)[0].value, "newer");
     assert!(wait_for_end(&mut watch).success());
     let events = "delete b|set b saved|set a saved|set b saved|set c foreign|";

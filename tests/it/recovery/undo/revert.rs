@@ -258,6 +258,35 @@ fn the_saved_keys_of_another_history_with_the_same_id_are_ignored() {
 }
 
 #[test]
+fn the_saved_keys_of_another_history_outlast_the_same_revert_in_this_one() {
+    let mut cluster = Cluster::start(Protocol::Raft, 1);
+    let (data, copy) = (cluster.dir.path().join("data"), cluster.dir.path().join("copy"));
+    cluster.kill(0);
+    let mut cp = std::process::Command::new("cp");
+    assert!(cp.arg("-a").arg(&data).arg(&copy).status().unwrap().success());
+    cluster = cluster.started();
+    let revert = format!("revert --prefix / --to {} --yes", put(&cluster, "/old", "only copy", 0));
+    put(&cluster, "/old", "bad", 0);
+    kill_before(&cluster, command(&cluster, &revert), "only copy");
+    let directory = cluster.dir.path().join("gryadka");
+    let saved = || {
+        let files = std::fs::read_dir(&directory).unwrap();
+        Vec::from_iter(files.map(|it| std::fs::read(it.unwrap().path()).unwrap()))
+    };
+    let before = saved();
+
+    cluster.kill(0);
+    std::fs::remove_dir_all(&data).unwrap();
+    std::fs::rename(&copy, &data).unwrap();
+    cluster = cluster.started();
+    put(&cluster, "/new", "good", 0);
+    put(&cluster, "/new", "bad", 0);
+    has(&run(&cluster, &revert), "another history");
+    assert_eq!(contents(&cluster), "/new=good");
+    assert!(before.len() == 1 && saved() == before);
+}
+
+#[test]
 fn the_backup_of_another_cluster_is_named_as_such() {
     let [cluster, other] = [1; 2].map(|size| Cluster::start(Protocol::Raft, size));
     for each in [&cluster, &other] {

@@ -146,6 +146,21 @@ impl Chain {
         self.idle.iter().chain(self.segments.iter().rev()).filter(is_after).copied().collect()
     }
 
+    /// The files that only a restore of a point before the full backup `base` needs.
+    fn before<'a>(&'a self, base: &'a FileName) -> impl Iterator<Item = &'a FileName> {
+        let idle = self.idle.iter().filter(|it| it.link().fulls() < base.link().fulls());
+        // Keep the segment that ends at the base's revision. A follower needs it to check that the
+        // cluster still has the same history.
+        let segments = self.segments.iter().filter(|it| it.last < base.last);
+        idle.chain(self.fulls.iter().take_while(move |full| *full != base)).chain(segments)
+    }
+
+    /// Whether this chain's data was lost, given the first full backup after it: that comes from
+    /// another cluster, or from one that has gone back.
+    pub fn is_lost(&self, next: &FileName, is_same_cluster: bool) -> bool {
+        !is_same_cluster || next.last < self.last()
+    }
+
     /// The full backups whose successor is missing, as shown by a gap in their sequence numbers.
     pub fn before_missing_fulls(&self) -> impl Iterator<Item = &FileName> {
         let numbers = self.fulls.iter().skip(1).map(|it| it.link().fulls());
@@ -233,9 +248,15 @@ impl fmt::Display for Chain {
 
 /// Returns the files that no restore to time `oldest` or later needs, in a safe order to delete.
 ///
-/// The newest full backup from `oldest` or before always stays. So if a cluster restarts empty, its
-/// earlier backups survive a whole retention period. Another archive's files are never obsolete.
-pub fn obsolete(chains: &[Chain], oldest: Time, now: Time) -> Vec<FileName> {
+/// The newest full backup from `oldest` or before always stays. So does the last state of each
+/// chain that `is_lost`, which also gets the first full backup after that chain. Another archive's
+/// files are never obsolete.
+pub fn obsolete(
+    chains: &[Chain],
+    oldest: Time,
+    now: Time,
+    is_lost: &dyn Fn(&Chain, &FileName) -> bool,
+) -> Vec<FileName> {
     let history = chains.last().map(Chain::history);
     let own = Vec::from_iter(chains.iter().filter(|it| Some(it.history()) == history));
     let fulls =
@@ -246,21 +267,26 @@ pub fn obsolete(chains: &[Chain], oldest: Time, now: Time) -> Vec<FileName> {
     let old = old.take_while(|(_, full)| full.time <= oldest);
     let Some((at, base)) = old.max_by_key(|(_, full)| full.time) else { return Vec::new() };
     let mut files = Vec::<&FileName>::new();
-    for chain in own[..at].iter().rev() {
+    let mut excluded: HashSet<_> = own[at..].iter().flat_map(|it| it.files()).collect();
+    let mut spared: HashSet<_> = own[at + 1..].iter().flat_map(|it| it.files()).collect();
+    for (number, chain) in own[..at].iter().enumerate().rev() {
+        let next = own[number + 1..].iter().find_map(|it| it.start());
+        if let Some(last) = chain.fulls.last()
+            && next.is_some_and(|next| is_lost(chain, next))
+        {
+            let early: HashSet<_> = chain.before(last).collect();
+            spared.extend(chain.files().filter(|it| !early.contains(it)));
+            files.extend(chain.before(last));
+            continue;
+        }
         files.extend(&chain.idle);
         files.extend(chain.fulls.iter().skip(1).rev());
         files.extend(chain.segments.iter().rev());
         files.extend(chain.start());
     }
-    let mut excluded: HashSet<_> = own[at..].iter().flat_map(|it| it.files()).collect();
     files.retain(|file| excluded.insert(*file));
-    files.extend(own[at].idle.iter().filter(|it| it.link().fulls() < base.link().fulls()));
-    files.extend(own[at].fulls.iter().take_while(|full| *full != base));
-    // Keep the segment that ends at the base's revision. A follower needs it to check that the
-    // cluster still has the same history.
-    files.extend(own[at].segments.iter().filter(|it| it.last < base.last));
-    let shared: HashSet<_> = own[at + 1..].iter().flat_map(|it| it.files()).collect();
-    files.into_iter().filter(|file| !shared.contains(file)).copied().collect()
+    files.extend(own[at].before(base));
+    files.into_iter().filter(|file| !spared.contains(file)).copied().collect()
 }
 
 #[cfg(test)]
@@ -315,21 +341,25 @@ mod tests {
             (2, 1, 1, 90),
             (2, 1, 1, 95),
         ]);
-        let times = |oldest| {
-            Vec::from_iter(
-                obsolete(&Chain::split(&all), Time(oldest), Time(999)).iter().map(|it| it.time.0),
-            )
+        let chains = Chain::split(&all);
+        let times = |oldest, is_lost| {
+            let files = obsolete(&chains, Time(oldest), Time(999), &|_, _| is_lost);
+            Vec::from_iter(files.iter().map(|it| it.time.0))
         };
-        assert_eq!(times(29), [0; 0]);
-        assert_eq!(times(89), [10, 20]);
-        assert_eq!(times(999), [30, 35, 20, 10, 90]);
+        assert_eq!(times(29, false), [0; 0]);
+        assert_eq!(times(89, false), [10, 20]);
+        assert_eq!(times(999, false), [30, 35, 20, 10, 90]);
+        // A lost cluster's last full backup stays, with the changes after it.
+        assert_eq!(times(999, true), [10, 20, 90]);
+        let is_lost = |last, is_same| chains[0].is_lost(&files(&[(2, last, last, 0)])[0], is_same);
+        assert_eq!([is_lost(14, true), is_lost(15, false), is_lost(15, true)], [true, true, false]);
     }
 
     #[test]
     fn a_backup_with_a_wrong_time_does_not_decide_what_is_deleted() {
         let count = |time, oldest| {
             let all = files(&[(1, 1, 1, 10), (2, 2, 2, 20), (3, 3, 3, time), (4, 4, 4, 40)]);
-            obsolete(&Chain::split(&all), Time(oldest), Time(50)).len()
+            obsolete(&Chain::split(&all), Time(oldest), Time(50), &|_, _| false).len()
         };
         assert_eq!([count(1, 15), count(1, 25), count(999_999, 45)], [0, 1, 3]);
     }

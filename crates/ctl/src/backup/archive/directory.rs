@@ -146,6 +146,11 @@ impl Directory {
         removed.map_err(unwritten(&self.0))
     }
 
+    /// The path of the empty file which records that `full` is a lost cluster's last full backup.
+    pub fn lost_marker(&self, full: &FileName) -> PathBuf {
+        self.path(full).with_extension("lost")
+    }
+
     /// Removes the partial files that a crash has left behind.
     pub fn remove_temporary_files(&self) -> Result<(), ControlError> {
         // The `tempfile` crate appends six random characters.

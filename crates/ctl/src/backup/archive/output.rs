@@ -19,9 +19,15 @@ pub struct Output {
 }
 
 impl Output {
-    pub fn new(cluster_id: String) -> io::Result<Output> {
-        let (writer, heading) =
-            Writer::begin_at("archive", cluster_id, "raft", None, Format::WithAuth);
+    pub fn new(cluster_id: String, is_protected: bool) -> io::Result<Output> {
+        let (writer, heading) = Writer::begin_protected(
+            "archive",
+            cluster_id,
+            "raft",
+            None,
+            Format::WithAuth,
+            is_protected,
+        );
         let mut file = zstd::Encoder::new(tempfile::tempfile()?, COMPRESSION)?;
         file.write_all(&heading).map(|()| Output { file, writer, part: Vec::new() })
     }

@@ -76,7 +76,11 @@ impl<'a> Draft<'a> {
 
     /// Returns the synced file, its last revision with that revision's time, and whether the time
     /// comes from the cluster.
-    pub async fn finish(mut self) -> Result<(TempPath, TimeMark, bool), Stop> {
+    pub async fn finish(
+        mut self,
+        users_version: Option<u64>,
+    ) -> Result<(TempPath, TimeMark, bool), Stop> {
+        self.part.users_version = users_version;
         self.write_part().await?;
         let (path, file) = self.file.expect("a part has been written");
         file.finish().and_then(|file| file.sync_all()).map_err(disk(self.directory))?;

@@ -1,6 +1,6 @@
-//! Takes an archive's full backups: at the start of a timeline, at regular intervals, and in place
-//! of a backlog of changes that does not fit on the disk. A *timeline* is one unbroken history in
-//! the archive. It is *restorable* once it has a full backup.
+//! Takes an archive's full backups: at the start of a timeline, at regular intervals, after a
+//! change of users, and in place of a backlog of changes that does not fit on the disk. A *timeline*
+//! is one unbroken history in the archive. It is *restorable* once it has a full backup.
 
 use std::convert::Infallible;
 use std::fs::{self, File};
@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 use tempfile::{NamedTempFile, TempPath};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::position::Head;
 use super::recording::Recording;
-use super::source::Source;
+use super::source::{Full, Source};
 use super::stop::Stop;
 use super::summary::Summary;
 use super::{Follower, HOUSEKEEPING, RETRY_AFTER};
@@ -28,7 +28,7 @@ use crate::handle::ClusterHandle;
 use crate::output::warn;
 use crate::v3_data::when::Time;
 
-/// The pause after a failed full backup, if the timeline has none yet or there is no v3 data.
+/// The pause after a failed full backup, unless only the regular interval asks for one.
 const FIRST_FULL_PAUSE: Duration = Duration::from_secs(3);
 /// How long changes that do not fit on the disk are retried before a full backup replaces them.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(30);
@@ -44,7 +44,7 @@ impl Follower<'_> {
     ) -> Result<Infallible, Stop> {
         loop {
             self.clock.refresh().await;
-            let mut wait = match recording.is_restorable() {
+            let mut wait = match recording.is_restorable() && !recording.users.is_outdated() {
                 true => self.health.until_full().max(self.rest_of(HOUSEKEEPING)),
                 false => self.rest_of(FIRST_FULL_PAUSE),
             };
@@ -63,7 +63,7 @@ impl Follower<'_> {
                 warn(format!("warning: a full backup has failed: {error}"));
                 wait = RETRY_AFTER;
             }
-            sleep(wait.min(HOUSEKEEPING)).await;
+            let _ = timeout(wait.min(HOUSEKEEPING), recording.users.changed()).await;
             self.prune()?;
         }
     }
@@ -90,12 +90,12 @@ impl Follower<'_> {
     ) -> Result<(), ControlError> {
         self.attempted.set(Some(Instant::now()));
         let staged = self.directory.stage()?;
-        let (revision, time) = source.save(recording, &staged).await?;
-        // Wait until segments reach `revision`, or a crash could leave a gap before this backup.
-        while !recording.has(revision) {
+        let full = source.save(recording, &staged).await?;
+        // Wait until segments reach its revision, or a crash could leave a gap before this backup.
+        while !recording.has(full.revision) {
             sleep(POLL).await;
         }
-        self.note_saved(&recording.add_full(staged, revision, time)?);
+        self.note_saved(&recording.add_full(staged, full)?);
         Ok(())
     }
 
@@ -118,9 +118,9 @@ impl Follower<'_> {
         recording: &Recording<'_>,
         source: &Source<'_>,
     ) -> bool {
-        let timeout = BACKLOG_TIMEOUT.min(self.retention.keep);
-        if self.stuck_for() < timeout
-            || (recording.is_restorable() && !self.rest_of(timeout).is_zero())
+        let patience = BACKLOG_TIMEOUT.min(self.retention.keep);
+        if self.stuck_for() < patience
+            || (recording.is_restorable() && !self.rest_of(patience).is_zero())
         {
             return false;
         }
@@ -143,7 +143,7 @@ impl Follower<'_> {
         let chain = self.prune()?;
         let direct = async {
             let staged = self.directory.stage()?;
-            let (revision, time) = source.save(recording, &staged).await?;
+            let Full { revision, time, .. } = source.save(recording, &staged).await?;
             self.add_full(staged, Head::after(chain.as_ref(), revision), time)
         };
         let Err(error) = direct.await else { return Ok(()) };
@@ -151,7 +151,7 @@ impl Follower<'_> {
         let chain =
             chain.filter(|it| it.end_time() < self.oldest()).ok_or_else(|| error.clone())?;
         let spare = NamedTempFile::new().map_err(unspooled)?.into_temp_path();
-        let (revision, time) = source.save(recording, &spare).await?;
+        let Full { revision, time, .. } = source.save(recording, &spare).await?;
         let expired = chain.after_last_full();
         let size = |path: &Path| fs::metadata(path).map_or(0, |it| it.len());
         if expired.iter().map(|it| size(&self.directory.path(it))).sum::<u64>() < size(&spare) {

@@ -5,11 +5,13 @@ use etcd_proto::{Error, KeyValue, RangeRequest};
 
 use super::stop::Stop;
 use super::summary::Summary;
+use super::users::Saved;
 use crate::ControlError;
 use crate::backup::archive::catalog::Chain;
 use crate::backup::archive::directory::Directory;
 use crate::backup::archive::fingerprint;
 use crate::backup::archive::name::{FileName, Kind, Link};
+use crate::backup::archive::users::Stated;
 use crate::v3_data::nodes::{etcd_error, read_page};
 use crate::v3_data::pager::Pager;
 use crate::v3_data::spool::detached;
@@ -48,7 +50,8 @@ impl Head {
 pub struct Position {
     pub head: Head,
     pub cluster_id: u64,
-    pub has_full: bool,
+    /// The version of the users in the timeline's newest full backup; `None` if it has none yet.
+    pub users: Option<Saved>,
     /// A sample change from the last revision. A cluster that lacks it has been rolled back.
     pub witness: Option<KeyValue>,
     /// The cluster's timestamp of the last revision. It detects a rollback even if the same change
@@ -64,11 +67,14 @@ impl Position {
     }
 
     pub async fn read(directory: &Directory, chain: &Chain) -> Result<Position, ControlError> {
-        let mut position = Position {
-            head: Head::of(chain),
-            has_full: chain.start().is_some(),
-            ..Position::default()
-        };
+        let (files, newest) = (directory.clone(), chain.fulls.last().copied());
+        let read = move || newest.map(|full| Stated::read(&files, &full));
+        let stated = tokio::task::spawn_blocking(read).await.expect("reading does not panic");
+        let users = stated.map(|stated| match stated {
+            Stated::Version(in_file) => Saved { reported: Some(in_file), in_file },
+            Stated::Nothing | Stated::Unreadable => Saved { reported: None, in_file: 0 },
+        });
+        let mut position = Position { head: Head::of(chain), users, ..Position::default() };
         let tip = chain.tip();
         if tip.kind != Kind::Segment {
             let Summary { cluster_id, digest, .. } =

@@ -15,7 +15,9 @@ use super::clock::Clock;
 use super::draft::Draft;
 use super::health::ArchiveHealth;
 use super::position::{Head, Position};
+use super::source::Full;
 use super::stop::Stop;
+use super::users::UserWatch;
 use crate::ControlError;
 use crate::backup::archive::directory::Directory;
 use crate::backup::archive::name::{FileName, Kind};
@@ -53,25 +55,29 @@ pub struct Recording<'a> {
     /// The latest time at which the cluster was seen at the last archived revision. `None` if an
     /// archive file already records that time.
     idle_at: Cell<Option<Time>>,
+    pub users: UserWatch,
 }
 
 impl<'a> Recording<'a> {
     pub fn new(
         directory: &'a Directory,
         clock: &'a Clock,
+        url: &str,
         client: Client,
         bulk: Client,
         start: Position,
     ) -> Self {
+        let users = UserWatch::new(client.clone(), url, start.users);
         Recording {
             directory,
             clock,
             client,
             bulk,
             head: start.head.into(),
-            is_restorable: start.has_full.into(),
+            is_restorable: start.users.is_some().into(),
             is_confirmed: false.into(),
             idle_at: None.into(),
+            users,
             start,
         }
     }
@@ -101,14 +107,14 @@ impl<'a> Recording<'a> {
         self.is_restorable.get()
     }
 
-    pub fn add_full(
-        &self,
-        staged: TempPath,
-        revision: i64,
-        time: Time,
-    ) -> Result<FileName, ControlError> {
-        let name = self.head.get().name(Kind::Full, revision, time, rand::random());
+    pub fn add_full(&self, staged: TempPath, full: Full) -> Result<FileName, ControlError> {
+        if self.users.is_outdated() {
+            // Record how long the previous backup's users are known to have held.
+            self.add_idle();
+        }
+        let name = self.head.get().name(Kind::Full, full.revision, full.time, rand::random());
         self.add(staged, &name)?;
+        self.users.note_saved(full.users);
         self.is_restorable.set(true);
         Ok(name)
     }
@@ -170,7 +176,8 @@ impl<'a> Recording<'a> {
                     }
                 }
             }
-            let (staged, last, is_cluster_time) = draft.finish().await?;
+            let users_version = self.users.observe().await?;
+            let (staged, last, is_cluster_time) = draft.finish(users_version).await?;
             let name = self.head.get().name(Kind::Segment, last.revision, Time(last.time_ms), id);
             self.add(staged, &name).map_err(Stop::Disk)?;
             if is_cluster_time {
@@ -210,7 +217,12 @@ impl<'a> Recording<'a> {
             let asked = self.now();
             let before_bytes = self.bulk.received_bytes();
             let has_received_since = |bytes| self.bulk.received_bytes() >= bytes + PROGRESS_BYTES;
-            let current = match self.current_revision().await {
+            let read = async {
+                let current = self.current_revision().await?;
+                self.users.observe().await?;
+                Ok(current)
+            };
+            let current = match read.await {
                 // Ignore the timeout: data is still arriving, so the changes saturate a slow link.
                 Err(Stop::Node(it))
                     if it.code() == Code::DeadlineExceeded && has_received_since(before_bytes) =>
@@ -226,14 +238,18 @@ impl<'a> Recording<'a> {
             } else if progressed.elapsed() >= EVENT_TIMEOUT {
                 return Err(WatchEnd::stalled().into());
             }
+            let is_saved = self.is_restorable() && !self.users.is_outdated();
             if self.has(revision) {
                 goal = (!self.has(current)).then_some((asked, current));
-                if self.is_restorable() {
+                if is_saved {
                     let now = self.now();
                     health.note_complete(if goal.is_none() { asked } else { time }.min(now), now);
                 }
             }
-            if goal.is_some() || !self.is_restorable() {
+            if self.users.is_outdated() {
+                self.add_idle();
+            }
+            if goal.is_some() || !is_saved {
                 changed = Instant::now();
                 noted = changed;
             } else {

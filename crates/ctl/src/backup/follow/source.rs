@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::recording::Recording;
 use super::summary::Summary;
+use super::users::Saved;
 use crate::ControlError;
 use crate::backup::download::back_up;
 use crate::backup::etcd_snapshot;
@@ -16,23 +17,30 @@ pub struct Source<'a> {
     pub etcd: Option<Client>,
 }
 
+/// A full backup that has been downloaded.
+pub struct Full {
+    pub revision: i64,
+    /// When the download ended.
+    pub time: Time,
+    pub users: Saved,
+}
+
 impl Source<'_> {
-    /// Saves a full backup to `path`. Returns its revision, and the time when the download ended.
-    pub async fn save(
-        &self,
-        recording: &Recording<'_>,
-        path: &Path,
-    ) -> Result<(i64, Time), ControlError> {
+    /// Saves a full backup to `path`.
+    pub async fn save(&self, recording: &Recording<'_>, path: &Path) -> Result<Full, ControlError> {
         let archived = recording.revision();
+        let reported = recording.users.read_version().await.map_err(|status| {
+            ControlError::NotNow(format!("{}: {}", self.url, status.message()))
+        })?;
         match &self.etcd {
             Some(client) => etcd_snapshot::save(client, recording.cluster_id(), path).await?,
             None => drop(back_up(&[self.url.into()], path).await?),
         }
         let time = recording.now();
-        let Summary { cluster_id, revision, .. } = Summary::read(path.into(), false).await?;
+        let Summary { cluster_id, revision, users, .. } = Summary::read(path.into(), false).await?;
         if cluster_id != recording.cluster_id() || revision < archived {
             return Err(ControlError::NotNow("the node's cluster has changed".into()));
         }
-        Ok((revision, time))
+        Ok(Full { revision, time, users: Saved { reported, in_file: users } })
     }
 }

@@ -32,16 +32,21 @@ impl Store {
         cluster: ClusterId,
         index_floor: u64,
     ) -> Result<Option<BTreeSet<ReplicaId>>, StoreError> {
-        self.recover_at(id, None, cluster, index_floor)
+        // v3 revisions have a separate counter. Advance it by as much as the v2 index skips.
+        let bump = index_floor.saturating_sub(self.highest_index()?);
+        let revision = self.state.v3_status().revision.saturating_add_unsigned(bump);
+        self.recover_at(id, None, cluster, index_floor, (bump > 0).then_some(revision))
     }
 
-    /// As [`Store::recover`], and moves the member to `peer_url` if one is given.
+    /// As [`Store::recover`], and moves the member to `peer_url` if one is given. With a
+    /// `revision_floor`, the v3 revision continues above it, and the history is compacted.
     pub fn recover_at(
         &mut self,
         id: ReplicaId,
         peer_url: Option<String>,
         cluster: ClusterId,
         index_floor: u64,
+        revision_floor: Option<i64>,
     ) -> Result<Option<BTreeSet<ReplicaId>>, StoreError> {
         let (written, vote) = {
             let log = lock(&self.log);
@@ -64,10 +69,12 @@ impl Store {
         let index = last.map_or(0, |last| last.index + 1);
         let raises = [Raise::FeatureLevel(FeatureLevel::NEWEST), Raise::IndexFloor(index_floor)];
         let raises = raises.map(|raise| Payload::Normal(Request::Raise(raise)));
-        // v3 revisions have a separate counter. Advance it by as much as the v2 index skips.
-        let bump = index_floor.saturating_sub(self.highest_index()?);
-        let skip = mvcc::Proposal::new(&mvcc::Command::Skip(bump as i64)).ok();
-        let skip = skip.map(|skip| Payload::Normal(Request::Execute(vec![Command::V3(skip)])));
+        // A skip alone is relative, so it would add to an earlier recovery's that is not applied yet.
+        let skip = revision_floor.map(|floor| {
+            let commands = [mvcc::Command::Floor(floor), mvcc::Command::Skip(1)];
+            let proposals = commands.iter().filter_map(|it| mvcc::Proposal::new(it).ok());
+            Payload::Normal(Request::Execute(proposals.map(Command::V3).collect()))
+        });
         let mut writes = Writes::default();
         for (index, payload) in
             (index..).zip([Payload::Membership(alone)].into_iter().chain(raises).chain(skip))

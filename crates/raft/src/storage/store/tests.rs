@@ -42,8 +42,8 @@ fn a_new_cluster_goes_on_after_a_snapshot_that_is_newer_than_the_log() {
     let log = lock(store.log());
     // The membership, the feature level, the index floor and the skip of v3 revisions.
     assert_eq!((log.purged, log.last.map(|last| last.index)), (Some(at(9)), Some(9 + 4)));
-    // An upper bound, which allows two indices for the skip as for any unapplied command.
-    assert_eq!(store.highest_index().unwrap(), 5 + kv::DEFAULT_INDEX_BUMP + 2);
+    // An upper bound, which allows two indices for each of the skip's unapplied commands.
+    assert_eq!(store.highest_index().unwrap(), 5 + kv::DEFAULT_INDEX_BUMP + 4);
 }
 
 #[test]

@@ -1,0 +1,136 @@
+//! Puts a new backup or etcd snapshot in place of an existing file. If that file may be the only
+//! good copy, it stays under another name. Failing instead would stop a nightly job after every
+//! restore.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use etcd_files::{Database, is_snapshot};
+use files::Replacement;
+
+use crate::backup::Input;
+use crate::output::warn;
+use ::backup::Entry;
+
+/// What a file shows about the data in it.
+#[derive(Clone, Default)]
+struct Contents {
+    is_snapshot: bool,
+    /// `None` for a snapshot that etcd wrote.
+    cluster_id: Option<String>,
+    index: u64,
+    revision: i64,
+    has_keys: bool,
+}
+
+/// Returns why `new` does not supersede `old`, or `None` if it does.
+fn reason_to_keep(old: &Contents, new: &Contents) -> Option<&'static str> {
+    if old.is_snapshot != new.is_snapshot {
+        Some("has another format")
+    } else if old.cluster_id != new.cluster_id {
+        Some("comes from another cluster")
+    } else if old.index > new.index || old.revision > new.revision {
+        Some("has later writes than the new one")
+    } else if old.has_keys && !new.has_keys {
+        Some("has keys, and the new one has none")
+    } else {
+        None
+    }
+}
+
+/// Commits a complete backup or snapshot. Prints a warning if it keeps the previous file.
+pub fn commit_backup(new: Replacement) -> io::Result<()> {
+    let path = new.target();
+    if fs::metadata(path).is_ok_and(|it| it.len() > 0) {
+        let reason = match Contents::read(path) {
+            Ok(old) => reason_to_keep(&old, &Contents::read(new.staged_path())?),
+            Err(_) => Some("cannot be read as a backup"),
+        };
+        if let Some(reason) = reason {
+            let kept = keep(path)?;
+            warn(format!(
+                "warning: the previous {} {reason}, so it is kept as {}",
+                path.display(),
+                kept.display()
+            ));
+        }
+    }
+    new.commit()
+}
+
+/// Durably gives the file the first free name of the form `NAME.kept-N`.
+fn keep(path: &Path) -> io::Result<PathBuf> {
+    let _lock = files::lock(path).ok();
+    let mut names = (1..u32::MAX).map(|number| path.with_added_extension(format!("kept-{number}")));
+    let kept = names.find(|it| it.symlink_metadata().is_err()).expect("some name is free");
+    // With a link, the path never lacks a file. Some file systems have no links.
+    fs::hard_link(path, &kept).or_else(|_| fs::rename(path, &kept))?;
+    let directory = kept.parent().filter(|it| !it.as_os_str().is_empty());
+    File::open(directory.unwrap_or(Path::new(".")))?.sync_all()?;
+    Ok(kept)
+}
+
+impl Contents {
+    fn read(path: &Path) -> io::Result<Contents> {
+        let (file, mut start) = (File::open(path)?, Vec::new());
+        (&file).take(20).read_to_end(&mut start)?;
+        if is_snapshot(&start) {
+            return Contents::of_snapshot(&file);
+        }
+        Contents::of_backup(Input { name: path.into(), file, are_lines: false })
+            .map_err(|error| io::Error::other(error.to_string()))
+    }
+
+    fn of_snapshot(file: &File) -> io::Result<Contents> {
+        let (database, mut has_keys) = (Database::open(file)?, false);
+        let revision = database.live_keys(|_| {
+            has_keys = true;
+            Ok(())
+        })?;
+        let cluster_id = database.provenance()?.map(|it| it.cluster);
+        Ok(Contents { is_snapshot: true, cluster_id, index: 0, revision, has_keys })
+    }
+
+    fn of_backup(mut input: Input) -> Result<Contents, crate::ControlError> {
+        // Take the header's index alone. On CASPaxos, the keys' highest one falls with a delete.
+        let origin = input.entries()?.into_origin();
+        let (cluster_id, index) = (origin.cluster_id, origin.highest_index);
+        let mut contents = Contents { cluster_id, index, ..Contents::default() };
+        for entry in input.entries()? {
+            match entry? {
+                Entry::Revision(revision) => contents.revision = revision,
+                entry => contents.has_keys |= entry.is_key(),
+            }
+            if contents.has_keys && contents.revision > 0 {
+                break;
+            }
+        }
+        Ok(contents)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_later_backup_of_the_same_cluster_supersedes_a_file() {
+        let cluster_id = Some("1f".into());
+        let old =
+            Contents { cluster_id, index: 5, revision: 9, has_keys: true, is_snapshot: false };
+        let empty = Contents { has_keys: false, ..old.clone() };
+        for (new, is_kept) in [
+            (old.clone(), false),
+            (Contents { index: 6, revision: 10, ..old.clone() }, false),
+            (Contents { index: 4, revision: 10, ..old.clone() }, true),
+            (Contents { index: 6, revision: 0, ..old.clone() }, true),
+            (Contents { cluster_id: Some("2f".into()), revision: 10, ..old.clone() }, true),
+            (Contents { is_snapshot: true, ..old.clone() }, true),
+            (empty.clone(), true),
+        ] {
+            assert_eq!(reason_to_keep(&old, &new).is_some(), is_kept);
+        }
+        assert_eq!([&empty, &old].map(|new| reason_to_keep(&empty, new)), [None; 2]);
+    }
+}
