@@ -8,7 +8,7 @@ source "$lib/../../../bin/lib.sh"
 source "$root/bin/packages.sh"
 # The system's interpreter, which the postgres user can run too.
 python=/usr/bin/python3
-previous_release=605c6664
+previous_release=7d732027
 campaigns=$(dirname "$lib")
 export PYTHONPATH=$lib:$campaigns PYTHONDONTWRITEBYTECODE=1
 
