@@ -56,8 +56,9 @@ pub fn a_node_that_comes_back_with_other_data(protocol: Protocol) {
         eprintln!("the data is {}", case.what);
         world.give(2, &world.path(case.what));
         let told = case.told[usize::from(protocol == Protocol::Raft)];
-        let text = world.expect(2, of(case.fate), told);
         let id = std::fs::read_to_string(world.path(case.what).join("id")).unwrap_or_default();
+        let text =
+            world.expect_about(if case.names_both { &id } else { "" }, 2, of(case.fate), told);
         if case.names_both {
             assert_ne!(id, own);
             let line = text.lines().find(|it| it.contains(&id) && it.contains(&own));

@@ -157,6 +157,11 @@ impl World {
     /// Starts a node that was given other data, while the others serve on. Its log
     /// since then, or that of another node, has all `parts`.
     pub fn expect(&mut self, index: usize, fate: Fate, parts: &[&str]) -> String {
+        self.expect_about("", index, fate, parts)
+    }
+
+    /// Like `expect`, but also waits for a cluster's ID, since a line about earlier data may be late.
+    pub fn expect_about(&mut self, id: &str, index: usize, fate: Fate, parts: &[&str]) -> String {
         let others: Vec<usize> = (0..3).filter(|other| *other != index).collect();
         let lengths: Vec<usize> = (0..3).map(|each| self.log(each).len()).collect();
         self.cluster.launch(index);
@@ -172,7 +177,7 @@ impl World {
             if fate == Fate::Serves {
                 self.write(others[0]);
             }
-            is_told(&text)
+            is_told(&text) && text.contains(id)
         });
         match fate {
             Fate::Serves => self.cluster.wait_ready(index),
@@ -263,6 +268,8 @@ pub fn copy(from: &Path, to: &Path) {
 /// Three full nodes; replicas take a snapshot often.
 pub fn full_nodes(protocol: Protocol, address: &str) -> Value {
     let mut file = cluster_file("test", protocol, &[address; 3], 8000);
+    // A repair would hide whether the cluster rejects the node's data.
+    file["self_repair"] = false.into();
     if protocol == Protocol::Raft {
         file["raft"] = json!({ "snapshot_entries": 20, "keep_entries": 5 });
     }
