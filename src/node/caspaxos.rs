@@ -34,8 +34,8 @@ use crate::rpc::{
     AcceptorDestination, AcceptorLink, AcceptorRoute, InquiryClient, PeerClient, ServeAcceptor,
 };
 use crate::store::{
-    AcceptorIdentity, AcceptorStore, ConfigurationFileError, EmbeddedStore, Protected, RedisError,
-    RedisStore, read_configuration,
+    AcceptorIdentity, AcceptorStore, ConfigurationFileError, EmbeddedStore, OpenError, Protected,
+    RedisError, RedisStore, StoreError, read_configuration,
 };
 
 /// Starts this node's acceptor on a dedicated event loop.
@@ -54,9 +54,20 @@ pub fn start_own_acceptor(
     let unopened = |error| StartError::Store { acceptor: acceptor.clone(), error };
     let open = |disk: &mut NodeDisk| {
         let opened = disk.get().and_then(|it| {
-            EmbeddedStore::new(it, disk.directory(), identity.clone(), rand::random())
+            let mut store =
+                EmbeddedStore::new(it, disk.directory(), identity.clone(), rand::random())?;
+            let directory = disk.directory().display().to_string();
+            let failed =
+                |error: StoreError| OpenError::Failed { directory, why: error.to_string() };
+            store.note_tail(self_repair).map_err(failed).map(|()| store)
         });
         let store = opened.map_err(unopened)?;
+        if store.membership().is_torn() {
+            log::warn!(
+                "acceptor {acceptor}: its store may lack its last writes, so it serves only once a \
+                 proposer with self-repair has compared it with the others"
+            );
+        }
         let is_member = store.membership().cluster.is_some();
         disk.had_data |= is_member;
         Ok((store, is_member))

@@ -4,7 +4,7 @@
 //! before the reply is sent (rules 1-4).
 
 use super::feed::{Coverage, Feed, Hint, Observe, Observed};
-use super::planted::{Bug, Planted};
+use super::planted::{Bug, Planted, is_planted};
 use super::{
     AcceptorAddress, AcceptorId, Ballot, Call, Configuration, Fence, ListKind, ListRequest,
     Membership, MembershipRequest, MemoryRegisters, RegisterRequest, RegisterValue, Registers,
@@ -44,6 +44,13 @@ impl<R: Registers> Acceptor<R> {
     /// The acceptor's membership in its cluster.
     pub fn membership(&self) -> &Membership {
         &self.membership
+    }
+
+    /// Records whether opening the store has found a torn tail ([`Membership::note_tail`]).
+    pub fn note_tail(&mut self, is_torn: bool, self_repair: bool) {
+        let is_torn = is_torn && !is_planted!(self.planted, TrustsTornStore);
+        self.membership.note_tail(is_torn, self_repair);
+        self.registers.set_membership(&self.membership);
     }
 
     /// The storage of the acceptor's registers.

@@ -44,7 +44,7 @@
 //! | [`acceptor`], `registers` | prepare and accept (rules 1 and 2), and the storage interface |
 //! | `membership`, `fence`, `store_version` | the checks that reject foreign clusters, outdated proposers and stale stores |
 //! | `proposer` and its submodules | rounds, and cluster-wide tasks such as reconfiguration and garbage collection |
-//! | `repair`, `resumption`, `safety_copy` | self-repair of one acceptor, or of a cluster that was restored from copies |
+//! | `repair`, `resumption`, `safety_copy`, `torn_tail` | self-repair of one acceptor, or of a cluster after a power cut or a restore from copies |
 //! | `readiness` | whether a node is ready |
 //! | `change_function` | commands that compute the new value from the current one |
 //! | `listing`, `page` | listing the keys with a prefix |
@@ -82,6 +82,7 @@ mod resumption;
 #[doc(hidden)]
 pub mod safety_copy;
 mod store_version;
+mod torn_tail;
 
 pub use {identity, kv};
 

@@ -108,7 +108,8 @@ impl Membership {
     ///
     /// After its store is opened, it serves nobody until it is confirmed: the store may be a stale
     /// copy that lacks later promises and values (see `confirmation`). The same applies after it
-    /// has missed a step, because it may have been removed and replaced under the same name.
+    /// has missed a step, because it may have been removed and replaced under the same name. A
+    /// store with a torn tail cannot be confirmed (`torn_tail.rs`).
     pub fn check(&self, call: &Call) -> Option<Reply> {
         use MembershipRequest::{Admit, AdmitStore, Confirm, Mark, Note, RaiseFence, Wipe};
         // Whether an acceptor without a cluster serves the request, and whether an unconfirmed one
@@ -156,7 +157,7 @@ impl Membership {
             Request::Membership(Confirm { store_version, .. }) => {
                 let own = self.claim();
                 let is_it = self.generations.serves() || *store_version == own.store_version();
-                (!is_it).then_some(Reply::Unconfirmed(own))
+                (!is_it || self.is_torn()).then_some(Reply::Unconfirmed(own))
             }
             // An acceptor without a cluster cannot learn an epoch, so skip the epoch check.
             Request::Membership(Wipe) if self.cluster.is_none() => None,
@@ -216,6 +217,7 @@ impl Membership {
             }
             MembershipRequest::Wipe => {
                 self.cluster = None;
+                self.note_tail(false, false);
                 // Reset the age, since the cluster that admits it next may be at a lower one.
                 (self.fence.age, self.fence.collected) = Default::default();
                 Reply::Wiped

@@ -100,6 +100,9 @@ pub enum Bug {
     /// An acceptor leaves to be repaired although the remaining quorum includes a corrupt one.
     #[cfg(feature = "planted-bugs")]
     CountsOnSuspects,
+    /// An acceptor serves although its store has discarded a torn tail.
+    #[cfg(feature = "planted-bugs")]
+    TrustsTornStore,
 }
 
 /// Whether a bug is planted. It is for variants that exist only with the `planted-bugs` feature.

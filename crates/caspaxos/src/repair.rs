@@ -17,7 +17,8 @@
 //! change of the acceptor lists ends the repair.
 //!
 //! If half or more of the acceptors are stale copies, no quorum is left to repair them.
-//! `Repairer::next` then restarts the cluster from the copies (`resumption.rs`), or halts.
+//! `Repairer::next` then restarts the cluster from the copies (`resumption.rs`), or halts. A store
+//! with a torn tail returns in the same two ways (`torn_tail.rs`).
 
 use std::collections::BTreeMap;
 
@@ -25,6 +26,7 @@ use serde::{Deserialize, Serialize};
 
 use super::planted::{Planted, is_planted};
 use super::resumption::{self, newest_fence};
+use super::torn_tail::explain_wait;
 use super::{
     AcceptorAddress, AcceptorId, AcceptorStatus, Call, Configuration, ConfigurationStep, Fence,
     Membership, Quorum, Reply, Request,
@@ -50,6 +52,9 @@ pub struct RepairTarget {
     /// Its positions in the prepare list and the accept list before the repair removed it.
     prepare: Option<usize>,
     accept: Option<usize>,
+    /// Whether its store has a torn tail but is not stale, so that it needs no safety copy.
+    #[serde(default)]
+    pub(crate) is_only_torn: bool,
 }
 
 /// The next action of a repair.
@@ -124,7 +129,7 @@ impl Repairer {
     }
 
     /// Continues the repair that the configuration names, or begins one for the first acceptor that
-    /// is empty or stale. It waits unless the other acceptors are an intact quorum.
+    /// is empty, stale or torn. It waits unless the other acceptors are an intact quorum.
     fn repair_one(&self, ours: ClusterId, now: &Configuration, before: &Statuses) -> Next {
         let statuses = &self.previous;
         let is_intact = |it: &AcceptorStatus| it.cluster == Some(ours) && it.is_confirmed;
@@ -136,13 +141,18 @@ impl Repairer {
                 && !is.is_confirmed
                 && known.any(|known| known.is_some_and(|it| !is.claim.continues(*it)));
             (was.nonce, was.cluster, &was.claim) == (is.nonce, is.cluster, &is.claim)
-                && (is.cluster.is_none() || is_stale)
+                && (is.cluster.is_none() || is_stale || is.cluster == Some(ours) && is.is_torn())
         };
         let damaged = Vec::from_iter(now.acceptors().filter(is_damaged));
         let named = now
             .repairing()
             .filter(|_| damaged.is_empty() || !is_planted!(self.planted, RepairsTwoAtOnce));
-        let Some(target) = named.or_else(|| Some(RepairTarget::new(now, damaged.first()?))) else {
+        let begin = |id: &&AcceptorId| {
+            let is_stale = refuted_by(statuses.values(), statuses).contains(id);
+            let is_only_torn = statuses[*id].is_torn() && !is_stale;
+            RepairTarget { is_only_torn, ..RepairTarget::new(now, id) }
+        };
+        let Some(target) = named.or_else(|| damaged.first().map(begin)) else {
             return Next::Nothing;
         };
         let id = &target.id;
@@ -187,18 +197,29 @@ fn is_half(now: &Configuration, acceptors: &[AcceptorId]) -> bool {
     2 * now.acceptors().filter(|id| acceptors.contains(id)).count() >= now.acceptors().count()
 }
 
-/// The next action if half or more of the acceptors are stale, or are restarting from copies.
+/// The next action if half or more of the acceptors are stale, if torn stores leave no quorum that
+/// could repair them, or if a resumption is in progress.
 fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option<Next> {
     let (fence, under_way) = (newest_fence(&copies), now.resumption());
-    if !is_half(now, stale) && under_way.is_none() {
+    let torn = Vec::from_iter(copies.iter().filter(|it| it.1.is_torn()).map(|it| it.0.clone()));
+    let trusted = copies.keys().filter(|id| !stale.contains(id) && !torn.contains(id));
+    let needs_torn = !torn.is_empty() && !now.is_quorum(trusted);
+    if !is_half(now, stale) && !needs_torn && under_way.is_none() {
         return None;
     }
+    let is_from_copies =
+        !stale.is_empty() || under_way.as_ref().is_some_and(|it| it.is_from_copies());
     let missing = Vec::from_iter(now.acceptors().filter(|id| !copies.contains_key(*id)));
     let wait = |why: &str| {
-        Next::Wait(format!(
-            "the acceptors have come back from copies, but cannot resume: {why}. If that cannot be \
-             mended, use `gryadkactl recover`"
-        ))
+        Next::Wait(if needs_torn && !is_half(now, stale) && under_way.is_none() {
+            explain_wait(&torn, why)
+        } else {
+            let event = if is_from_copies { "copies" } else { "a power cut" };
+            format!(
+                "the acceptors have come back from {event}, but cannot resume: {why}. If that \
+                 cannot be mended, use `gryadkactl recover`"
+            )
+        })
     };
     Some(match under_way {
         _ if fence.epoch > now.epoch => Next::Nothing,
@@ -208,11 +229,15 @@ fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option
         Some(it) if copies.values().any(|copy| copy.claim.epoch < it.epoch) => {
             Next::Resume(fence, copies.into_keys().collect())
         }
-        Some(it) if stale.is_empty() => match copies.values().all(|copy| copy.is_confirmed) {
-            true => Next::Step(it.last_step(now)),
-            false => Next::Nothing,
-        },
-        _ => resumption::begin(&copies)
+        Some(it) if stale.is_empty() && torn.is_empty() => {
+            match copies.values().all(|copy| copy.is_confirmed) {
+                true => Next::Step(it.last_step(now)),
+                false => Next::Nothing,
+            }
+        }
+        // The next poll shows whether a torn store is also stale, and so needs a safety copy.
+        _ if !is_from_copies && !refuted_by(copies.values(), &copies).is_empty() => Next::Nothing,
+        _ => resumption::begin(&copies, is_from_copies)
             .map_or_else(wait, |fence| Next::Resume(fence, first_to_resume(&copies))),
     })
 }
@@ -278,7 +303,8 @@ impl RepairTarget {
     fn new(now: &Configuration, id: &AcceptorId) -> RepairTarget {
         let position = |quorum: &Quorum| quorum.acceptors.iter().position(|it| it == id);
         let (prepare, accept) = (position(&now.prepare), position(&now.accept));
-        RepairTarget { id: id.clone(), address: now.addresses.get(id).cloned(), prepare, accept }
+        let address = now.addresses.get(id).cloned();
+        RepairTarget { id: id.clone(), address, prepare, accept, is_only_torn: false }
     }
 
     fn step(

@@ -20,6 +20,10 @@
 //!
 //! An early copy may hold a value whose tombstone was collected before the other copies were taken.
 //! So a value is ignored if the later copies that lack its key show that it cannot be current.
+//!
+//! A cluster also resumes if too many stores have a torn tail (`torn_tail.rs`). Unless a store is
+//! stale as well, no acknowledged write is lost then. So no safety copy is saved, no index is
+//! skipped and no value is ignored.
 
 use std::collections::BTreeMap;
 
@@ -53,6 +57,9 @@ pub struct Resumption {
     prepare: usize,
     /// The number of the latest garbage collection that each acceptor's copy had seen.
     ages: BTreeMap<AcceptorId, Age>,
+    /// Whether torn tails have caused it, and no store is stale.
+    #[serde(default)]
+    is_only_torn: bool,
 }
 
 impl Configuration {
@@ -73,6 +80,11 @@ impl Configuration {
 }
 
 impl Resumption {
+    /// Whether some stores are stale copies, so that acknowledged writes may be lost.
+    pub fn is_from_copies(&self) -> bool {
+        !self.is_only_torn
+    }
+
     /// Whether to treat a key as absent, given that all acceptors have promised and only `holders`
     /// have a value. True if so many copies lack the key, despite having seen a later garbage
     /// collection, that no accept quorum can hold the value. Ignoring such a value is always safe.
@@ -82,6 +94,7 @@ impl Resumption {
             self.ages.iter().filter(|(_, age)| Some(*age) > newest).map(|(id, _)| id.clone());
         let is_unchanged = now.held.len() == 1 && now.prepare.size == self.ages.len();
         is_unchanged
+            && self.is_from_copies()
             && newest.is_some()
             && now.accept.is_out_of_reach_without(&Vec::from_iter(later))
     }
@@ -101,8 +114,11 @@ pub(crate) fn newest_fence(copies: &BTreeMap<AcceptorId, AcceptorStatus>) -> Fen
     fence
 }
 
-/// The fence with which a cluster resumes from the copies of all its acceptors, or why it cannot.
-pub(crate) fn begin(copies: &BTreeMap<AcceptorId, AcceptorStatus>) -> Result<Fence, &'static str> {
+/// The fence with which a cluster resumes from the stores of all its acceptors, or why it cannot.
+pub(crate) fn begin(
+    copies: &BTreeMap<AcceptorId, AcceptorStatus>,
+    is_from_copies: bool,
+) -> Result<Fence, &'static str> {
     let Fence { configuration, age, mut floor, .. } = newest_fence(copies);
     let mut next = configuration.ok_or("no copy has a configuration")?;
     let is_alike = |it: &Configuration| {
@@ -111,24 +127,28 @@ pub(crate) fn begin(copies: &BTreeMap<AcceptorId, AcceptorStatus>) -> Result<Fen
             && it.accept == next.accept
     };
     if !copies.values().all(|it| it.fence.configuration.as_ref().is_some_and(is_alike)) {
-        return Err("the acceptors changed while the copies were taken");
+        return Err(match is_from_copies {
+            true => "the acceptors changed while the copies were taken",
+            false => "an acceptor was being added, removed or repaired",
+        });
     }
     let earlier = next.resumption();
     let prepare = earlier.as_ref().map_or(next.prepare.size, |it| it.prepare);
-    let ages = earlier.map_or_else(
+    let ages = earlier.filter(Resumption::is_from_copies).map_or_else(
         || copies.iter().map(|(id, it)| (id.clone(), it.fence.age)).collect(),
         |it| it.ages,
     );
-    next.raise(Raise::IndexFloor(
-        next.index_floor().max(floor.index).saturating_add(SKIPPED_INDICES),
-    ));
+    if is_from_copies {
+        let index = next.index_floor().max(floor.index);
+        next.raise(Raise::IndexFloor(index.saturating_add(SKIPPED_INDICES)));
+    }
     next.prepare.size = next.prepare.acceptors.len();
     next.held = vec![Quorum { size: 1, ..next.prepare.clone() }];
     let digest =
         xxh3_64(&serde_json::to_vec(&(&next, &ages)).expect("they have only plain values"));
     next.epoch.0 += SKIPPED_EPOCHS + digest % SKIPPED_EPOCHS;
-    let (epoch, entry) =
-        (next.epoch, serde_json::to_string(&Resumption { epoch: next.epoch, prepare, ages }));
+    let (epoch, is_only_torn) = (next.epoch, !is_from_copies);
+    let entry = serde_json::to_string(&Resumption { epoch, prepare, ages, is_only_torn });
     next.addresses
         .insert(ENTRY.into(), AcceptorAddress(entry.expect("it has only plain values").into()));
     if !next.is_usable() {

@@ -89,6 +89,20 @@ impl EmbeddedStore {
         Ok(EmbeddedStore { acceptor: Acceptor::new(membership, registers), broken: None })
     }
 
+    /// Durably records whether opening the store has discarded a torn tail, after which the acceptor
+    /// waits to be readmitted ([`Membership::note_tail`]). Call it before the store serves.
+    pub fn note_tail(&mut self, self_repair: bool) -> Result<(), StoreError> {
+        let is_torn = self.disk().log().was_torn();
+        if is_torn || self.membership().is_torn() {
+            self.acceptor.note_tail(is_torn, self_repair);
+            self.acceptor.registers_mut().commit(Durability::Now)?;
+        }
+        if self_repair {
+            self.disk().log().guard_tail();
+        }
+        Ok(())
+    }
+
     /// Plants a bug in the stores that this thread opens: they do not check whose data they hold.
     #[cfg(feature = "planted-bugs")]
     #[doc(hidden)]

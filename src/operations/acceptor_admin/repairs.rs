@@ -34,6 +34,8 @@ const RESUMING: &str = "the acceptors have come back from copies of their data; 
     newest value of each key. Writes that are in no copy are lost. This needs all acceptors, each \
     with release 0.6.0 or later, and with free space for a safety copy to which you can go back \
     (docs/run/node-disasters.md)";
+const RESUMING_TORN: &str = "some stores may lack their last writes; taking the newest value of \
+    each key from all acceptors, which must stay up until that has finished";
 
 impl AcceptorAdmin {
     /// Repairs acceptors for as long as the node runs.
@@ -89,8 +91,10 @@ impl AcceptorAdmin {
                 // Skip this if the configuration has changed, because the fence is then outdated.
                 Next::Resume(fence, acceptors) if self.configuration().epoch == now.epoch => {
                     own = fence.epoch;
+                    let resumption = fence.configuration.as_ref().and_then(|it| it.resumption());
+                    let is_from_copies = resumption.is_none_or(|it| it.is_from_copies());
                     self.resume(&acceptors, fence).await;
-                    Err(RESUMING.into())
+                    Err(if is_from_copies { RESUMING } else { RESUMING_TORN }.into())
                 }
                 _ => continue,
             };
@@ -106,7 +110,7 @@ impl AcceptorAdmin {
         self.shards.iter().for_each(|shard| shard.do_send(Halt(reason.cloned())));
     }
 
-    /// Sends a new minimum epoch (`fence`) to acceptors that were restored from copies. Any that
+    /// Sends a new minimum epoch (`fence`) to acceptors that resume. Any that
     /// miss it get it again after the next poll.
     async fn resume(&self, acceptors: &[AcceptorId], fence: Fence) {
         let raise = Request::Membership(MembershipRequest::RaiseFence { fence });

@@ -292,16 +292,8 @@ fn a_crash_while_a_store_is_set_aside_never_brings_that_store_back() {
 
 /// Leaves a member an earlier copy, and one sector of the frame that followed it.
 fn tear(world: &World, id: ReplicaId, earlier: &SimulatedDirectory) {
-    let mut files = earlier.files();
-    let is_used = |name: &str, bytes: &[u8]| name.ends_with(".log") && bytes[0] > 0;
-    let (_, bytes) =
-        files.iter_mut().rfind(|(name, it)| is_used(name, it)).expect("it has written");
-    let end =
-        bytes.iter().rposition(|byte| *byte > 0).map_or(0, |at| (at + 1).next_multiple_of(512));
-    let Some(stray) = bytes.get_mut(end + 1024) else { return };
-    *stray = 1;
+    let Some(files) = seeds::volume::torn(earlier) else { return };
     crash(world, id);
-    let files = SimulatedDirectory::new(files, None);
     // A start that ends after it has removed the tail.
     assert!(Disk::simulated(&files, 64 << 10).log().was_torn());
     let files = files.kill();

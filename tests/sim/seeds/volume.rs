@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use identity::start::{Action, Facts, Flags, Mode, Record, Response, Stage, plan};
+use store::SimulatedDirectory;
 
 /// How many files a store has here. They move one at a time.
 const FILES: u8 = 2;
@@ -124,4 +125,17 @@ impl Volume {
             _ => {}
         }
     }
+}
+
+/// Returns a store's files with one sector of a further frame, as after a power cut in the middle of
+/// a write. `None` if the segment has no room for it.
+pub fn torn(store: &SimulatedDirectory) -> Option<SimulatedDirectory> {
+    let mut files = store.files();
+    let is_used = |name: &str, bytes: &[u8]| name.ends_with(".log") && bytes[0] > 0;
+    let (_, bytes) =
+        files.iter_mut().rfind(|(name, it)| is_used(name, it)).expect("it has written");
+    let end =
+        bytes.iter().rposition(|byte| *byte > 0).map_or(0, |at| (at + 1).next_multiple_of(512));
+    *bytes.get_mut(end + 1024)? = 1;
+    Some(SimulatedDirectory::new(files, None))
 }

@@ -14,6 +14,7 @@ mod only_copy;
 mod reach;
 mod resuming;
 mod tasks;
+mod torn_tails;
 mod volume;
 
 use std::collections::BTreeMap;
@@ -176,7 +177,8 @@ impl World {
         EmbeddedStore::plant_trust_in_directories(self.flaw == Some(Flaw::AcceptorTrustsDirectory));
         let api = Api::new();
         let ledger = api.context().accountant.ledger.clone();
-        let Some(mut store) = self.volumes[node].open(name(node), self.random.random(), ledger)
+        let Some(mut store) =
+            self.volumes[node].open(name(node), self.random.random(), ledger, self.flaw)
         else {
             return;
         };

@@ -4,11 +4,13 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use caspaxos::safety_copy::Cause;
-use caspaxos::{AcceptorId, Configuration, Epoch, Membership};
+use caspaxos::{AcceptorId, Bug, Configuration, Epoch, Membership};
 use disk::Ledger;
 use identity::ClusterId;
 use identity::start::Flags;
 use store::{AcceptorIdentity, Disk, EmbeddedStore, Protected, SaveCopy, SimulatedDirectory};
+
+use super::Flaw;
 
 const SEGMENT_BYTES: u32 = 16 << 10;
 const LARGE_SEGMENT_BYTES: u32 = 512 << 10;
@@ -23,6 +25,8 @@ pub struct Volume {
     pub safety_copies: SafetyCopies,
     /// For a long run. Nothing cleans the log here, and the store often visits all its segments.
     pub has_large_segments: bool,
+    /// Whether an operator has turned the node's self-repair off, so that a torn store serves.
+    pub accepts_torn_tail: bool,
     pub is_being_scrubbed: bool,
     /// Whether a scrub has found corruption.
     pub is_corrupt: bool,
@@ -70,11 +74,21 @@ impl SaveCopy<EmbeddedStore> for SafetyCopies {
 
 impl Volume {
     /// Opens the store as a server does. `None` if it belongs to another acceptor.
-    pub fn open(&self, acceptor: AcceptorId, drawn: u64, ledger: Arc<Ledger>) -> Option<Store> {
+    pub(super) fn open(
+        &self,
+        acceptor: AcceptorId,
+        drawn: u64,
+        ledger: Arc<Ledger>,
+        flaw: Option<Flaw>,
+    ) -> Option<Store> {
         let identity = AcceptorIdentity { cluster: "sim".into(), acceptor: acceptor.clone() };
         let bytes = if self.has_large_segments { LARGE_SEGMENT_BYTES } else { SEGMENT_BYTES };
         let disk = Disk::simulated(&self.files, bytes).with_ledger(ledger);
-        let store = EmbeddedStore::new(disk, Path::new("simulated"), identity, drawn).ok()?;
+        let mut store = EmbeddedStore::new(disk, Path::new("simulated"), identity, drawn).ok()?;
+        if let Some(Flaw::Planted(bug @ Bug::TrustsTornStore)) = flaw {
+            store.plant(bug);
+        }
+        store.note_tail(!self.accepts_torn_tail).expect("the disk works");
         let mode = seeds::volume::Volume::default()
             .start(Flags::default(), |_| store.membership().cluster.is_some());
         mode.expect("an intact store starts");
@@ -84,6 +98,13 @@ impl Volume {
     pub fn snapshot(&self) -> Volume {
         let files = SimulatedDirectory::new(self.files.files(), None);
         Volume { files, kept: self.kept.clone(), admitted: self.admitted, ..Volume::default() }
+    }
+
+    /// Adds one sector of a further frame to a stopped store. Returns false if its segment is full.
+    pub fn tear(&mut self) -> bool {
+        let Some(files) = seeds::volume::torn(&self.files) else { return false };
+        self.files = files;
+        true
     }
 
     /// Records the state of the store after a call.
