@@ -85,6 +85,7 @@ pub async fn start_replica(
     extra.priority = options.priority;
     extra.awaits_restore = options.await_restore;
     extra.empty_cluster = front.and_then(|front| front.empty_cluster);
+    extra.lists_others = front.map_or(actor.members.len(), |front| front.initial_urls.len()) > 1;
     extra.self_repair = match (&repair, etcd.is_etcd) {
         (Some(_), _) => SelfRepair::On,
         (None, true) => SelfRepair::Copies,

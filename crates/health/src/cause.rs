@@ -12,6 +12,8 @@ pub enum Cause {
     NoQuorum,
     /// The protocol works, but clients are rejected, as during a restore.
     Closed,
+    /// The member began as a cluster of one, and its settings now list other members.
+    Alone,
     /// The replicated alarm CORRUPT is active.
     CorruptAlarm,
     /// The replicated alarm NOSPACE is active.
@@ -36,10 +38,11 @@ pub enum Cause {
 
 impl Cause {
     /// The causes that stop writes.
-    pub const FAULTS: [Cause; 10] = [
+    pub const FAULTS: [Cause; 11] = [
         Self::DataDirectory,
         Self::NoQuorum,
         Self::Closed,
+        Self::Alone,
         Self::CorruptAlarm,
         Self::NospaceAlarm,
         Self::Quota,
@@ -57,6 +60,7 @@ impl Cause {
             Self::DataDirectory => "data_directory",
             Self::NoQuorum => "no_quorum",
             Self::Closed => "closed",
+            Self::Alone => "alone",
             Self::CorruptAlarm => "corrupt_alarm",
             Self::NospaceAlarm => "nospace_alarm",
             Self::Quota => "quota",
@@ -90,6 +94,7 @@ impl Cause {
             }
             Self::NoQuorum => "it has no quorum",
             Self::Closed => "it does not admit clients yet",
+            Self::Alone => "it is alone, although its settings list other members",
             Self::CorruptAlarm => "the alarm CORRUPT is active, so v3 writes are rejected",
             Self::NospaceAlarm => "the alarm NOSPACE is active, so v3 puts are rejected",
             Self::Quota => {

@@ -67,6 +67,8 @@ pub struct Facts {
     pub is_displaced: bool,
     /// Why clients are rejected even if a read succeeds.
     pub closure: Option<String>,
+    /// Why writes are rejected, if the member is alone although its settings list others.
+    pub alone: Option<String>,
     /// Whether the replicated alarm CORRUPT is active.
     pub has_corrupt_alarm: bool,
     /// Whether the replicated alarm NOSPACE is active.
@@ -121,8 +123,12 @@ impl Facts {
             (is_disk_low && shortage != Some(Cause::Disk)).then_some(Cause::DiskLow),
             self.keeps_safety_copy.then_some(Cause::SafetyCopy),
         ];
-        let explained = [(Cause::NoQuorum, self.read_error), (Cause::Closed, self.closure)]
-            .map(|(cause, message)| Some(Finding { cause, message: message? }));
+        let explained = [
+            (Cause::NoQuorum, self.read_error),
+            (Cause::Closed, self.closure),
+            (Cause::Alone, self.alone),
+        ]
+        .map(|(cause, message)| Some(Finding { cause, message: message? }));
         let displaced = [self.is_displaced.then(|| Cause::DataDirectory.into())];
         let causes = causes.map(|cause| cause.map(Finding::from));
         let findings = displaced.into_iter().chain(explained).chain(causes);

@@ -28,6 +28,11 @@ reasons! {
     Displaced "a member takes no writes, because its data directory " {
         DIRECTORY_GONE = "was deleted, moved or mounted over",
     }
+    Alone "this member began as a cluster of one" {
+        WRONGLY_ALONE = ", but its settings now list other members, so it takes no writes. To keep \
+            its data, add those members (`etcdctl member add`) or list only this one. To form a new \
+            cluster with them, stop it and move its data directory away",
+    }
     ReplicaStopped "the replica has stopped" { REPLICA_STOPPED = "", }
     NodeStopped "the node stopped " {
         STOPPED_BEFORE_ANSWER = "before it had an answer",

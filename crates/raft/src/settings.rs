@@ -59,6 +59,8 @@ pub struct Options {
     pub awaits_restore: bool,
     /// The ID of the cluster that this process bootstrapped earlier, if it began without data.
     pub empty_cluster: Option<ClusterId>,
+    /// Whether the operator's list of initial members names another member.
+    pub lists_others: bool,
     /// The priority for leadership (default: 1). The healthy voter with the highest one leads, and
     /// a voter with 0 leads only if no other can.
     pub priority: Option<u32>,

@@ -125,7 +125,9 @@ async fn check_health(parameters: &Parameters, state: &ClientState) -> Result<()
     let check = match parameters.serializable {
         // Liveness probes ask this way, and a restart would lose a displaced store's data.
         Some(true) => Check::SerializableRead,
-        _ if health.has(Cause::DataDirectory) => return health.check_writes(),
+        _ if health.has(Cause::DataDirectory) || health.has(Cause::Alone) => {
+            return health.check_writes();
+        }
         _ if state.service.v3().is_some_and(|v3| !v3.replica().hears_leader()) => {
             return Err("RAFT NO LEADER".into());
         }

@@ -4,6 +4,7 @@
 //! that the store is current, and `members.rs` carries out a `MemberChange` on the leader.
 
 pub mod admission;
+pub mod alone;
 pub mod announcing;
 pub mod belonging;
 #[doc(hidden)]

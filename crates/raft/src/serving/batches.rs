@@ -124,6 +124,9 @@ impl Replica {
         if let Err(refusal) = self.wait_until_confirmed(deadline).await {
             return vec![Err(refusal); commands.len()];
         }
+        if let Err(refusal) = self.check_not_alone(commands) {
+            return vec![Err(refusal); commands.len()];
+        }
         let mut leader = self.leader();
         let mut attempts = match must_wait {
             // Treat the wait like a failed attempt, so that departed clients' commands are dropped.

@@ -23,7 +23,11 @@ pub fn v3_error(refusal: Refusal) -> Error {
         Refusal::Failed(why) => match classify(&why) {
             // These need an operator, and etcd has no error for them.
             Some(
-                Reason::Restoring | Reason::RestoreEnded | Reason::LevelTooLow | Reason::Displaced,
+                Reason::Restoring
+                | Reason::RestoreEnded
+                | Reason::LevelTooLow
+                | Reason::Displaced
+                | Reason::Alone,
             ) => Error::new(Code::Unavailable, why),
             Some(Reason::ReplicaStopped | Reason::NodeStopped) => Error::Stopped,
             None => {

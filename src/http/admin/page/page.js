@@ -124,7 +124,7 @@ function unavailable(figures, kind) {
 
 // For a node whose health arrives without messages.
 const causeTexts = {
-  data_directory: "data directory gone",
+  data_directory: "data directory gone", alone: "alone, but lists others",
   no_quorum: "no quorum", closed: "closed to clients", corrupt_alarm: "alarm CORRUPT", nospace_alarm: "alarm NOSPACE",
   quota: "quota full", disk: "disk full", memory: "memory full", others_full: "other members full",
   stalled: "writes stalled", quota_low: "quota low", disk_low: "disk low", safety_copy: "keeps a safety copy",

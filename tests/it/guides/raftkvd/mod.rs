@@ -196,7 +196,7 @@ fn a_single_member_keeps_what_it_was_given() {
 }
 
 #[test]
-fn a_single_member_warns_of_a_longer_list_of_members() {
+fn a_single_member_takes_no_writes_under_a_longer_list_of_members() {
     let mut terminals = Terminals::new();
     let alone = guide("bin/raftkvd --id 1");
     terminals.start(1, &alone);
@@ -205,9 +205,11 @@ fn a_single_member_warns_of_a_longer_list_of_members() {
     terminals.members.remove(&1);
 
     let others = "http://127.0.0.1:22379,http://127.0.0.1:32379";
-    terminals.start(1, &alone.replace(":12379", &format!(":12379,{others}")));
+    terminals.launch(1, &alone.replace(":12379", &format!(":12379,{others}")));
     let line = format!("{warning}: {}", terminals.here(others).replace(',', ", "));
     wait_for_log(&terminals.members[&1], &line);
+    wait_for_log(&terminals.members[&1], "so it takes no writes");
+    assert_eq!(terminals.put(1, "k", "v"), 503);
 }
 
 /// etcd's clients ask for the members first.
