@@ -234,6 +234,10 @@ impl<'a> Assembly<'a> {
         Some(HealthWatch {
             state: self.clients.clone()?,
             acceptor: self.deployment.actors.acceptor.as_ref().map(|it| it.id.clone()),
+            advice_without_quorum: self
+                .front
+                .as_ref()
+                .and_then(|it| it.advice_without_quorum.clone()),
         })
     }
 

@@ -26,6 +26,8 @@ pub struct EtcdFront {
     pub empty_cluster: Option<ClusterId>,
     /// Instructions for replacing this member, for error messages.
     pub replacement: String,
+    /// A line for the log, for whenever the member loses its quorum.
+    pub advice_without_quorum: Option<String>,
     /// One peer URL for each member that `--initial-cluster` is known to list.
     pub initial_urls: Vec<HttpUrl>,
 }

@@ -28,6 +28,8 @@ pub struct HealthWatch {
     pub state: ClientState,
     /// The ID of the node's own acceptor, which the startup check does not count as a peer.
     pub acceptor: Option<AcceptorId>,
+    /// A further line for the log, for whenever the node loses its quorum.
+    pub advice_without_quorum: Option<String>,
 }
 
 impl HealthWatch {
@@ -123,6 +125,12 @@ impl HealthWatch {
             for finding in health.findings().filter(|it| is_new(it.cause)) {
                 log::warn!("{}: {}", self.state.node, finding.message);
             }
+            if let Some(advice) = &self.advice_without_quorum
+                && health.has(Cause::NoQuorum)
+                && is_new(Cause::NoQuorum)
+            {
+                log::warn!("{}: {advice}", self.state.node);
+            }
             if health.serves_writes && !logged.serves_writes {
                 log::info!("{}: it serves reads and writes again", self.state.node);
             } else if logged.has(Cause::NoQuorum) && !health.has(Cause::NoQuorum) {
@@ -136,7 +144,9 @@ impl HealthWatch {
 fn status_line(health: &Health) -> String {
     let state = match (health.serves_reads, health.serves_writes) {
         (true, true) => "serving",
-        (true, false) if health.has(Cause::DataDirectory) => "serving only reads",
+        (true, false) if health.has(Cause::DataDirectory) || health.has(Cause::Alone) => {
+            "serving only reads"
+        }
         (true, false) => "serving only reads and deletes",
         (false, _) => "not serving",
     };

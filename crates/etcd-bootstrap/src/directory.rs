@@ -256,7 +256,10 @@ pub fn plan(facts: &Facts, flags: &Flags, responses: &Responses) -> Result<Vec<A
     use Action::{DeleteStore, Guard, Inspect, LookUp, WriteIdentity};
     let stored = facts.identity.clone().ok().flatten();
     // A repair record shows that the directory belongs to a member, whatever the store's state.
+    // But no repair brings a sole member's store back, and it must not begin again without it.
+    let known = facts.recorded_identity.as_ref().or(stored.as_ref());
     let can_be_repaired = flags.self_repair
+        && (facts.has_store || known.is_some_and(|it| it.members.len() > 1))
         && !flags.forces_new_cluster
         && facts.has_repair_record
         && !facts.has_etcd_files;

@@ -3,8 +3,9 @@
 //! Each member starts from an `origin`: its flags, or the data that it converted from etcd's files.
 //! Its `lookout` collects the peers' responses, and decides whether it may take the next step of
 //! the `agreement`, which is the file to read first. The server and the simulator both drive these.
-//! `cluster_match` distinguishes a member's own cluster from another that used its URL, and
-//! `directory` decides what a start does with the files that it finds.
+//! `cluster_match` distinguishes a member's own cluster from another that used its URL,
+//! `directory` decides what a start does with the files that it finds, and `forced_recovery` whether
+//! it obeys `--force-new-cluster`.
 
 #[doc(hidden)]
 pub mod agreement;
@@ -12,6 +13,8 @@ pub mod agreement;
 pub mod cluster_match;
 #[doc(hidden)]
 pub mod directory;
+#[doc(hidden)]
+pub mod forced_recovery;
 #[doc(hidden)]
 pub mod lookout;
 #[doc(hidden)]

@@ -110,7 +110,7 @@ fn members(given: &Given) -> Result<BTreeMap<String, Vec<HttpUrl>>, String> {
 
 /// Whether `url` matches one of `others`. etcd resolves host names to compare URLs; here a host
 /// name matches any IP address with the same port.
-fn is_among(url: &HttpUrl, others: &[HttpUrl]) -> bool {
+pub fn is_among(url: &HttpUrl, others: &[HttpUrl]) -> bool {
     let has_name = |url: &HttpUrl| url.host().parse::<std::net::IpAddr>().is_err();
     others.iter().any(|it| it == url || it.port() == url.port() && has_name(it) != has_name(url))
 }

@@ -40,8 +40,8 @@ pub struct Bootstrapping<'a> {
     /// if it had only begun to join the etcd cluster.
     pub initial_urls: Vec<HttpUrl>,
     pub flags: Flags,
-    /// Whether an operator has asked for a restore. `flags.replaces_cluster` cannot show that: it
-    /// is also set by `--force-new-cluster`, under which clients are served without a restore.
+    /// Whether an operator has asked for a restore. `flags.replaces_cluster` cannot show that,
+    /// because the Helm chart passes `--await-restore` automatically.
     pub awaits_restore: bool,
     /// The URLs at which earlier starts have seen members of a cluster.
     pub member_urls: Vec<HttpUrl>,
@@ -294,7 +294,7 @@ fn json(status: &PeerStatus) -> String {
 
 fn refusal(Candidate { id, origin, .. }: &Candidate, why: &str) -> String {
     let first = match origin.data {
-        None => "restore its data directory, start it with --self-repair",
+        None => "restore its data directory, start it with self-repair on",
         Some(_) => "stop all members and restore one snapshot on each",
     };
     format!("member {id:x} cannot take part: {why}; {first}, or {}", replacement(*id))

@@ -67,10 +67,6 @@ impl Report {
         if plan.api.quota_bytes.is_none() {
             self.notes.push("there is no quota unless --quota-backend-bytes is set".into());
         }
-        if plan.forces_new_cluster {
-            self.notes
-                .push("--force-new-cluster skips 1,000,000,000 revisions at each start".into());
-        }
         Some(plan)
     }
 
@@ -165,6 +161,13 @@ impl Report {
         let source = Source::open(&plan.member.layout, true)?;
         self.problems.extend(source.obstacles());
         self.notes.extend(source.omissions()?);
+        if plan.forces_new_cluster {
+            let has_peers = source.directory.is_live() && source.history.members.current.len() > 1;
+            let lines = if has_peers { &mut self.problems } else { &mut self.notes };
+            lines.push(
+                "--force-new-cluster would make this the only member of a new cluster".into(),
+            );
+        }
         let (mut bytes, mut too_large) = (0, 0);
         let inspect = |record: &mut mvcc::Record| {
             bytes += RECORD_BYTES + (2 * record.kv.key.len() + record.kv.value.len()) as u64;

@@ -10,6 +10,7 @@
 //! | `conversion` | building a store from etcd's files |
 //! | `bootstrapping` | the calls by which a majority [agrees on a new cluster](etcd_bootstrap) |
 //! | `start` | preparing the data directory before the replica starts |
+//! | `forced_recovery` | `--force-new-cluster` |
 //! | `action`, `check`, `snapshots` | `--check`, `snapshot save` and `snapshot restore` |
 //! | `undo` | `undo-conversion` |
 //! | `help` | `--help` and `--version` |
@@ -21,6 +22,7 @@ mod bootstrapping;
 mod certificates;
 mod check;
 mod conversion;
+mod forced_recovery;
 mod gates;
 mod given;
 mod help;
@@ -47,10 +49,10 @@ use std::io::{Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use gryadka::config::{Deployment, EXIT_BAD_CONFIG, HttpUrl};
+use gryadka::config::{EXIT_BAD_CONFIG, HttpUrl};
 use gryadka::identity::ReplicaId;
 use gryadka::node::{self, EtcdFront, StartError};
-use gryadka::{client, ctl, kv, process, rpc};
+use gryadka::{client, process, rpc};
 
 use self::action::Action;
 use self::bootstrap::Bootstrap;
@@ -152,7 +154,15 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     }
     rpc::wait_at_least(member.election_timeout());
 
-    let (mut identity, has_data) = start::prepare(plan, &front)?;
+    let mut forces_new_cluster = plan.forces_new_cluster;
+    if forces_new_cluster {
+        front.advice_without_quorum = Some(forced_recovery::advice(layout));
+        if let Some(why) = forced_recovery::why_ignored(member)? {
+            log::warn!("ignoring --force-new-cluster, because {why}");
+            forces_new_cluster = false;
+        }
+    }
+    let (mut identity, has_data) = start::prepare(plan, &front, forces_new_cluster)?;
     let (id, charter) = (identity.id, start::charter(layout));
     front.charter = serde_json::to_value(&charter)?;
     let began_empty = charter.filter(|charter| charter.origin.data.is_none());
@@ -161,44 +171,25 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     // Use the URL from the flags, because the directory may come from another member.
     identity.members.insert(id, member.peer_url.clone());
     let mut deployment = member.deployment(identity);
-    match (plan.forces_new_cluster, has_data) {
-        (true, true) => force_new_cluster(&mut deployment, &member.peer_url)?,
-        // As in etcd, a member without data ignores the flag and goes on to serve.
-        (true, false) => log::warn!("--force-new-cluster has no effect: this member has no data"),
-        (false, _) => {}
+    if forces_new_cluster && has_data {
+        forced_recovery::recover(&mut deployment, &member.peer_url)?;
     }
-    // With `--force-new-cluster`, disable self-repair: its restart would force a new cluster again.
-    let mut node = plan.node;
-    node.self_repair &= !plan.forces_new_cluster;
-    let ended = process::run_as_etcd(deployment, node, front, stop);
-    ended.map_err(|error| with_etcds_remedy(error, id))
+    forced_recovery::record(layout, plan.forces_new_cluster)?;
+    let ended = process::run_as_etcd(deployment, plan.node, front, stop);
+    ended.map_err(|error| with_etcds_remedy(error, id, plan.node.self_repair))
 }
 
-fn with_etcds_remedy(error: StartError, id: ReplicaId) -> Box<dyn Error> {
+fn with_etcds_remedy(error: StartError, id: ReplicaId, self_repair: bool) -> Box<dyn Error> {
     match (error.damage(), error) {
         (Some(damage), _) => {
             let replacement = bootstrapping::replacement(id);
+            let repair = if self_repair { "" } else { "start it with self-repair on, or " };
             format!(
-                "member {id:x}: {damage}; if its data is damaged, start it with --self-repair, or \
-                 {replacement}; without other members, restore a snapshot"
+                "member {id:x}: {damage}; if its data is damaged, {repair}{replacement}; without other members, restore a snapshot"
             )
             .into()
         }
         (_, StartError::Stranger(why)) => format!("member {id:x} cannot take part: {why}").into(),
         (_, error) => error.into(),
     }
-}
-
-fn force_new_cluster(deployment: &mut Deployment, url: &HttpUrl) -> Result<(), Box<dyn Error>> {
-    let raft = deployment.actors.raft.as_mut().expect("it runs a replica");
-    (raft.members, raft.join) = ([(raft.id, url.clone())].into(), false);
-    let recover = async { ctl::recover(deployment, kv::DEFAULT_INDEX_BUMP) };
-    let (cluster, removed) = actix::System::new().block_on(recover)?;
-    log::warn!(
-        "this is now the only member of the new cluster {cluster}; {} members were removed; take \
-         --force-new-cluster out of the settings before you add members",
-        removed.len()
-    );
-    ctl::describe_loss(deployment).iter().for_each(|loss| log::warn!("{loss}"));
-    Ok(())
 }

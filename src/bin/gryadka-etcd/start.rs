@@ -36,9 +36,15 @@ const FOUNDED: &str = "founded.json";
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the member's identity and whether it has data. Afterwards etcd cannot use the directory.
-pub fn prepare(plan: &Plan, front: &EtcdFront) -> Result<(Identity, bool), String> {
+/// `forces_new_cluster` says that `--force-new-cluster` takes effect at this start.
+pub fn prepare(
+    plan: &Plan,
+    front: &EtcdFront,
+    forces_new_cluster: bool,
+) -> Result<(Identity, bool), String> {
     let (layout, own) = (&plan.member.layout, plan.member.layout.own());
-    let (flags, mut responses) = (plan.directory_flags(), Responses::default());
+    let flags = directory::Flags { forces_new_cluster, ..plan.directory_flags() };
+    let mut responses = Responses::default();
     loop {
         let actions = directory::plan(&read_facts(&plan.member)?, &flags, &responses);
         for action in actions.map_err(|error| explain(layout, error))? {
@@ -134,7 +140,7 @@ fn bootstrap(
         initial_urls: plan.bootstrap.as_ref().map(Bootstrap::urls).unwrap_or_default(),
         flags: Flags {
             self_repair: plan.node.self_repair,
-            replaces_cluster: plan.forces_new_cluster || plan.node.await_restore,
+            replaces_cluster: plan.node.await_restore,
             can_be_called: true,
             ..Flags::default()
         },

@@ -3,6 +3,7 @@
 //! `ETCD_BIN` selects another release of etcd than the one on `PATH`.
 
 mod cluster;
+mod forced_recovery;
 mod kills;
 mod leftovers;
 mod servers;

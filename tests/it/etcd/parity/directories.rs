@@ -57,7 +57,7 @@ fn a_wiped_first_member_gives_up_its_second_cluster_and_returns_to_the_real_one(
     assert_eq!([2, 3].map(|member| site.get(member)), ["b2xk"; 2]);
     drop((first, others));
     site.shell("rm -r m1").unwrap();
-    let second = site.start(1, "--self-repair");
+    let second = site.start(1, "");
     site.put(1, "bmV3");
     let others = [2, 3].map(|member| site.start(member, ""));
     assert_exits(second, &["second cluster"]);
@@ -72,8 +72,7 @@ fn a_wiped_first_member_gives_up_its_second_cluster_and_returns_to_the_real_one(
     // Its flags name a peer that is gone, so it learns of the others only from their calls.
     site.shell("rm -r m1").unwrap();
     let _others = [2, 3].map(|member| site.start(member, ""));
-    let _first =
-        site.start(1, "--self-repair --initial-cluster=m1=http://HOST:11380,m9=http://HOST:19380");
+    let _first = site.start(1, "--initial-cluster=m1=http://HOST:11380,m9=http://HOST:19380");
     assert_eq!(site.get(1), "b2xk");
 }
 
@@ -83,7 +82,8 @@ fn empty_members_wait_for_a_survivor_that_hangs_or_has_been_seen() {
     let [survivor, second, third] = site.start_three("");
     drop((second, third));
     site.shell("rm -r m2 m3").unwrap();
-    let start_empty = || [2, 3].map(|member| site.start(member, &listing(3, "")));
+    let start_empty =
+        || [2, 3].map(|member| site.start(member, &listing(3, "--self-repair=false")));
     let wait_for = |members: &[Process], text| {
         wait_until(text, || members.iter().any(|it| it.log().contains(text)))
     };
@@ -104,11 +104,11 @@ fn empty_members_wait_for_a_survivor_that_hangs_or_has_been_seen() {
 #[test]
 fn a_copy_of_a_neighbours_directory_exits_and_harms_nobody() {
     let site = Site::new();
-    let [_first, mut donor, lost] = site.start_three("--self-repair");
+    let [_first, mut donor, lost] = site.start_three("");
     drop(lost);
     donor.kill();
     site.shell("rm -r m3; cp -a m2 m3").unwrap();
-    let start = |member| site.start(member, &listing(3, "--self-repair"));
+    let start = |member| site.start(member, &listing(3, ""));
     assert_exits(start(3), &["is a copy of that of the member at", ":12380"]);
     donor = start(2);
     site.put(2, "bmV3");
@@ -124,7 +124,7 @@ fn a_wiped_member_finds_its_id_although_its_flags_give_another() {
     let id = site.put(3, "bmV3");
     drop(third);
     site.shell("rm -r m3").unwrap();
-    let _third = site.start(3, &listing(3, "--self-repair --initial-cluster-token=outdated"));
+    let _third = site.start(3, &listing(3, "--initial-cluster-token=outdated"));
     assert_eq!(site.get(3), "bmV3");
     assert_eq!(site.put(3, "b2xk"), id);
 }
@@ -132,14 +132,14 @@ fn a_wiped_member_finds_its_id_although_its_flags_give_another() {
 #[test]
 fn a_member_of_a_new_cluster_does_not_join_the_cluster_that_had_its_url() {
     let site = Site::new();
-    let [_first, _second, third] = site.start_three("--self-repair");
+    let [_first, _second, third] = site.start_three("");
     drop(third);
     site.shell("rm -r m3").unwrap();
     // Both clusters have the default token, so the member's ID is the same too.
     let start = |member: u8, all: &[u8]| {
         let listed =
             Vec::from_iter(all.iter().map(|n| format!("new{n}=http://HOST:1{n}380"))).join(",");
-        site.start(member, &format!("--self-repair --name=new{member} --initial-cluster={listed}"))
+        site.start(member, &format!("--name=new{member} --initial-cluster={listed}"))
     };
     let early = start(3, &[3, 4, 5]);
     wait_for_log(&early, "To join it on purpose");
@@ -161,8 +161,11 @@ fn a_copy_that_contradicts_the_restored_majority_exits_or_is_repaired() {
     let _majority = [1, 2].map(|member| site.start(member, ""));
     site.put(1, "bmV3");
     assert_eq!(site.get(2), "bmV3");
-    assert_exits(site.start(3, ""), &["contradicts what a majority", "etcdctl member remove"]);
-    let _third = site.start(3, "--self-repair");
+    assert_exits(
+        site.start(3, "--self-repair=false"),
+        &["contradicts what a majority", "etcdctl member remove"],
+    );
+    let _third = site.start(3, "");
     assert_eq!(site.get(3), "bmV3");
 }
 
@@ -188,7 +191,8 @@ fn a_corrupt_store_gets_this_servers_remedy() {
     site.put(1, "b2xk");
     drop(member);
     crate::recovery::self_repair::corrupt(&site.dir.path().join("m1/member/gryadka"));
-    assert_exits(site.start(1, ""), &["is damaged", "--self-repair", "etcdctl member remove"]);
+    assert_exits(site.start(1, ""), &["is damaged", "etcdctl member remove", "restore a snapshot"]);
+    assert_exits(site.start(1, "--self-repair=false"), &["is damaged", "with self-repair on"]);
 }
 
 #[test]
@@ -196,7 +200,7 @@ fn a_file_system_without_locks_is_distinguished_from_a_directory_in_use() {
     let site = Site::new();
     for (server, flags) in [
         ("gryadka-etcd", "--listen-peer-urls=http://HOST:11380"),
-        ("raftkvd", "--self-repair --host HOST --cluster http://HOST:9021"),
+        ("raftkvd", "--host HOST --cluster http://HOST:9021"),
     ] {
         let mut command = ends_with_stdin(require("strace"));
         command.args(["-Dfqq", "-o/dev/null", "-etrace=flock", "-einject=flock:error=ENOLCK"]);

@@ -54,12 +54,7 @@ impl Store {
         };
         // The applied state may be ahead of the log, if a snapshot has just been installed.
         let last = written.max(self.state.summary().applied.last);
-        let mut members = self.state.members().membership.membership().clone();
-        self.for_each_unapplied(|entry| {
-            if let Payload::Membership(membership) = entry.payload {
-                members = membership;
-            }
-        })?;
+        let members = self.latest_members()?;
         let Some(mut own) = members.get_node(&id).cloned() else { return Ok(None) };
         own.peer_url = peer_url.unwrap_or(own.peer_url);
         let alone = Membership::new(vec![BTreeSet::from([id])], BTreeMap::from([(id, own)]));
@@ -89,6 +84,17 @@ impl Store {
         }
         self.disk.commit(writes, Durability::Now)?;
         Ok(Some(members.nodes().map(|(id, _)| *id).filter(|other| *other != id).collect()))
+    }
+
+    /// The members once the whole log is applied.
+    pub fn latest_members(&self) -> Result<Membership, StoreError> {
+        let mut members = self.state.members().membership.membership().clone();
+        self.for_each_unapplied(|entry| {
+            if let Payload::Membership(membership) = entry.payload {
+                members = membership;
+            }
+        })?;
+        Ok(members)
     }
 
     /// An upper bound on the highest modified index once the whole log is applied.
