@@ -31,7 +31,6 @@ x-etcd: &etcd
     ETCD_LISTEN_PEER_URLS: http://0.0.0.0:2380
     ETCD_INITIAL_CLUSTER: e1=http://e1:2380,e2=http://e2:2380,e3=http://e3:2380
     ETCD_AUTO_COMPACTION_RETENTION: 1h
-    GRYADKA_SELF_REPAIR: "true"
 
 services:
   p1:

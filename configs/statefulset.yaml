@@ -123,7 +123,6 @@ spec:
             - --initial-advertise-peer-urls=http://$(POD).$(DOMAIN):2380
             - --initial-cluster=gryadka-0=http://gryadka-0.$(DOMAIN):2380,gryadka-1=http://gryadka-1.$(DOMAIN):2380,gryadka-2=http://gryadka-2.$(DOMAIN):2380
             - --auto-compaction-retention=1h
-            - --self-repair
             - --threads=1
           ports:
             - {name: client, containerPort: 2379}

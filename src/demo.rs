@@ -74,7 +74,6 @@ pub fn run(options: Options, stop: impl Future<Output = ()>) -> Result<(), DemoE
     let is_first = !root.join("p1/store").exists();
     let mut file =
         cluster_file("demo", Protocol::Caspaxos, &["127.0.0.1"; NODES], options.base_port);
-    file["self_repair"] = true.into();
     for number in 1..=NODES {
         let name = format!("p{number}");
         file["nodes"][&name]["data_dir"] = format!("{ROOT}/{name}").into();

@@ -131,11 +131,15 @@ pub fn threads(flag: Option<Threads>, file: Option<Threads>) -> Option<Threads> 
     flag.or_else(variable).or(file)
 }
 
-/// Whether self-repair is on: by the flag, else by `GRYADKA_SELF_REPAIR`, else by the file.
+/// Whether self-repair is on: by the flag, else by `GRYADKA_SELF_REPAIR`, else by the file. The
+/// flag means `true` if it has no value.
 #[doc(hidden)]
-pub fn self_repair(flag: bool, file: bool) -> bool {
+pub fn self_repair(flag: Option<Option<bool>>, file: bool) -> bool {
     const VARIABLE: &str = "GRYADKA_SELF_REPAIR";
-    flag || match &*env::var_os(VARIABLE).unwrap_or_default().to_string_lossy() {
+    if let Some(value) = flag {
+        return value.unwrap_or(true);
+    }
+    match &*env::var_os(VARIABLE).unwrap_or_default().to_string_lossy() {
         "" => file,
         "true" | "1" => true,
         "false" | "0" => false,

@@ -10,7 +10,5 @@ spec:
       # and keeps the old pod if the tag is above that of its own etcd (3.6.5-0 in kubeadm 1.34).
       image: gryadka:0.9.0
       imagePullPolicy: IfNotPresent
-      env:
-        - {name: GRYADKA_SELF_REPAIR, value: "true"}
       # Only root can read kubeadm's keys and data directory.
       securityContext: {runAsUser: 0, runAsGroup: 0}

@@ -46,9 +46,9 @@ struct Arguments {
     #[structopt(long, value_name = "N", requires = "DEPLOYMENT.json")]
     threads: Option<Threads>,
     /// Replace a store that is corrupt, missing or stale with the others' data (default:
-    /// GRYADKA_SELF_REPAIR, else the file's setting, else off)
-    #[structopt(long, requires = "DEPLOYMENT.json")]
-    self_repair: bool,
+    /// GRYADKA_SELF_REPAIR, else the file's setting, else true)
+    #[structopt(long, value_name = "BOOL", require_equals = true, requires = "DEPLOYMENT.json")]
+    self_repair: Option<Option<bool>>,
     /// Write a JSON line for each change and failed login to this file, or to standard output for -
     /// (default: GRYADKA_AUDIT_LOG, else none)
     #[structopt(long, value_name = "PATH", requires = "DEPLOYMENT.json")]

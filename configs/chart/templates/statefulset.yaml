@@ -129,7 +129,6 @@ spec:
             {{- else }}
             - gryadka
             {{- end }}
-            - --self-repair
             - --threads={{ .Values.threads }}
             {{- range .Values.extraArgs }}
             - {{ include "gryadka.text" . | quote }}

@@ -12,7 +12,7 @@ use super::redis_order::RedisOrder;
 use super::threads::Threads;
 
 /// The settings of a deployment file that are not in its [`Deployment`].
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeOptions {
     /// How much v3 history the replica keeps while it leads.
@@ -37,6 +37,22 @@ pub struct NodeOptions {
     /// Whether stores that are corrupt, missing or stale are replaced without an operator. The
     /// process may then start itself again, with the same arguments.
     pub self_repair: bool,
+}
+
+impl Default for NodeOptions {
+    fn default() -> Self {
+        NodeOptions {
+            auto_compaction: AutoCompaction::default(),
+            await_restore: false,
+            implicit_directories: false,
+            priority: None,
+            memory_budget: None,
+            threads: None,
+            redis: None,
+            redis_order: RedisOrder::default(),
+            self_repair: true,
+        }
+    }
 }
 
 impl NodeOptions {
@@ -71,12 +87,6 @@ impl NodeOptions {
 
     /// Renders the deployment file. It omits default options, which earlier releases would reject.
     pub(super) fn render(self, deployment: &Deployment) -> serde_json::Result<String> {
-        if self.self_repair {
-            // Appended as text, which keeps the order of the other fields.
-            let others = NodeOptions { self_repair: false, ..self }.render(deployment)?;
-            let fields = others.strip_suffix("\n}").expect("it is an object with fields");
-            return Ok(format!("{fields},\n  \"self_repair\": true\n}}"));
-        }
         if self == Self::default() {
             return serde_json::to_string_pretty(deployment);
         }
@@ -102,6 +112,9 @@ impl NodeOptions {
         }
         if self.redis_order != RedisOrder::default() {
             file["redis_order"] = serde_json::to_value(self.redis_order)?;
+        }
+        if !self.self_repair {
+            file["self_repair"] = false.into();
         }
         serde_json::to_string_pretty(&file)
     }

@@ -149,8 +149,9 @@ impl Lookout {
         match self.signs.obstacle(false, listened) {
             Some(sign) if may_be_repaired => Needs::All(sign.to_string()),
             None if may_be_repaired && !self.awaits_restore => Needs::All(
-                "self-repair is on, and an absent member may have the cluster's data. To restore \
-                 a backup without it, start all others with --await-restore"
+                "a new cluster needs all of its members once, because an absent one may have the \
+                 data of an earlier cluster. To restore a backup without it, start all others with \
+                 --await-restore. To begin empty without it, start them with --self-repair=false"
                     .into(),
             ),
             _ if has_waited => Needs::Majority,

@@ -45,7 +45,8 @@ impl Given {
     }
 
     /// Adds a value from another source, and warns if the two differ. The earlier value wins unless
-    /// `overrides` is set. For a boolean flag that etcd does not have, `true` always wins.
+    /// `overrides` is set. For `await-restore`, `true` always wins, so that no source can admit
+    /// clients to a cluster that another source wants restored first.
     pub fn merge(
         &mut self,
         setting: &Setting,
@@ -56,8 +57,7 @@ impl Given {
         let value = setting.kind.normalize(text).unwrap_or_default();
         if self.has(setting.name) && self.values[setting.name] != value {
             let earlier = &self.sources[setting.name];
-            let is_switch = setting.is_added && setting.kind == Kind::Bool;
-            let wins = if is_switch { value == "true" } else { overrides };
+            let wins = if setting.name == "await-restore" { value == "true" } else { overrides };
             if !wins {
                 self.warn(format!("{earlier} overrides {source}"));
                 return Ok(());

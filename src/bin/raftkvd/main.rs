@@ -130,9 +130,9 @@ struct Arguments {
     #[structopt(long, value_name = "N")]
     threads: Option<Threads>,
     /// Replace a store that is corrupt, missing or stale with the others' data (default:
-    /// GRYADKA_SELF_REPAIR, else off)
-    #[structopt(long)]
-    self_repair: bool,
+    /// GRYADKA_SELF_REPAIR, else true)
+    #[structopt(long, value_name = "BOOL", require_equals = true)]
+    self_repair: Option<Option<bool>>,
     /// Log format: text or json (default: text)
     #[structopt(long, value_name = "FORMAT")]
     log_format: Option<process::LogFormat>,
@@ -168,7 +168,7 @@ impl Arguments {
         options.memory_budget = self.memory_budget_mib;
         options.threads = process::threads(self.threads, None);
         options.await_restore = self.await_restore;
-        options.self_repair = process::self_repair(self.self_repair, false);
+        options.self_repair = process::self_repair(self.self_repair, options.self_repair);
         Ok(options)
     }
 

@@ -33,7 +33,6 @@ class System(Cluster):
             parent,
             program=programs.get(system),
             flags=["--peer-client-cert-auth"] * has_tls,
-            settings={"self_repair": True},
             has_tls=has_tls,
             wrapper=self._wrap,
             start_seconds=60,

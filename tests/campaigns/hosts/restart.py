@@ -19,7 +19,7 @@ MISTAKES = {
     "no network": "for n in 1 2 3; do iptables -A OUTPUT -d 10.77.0.$n -j DROP; done",
     # With self-repair, the member would fetch the data and serve. The token gives it other IDs
     # than the cluster has, as after a restore, so that it waits instead of exiting.
-    "a wrong data directory": f"""sed -i /SELF_REPAIR/d {SETTINGS}
+    "a wrong data directory": f"""sed -i /SELF_REPAIR/s/true/false/ {SETTINGS}
         printf 'ETCD_%s\\n' DATA_DIR=/var/lib/gryadka-etcd/typo INITIAL_CLUSTER_TOKEN=old >>{SETTINGS}""",
 }
 # Step 3 of upgrade.md. It records each return of systemctl, which alone must hold the loop.

@@ -39,7 +39,7 @@ class Raft(Cluster):
 class Caspaxos(Cluster):
     def __init__(self, parent: Path) -> None:
         super().__init__("caspaxos", parent, hosts=dict(FIRST_HOSTS), request_seconds=3)
-        self.settings = {"insecure": True, "self_repair": True}
+        self.settings = {"insecure": True}
         self.publish_names()
         subprocess.run(["mount", "--bind", parent / "hosts", "/etc/hosts"], check=True)
 

@@ -63,7 +63,7 @@ func newPlan(seed uint64, number int) plan {
 	return p
 }
 
-// needsSelfRepair is false where possible, so that the default setting is tested too.
+// needsSelfRepair is false where possible, so that members without self-repair are tested too.
 func (p plan) needsSelfRepair() bool {
 	return slices.Contains(p.faults, "wipe") || slices.Contains(p.faults, "corrupt")
 }

@@ -22,8 +22,13 @@ struct Members {
 
 impl Members {
     fn start() -> Members {
+        Members::with_self_repair(true)
+    }
+
+    fn with_self_repair(self_repair: bool) -> Members {
         let address = own_address();
         let mut file = file_at(&address, Protocol::Caspaxos, 3);
+        file["self_repair"] = self_repair.into();
         file["proposers"]["p2"]["shards"] = 3.into();
         for i in 4..=6 {
             let node = format!("p{i}");
@@ -277,7 +282,7 @@ fn a_proposer_that_sleeps_through_two_steps_serves_rightly() {
 #[test]
 fn an_acceptor_whose_data_is_gone_is_refused_until_it_is_added_anew() {
     crate::support::deadlines::lengthen();
-    let mut members = Members::start();
+    let mut members = Members::with_self_repair(false);
     members.must(&["grow", "a4"]);
     let load = Load::start(&members.cluster, 3);
     // Of a node with an acceptor alone, then of a full node.

@@ -46,7 +46,7 @@ impl Unit {
     /// Starts a node of `gryadka`.
     fn node(cluster: &Cluster, name: &str) -> Unit {
         let mut command = Command::new(program("gryadka"));
-        command.args([&format!("deployment/{name}.json"), "--self-repair", "--exit-with-stdin"]);
+        command.args([&format!("deployment/{name}.json"), "--exit-with-stdin"]);
         command.current_dir(&cluster.dir);
         Unit::new(command, |it| start(it, &cluster.dir.path().join(format!("{name}.log"))))
     }
@@ -105,7 +105,7 @@ fn a_node_is_ready_in_a_cold_start_but_not_without_its_network_or_its_data(proto
 #[test]
 fn a_member_that_its_running_peers_cannot_call_is_not_ready() {
     let site = Site::new();
-    let start = |member| Unit::member(&site, member, "--self-repair").ready();
+    let start = |member| Unit::member(&site, member, "").ready();
     drop([1, 2, 3].map(start));
     let [first, second, third] = [1, 2, 3].map(start);
     let _first = first.until("STATUS=serving");
@@ -113,7 +113,7 @@ fn a_member_that_its_running_peers_cannot_call_is_not_ready() {
     // A stopped second member does not make this a cold start.
     for stopped in [third, second] {
         drop(stopped);
-        Unit::member(&site, 3, "--self-repair --listen-peer-urls=http://HOST:14380")
+        Unit::member(&site, 3, "--listen-peer-urls=http://HOST:14380")
             .until("STATUS=not ready: its running peers cannot call it");
     }
     let _third = start(3);
@@ -133,14 +133,15 @@ fn a_member_without_data_is_not_ready_beside_peers_that_it_cannot_reach_or_join(
     let [second, _third] = [2, 3].map(|member| start(member).ready());
     for stopped in [first, second] {
         drop(stopped);
-        Unit::member(&site, 1, "--data-dir=mistyped").until("it lacks the data of cluster");
+        Unit::member(&site, 1, "--data-dir=mistyped --self-repair=false")
+            .until("it lacks the data of cluster");
     }
 }
 
 #[test]
 fn an_emptied_member_does_not_hold_back_the_cold_start_of_the_others() {
     let site = Site::new();
-    let start = |member| Unit::member(&site, member, "--self-repair").ready();
+    let start = |member| Unit::member(&site, member, "").ready();
     let members = [1, 2, 3].map(start);
     for member in 1..=3 {
         site.call(member, "kv/put", &json!({ "key": "aw==" }));
@@ -154,12 +155,12 @@ fn an_emptied_member_does_not_hold_back_the_cold_start_of_the_others() {
 #[test]
 fn a_cluster_that_awaits_a_restore_says_so_until_it_meets_a_survivor() {
     let site = Site::new();
-    let members = [1, 2, 3].map(|member| Unit::member(&site, member, "--self-repair"));
+    let members = [1, 2, 3].map(|member| Unit::member(&site, member, ""));
     site.call(3, "kv/put", &json!({ "key": "aw==" }));
     drop(members);
     site.shell("rm -r m1 m2").unwrap();
 
-    let start = |member| Unit::member(&site, member, "--self-repair --await-restore");
+    let start = |member| Unit::member(&site, member, "--await-restore");
     let [_first, second] = [1, 2].map(|member| start(member).ready());
     let second = second.until("STATUS=not serving: a restore is awaited (--await-restore); run");
     let _survivor = start(3).until("it lacks the data of cluster");

@@ -167,12 +167,12 @@ fn a_member_with_etcds_tls_rules_is_joined_reset_moved_renewed_and_forced_to_go_
     };
     second.kill();
     fs::remove_dir_all(site.path("2/member")).unwrap();
-    let mut second = site.start(2, &joining);
+    let mut second = site.start(2, &format!("{joining} --self-repair=false"));
     assert_eq!(wait_for_end(&mut second).code(), Some(1), "{}", second.log());
     let remove = format!("member remove {}", id_of_second());
     assert!(second.log().contains("its data is gone"));
     assert!(second.log().contains(&format!(
-        "restore its newest data, start it with --self-repair, or replace it: `etcdctl {remove}`"
+        "restore its newest data, start it with self-repair on, or replace it: `etcdctl {remove}`"
     )));
     site.tls_ctl(11379, &remove);
     site.tls_ctl(11379, &format!("member add m/2 --learner --peer-urls https://{host}:12380"));

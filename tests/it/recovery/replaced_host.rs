@@ -39,7 +39,6 @@ impl Hosts {
                 proposer["quorum"] = json!({ "read": 2, "write": 2 });
             }
         }
-        file["self_repair"] = true.into();
         with_long_timeouts(file)
     }
 

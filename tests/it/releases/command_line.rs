@@ -36,6 +36,8 @@ fn options(help: &str) -> Vec<String> {
     let declares = |line: &&str| line.starts_with("    -") || line.starts_with("        --");
     let declarations = help.lines().filter(declares).map(|line| {
         let declaration = line.trim().split("  ").next().unwrap().replace(", ", ",");
+        // A switch may take an optional value after `=`.
+        let declaration = declaration.trim_end_matches("=<BOOL>").to_owned();
         declaration.split_once(' ').map_or(declaration.clone(), |(names, _)| format!("{names}="))
     });
     let variables = help.split("[env:").skip(1);

@@ -38,13 +38,13 @@ pub enum Cause {
     NotAMember { witness: ReplicaId, cluster: ClusterId },
     #[error(
         "this data directory is a copy of that of the member at {url}; start this process on its \
-         own directory, or on an empty one with --self-repair"
+         own directory, or on an empty one with self-repair on"
     )]
     WrongDirectory { url: String },
     #[error(
         "it has bootstrapped a second cluster on an empty directory, although it is a member of \
          cluster {cluster}; nothing was deleted. To return to that cluster, move the data directory \
-         away and start with --self-repair. To keep this data instead, recover it as after a lost \
+         away and start with self-repair on. To keep this data instead, recover it as after a lost \
          quorum (docs/run/disasters.md)"
     )]
     SecondCluster { cluster: ClusterId },
@@ -58,15 +58,15 @@ impl Cause {
             Cause::OlderCopy { .. } | Cause::Untrusted(Doubt::Stale) => format!(
                 "{self}; if this member has a newer data directory, put that back. If this is its \
                  newest, a copy has run in its place: keep the directory, and start it with \
-                 --self-repair, or {replacement}"
+                 self-repair on, or {replacement}"
             ),
             Cause::DataLost { .. } | Cause::Untrusted(_) => {
                 format!(
-                    "{self}; restore its newest data, start it with --self-repair, or {replacement}"
+                    "{self}; restore its newest data, start it with self-repair on, or {replacement}"
                 )
             }
             Cause::StateDiffers { .. } | Cause::Forked => {
-                format!("{self}; start it with --self-repair, or {replacement}")
+                format!("{self}; start it with self-repair on, or {replacement}")
             }
             Cause::Replaced
             | Cause::NotAMember { .. }

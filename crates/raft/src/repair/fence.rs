@@ -40,6 +40,9 @@ const FLOOR_INTERVAL: Duration = Duration::from_secs(1);
 const NOBODY: ReplicaId = ReplicaId::MAX;
 const OWN_ENTRIES: &str = "it may hold writes that the most complete copy lacks; see \
                            docs/run/disasters.md for how to choose between them";
+const ACCEPT_TORN_TAIL: &str = ". If that cannot be mended, restart this member with \
+                                --self-repair=false, which loses those writes even if they were \
+                                acknowledged (docs/run/disasters.md#after-a-power-cut)";
 
 #[doc(hidden)]
 impl Replica {
@@ -129,7 +132,11 @@ impl Replica {
             Some(helper) => self.seek_admission(cluster, helper, doubt, count).await,
             None => Err(format!("no intact member of cluster {cluster} responds")),
         };
-        admitted.map_err(|why| waits([reasons, vec![why]].concat().join("; ")))
+        // Offer the risky step only if no repair can come from the members that have responded.
+        let is_intact = |id: &ReplicaId| reports.get(id).is_some_and(|it| it.doubt.is_none());
+        let is_stuck = doubt == Doubt::Torn && !roster.is_quorum(is_intact);
+        let step = if is_stuck { ACCEPT_TORN_TAIL } else { "" };
+        admitted.map_err(|why| waits([reasons, vec![why]].concat().join("; ")) + step)
     }
 
     /// Asks the leader, through `helper`, to permit the repair. A stale or corrupt store is then

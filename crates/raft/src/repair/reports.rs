@@ -190,7 +190,11 @@ pub fn resumption(me: ReplicaId, roster: &Roster, reports: &Reports) -> Result<R
     let voters = roster.all_voters();
     let silent = Vec::from_iter(voters.iter().filter(|id| report(id).is_none()));
     if !silent.is_empty() {
-        return Err(format!("members {silent:?} have not responded"));
+        let urls = silent.iter().map(|id| roster.urls.get(id).map_or("an unknown URL", |it| it));
+        return Err(format!(
+            "the members at {} have not responded",
+            Vec::from_iter(urls).join(", ")
+        ));
     }
     let (own, all) = (&reports[&me], Vec::from_iter(voters.iter().filter_map(report)));
     let is_kept = |it: &Report| matches!(it.doubt, None | Some(Doubt::Torn));

@@ -25,7 +25,7 @@ impl Redis {
         let address = own_address();
         let server = |number: u16| RedisServer::at(&address, 6000 + number, &[]);
         let servers: Vec<RedisServer> = (1..=3).map(server).collect();
-        let mut file = json!({ "cluster": "test", "nodes": {} });
+        let mut file = json!({ "cluster": "test", "self_repair": false, "nodes": {} });
         let acceptors = [1, 2, 3].map(|number| format!("{letter}{number}"));
         for (index, acceptor) in acceptors.iter().enumerate() {
             let node = format!("p{}", index + 1);

@@ -144,7 +144,7 @@ impl Pods {
         let quorum = cluster.len() / 2 + 1;
         let mut file = json!({
             "cluster": "pods", "node": node(pod), "data_dir": format!("data{pod}"),
-            "self_repair": true, "peers": peers,
+            "peers": peers,
             "listen": {
                 "client": format!("{}:2379", client_address(pod)),
                 "peer": format!("{}:2380", address(self.places[pod])),

@@ -76,7 +76,7 @@ fn a_majority_founds_a_cluster_over_the_urls_that_work_but_not_beside_an_earlier
     let start = |number| {
         let own = urls(number).join(",");
         let flags = format!("--initial-cluster={cluster} --initial-advertise-peer-urls={own}");
-        site.start_as(GRYADKA, number, &flags)
+        site.start_as(GRYADKA, number, &format!("{flags} --self-repair=false"))
     };
     let mut members = vec![start(1), start(2)];
     site.wait_for(1);

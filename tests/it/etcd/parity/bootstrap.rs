@@ -10,7 +10,7 @@ const THREE: &str =
 const UNKNOWN: &str = "members that its cluster does not have";
 
 fn start(site: &Site, member: u8, more: &str) -> Process {
-    site.start(member, &format!("{THREE} --self-repair {more}"))
+    site.start(member, &format!("{THREE} {more}"))
 }
 
 fn put(site: &Site, member: u8, value: &str) {

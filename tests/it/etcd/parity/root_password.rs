@@ -82,7 +82,7 @@ fn a_member_that_repairs_itself_does_not_claim_that_there_are_no_users() {
         r#"set -x
         echo secret >password
         member() {
-          exec gryadka-etcd --name=m$1 --root-password-file=password --bcrypt-cost=4 --self-repair \
+          exec gryadka-etcd --name=m$1 --root-password-file=password --bcrypt-cost=4 \
             --{listen,advertise}-client-urls=http://127.0.0.$1:2379 \
             --{listen,initial-advertise}-peer-urls=http://127.0.0.$1:2380 \
             --initial-cluster=m1=http://127.0.0.1:2380,m2=http://127.0.0.2:2380,m3=http://127.0.0.3:2380

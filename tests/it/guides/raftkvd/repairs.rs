@@ -79,7 +79,7 @@ fn a_damaged_member_is_rebuilt_by_one_command() {
     std::fs::write(&path, content).unwrap();
     let former = procfile().find(|(id, _)| *id == 2).unwrap().1;
     assert!(
-        told(&mut terminals, &former.replace(" --self-repair", ""), 2)
+        told(&mut terminals, &format!("{former} --self-repair=false"), 2)
             .contains("raftkvd --rebuild")
     );
     let elsewhere = rebuild.replace("22379", "22389");
@@ -98,7 +98,8 @@ fn a_damaged_member_is_rebuilt_by_one_command() {
     let options = options.to_owned();
     terminals.members.get_mut(&2).unwrap().kill();
     assert!(
-        told(&mut terminals, &former.replace(" --self-repair", ""), 2).contains("its data is gone")
+        told(&mut terminals, &format!("{former} --self-repair=false"), 2)
+            .contains("its data is gone")
     );
     // The same command again starts the same member, as that of its log does.
     for command in [rebuild, &format!("bin/raftexample {options} --port 22380")] {

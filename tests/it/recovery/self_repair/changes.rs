@@ -26,7 +26,6 @@ fn members_change_and_volumes_are_restored(protocol: Protocol) {
     crate::support::deadlines::lengthen();
     let address = own_address();
     let mut file = file_at(&address, protocol, 3);
-    file["self_repair"] = true.into();
     if protocol == Protocol::Caspaxos {
         file["nodes"]["p4"] = json!({ "listen": { "peer": format!("{address}:8104") } });
         file["acceptors"]["a4"] = json!({ "node": "p4", "storage": { "embedded": {} } });
@@ -276,7 +275,6 @@ fn an_empty_member_prefers_its_flags_to_an_old_cluster_that_still_calls_it() {
     for node in ["p2", "p3"] {
         file["nodes"][node] = other["nodes"][node].clone();
     }
-    file["self_repair"] = true.into();
     let mut new = Cluster::prepare(Protocol::Raft, &file, old.address.clone());
     (0..3).for_each(|node| new.launch(node));
     let url = format!("{}/k", old.url(0));

@@ -78,7 +78,6 @@ fn embedded_acceptors_resume_although_the_newest_copy_starts_last() {
 fn redis_acceptors_resume_beside_proposers_that_keep_running_and_can_go_back() {
     let address = own_address();
     let mut file = file_at(&address, Protocol::Caspaxos, 3);
-    file["self_repair"] = true.into();
     move_to_redis(&mut file, &address, 7001);
     let servers = RefCell::new([7001, 7002, 7003].map(|port| RedisServer::at(&address, port, &[])));
     let files = |server: &RedisServer| server.directory().join("appendonlydir");

@@ -7,14 +7,12 @@ use crate::support::write;
 fn start_mixed() -> (Cluster, usize) {
     let address = own_address();
     let mut file = file_at(&address, Protocol::Raft, 3);
+    file["self_repair"] = false.into();
     // The leader must stay the same.
     file["raft"] = serde_json::json!({ "election_ms": { "min": 3000, "max": 4000 } });
     let cluster = Cluster::of_file(Protocol::Raft, &file, address);
     let node = (cluster.leader().unwrap() + 1) % 3;
-    let path = cluster.dir.path().join(format!("deployment/p{}.json", node + 1));
-    let mut file: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
-    file["self_repair"] = true.into();
-    fs::write(path, file.to_string()).unwrap();
+    set_self_repair(&cluster, node, true);
     (cluster, node)
 }
 

@@ -6,6 +6,7 @@ mod changes;
 mod copies;
 mod mixed;
 mod signals;
+mod torn_tails;
 mod wrong_volumes;
 
 use std::fs;
@@ -33,6 +34,14 @@ fn start(protocol: Protocol, self_repair: bool) -> Cluster {
         file["raft"] = shipped_timeouts();
     }
     Cluster::of_file(protocol, &file, address)
+}
+
+/// Changes a node's deployment file, for its next start.
+fn set_self_repair(cluster: &Cluster, node: usize, self_repair: bool) {
+    let path = cluster.dir.path().join(format!("deployment/p{}.json", node + 1));
+    let mut file: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    file["self_repair"] = self_repair.into();
+    fs::write(path, file.to_string()).unwrap();
 }
 
 pub fn data(cluster: &Cluster, node: usize) -> PathBuf {
@@ -232,7 +241,6 @@ fn redis_acceptors_are_damaged_in_turn_and_heal() {
     crate::support::deadlines::lengthen();
     let address = own_address();
     let mut file = file_at(&address, Protocol::Caspaxos, 3);
-    file["self_repair"] = true.into();
     move_to_redis(&mut file, &address, 7001);
     let mut servers = [7001, 7002, 7003].map(|port| RedisServer::at(&address, port, &[]));
     let cluster = Cluster::of_file(Protocol::Caspaxos, &file, address);
@@ -324,8 +332,7 @@ fn damaged_acceptors_wait_and_change_nothing_while_no_majority_is_intact() {
 #[test]
 fn a_member_is_repaired_while_another_hangs() {
     let address = own_address();
-    let mut file = file_at(&address, Protocol::Raft, 5);
-    file["self_repair"] = true.into();
+    let file = file_at(&address, Protocol::Raft, 5);
     let mut cluster = Cluster::of_file(Protocol::Raft, &file, address);
     let leader = cluster.leader().unwrap();
     let [damaged, hung] = [1, 2].map(|other| (leader + other) % 5);
@@ -356,7 +363,6 @@ fn latent_damage_is_repaired(damaged: [usize; 2]) {
     crate::support::deadlines::lengthen();
     let address = own_address();
     let mut file = file_at(&address, protocol, 3);
-    file["self_repair"] = true.into();
     // The leader must stay the same.
     file["raft"] = serde_json::json!({ "election_ms": { "min": 3000, "max": 4000 } });
     let cluster = Cluster::of_file(protocol, &file, address);

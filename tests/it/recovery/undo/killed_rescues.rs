@@ -195,7 +195,7 @@ fn restore(cluster: &Cluster, options: &str) -> u32 {
 fn killed_rescues_finish_and_mislead_no_client() {
     let cluster = Cluster::with_etcd_flags(3, || {
         let mut member = ends_with_stdin(program("gryadka-etcd"));
-        member.args(["--self-repair", "--auto-compaction-mode=fit"]);
+        member.args(["--auto-compaction-mode=fit"]);
         member.arg(format!("--quota-backend-bytes={QUOTA_BYTES}"));
         member
     });
