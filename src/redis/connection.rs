@@ -1,13 +1,14 @@
 //! Reads a connection's commands, and decides when the connection ends. Start at `Client::run`,
 //! which parses each command and passes it to `execute`. Commands on keys join the `Pipeline`,
 //! where consecutive ones on the same key form a *group* that commits as one request. When the
-//! input runs out, `complete_group` starts that commit, and `receive` waits for the next event.
+//! input runs out, `advance` starts the next commit. When all have started, `receive` waits for the
+//! next event.
 
-mod backlog;
 mod commands;
 mod in_flight;
 mod interruptions;
 mod pipelining;
+mod read_ahead;
 
 use std::future::pending;
 use std::io;
@@ -23,9 +24,9 @@ use resp::{Parser, Reply, Session};
 use tokio::sync::broadcast::Receiver;
 use tokio::time::{Instant, sleep_until};
 
-use self::backlog::Backlog;
 use self::in_flight::{InFlight, Tag};
 use self::interruptions::{Interruption, Interruptions};
+use self::read_ahead::ReadAhead;
 use super::accounting::Accounting;
 use super::errors::{REVOKED, explain};
 use super::login::Login;
@@ -74,7 +75,7 @@ pub(crate) async fn serve(
         pipeline: Pipeline::new(server.api.node.clone()),
         in_flight: InFlight::default(),
         has_parsed_ahead: false,
-        backlog: Backlog::default(),
+        read_ahead: ReadAhead::default(),
         slot,
         server,
     };
@@ -113,7 +114,7 @@ struct Client {
     in_flight: InFlight,
     /// Whether a command has been parsed, but waits for earlier commands to be started or finished.
     has_parsed_ahead: bool,
-    backlog: Backlog,
+    read_ahead: ReadAhead,
 }
 
 /// Whether the client has abandoned its commands: it has closed the socket, and a grace period has
@@ -159,7 +160,7 @@ impl Client {
                     self.has_parsed_ahead = false;
                     next
                 }
-                Ok(None) if self.pipeline.has_open_group() => self.complete_group().await?,
+                Ok(None) if self.pipeline.has_unstarted() => self.advance().await?,
                 Ok(None) => self.receive().await?,
                 Err(error) => self.close_with(error.reply()).await,
             };
@@ -169,11 +170,12 @@ impl Client {
         }
     }
 
-    /// Reads input that has already arrived, since it may add to the batch of commands on one key
-    /// that is being collected. If there is none, starts to commit that batch.
-    async fn complete_group(&mut self) -> io::Result<Next> {
+    /// Reads input that has already arrived, since it may add to the open group or hold a renewal. If
+    /// there is none, starts to commit the next group.
+    async fn advance(&mut self) -> io::Result<Next> {
         let parsed_bytes = self.parsed_bytes() + self.pipeline.open_bytes();
         if !self.socket.read_now(parsed_bytes) {
+            self.pipeline.on_input_added();
             self.start_group().await?;
         }
         Ok(Next::Continue)
@@ -266,12 +268,9 @@ impl Client {
         if self.is_revoked() {
             return Ok(self.close_with(Reply::error(REVOKED)).await);
         }
-        // These commands read the script cache immediately, and clients pipeline them right after
-        // a `SCRIPT LOAD`. So earlier loads must finish first.
-        let needs_scripts = |name: &Bytes| {
-            ["evalsha", "script"].iter().any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
-        };
-        if self.pipeline.loads_script() && words.first().is_some_and(needs_scripts) {
+        // Some commands read the script cache immediately, and clients pipeline them right after a
+        // `SCRIPT LOAD`. So earlier loads must finish first.
+        if self.pipeline.loads_script() && self.session.may_need_loaded_scripts(&words) {
             Box::pin(self.await_scripts()).await?;
         }
         let may_rename = words.first().is_some_and(|name| {
@@ -296,7 +295,7 @@ impl Client {
         // would restart the grace period (see `has_gone`) of a write that follows it.
         self.has_gone();
         self.since = Since::now();
-        if !self.socket.input.is_empty() || self.has_parsed_ahead {
+        if !self.socket.input.is_empty() || self.has_parsed_ahead || self.pipeline.has_unstarted() {
             let now = Instant::now();
             if now - *self.unsent_since.get_or_insert(now) >= MAX_REPLY_DELAY {
                 self.unsent_since = None;

@@ -27,7 +27,6 @@ pub(crate) struct Api {
     pub(super) metrics: Metrics,
     /// The number of connections since the node started.
     pub(super) sessions: AtomicU64,
-    pub(super) order: RedisOrder,
     pub(super) node: Arc<Node>,
     pub(super) warnings: Throttle,
     pub(super) script_warnings: Throttle,
@@ -47,7 +46,6 @@ impl Api {
             scans: Scans::new(state.service.clone()),
             metrics: state.metrics.clone(),
             sessions: AtomicU64::new(0),
-            order,
             node: queues.pipelines(order == RedisOrder::Key),
             queues,
             warnings: Throttle::default(),
@@ -70,7 +68,9 @@ impl Api {
 
     pub(super) fn new_session(&self, id: u64) -> Session {
         self.sessions.fetch_add(1, Ordering::Relaxed);
-        Session::new(id, self.queues.scripts())
+        let mut session = Session::new(id, self.queues.scripts());
+        session.set_script_clock(self.queues.registers.admitter.context.environment.thread_clock());
+        session
     }
 }
 

@@ -47,7 +47,6 @@ pub(super) struct Socket {
     peak_output_bytes: usize,
     /// Tracks how fast the client reads, while a reply with reserved memory is being sent.
     transfer: Option<Transfer>,
-    read_bytes: u64,
     /// Whether the client has reset the connection. What it sent before still runs, as in Redis.
     is_reset: bool,
 }
@@ -74,7 +73,6 @@ impl Socket {
             reply_memory: context().memory().read_responses.nothing(),
             peak_output_bytes: 0,
             transfer: None,
-            read_bytes: 0,
             is_reset: false,
         }
     }
@@ -147,19 +145,8 @@ impl Socket {
             ready!(pin!(self.stream.read_buf(&mut (&mut self.input).limit(most))).poll(context));
         self.is_reset |= read.as_ref().is_err_and(is_reset);
         let bytes = read.or_else(|error| if self.is_reset { Ok(0) } else { Err(error) })?;
-        self.read_bytes += bytes as u64;
         clients::note_bytes(bytes);
         Poll::Ready(Ok(bytes))
-    }
-
-    /// The number of input bytes that have been parsed.
-    pub fn parsed_bytes(&self) -> u64 {
-        self.read_bytes - self.input.len() as u64
-    }
-
-    /// The number of bytes that have arrived but have not been parsed.
-    pub fn waiting_bytes(&self) -> u64 {
-        self.input.len() as u64 + rustix::io::ioctl_fionread(tcp(&self.stream)).unwrap_or(0)
     }
 
     /// Appends a reply. A large one is dropped if no memory becomes available for it.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum RedisOrder {
-    /// All commands keep their order, so a connection commits one key at a time.
+    /// A connection commits one key at a time, in order. Only the renewal of a TTL may pass.
     #[default]
     Connection,
     /// Commands on one key keep their order. A deletion also waits for earlier non-deletions.

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use kv::Key;
 
 use crate::draft::{Draft, Effect, Lifetime, State, Write};
-use crate::limits::MAX_REPLY_BYTES;
+use crate::limits::{MAX_RENEWAL_REPLY_BYTES, MAX_REPLY_BYTES};
 use crate::observer::{KeyChange, Observer};
 use crate::origin::{Origin, Origins};
 use crate::planted::Bug;
@@ -76,6 +76,11 @@ impl Batch {
     /// Whether evaluating the batch runs Lua.
     pub fn has_script(&self) -> bool {
         self.requests().iter().any(Request::has_script)
+    }
+
+    /// Whether evaluating the batch needs the time that the key has left, not only the TTL as set.
+    pub(crate) fn needs_remaining_ttl(&self) -> bool {
+        self.requests().iter().any(|request| request.has_script() || request.is_attempt)
     }
 
     /// The size of the largest new value that its commands may store.
@@ -252,20 +257,38 @@ impl Batch {
         draft.origin = self.origin_of(state);
         let end = lua.as_ref().map(|lua| lua.now() + lua.budget().batch_time);
         for (position, request) in self.requests().iter().enumerate() {
-            let lua = lua.as_deref_mut().filter(|_| request.has_script());
+            let mut lua = lua.as_deref_mut().filter(|_| request.has_script());
             if position > 0 && lua.as_ref().is_some_and(|lua| Some(lua.now()) > end) {
                 break;
             }
             let mut changed = draft.clone();
             changed.writer = request.sender.as_ref().map(|sender| sender.origin);
             let mut first_ttl = None;
-            let mut reply = match request.is_group() {
-                true => run_group(request, &mut changed, &mut first_ttl, lua)?,
-                false => run_member(request, &mut changed, lua)?,
+            let result = match request.is_group() {
+                true => run_group(request, &mut changed, &mut first_ttl, lua.as_deref_mut()),
+                false => run_member(request, &mut changed, lua.as_deref_mut()),
+            };
+            let mut reply = match result {
+                // A long script runs in its turn, so that attempts do not crowd the thread for those.
+                Err(TooLong)
+                    if request.is_attempt && !lua.is_some_and(|it| it.ran_out_of_time()) =>
+                {
+                    replies.push(WITHDRAWN);
+                    continue;
+                }
+                result => result?,
             };
             let adds_ttl = request.first_ttl_effect(draft.origin);
-            let effect = draft.effect_of(&changed);
-            match decide(position, if effect == Effect::AddsTtl { adds_ttl } else { effect }) {
+            let effect = match draft.effect_of(&changed) {
+                Effect::AddsTtl => adds_ttl,
+                Effect::Lengthens { .. }
+                    if request.is_attempt && reply.size_bytes() > MAX_RENEWAL_REPLY_BYTES =>
+                {
+                    Effect::Harmless
+                }
+                effect => effect,
+            };
+            match decide(position, effect) {
                 Verdict::Run => draft = changed,
                 Verdict::Wait => break,
                 Verdict::Withdraw => match (first_ttl, &mut reply) {
@@ -303,7 +326,8 @@ fn is_same(one: &State, other: &State) -> bool {
 }
 
 /// Runs all requests of a group (see `Request::join`). If the leading requests together only
-/// give the key its first TTL, `first_ttl` receives their number and the draft after them.
+/// give the key its first TTL, `first_ttl` receives their number and the draft after them. An
+/// attempt changes nothing unless each of its requests is a renewal.
 fn run_group(
     group: &Request,
     draft: &mut Draft,
@@ -313,7 +337,12 @@ fn run_group(
     let before = draft.clone();
     let mut replies = Vec::new();
     for member in group.members() {
+        let previous = group.is_attempt.then(|| draft.clone());
         replies.push(run_member(member, draft, lua.as_deref_mut())?);
+        if previous.is_some_and(|it| !matches!(it.effect_of(draft), Effect::Lengthens { .. })) {
+            *draft = before;
+            return Ok(WITHDRAWN);
+        }
         if before.effect_of(draft) == Effect::AddsTtl {
             *first_ttl = Some((replies.len(), draft.clone()));
         }

@@ -103,6 +103,16 @@ impl Command {
         matches!(expiry, Expiry::After(1..) | Expiry::At { .. } | Expiry::Missed)
     }
 
+    /// Whether the command is meant to set the TTL of an existing key, which may have one already.
+    pub fn may_renew(&self) -> bool {
+        let is_for_existing_key = match self {
+            Command::Set { if_exists, .. } => *if_exists == Some(true),
+            Command::Expire { if_expiring, .. } => *if_expiring != Some(false),
+            _ => true,
+        };
+        is_for_existing_key && self.may_set_ttl() && !self.is_deletion()
+    }
+
     pub fn returns_value(&self) -> bool {
         use Command::*;
         matches!(

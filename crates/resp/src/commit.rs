@@ -6,6 +6,9 @@
 //! it is a compare-and-swap. Without a write, a read suffices. The requests take effect together,
 //! at an instant within a register operation that began after they all arrived, which makes them
 //! linearizable.
+//!
+//! A batch in which a renewal is tried ahead of its turn commits like one with scripts. A change
+//! function sees only the TTL as it was set, and could not tell whether a new one is longer.
 
 use kv::Refusal;
 
@@ -109,7 +112,7 @@ async fn commit_together(
         }
         Failed { requests: batch.tried(), refusal }
     };
-    if !batch.has_script() {
+    if !batch.needs_remaining_ttl() {
         // If no write is expected, only read. Clients that poll a held lock then do not preempt the
         // ballot of its holder.
         let stays = |guess: State| batch.evaluate_commands(&guess).write.is_none();

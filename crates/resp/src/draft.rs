@@ -1,5 +1,7 @@
 //! The copy of a key that commands work on, and the one write that stores their changes.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use crate::origin::Origin;
@@ -110,6 +112,11 @@ pub enum Write {
 pub enum Effect {
     /// No existing key is deleted, gets its first TTL, or has its TTL shortened.
     Harmless,
+    /// A key with a TTL gets one that is at least as long, and nothing else changes.
+    Lengthens {
+        /// For an absolute deadline, how long after the request's arrival this is still true.
+        within: Option<Duration>,
+    },
     /// A key without a TTL gets one, even a deadline that just passed. Its value is not replaced.
     AddsTtl,
     /// The key gets its first TTL, but another client may have stored the value since the request
@@ -125,7 +132,7 @@ pub enum Effect {
 impl Effect {
     /// Whether this effect may release a lock.
     pub fn is_release(self) -> bool {
-        !matches!(self, Effect::Harmless | Effect::AddsTtl)
+        !matches!(self, Effect::Harmless | Effect::Lengthens { .. } | Effect::AddsTtl)
     }
 }
 
@@ -140,6 +147,8 @@ pub(crate) struct Draft {
     version: Option<Version>,
     /// How many times the value or the expiry was set.
     pub writes: u64,
+    /// How many times the expiry was set.
+    expiries: u64,
     deletions: u64,
     /// How many times `SET` has stored a different value.
     replacements: u64,
@@ -206,6 +215,7 @@ impl Draft {
             self.has_expired = expiry == Expiry::Missed;
         } else if expiry != Expiry::Keep {
             self.expiry = expiry;
+            self.expiries += 1;
             self.origin = self.writer;
         }
         self.version = None;
@@ -240,8 +250,19 @@ impl Draft {
             {
                 Effect::Shortens
             }
+            (Some(before), Some(after)) if is_kept && self.is_renewed_in(next) => {
+                let is_deadline = matches!(next.expiry, Expiry::At { .. });
+                Effect::Lengthens {
+                    within: is_deadline.then(|| Duration::from_millis(after - before)),
+                }
+            }
             _ => Effect::Harmless,
         }
+    }
+
+    /// Whether `next` has the same value, and its expiry was set again.
+    fn is_renewed_in(&self, next: &Draft) -> bool {
+        next.expiries > self.expiries && next.value == self.value
     }
 
     /// Returns the write that stores the draft's changes to `before`, or `None` if there are none.

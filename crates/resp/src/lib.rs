@@ -6,8 +6,8 @@
 //! [`commit()`] stores the result with one write. Read `session.rs` first.
 //!
 //! Replies and errors are those of Redis 7.0. Only strings exist, and a command, script or
-//! transaction has at most one key. Nothing here opens a socket. Only a session that is not given
-//! the time reads a clock, to convert an absolute deadline to a TTL.
+//! transaction touches at most one key. Nothing here opens a socket. Only a session that is not given
+//! its clocks reads the system's, to convert an absolute deadline to a TTL or to limit a script.
 
 mod batch;
 mod command;

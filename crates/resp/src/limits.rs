@@ -18,6 +18,8 @@ pub(crate) const MAX_SUBSCRIPTIONS: usize = 64;
 pub(crate) const MAX_TRANSACTION_COMMANDS: usize = 1024;
 /// The most scripts in a group of pipelined requests, because each has a budget of its own.
 pub(crate) const MAX_GROUP_SCRIPTS: usize = 4;
+/// The largest reply of a renewal that passes earlier commands. It is kept until they have ended.
+pub(crate) const MAX_RENEWAL_REPLY_BYTES: usize = 512;
 /// The longest TTL. As in Redis, now plus the TTL must fit an `i64`. This value ensures that until
 /// the year 2109.
 pub(crate) const MAX_TTL_MS: i64 = i64::MAX - (1 << 42);

@@ -7,21 +7,27 @@
 //! still accepts commands. It starts when a command on another key follows or the input runs out,
 //! provided that the flow-control window (`window.rs`) has room. `rules.rs` decides whether its
 //! write takes effect. Replies are sent in command order.
+//!
+//! With the order `key`, groups on different keys run concurrently. With the order `connection`, they
+//! run one at a time, and wait in a queue that only renewals may pass (`queue.rs`).
 
 mod node;
 mod order;
+mod queue;
+mod replies;
 mod rules;
 mod window;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
-use std::vec;
 
 use kv::{Key, Refusal};
 
 pub use self::node::{Clock, Ended, Node, Pause};
 pub use self::order::Turn;
+use self::queue::{Passed, Queue};
+pub use self::replies::{Replies, Response};
 use self::rules::Rules;
 use self::window::{Weight, Window};
 use crate::{Reply, Request, WITHDRAWN};
@@ -50,11 +56,36 @@ struct Group<Tag> {
     parts: Vec<(Tag, Option<Reply>)>,
     weight: Weight,
     loads_script: bool,
+    /// When the first of its requests was added.
+    arrived_at: Duration,
 }
 
 impl<Tag> Default for Group<Tag> {
     fn default() -> Self {
-        Group { request: None, parts: Vec::new(), weight: Weight::default(), loads_script: false }
+        Group {
+            request: None,
+            parts: Vec::new(),
+            weight: Weight::default(),
+            loads_script: false,
+            arrived_at: Duration::ZERO,
+        }
+    }
+}
+
+impl<Tag> Group<Tag> {
+    fn key(&self) -> Option<&Key> {
+        self.request.as_ref()?.key()
+    }
+
+    fn may_renew(&self) -> bool {
+        self.request.as_ref().is_some_and(Request::may_renew)
+    }
+
+    fn size_bytes(&self) -> usize {
+        let replies = self.parts.iter().filter_map(|(_, reply)| reply.as_ref());
+        self.request.as_ref().map_or(0, Request::size_bytes)
+            + size_of_val(&self.parts[..])
+            + replies.map(Reply::size_bytes).sum::<usize>()
     }
 }
 
@@ -77,10 +108,11 @@ struct Started<Tag> {
 pub struct Pipeline<Tag> {
     node: Arc<Node>,
     open: Group<Tag>,
+    queue: Queue<Tag>,
     started: VecDeque<Started<Tag>>,
     /// The sequence number of the first group in `started`.
     first: u64,
-    /// How many groups in `started` put a script in the cache.
+    /// How many groups in `queue` and `started` put a script in the cache.
     loading: usize,
     window: Window,
     rules: Rules,
@@ -91,6 +123,7 @@ impl<Tag> Pipeline<Tag> {
     pub fn new(node: Arc<Node>) -> Self {
         Pipeline {
             open: Group::default(),
+            queue: Queue::new(node.clone()),
             started: VecDeque::new(),
             first: 1,
             loading: 0,
@@ -100,9 +133,20 @@ impl<Tag> Pipeline<Tag> {
         }
     }
 
-    /// Whether any commands have been added since the last [start](Pipeline::start).
-    pub fn has_open_group(&self) -> bool {
-        !self.open.parts.is_empty()
+    /// Whether any group, queued or open, has yet to [start](Pipeline::start).
+    pub fn has_unstarted(&self) -> bool {
+        !self.open.parts.is_empty() || !self.queue.is_empty()
+    }
+
+    /// The memory of the queued groups, in bytes. It is 0 only if there are none.
+    pub fn queued_bytes(&self) -> usize {
+        self.queue.bytes()
+    }
+
+    /// How long the oldest queued group has waited.
+    pub fn queued_for(&self) -> Duration {
+        let arrival = self.queue.oldest_arrival();
+        arrival.map_or(Duration::ZERO, |at| self.node.clock.now().saturating_sub(at))
     }
 
     /// Whether any started group is still waiting for its replies to be output.
@@ -115,18 +159,18 @@ impl<Tag> Pipeline<Tag> {
         self.open.request.as_ref().map_or(0, Request::size_bytes)
     }
 
-    /// Whether the open group puts a script in the cache.
-    pub fn open_group_loads_script(&self) -> bool {
-        self.open.loads_script
-    }
-
-    /// Whether any open or started group puts a script in the cache.
+    /// Whether any group that has no reply yet puts a script in the cache.
     pub fn loads_script(&self) -> bool {
         self.open.loads_script || self.loading > 0
     }
 
+    /// Whether another group must start before all scripts can be in the cache.
+    pub fn must_start_to_load_scripts(&self) -> bool {
+        self.open.loads_script || self.loading > 0 && !self.queue.is_empty()
+    }
+
     /// Whether the open group, which collects one key's commands, can accept this request. If not,
-    /// the group must start first.
+    /// the group must be queued or start first.
     pub fn takes(&self, request: &Request) -> bool {
         self.open.request.as_ref().is_none_or(|first| first.can_join(request))
     }
@@ -138,7 +182,10 @@ impl<Tag> Pipeline<Tag> {
         self.open.parts.push((tag, None));
         match &mut self.open.request {
             Some(first) => assert!(first.join(request).is_none(), "the group takes the request"),
-            None => self.open.request = Some(request),
+            None => {
+                self.open.request = Some(request);
+                self.open.arrived_at = self.node.clock.now();
+            }
         }
     }
 
@@ -149,22 +196,65 @@ impl<Tag> Pipeline<Tag> {
         self.open.weight.is_full()
     }
 
-    /// Whether the open group may start. It always may if no other group is in flight.
+    /// Moves the open group to the queue, so that later commands can be added before it starts. The
+    /// caller bounds [`queued_bytes`](Pipeline::queued_bytes). With the order `key`, there is no
+    /// queue, and this returns false.
+    pub fn queue(&mut self) -> bool {
+        if self.node.is_key_order {
+            return false;
+        }
+        self.rules.on_input(self.node.clock.now());
+        let group = self.take_open();
+        self.queue.push(group, self.first + self.started.len() as u64);
+        true
+    }
+
+    fn take_open(&mut self) -> Group<Tag> {
+        self.loading += usize::from(self.open.loads_script);
+        std::mem::take(&mut self.open)
+    }
+
+    /// Reports that all input so far has been added. If the open group may be a renewal behind queued
+    /// groups, it is queued too, so that it can pass them. Any other group stays open, and may grow.
+    pub fn on_input_added(&mut self) {
+        if !self.queue.is_empty() && self.open.may_renew() {
+            self.queue();
+        }
+    }
+
+    /// Returns a queued request to try ahead of its turn, concurrently, with a sequence number for
+    /// [`on_ended`](Pipeline::on_ended). It takes effect only if it is a renewal. Call this between
+    /// two groups, until it returns `None`.
+    pub fn next_attempt(&mut self) -> Option<(u64, Request)> {
+        if self.queue.is_empty() || self.has_started() {
+            return None;
+        }
+        let now = self.node.clock.now();
+        let (number, mut request, arrived_at) = self.queue.begin_attempt(now)?;
+        self.rules.govern_attempt(&mut request, arrived_at, now);
+        Some((number, request))
+    }
+
+    /// Whether the next group may start. It always may if nothing is in flight.
     pub fn has_room(&self) -> bool {
+        if !self.node.is_key_order {
+            return !self.has_started() && !self.queue.awaits_attempt();
+        }
         let runs_alone = |last: &Started<Tag>| last.key.is_none() && last.ended.is_none();
         self.started
             .back()
             .is_none_or(|last| !runs_alone(last) && self.window.takes(self.open.weight))
     }
 
-    /// Starts the open group, and returns its request. `None` if the group ends without running.
+    /// Starts the first queued group, or else the open one, and returns its request. `None` if the
+    /// group ends without running.
     pub fn start(&mut self) -> Option<Start> {
-        let Group { request, parts, mut weight, loads_script } = std::mem::take(&mut self.open);
+        let (group, passed) = self.queue.pop().unwrap_or_else(|| (self.take_open(), None));
+        let Group { request, parts, mut weight, loads_script, arrived_at } = group;
         let began = self.node.clock.now();
         let number = self.first + self.started.len() as u64;
         self.rules.on_input(began);
         self.window.on_started(&mut weight, began);
-        self.loading += usize::from(loads_script);
         self.started.push_back(Started {
             parts,
             weight,
@@ -183,12 +273,17 @@ impl<Tag> Pipeline<Tag> {
         };
         group.key = request.key().filter(|_| self.node.is_key_order).cloned();
         group.may_write = request.key().is_some() && !request.is_read_only();
+        if let Some(Passed { ended, took }) = passed {
+            group.began = began.saturating_sub(took);
+            self.on_ended(number, ended);
+            return None;
+        }
         if group.may_write {
             if self.rules.withdraws_unseen(&request, began) {
                 group.ended = Some(Ok(WITHDRAWN).into());
                 return None;
             }
-            group.turn = self.rules.govern(&mut request, number, began);
+            group.turn = self.rules.govern(&mut request, number, arrived_at, began);
         } else if group.key.is_some() {
             group.read = Some(request.clone());
         }
@@ -205,6 +300,14 @@ impl<Tag> Pipeline<Tag> {
 
     /// Records the result of a request. Ignores a request that is no longer awaited.
     pub fn on_ended(&mut self, number: u64, ended: Ended) {
+        if let Some(began) = self.queue.tried_since(number) {
+            let took = self.node.clock.now().saturating_sub(began);
+            // The later groups have waited for this attempt, as for any command that times out.
+            if let Some(result) = ended.result.as_ref().filter(|_| self.queue.is_first(number)) {
+                self.rules.on_reply(result, took);
+            }
+            return self.queue.end_attempt(number, ended, took);
+        }
         let group = number.checked_sub(self.first).and_then(|at| self.started.get_mut(at as usize));
         let Some(group) = group.filter(|group| group.ended.is_none()) else { return };
         let refusal = ended.result.as_ref().and_then(|result| result.as_ref().err());
@@ -262,7 +365,7 @@ impl<Tag> Pipeline<Tag> {
     /// That is `quorum - 1`, or 0 while commands are in flight or after an unknown outcome.
     pub fn confirmed_replicas(&mut self, quorum: usize) -> Reply {
         let is_open =
-            self.has_open_group() || self.has_started() || self.rules.report_unknown_outcome();
+            self.has_unstarted() || self.has_started() || self.rules.report_unknown_outcome();
         Reply::Integer(if is_open { 0 } else { quorum.saturating_sub(1) as i64 })
     }
 
@@ -270,8 +373,8 @@ impl<Tag> Pipeline<Tag> {
     /// has arrived that is not in the pipeline yet. If the connection is still waiting, call this
     /// again after the returned delay, and also at `Pause::settled_at` after a process pause.
     pub fn on_waiting(&mut self, has_input: impl Fn() -> bool) -> Option<Duration> {
-        let has_open_group = self.has_open_group();
-        self.rules.on_waiting(|| has_open_group || has_input())
+        let has_unstarted = self.has_unstarted();
+        self.rules.on_waiting(|| has_unstarted || has_input())
     }
 
     /// Reports that the client no longer waits for any reply.
@@ -282,57 +385,5 @@ impl<Tag> Pipeline<Tag> {
     /// Whether the client has stopped waiting for replies, as reported to `on_client_gone`.
     pub fn has_client_gone(&self) -> bool {
         self.rules.has_client_gone()
-    }
-}
-
-/// The reply to one command.
-pub enum Response {
-    /// A reply that was passed to [`Pipeline::add_reply`].
-    Known(Reply),
-    /// The result of a request.
-    Result(Result<Reply, Refusal>),
-    /// The request ran, but there was no memory to keep its reply.
-    Dropped,
-}
-
-/// The responses to consecutive commands on one key, each with its tag.
-pub struct Replies<Tag> {
-    /// The time since the group started.
-    pub took: Duration,
-    parts: vec::IntoIter<(Tag, Option<Reply>)>,
-    own: vec::IntoIter<Reply>,
-    /// A single command's result, or the one that all commands of a group share if it did not run.
-    common: Option<Result<Reply, Refusal>>,
-}
-
-impl<Tag> Replies<Tag> {
-    fn new(
-        parts: Vec<(Tag, Option<Reply>)>,
-        result: Option<Result<Reply, Refusal>>,
-        took: Duration,
-    ) -> Self {
-        let commands = || parts.iter().filter(|(_, known)| known.is_none()).count();
-        let (own, common) = match result {
-            Some(Ok(Reply::Array(each))) if commands() > 1 => (each, None),
-            common => (Vec::new(), common),
-        };
-        Replies { took, parts: parts.into_iter(), own: own.into_iter(), common }
-    }
-}
-
-impl<Tag> Iterator for Replies<Tag> {
-    type Item = (Tag, Response);
-
-    fn next(&mut self) -> Option<(Tag, Response)> {
-        let (tag, known) = self.parts.next()?;
-        if let Some(reply) = known {
-            return Some((tag, Response::Known(reply)));
-        }
-        let result = match self.own.next() {
-            Some(reply) => Some(Ok(reply)),
-            None if self.parts.len() == 0 => self.common.take(),
-            None => self.common.clone(),
-        };
-        Some((tag, result.map_or(Response::Dropped, Response::Result)))
     }
 }

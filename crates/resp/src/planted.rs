@@ -23,6 +23,8 @@ pub enum Bug {
     GivesFirstTtlToAnyValue,
     /// A lock is released although an earlier write of the connection has an unknown outcome.
     ReleasesAfterUnknown,
+    /// A command that might have been a renewal passes earlier writes, whatever it turns out to do.
+    PassesWithAnyEffect,
 }
 
 thread_local! {

@@ -37,8 +37,10 @@ impl Step {
 #[derive(Clone, Debug)]
 pub(crate) struct Eval {
     pub script: Script,
-    /// The declared keys, which all name the same key.
+    /// The declared keys.
     pub keys: Vec<Bytes>,
+    /// The one declared key that the script may touch.
+    pub key: Option<Bytes>,
     pub arguments: Vec<Bytes>,
     pub database: u8,
     /// The time of arrival, fixed so that every evaluation converts deadlines the same way.
@@ -77,6 +79,8 @@ pub struct Request {
     /// The key's version at `WATCH`. The request runs only if the key still has this version.
     pub(crate) watched: Option<Version>,
     condition: Option<Condition>,
+    /// Whether the request is tried ahead of its turn, in case it is a renewal.
+    pub(crate) is_attempt: bool,
     /// The connection and the time of sending. Set only for a write that a pipeline has started.
     pub(crate) sender: Option<Sender>,
     pub(crate) observer: Option<Observer>,
@@ -106,6 +110,7 @@ impl Request {
             rights: Access::ALL,
             watched: None,
             condition: None,
+            is_attempt: false,
             sender: None,
             observer: None,
             followers: Vec::new(),
@@ -176,6 +181,14 @@ impl Request {
     /// Whether the request may give an existing key a TTL. Any script may.
     pub(crate) fn may_set_ttl(&self) -> bool {
         self.all_steps().any(|step| !matches!(step, Step::Command(it) if !it.may_set_ttl()))
+    }
+
+    /// Whether each request of the group might only lengthen the key's TTL. Any script might.
+    pub(crate) fn may_renew(&self) -> bool {
+        let may_renew = |step: &Step| !matches!(step, Step::Command(it) if !it.may_renew());
+        self.key.is_some()
+            && self.members().all(|member| member.steps.iter().any(Step::may_write))
+            && self.all_steps().filter(|step| step.may_write()).all(may_renew)
     }
 
     /// Whether the request transfers the key's stored value, whose size is unknown. False for an

@@ -13,6 +13,7 @@ mod bit;
 pub(crate) mod cache;
 mod catalog;
 mod convert;
+pub(crate) mod first_key;
 mod host;
 pub(crate) mod interpreter;
 mod json;

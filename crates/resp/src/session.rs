@@ -7,7 +7,7 @@ mod scripts;
 mod wait;
 
 use std::sync::Arc;
-use std::time::UNIX_EPOCH;
+use std::time::{Instant, UNIX_EPOCH};
 
 use bytes::Bytes;
 use kv::Key;
@@ -102,6 +102,7 @@ pub struct Session {
     has_begun: bool,
     is_sentinel: bool,
     scripts: Arc<ScriptCache>,
+    script_clock: fn() -> Instant,
     unmet_need: UnmetNeed,
     /// The current Unix time in milliseconds, if the server provides it.
     time_ms: Option<i64>,
@@ -120,6 +121,7 @@ impl Session {
             has_begun: false,
             is_sentinel: false,
             scripts,
+            script_clock: Instant::now,
             unmet_need: UnmetNeed::default(),
             time_ms: None,
         }

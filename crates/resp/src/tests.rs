@@ -75,7 +75,8 @@ impl Server {
     fn with(budget: Budget, clock: fn() -> Instant) -> Server {
         let scripts = Arc::<ScriptCache>::default();
         let lua = Interpreter::new(budget, scripts.clone(), clock);
-        let session = Session::new(7, scripts);
+        let mut session = Session::new(7, scripts);
+        session.set_script_clock(frozen_clock);
         Server { session, lua, state: State::default(), rights: (true, true) }
     }
 

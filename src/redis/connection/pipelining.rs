@@ -2,11 +2,12 @@
 //! starts, and writes its replies.
 //!
 //! A *group* is a run of consecutive commands on one key, which commits as one request. The *open*
-//! group is the one that still accepts commands.
+//! group is the one that still accepts commands. With `redis_order` set to `connection`, this task commits
+//! one group at a time. Between two groups it reads ahead, and hands possible renewals to other tasks.
 
 use std::future::pending;
 use std::io;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use requests::redis::Delivery;
@@ -15,13 +16,14 @@ use resp::{Reply, Request};
 
 use super::in_flight::Tag;
 use super::{Client, has_gone};
-use crate::config::RedisOrder;
 use crate::kv::Refusal;
 use crate::redis::accounting::Subject;
+use crate::redis::errors::REVOKED;
 
 const SLOW_CONNECTION: &str = "commands on a Redis connection wait for more than a second, because \
-    they commit one after another; set \"redis_order\": \"key\" or GRYADKA_REDIS_ORDER=key \
+    they commit one after another; spread them over several connections \
     (docs/use/redis-clients.md#order)";
+const SLOW_AFTER: Duration = Duration::from_secs(1);
 
 impl Client {
     /// Adds a command, a script or a transaction to the pipeline.
@@ -30,31 +32,47 @@ impl Client {
             let reply = self.conclude(&Subject::of(&mut request), Instant::now(), Ok(denial));
             return self.enqueue_reply(reply).await;
         }
-        if !self.pipeline.takes(&request) {
+        if !self.pipeline.takes(&request) && !self.pipeline.queue() {
             self.start_group().await?;
         }
         let tag =
             Tag { subject: Some(Subject::of(&mut request)), protocol: self.session.protocol() };
         self.pipeline.add(request, tag);
+        while self.is_queue_full() {
+            Box::pin(self.start_group()).await?;
+        }
         Ok(())
+    }
+
+    /// Whether a queued group must run before more input is read, for lack of memory.
+    fn is_queue_full(&mut self) -> bool {
+        let bytes = self.pipeline.queued_bytes();
+        bytes > 0 && !self.read_ahead.try_grow_to(bytes)
     }
 
     /// Queues a ready reply behind the replies to earlier commands.
     pub(super) async fn enqueue_reply(&mut self, reply: Reply) -> io::Result<()> {
         let protocol = self.session.protocol();
-        if !self.pipeline.has_open_group() && !self.pipeline.has_started() {
+        if !self.pipeline.has_unstarted() && !self.pipeline.has_started() {
             self.push(reply, protocol, false).await;
             return self.note_reply().await;
         }
-        match self.pipeline.add_reply(reply, Tag { subject: None, protocol }) {
-            true => Box::pin(self.start_group()).await,
-            false => Ok(()),
+        if self.pipeline.add_reply(reply, Tag { subject: None, protocol }) && !self.pipeline.queue()
+        {
+            Box::pin(self.start_group()).await?;
         }
+        while self.is_queue_full() {
+            Box::pin(self.start_group()).await?;
+        }
+        Ok(())
     }
 
     /// Runs all queued commands, and appends their replies.
     pub(super) async fn finish(&mut self) -> io::Result<()> {
-        self.start_group().await?;
+        self.pipeline.on_input_added();
+        while self.pipeline.has_unstarted() {
+            self.start_group().await?;
+        }
         while self.pipeline.has_started() {
             self.await_replies().await?;
         }
@@ -63,7 +81,7 @@ impl Client {
 
     /// Waits until the scripts of all earlier commands are in the cache.
     pub(super) async fn await_scripts(&mut self) -> io::Result<()> {
-        if self.pipeline.open_group_loads_script() {
+        while self.pipeline.must_start_to_load_scripts() {
             self.start_group().await?;
         }
         while self.pipeline.loads_script() {
@@ -72,16 +90,15 @@ impl Client {
         Ok(())
     }
 
-    /// Starts committing the open group, if any. With `redis_order` set to `connection`, it also
-    /// waits for the result.
+    /// Starts committing the next group, which must exist. With `redis_order` set to `connection`, it
+    /// also waits for the result.
     pub(super) async fn start_group(&mut self) -> io::Result<()> {
-        if !self.pipeline.has_open_group() {
-            return Ok(());
-        }
+        self.start_attempts();
         while !self.pipeline.has_room() {
             self.await_replies().await?;
         }
-        self.socket.shrink_input(self.pipeline.open_bytes() + self.parser.held_bytes());
+        let unstarted_bytes = self.pipeline.queued_bytes() + self.pipeline.open_bytes();
+        self.socket.shrink_input(unstarted_bytes + self.parser.held_bytes());
         self.has_gone();
         match self.pipeline.start() {
             None => {}
@@ -91,6 +108,10 @@ impl Client {
                 let why = "this node cannot serve commands; use another one";
                 self.pipeline.on_ended(number, Err(Refusal::Failed(why.into())).into());
             }
+            // The user may have been removed while the group was queued.
+            Some(Start::Alone(number, _)) if self.is_revoked() => {
+                self.pipeline.on_ended(number, Ok(Reply::error(REVOKED)).into());
+            }
             Some(Start::Alone(number, request)) => self.run_alone(number, request).await,
             Some(Start::Concurrent(number, request, turn)) => {
                 match self.server.api.queues.submit(request, turn) {
@@ -99,7 +120,21 @@ impl Client {
                 }
             }
         }
+        self.read_ahead.shrink_to(self.pipeline.queued_bytes());
         self.write_replies(None).await
+    }
+
+    /// Tries the possible renewals in the queue ahead of their turn.
+    fn start_attempts(&mut self) {
+        if self.pipeline.queued_bytes() == 0 || self.is_revoked() || self.outages.is_failing() {
+            return;
+        }
+        while let Some((number, request)) = self.pipeline.next_attempt() {
+            match self.server.api.queues.submit(request, None) {
+                Ok(receiver) => self.in_flight.push_attempt(number, receiver),
+                Err(refusal) => self.pipeline.on_ended(number, Err(refusal).into()),
+            }
+        }
     }
 
     async fn run_alone(&mut self, number: u64, request: Request) {
@@ -112,26 +147,16 @@ impl Client {
             result = self.server.api.queues.run(request) => result,
             never = watch, if may_write => never,
         };
-        if result.is_ok() {
-            self.watch_backlog();
+        if result.is_ok()
+            && self.pipeline.queued_for() > SLOW_AFTER
+            && self.server.api.warnings.is_due("backlog")
+        {
+            log::warn!("{SLOW_CONNECTION}");
         }
         self.pipeline.on_ended(number, result.into());
     }
 
-    fn watch_backlog(&mut self) {
-        let (socket, api) = (&self.socket, &self.server.api);
-        if api.order == RedisOrder::Connection
-            && !socket.input.is_empty()
-            && self
-                .backlog
-                .is_long(socket.parsed_bytes(), Instant::now().into(), || socket.waiting_bytes())
-            && api.warnings.is_due("backlog")
-        {
-            log::warn!("{SLOW_CONNECTION}");
-        }
-    }
-
-    /// Waits for the end of the first group, and appends the replies that are then complete.
+    /// Waits for the end of the first group or of an attempt, and appends the replies that are then complete.
     async fn await_replies(&mut self) -> io::Result<()> {
         if let Some(ended) = self.in_flight.next().now_or_never() {
             return self.write_replies(Some(ended)).await;

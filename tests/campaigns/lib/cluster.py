@@ -365,8 +365,6 @@ class Cluster:
     def _cluster_file(self) -> dict[str, object]:
         nodes = {self.name(node): self._node_entry(node) for node in self.nodes}
         file: dict[str, object] = {"cluster": self.kind, "nodes": nodes}
-        if self.serves_redis:
-            file["redis_order"] = "key"
         if self.has_tls:
             file["tls"] = {"directory": "certs"}
         if self.mutual_tls:

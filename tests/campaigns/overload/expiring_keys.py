@@ -166,7 +166,7 @@ def main() -> None:
             with Cluster(
                 "caspaxos",
                 directory,
-                settings={"redis_order": "connection", "collection": collection},
+                settings={"collection": collection},
                 serves_redis=True,
                 has_redis_acceptors=store == "redis",
             ) as cluster:

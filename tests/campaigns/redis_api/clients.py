@@ -128,9 +128,12 @@ def django_key_expires_while_counted(caches: list[RedisCache]) -> None:
 
 
 def share_one_connection(node: str, directory: Path) -> None:
-    """The nodes' syncs take 4 ms longer."""
+    """The nodes' syncs take 4 ms longer, so only the order `key` can keep up with this load."""
     slow = SLOW_DISK.split()
-    with Cluster("caspaxos", directory, serves_redis=True, wrapper=lambda _: slow) as store:
+    settings = {"redis_order": "key"}
+    with Cluster(
+        "caspaxos", directory, settings=settings, serves_redis=True, wrapper=lambda _: slow
+    ) as store:
         port = store.redis_ports[0]
         wait_for("the server", lambda: is_serving(port))
         script = Path(__file__).with_name("shared.js")

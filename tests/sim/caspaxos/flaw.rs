@@ -37,7 +37,7 @@ pub enum Flaw {
 
 impl Flaw {
     /// All of them.
-    pub const ALL: [Flaw; 48] = [
+    pub const ALL: [Flaw; 49] = [
         Flaw::Repairer(Bug::RepairsTwoAtOnce),
         Flaw::Repairer(Bug::DiscardsLastCopy),
         Flaw::VotesBeforeFetching,
@@ -81,6 +81,7 @@ impl Flaw {
         Flaw::Redis(resp::Bug::IgnoresWatch),
         Flaw::Redis(resp::Bug::DropsFirstTtl),
         Flaw::Redis(resp::Bug::ReleasesAfterUnknown),
+        Flaw::Redis(resp::Bug::PassesWithAnyEffect),
         Flaw::Redis(resp::Bug::ForgetsDeadlines),
         Flaw::Redis(resp::Bug::ExtendsAnyLock),
         Flaw::Redis(resp::Bug::GivesFirstTtlToAnyValue),

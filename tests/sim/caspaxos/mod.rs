@@ -117,6 +117,16 @@ fn a_second_store_that_is_admitted_in_one_step_is_repaired_again() {
     assert_eq!(run_clean(6487).1, Ok(()));
 }
 
+#[test]
+fn a_redis_renewal_passes_earlier_commands() {
+    let passes = |seed| {
+        let (seen, result) = run_quietly(seed, Focus::RedisConnections, Flaw::Nothing);
+        assert_eq!(result, Ok(()), "seed {seed}");
+        seen.renewals_that_passed > 0
+    };
+    assert!((0..500).any(passes), "no renewal passes in any seed");
+}
+
 /// Searches for a seed in which an acceptor is wiped after a collection has raised its age.
 #[test]
 fn an_acceptor_that_is_wiped_drops_its_age() {
@@ -390,6 +400,11 @@ fn finds_an_extension_of_another_clients_redis_lock() {
 #[test]
 fn finds_a_release_that_overtakes_an_unknown_write() {
     shows(Flaw::Redis(resp::Bug::ReleasesAfterUnknown), &["the write before it is unknown"]);
+}
+
+#[test]
+fn finds_a_command_that_passes_although_it_is_no_renewal() {
+    shows(Flaw::Redis(resp::Bug::PassesWithAnyEffect), &["has passed an earlier command"]);
 }
 
 #[test]

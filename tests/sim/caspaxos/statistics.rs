@@ -78,6 +78,7 @@ seeds::statistics! {
     redis_extensions,
     redis_releases,
     pipelined_replies,
+    renewals_that_passed,
     watches_started,
     events_watched,
     expiries_watched,

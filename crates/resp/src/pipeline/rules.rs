@@ -15,6 +15,9 @@
 //! 5. A release is withdrawn if an earlier write of its connection has an unknown outcome, since
 //!    that write may yet take effect under the next holder's lock. This applies until the client
 //!    has had time to learn of the unknown outcome.
+//!
+//! A write that is tried ahead of its turn (`queue.rs`) has one rule instead: it runs only if it is
+//! not stale, and its only effect is to lengthen its key's TTL.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -49,6 +52,7 @@ struct Write {
     shared: Arc<Shared>,
     /// A lower bound on when the write was sent. `None` if the write is stale from the start.
     fresh_since: Option<Duration>,
+    arrived_at: Duration,
     deadline: Duration,
     is_large: bool,
     /// The number of the latest write whose unknown outcome the client had seen before this write.
@@ -57,7 +61,25 @@ struct Write {
 }
 
 impl Write {
+    /// The effect as of now. A deadline comes nearer while its command waits.
+    fn current(&self, effect: Effect) -> Effect {
+        let waited = || self.shared.node.clock.now().saturating_sub(self.arrived_at);
+        match effect {
+            Effect::Lengthens { within: Some(within) } if waited() > within => Effect::Shortens,
+            effect => effect,
+        }
+    }
+
+    fn verdict_ahead_of_turn(&self, effect: Effect) -> Verdict {
+        match self.current(effect) {
+            _ if Bug::PassesWithAnyEffect.is_planted() => self.verdict(effect),
+            Effect::Lengthens { .. } if !self.is_stale(effect) => Verdict::Run,
+            _ => Verdict::Withdraw,
+        }
+    }
+
     fn verdict(&self, effect: Effect) -> Verdict {
+        let effect = self.current(effect);
         if effect == Effect::AddsTtl && !Bug::DropsFirstTtl.is_planted() {
             return Verdict::Run;
         }
@@ -103,11 +125,11 @@ pub(super) struct Rules {
     connection: u64,
     /// The earliest time at which the current input may have been sent. `None` while there is none.
     sent_at: Option<Duration>,
-    /// A lower bound on when the input that is not yet in the pipeline was sent, valid unless the
+    /// A lower bound on when the input that has not started yet was sent, valid unless the
     /// process has paused since. `None` if that input may have waited through a pause or a timeout.
     fresh_since: Option<Duration>,
     /// The number of the latest write whose unknown outcome the client knew of when it sent the
-    /// input that is not in the pipeline yet.
+    /// input that has not started yet.
     learned: u64,
     /// The number of the latest write that was replied to with an unknown outcome, and the time by
     /// which the client is assumed to know of it. It then becomes `learned`.
@@ -169,20 +191,14 @@ impl Rules {
         &mut self,
         request: &mut Request,
         number: u64,
+        arrived_at: Duration,
         now: Duration,
     ) -> Option<Arc<Turn>> {
         self.left_behind = self.reported.max(self.learned);
         let Shared { node, order, .. } = &*self.shared;
         let key = request.key().filter(|_| node.is_key_order);
         let turn = key.map(|key| order.append(number, key, request.is_deletion()));
-        let write = Write {
-            shared: self.shared.clone(),
-            fresh_since: self.fresh_since(now),
-            deadline: now + node.clock.timeout_for(request.size_bytes()),
-            is_large: request.value_bytes() >= LARGE_BYTES,
-            learned: self.learned,
-            turn: turn.clone(),
-        };
+        let write = Write { turn: turn.clone(), ..self.describe(request, arrived_at, now) };
         request.sender = Some(Sender {
             origin: Origin { connection: self.connection, started_at: now, is_counter: false },
             sent_at: self.sent_at.unwrap_or_default(),
@@ -190,6 +206,25 @@ impl Rules {
         });
         request.decide_with(move |effect| write.verdict(effect));
         turn
+    }
+
+    /// Makes a write that is tried ahead of its turn run only if it is a renewal.
+    pub fn govern_attempt(&self, request: &mut Request, arrived_at: Duration, now: Duration) {
+        let write = self.describe(request, arrived_at, now);
+        request.is_attempt = true;
+        request.decide_with(move |effect| write.verdict_ahead_of_turn(effect));
+    }
+
+    fn describe(&self, request: &Request, arrived_at: Duration, now: Duration) -> Write {
+        Write {
+            shared: self.shared.clone(),
+            fresh_since: self.fresh_since(now),
+            arrived_at,
+            deadline: now + self.shared.node.clock.timeout_for(request.size_bytes()),
+            is_large: request.value_bytes() >= LARGE_BYTES,
+            learned: self.learned,
+            turn: None,
+        }
     }
 
     pub fn on_write_ended(&self, number: u64, turn: Option<&Turn>, refusal: Option<&Refusal>) {

@@ -91,7 +91,8 @@ impl Window {
         weight.on_node = weight.own + movers * (self.value_bytes / BYTES_PER_WEIGHT);
         self.own += weight.own;
         self.movers += movers;
-        // Skip the node's total if keys commit one at a time: it is unused, and updates contend.
+        // Skip the node's total if keys commit one at a time: updates contend, and it then counts
+        // only the attempts of `queue.rs`.
         if self.node.is_key_order {
             self.on_node += weight.on_node;
             self.node.weight.fetch_add(weight.on_node, Relaxed);

@@ -34,11 +34,22 @@ pub(super) struct Context {
     /// The message about a missing library or function that the script tried to access. If the
     /// script then fails, it changes nothing.
     pub lacked: Option<String>,
+    /// The key other than `key` that the script tried to touch, which has stopped it.
+    pub forbidden_key: Option<Bytes>,
 }
 
 impl Context {
     pub fn new(draft: Draft, key: Option<Bytes>, setting: (u8, Time), rights: Access) -> Context {
-        Context { draft, key, setting, rights, has_written: false, refused: None, lacked: None }
+        Context {
+            draft,
+            key,
+            setting,
+            rights,
+            has_written: false,
+            refused: None,
+            lacked: None,
+            forbidden_key: None,
+        }
     }
 }
 
@@ -110,7 +121,10 @@ fn command(arguments: &MultiValue, context: &mut Context, meter: &Meter) -> Resu
     let parsed =
         syntax::identify(&words).and_then(|name| syntax::parse(name, &words, context.setting));
     let parsed = parsed.and_then(|(command, key)| match key {
-        Some(key) if Some(key) != context.key.as_ref() => Err(Rejection::SecondKey),
+        Some(key) if Some(key) != context.key.as_ref() => {
+            context.forbidden_key.get_or_insert_with(|| key.clone());
+            Err(Rejection::SecondKey)
+        }
         _ => Ok(command),
     });
     match parsed {

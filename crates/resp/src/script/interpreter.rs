@@ -127,6 +127,14 @@ impl Interpreter {
         Ok(self.compile(script)?.map_or_else(|error| error, |_| Reply::bulk(hex(&script.digest))))
     }
 
+    /// Runs a script on an absent key, and returns the other key that it was stopped for touching.
+    pub(crate) fn forbidden_key(&mut self, eval: &Eval) -> Option<Bytes> {
+        self.begin_request();
+        let _ = self.eval(eval, Access::ALL, &mut Draft::default());
+        self.end_request();
+        self.context.borrow_mut().forbidden_key.take()
+    }
+
     /// Runs `EVAL`. As in Redis, a script that fails keeps its earlier writes. But it changes
     /// nothing if it exceeds its budget, or fails after it has tried to use something that this
     /// server lacks.
@@ -160,7 +168,7 @@ impl Interpreter {
         rights: Access,
         draft: &mut Draft,
     ) -> Result<Reply, Abort> {
-        let (key, setting) = (eval.keys.first().cloned(), (eval.database, eval.now));
+        let (key, setting) = (eval.key.clone(), (eval.database, eval.now));
         self.context.replace(Context::new(draft.clone(), key, setting, rights));
         let result = self.call(function, eval);
         let changed = std::mem::take(&mut self.context.borrow_mut().draft);

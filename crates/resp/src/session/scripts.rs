@@ -1,5 +1,7 @@
 //! A connection's `EVAL`, `EVALSHA` and `SCRIPT`.
 
+use std::time::Instant;
+
 use bytes::Bytes;
 
 use super::{Action, Session, Transaction};
@@ -7,6 +9,7 @@ use crate::limits::MAX_SCRIPT_BYTES;
 use crate::reply::Reply;
 use crate::request::{Eval, Request, Step};
 use crate::script::cache::{Script, parse_digest};
+use crate::script::first_key::first_key;
 use crate::syntax::{self, Rejection, is};
 
 impl Session {
@@ -15,6 +18,22 @@ impl Session {
     #[doc(hidden)]
     pub fn take_unmet_need(&self) -> Option<String> {
         self.unmet_need.take()
+    }
+
+    /// Sets the clock that limits the trial run of a script that declares several keys.
+    #[doc(hidden)]
+    pub fn set_script_clock(&mut self, clock: fn() -> Instant) {
+        self.script_clock = clock;
+    }
+
+    /// Whether the command's result may depend on scripts that earlier commands have yet to cache.
+    #[doc(hidden)]
+    pub fn may_need_loaded_scripts(&self, words: &[Bytes]) -> bool {
+        match words {
+            [name, digest, ..] if is(name, "evalsha") => self.find_script(digest).is_none(),
+            [name, ..] => is(name, "script"),
+            [] => false,
+        }
     }
 
     pub(super) fn eval<'a>(
@@ -27,23 +46,23 @@ impl Session {
         let (keys, arguments) = words[3..].split_at_checked(count).ok_or_else(|| {
             Rejection::argument("ERR Number of keys can't be greater than number of args")
         })?;
-        let key = syntax::single_key(keys)
-            .inspect_err(|_| self.unmet_need.note(&Rejection::SecondKey.into_reply()))?;
         let script = match name {
             "eval" => self.identify_script(&words[1])?,
             _ => self.find_script(&words[1]).ok_or_else(|| {
                 Rejection::argument("NOSCRIPT No matching script. Please use EVAL.")
             })?,
         };
-        let (keys, arguments) = (keys.to_vec(), arguments.to_vec());
-        let eval = Eval {
+        let mut eval = Eval {
             script,
-            keys,
-            arguments,
+            keys: keys.to_vec(),
+            key: None,
+            arguments: arguments.to_vec(),
             database: self.database()?,
             now: self.now(),
             unmet_need: self.unmet_need.clone(),
         };
+        let key = first_key(&eval, keys, self.script_clock);
+        eval.key = key.cloned();
         Ok((Step::Eval(Box::new(eval)), key))
     }
 

@@ -54,9 +54,13 @@ fn only_what_deletes_a_key_or_shortens_its_life_is_harmful() {
         ("SETNX k 2; PEXPIRE k 5", held(Some(1000)), true),
     ] {
         let mut request = group(lines);
-        request.decide_with(
-            |it| if it == Effect::Harmless { Verdict::Run } else { Verdict::Withdraw },
-        );
+        request.decide_with(|it| {
+            if matches!(it, Effect::Harmless | Effect::Lengthens { .. }) {
+                Verdict::Run
+            } else {
+                Verdict::Withdraw
+            }
+        });
         let (replies, write) = evaluate(vec![request], &state);
         assert_eq!(replies == [show(&WITHDRAWN)], is_harmful, "{lines}");
         assert!(!is_harmful || write.is_none(), "{lines}");

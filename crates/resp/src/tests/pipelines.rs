@@ -1,6 +1,7 @@
 //! The rules of a connection, on a clock that the test sets.
 
 mod first_ttls;
+mod renewals;
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -226,7 +227,7 @@ fn round_trips(connection: &mut Connection, command: &str, value_bytes: usize) -
     let round_trip = |_| {
         let mut started = Vec::new();
         loop {
-            if !pipeline.has_open_group() {
+            if !pipeline.has_unstarted() {
                 pipeline.add(request(command), ());
             }
             if !pipeline.has_room() {

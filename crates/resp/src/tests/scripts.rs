@@ -345,10 +345,34 @@ fn the_connection_learns_what_its_script_lacks() {
         server.eval(source);
         assert!(server.session.take_unmet_need().expect(source).contains(expected), "{source}");
     }
-    server.check("EVALSHA abc 2 k j => -ERR this server supports one key...");
-    assert!(server.session.take_unmet_need().is_some());
     for source in ["redis.pcall('delex') return 1", "error('own')", "redis.call('get')"] {
         server.eval(source);
         assert_eq!(server.session.take_unmet_need(), None, "{source}");
+    }
+}
+
+#[test]
+fn a_script_may_declare_several_keys_if_it_touches_only_one() {
+    let mut server = Server::new();
+    server.check(
+        r#"SET k token EX 3 => +OK
+        EVAL "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('expire', KEYS[1], 9)" 2 k j token => :1
+        EVAL "return {KEYS[1], redis.call('ttl', KEYS[2])}" 2 j k => *2 $1 j :9
+        EVAL "redis.call('del', KEYS[1]) redis.call('del', KEYS[2])" 2 k j => -ERR this server supports one key...
+        EVAL "redis.call('del', KEYS[2]) redis.pcall('get', KEYS[1])" 2 j k => -ERR this server supports one key...
+        EVAL "return redis.call('del', 'other')" 2 k j => -ERR this server supports one key...
+        EVAL "while true do end" 2 k j => -ERR the script exceeded...
+        MULTI => +OK
+        EVAL "return redis.call('get', KEYS[2])" 2 j k => +QUEUED
+        TTL k => +QUEUED
+        EXEC => *2 $5 token :9"#,
+    );
+    assert!(server.session.take_unmet_need().is_some());
+
+    // The request is queued and authorized for the key that the script touches.
+    for (source, key) in [("redis.call('get', KEYS[ARGV[1] + 0])", "b"), ("return 1", "a")] {
+        let words = words(&format!("EVAL \"{source}\" 3 a b c 2"));
+        let Action::Run(script) = server.session.handle(words, true) else { panic!() };
+        assert_eq!(script.key(), request(&format!("GET {key}")).key(), "{source}");
     }
 }

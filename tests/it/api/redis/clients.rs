@@ -25,16 +25,17 @@ fn an_admin_sees_and_ends_all_connections_and_a_user_sees_only_its_own() {
     let form = Some(("application/x-www-form-urlencoded", &b"value=secret-value"[..]));
     request_with("PUT", &url, &[("authorization", &bearer)], form).unwrap();
 
-    assert_eq!(ask(&mut shop, "EVAL return 2 lock signal"), "ERR");
-    wait_until("the log names the script's client", || {
-        cluster.log(0).lines().any(|it| it.contains("a Redis script from") && it.contains("shop"))
-    });
-
     let id = ask(&mut shop, "CLIENT ID");
     let (own, all) = (ask(&mut shop, "CLIENT LIST"), ask(&mut root, "CLIENT LIST"));
     assert!(own.starts_with(&format!("id={id} addr=127.")) && own.contains(" name=till "), "{own}");
     assert!(own.ends_with("cmd=del user=shop\n") && own.lines().count() == 1, "{own}");
     assert_eq!(all.lines().count(), 2, "{all}");
+
+    let two_keys = "EVAL redis.call('get',KEYS[1])redis.call('get',KEYS[2]) 2 lock signal";
+    assert_eq!(ask(&mut shop, two_keys), "ERR");
+    wait_until("the log names the script's client", || {
+        cluster.log(0).lines().any(|it| it.contains("a Redis script from") && it.contains("shop"))
+    });
 
     let long = Script::new("local n = 0 for i = 1, 3e6 do n = n + i end return 1");
     wait_until("a command is slow", || {

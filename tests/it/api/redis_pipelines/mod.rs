@@ -3,6 +3,7 @@
 mod deadlines_and_clocks;
 mod faults;
 mod outages;
+mod renewals;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -195,14 +196,14 @@ fn large_replies_that_exceed_the_memory_budget_arrive_in_turn() {
 }
 
 #[test]
-fn a_connection_that_falls_behind_is_told_of_the_setting() {
+fn a_connection_that_falls_behind_is_logged() {
     let mut cluster = start(1, "connection");
     let (mut client, _slow) =
         (Client::to(&cluster, 0), cluster.inject_into_syncs(0, "delay_enter=20000"));
     let commands = Vec::from_iter((0..100).map(|key| format!("INCR n{key}")));
-    wait_until("the log names the setting", || {
+    wait_until("the log names the remedy", || {
         client.ask(&commands);
-        cluster.log(0).contains("GRYADKA_REDIS_ORDER=key")
+        cluster.log(0).contains("spread them over several connections")
     });
 }
 

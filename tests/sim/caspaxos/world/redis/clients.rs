@@ -6,6 +6,7 @@
 //! - That TTL never applies to a value that another client stores after the first has gone.
 //! - A lock is not released before the write that it protects has ended, nor if that write's
 //!   outcome was still unknown to the client, nor after the client has gone.
+//! - With the order `connection`, only a renewal takes effect before an earlier command has ended.
 //! - A key lives until its deadline, although one clock is wrong, and not much longer, although all
 //!   nodes restart.
 
@@ -78,6 +79,8 @@ struct Application {
 pub struct Clients {
     applications: [Application; APPLICATIONS],
     keys: BTreeMap<String, KeyState>,
+    /// For each connection, the latest step at which a command ended that has had its reply.
+    ended_at: BTreeMap<usize, u64>,
     jobs: u64,
     /// Whether the keys with deadlines must be gone.
     are_deadlines_over: bool,
@@ -89,6 +92,32 @@ impl Clients {
         for state in self.keys.values_mut().filter(|state| state.connection == connection) {
             state.unanswered.drain(..).for_each(|operation| state.model.on_unknown(operation));
             state.must_expire = false;
+        }
+    }
+
+    /// Returns whether the command has passed an earlier one. Call it before `on_result`.
+    pub fn check_order(
+        &mut self,
+        sent: &Sent,
+        result: &Result<Reply, Refusal>,
+        ended_at: u64,
+    ) -> Result<bool, String> {
+        let Some(reply) = result.as_ref().ok().filter(|it| **it != WITHDRAWN) else {
+            return Ok(false);
+        };
+        let state = &self.keys[&sent.key];
+        let latest = self.ended_at.entry(state.connection).or_default();
+        if ended_at >= *latest {
+            *latest = ended_at;
+            return Ok(false);
+        }
+        let is_renewal = sent.operation == Operation::Expire
+            && *reply == Reply::Integer(1)
+            && state.model.may_have_ttl();
+        if is_renewal {
+            Ok(true)
+        } else {
+            Err(format!("{} has passed an earlier command", sent.line))
         }
     }
 
@@ -216,6 +245,7 @@ impl World {
             state.connection == connection
                 && state.unanswered.back() == Some(&Operation::Expire)
                 && !state.unanswered.contains(&Operation::Increment)
+                && !state.unanswered.contains(&Operation::Set { expires: true })
         };
         let queues = self.redis_node(node).queues.clone();
         let mut writes = Vec::new();
@@ -261,7 +291,14 @@ impl World {
                 let script = Sent::new(Operation::Delete, &format!("EVAL {RELEASE} 1"), &key, "");
                 let release =
                     Sent { protects: Some(data), ..if kind == 4 { delete } else { script } };
-                [set_with(format!("1 PX {LONG_TTL_MS}")), write, release, get()].into()
+                let mut job = VecDeque::from([set_with(format!("1 PX {LONG_TTL_MS}")), write]);
+                if self.random.random_ratio(1, 3) {
+                    let other =
+                        Sent::new(Operation::Increment, "INCR", &format!("{key}-count"), "");
+                    job.extend([expire, other]);
+                }
+                job.extend([release, get()]);
+                job
             }
         }
     }

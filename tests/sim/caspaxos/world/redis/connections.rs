@@ -29,6 +29,24 @@ struct Connection {
     is_closed: bool,
     /// The requests that have started. Each result has the step at which it came.
     started: BTreeMap<u64, JoinHandle<(Ended, u64)>>,
+    /// Those of `started` that are tried ahead of their turn.
+    attempts: Vec<u64>,
+    /// The step at which each request ended, until its replies are sent.
+    ended_at: BTreeMap<u64, u64>,
+    /// How many groups have had their replies.
+    replied: u64,
+}
+
+impl Connection {
+    /// Passes a request's result to the pipeline, if it has one.
+    fn collect(&mut self, number: u64, pipeline: &mut Pipeline<Sent>) -> bool {
+        let task = self.started.get_mut(&number);
+        let Some(result) = task.and_then(FutureExt::now_or_never) else { return false };
+        let (ended, step) = result.expect("its node runs");
+        self.ended_at.insert(number, step);
+        pipeline.on_ended(number, ended);
+        true
+    }
 }
 
 #[derive(Default)]
@@ -67,6 +85,9 @@ impl World {
             input: VecDeque::new(),
             is_closed: false,
             started: BTreeMap::new(),
+            attempts: Vec::new(),
+            ended_at: BTreeMap::new(),
+            replied: 0,
         };
         self.redis.connections.all.push(connection);
         Some(self.redis.connections.all.len() - 1)
@@ -112,7 +133,7 @@ impl World {
         let phase = &mut self.redis.connections.all[index].phase;
         if let Phase::Serving(mut pipeline) = std::mem::replace(phase, Phase::Ended) {
             self.drive(index, &mut pipeline)?;
-            if !pipeline.has_client_gone() || pipeline.has_started() {
+            if !pipeline.has_client_gone() || pipeline.has_started() || pipeline.has_unstarted() {
                 self.redis.connections.all[index].phase = Phase::Serving(pipeline);
             }
         }
@@ -129,14 +150,14 @@ impl World {
             let connection = &mut self.redis.connections.all[index];
             let node = connection.node;
             let Some(line) = connection.input.front().map(|sent| sent.line.clone()) else {
-                if !pipeline.has_open_group() {
+                if !pipeline.has_unstarted() {
                     pipeline.on_waiting(|| false);
                     return Ok(());
                 }
-                if !pipeline.has_room() {
+                pipeline.on_input_added();
+                if !self.start_group(index, pipeline) {
                     return Ok(());
                 }
-                self.start_group(index, pipeline);
                 continue;
             };
             let mut session = session();
@@ -146,16 +167,26 @@ impl World {
                 let mut sent = self.redis.connections.all[index].input.pop_front().expect("above");
                 sent.is_read_after_close = pipeline.has_client_gone();
                 pipeline.add(request, sent);
-            } else if pipeline.has_room() {
-                self.start_group(index, pipeline);
-            } else {
+            } else if !pipeline.queue() && !self.start_group(index, pipeline) {
                 return Ok(());
             }
         }
     }
 
-    fn start_group(&mut self, index: usize, pipeline: &mut Pipeline<Sent>) {
-        let Some(start) = pipeline.start() else { return };
+    /// Returns whether the pipeline had room for its next group.
+    fn start_group(&mut self, index: usize, pipeline: &mut Pipeline<Sent>) -> bool {
+        while let Some((number, request)) = pipeline.next_attempt() {
+            self.run_request(index, Start::Concurrent(number, request, None));
+            self.redis.connections.all[index].attempts.push(number);
+        }
+        let has_room = pipeline.has_room();
+        if let Some(start) = has_room.then(|| pipeline.start()).flatten() {
+            self.run_request(index, start);
+        }
+        has_room
+    }
+
+    fn run_request(&mut self, index: usize, start: Start) {
         let (Start::Alone(number, _) | Start::Concurrent(number, ..)) = start;
         let step = self.redis.nodes.step.clone();
         let node = self.redis_node(self.redis.connections.all[index].node);
@@ -174,23 +205,36 @@ impl World {
     }
 
     fn send_replies(&mut self, index: usize, pipeline: &mut Pipeline<Sent>) -> Result<(), String> {
-        let mut ended_at = self.step;
+        let connection = &mut self.redis.connections.all[index];
+        let mut attempts = std::mem::take(&mut connection.attempts);
+        attempts.retain(|number| !connection.collect(*number, pipeline));
+        connection.attempts = attempts;
         loop {
             while let Some(output) = pipeline.next_output() {
                 let Output::Replies(replies) = output else { panic!("no reply is dropped") };
+                let connection = &mut self.redis.connections.all[index];
+                connection.replied += 1;
+                let ended_at = connection.ended_at.remove(&connection.replied).unwrap_or(self.step);
                 for (sent, response) in replies {
                     let Response::Result(result) = response else { panic!("it has a result") };
                     self.statistics.pipelined_replies += 1;
                     self.note(|_| format!("connection {index}: {} gives {result:?}", sent.line));
+                    if !self.has_key_order() {
+                        let has_passed =
+                            self.redis.clients.check_order(&sent, &result, ended_at)?;
+                        self.statistics.renewals_that_passed += u64::from(has_passed);
+                    }
                     self.redis.clients.on_result(&sent, &result, ended_at, self.now)?;
                 }
             }
             let Some(number) = pipeline.awaited() else { return Ok(()) };
-            let task = self.redis.connections.all[index].started.get_mut(&number);
-            let Some(result) = task.and_then(FutureExt::now_or_never) else { return Ok(()) };
-            let (ended, step) = result.expect("its node runs");
-            ended_at = step;
-            pipeline.on_ended(number, ended);
+            if !self.redis.connections.all[index].collect(number, pipeline) {
+                return Ok(());
+            }
         }
+    }
+
+    pub(super) fn has_key_order(&self) -> bool {
+        self.seed.is_multiple_of(2)
     }
 }

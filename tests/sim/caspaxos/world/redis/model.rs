@@ -103,6 +103,13 @@ impl Model {
         !self.0.is_empty()
     }
 
+    /// Whether the key has a TTL in any state, or a command that is in flight may have set one.
+    pub fn may_have_ttl(&self) -> bool {
+        let sets_ttl =
+            |it: &Operation| matches!(it, Operation::Expire | Operation::Set { expires: true });
+        self.0.iter().any(|state| state.expires || state.late.iter().any(sets_ttl))
+    }
+
     /// Whether the key certainly exists, and nothing that is under way can change that.
     pub fn is_settled(&self) -> bool {
         self.0.iter().all(|state| state.value.is_some() && state.late.is_empty())

@@ -169,6 +169,7 @@ impl World {
 
     /// The current life of a node.
     pub(super) fn redis_node(&mut self, index: usize) -> &Node {
+        let has_key_order = self.has_key_order();
         let life = self.proposers[index].life;
         let nodes = &mut self.redis.nodes;
         if nodes.all.get(&index).is_none_or(|it| it.life != life) {
@@ -181,7 +182,7 @@ impl World {
             let registers =
                 Registers { admitter, proposers: Some(mailbox.clone()), awaits_restore: false };
             let queues = RedisQueues::new(registers, SCRIPTS.with(Arc::clone));
-            let pipelines = queues.pipelines(self.seed.is_multiple_of(2));
+            let pipelines = queues.pipelines(has_key_order);
             let tasks = LocalSet::new();
             nodes.all.insert(index, Node { life, tasks, queues, pipelines, mailbox, environment });
         }
