@@ -43,7 +43,7 @@ use util::spawn_background;
 #[doc(hidden)]
 pub use self::peer_survey::probe_peer;
 #[doc(hidden)]
-pub use data_directory::{REPAIR_RECORD, read_facts};
+pub use data_directory::read_facts;
 #[doc(hidden)]
 pub use directories::{check_directories, is_volume, snapshot_dir};
 pub use error::StartError;

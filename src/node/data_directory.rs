@@ -8,10 +8,7 @@ use std::time::SystemTime;
 
 use disk::{DataDirectory, Directory, RealDirectory};
 
-use crate::identity::start::{Facts, Record};
-
-/// The name of the repair record in the data directory. It exists once the member has joined.
-pub const REPAIR_RECORD: &str = "repair.json";
+use crate::identity::start::{Facts, REPAIR_RECORD, Record};
 
 /// Inspects a data directory without changing it. A corrupt repair record is read as empty.
 pub fn read_facts(data_dir: &Path) -> Facts {

@@ -10,6 +10,7 @@ use disk::Owner;
 
 use caspaxos::{AcceptorAddress, Configuration};
 use config::{AcceptorActor, Deployment};
+use identity::start::REPAIR_RECORD;
 use identity::{ClusterId, Nonce, Raise};
 use kv::DEFAULT_INDEX_BUMP;
 use store::{
@@ -93,14 +94,21 @@ pub fn recover(
         // The node's proposer starts from this file. Remove the old one first, so that a crash
         // cannot leave it next to an acceptor of the new cluster.
         let path = deployment.data_dir.join("configuration.json");
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error.into()),
-            _ => sync_directory(&deployment.data_dir)?,
-        }
+        remove(&deployment.data_dir, &path)?;
         let configuration = store.recover(cluster, id, address, floor)?;
         write_configuration(&path, &StoredConfiguration { cluster, configuration })?;
     }
+    // The repair record describes the previous cluster, and may say that the store differs from it.
+    remove(&deployment.data_dir, &deployment.data_dir.join(REPAIR_RECORD))?;
     Ok((cluster, left_behind))
+}
+
+/// Durably removes a file of the data directory, if it exists.
+fn remove(data_dir: &Path, file: &Path) -> io::Result<()> {
+    match fs::remove_file(file) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => sync_directory(data_dir),
+    }
 }
 
 /// Checks, without writing, that the store is intact and holds each role of the deployment.

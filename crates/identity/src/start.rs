@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::choice::{Peers, Responses, Start, choose};
 use self::record::recent;
-pub use self::record::{Record, Stage};
+pub use self::record::{REPAIR_RECORD, Record, Stage};
 pub use self::standing::{Listing, Place, Standing, Stored, standing};
 use crate::{ClusterId, ReplicaId};
 

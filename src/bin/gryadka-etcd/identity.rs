@@ -7,7 +7,7 @@ use std::{fs, io};
 use etcd_bootstrap::directory::{IDENTITY_FILE, Identity};
 use gryadka::config::HttpUrl;
 use gryadka::identity::ReplicaId;
-use gryadka::node::REPAIR_RECORD;
+use gryadka::identity::start::REPAIR_RECORD;
 use serde::Deserialize;
 
 use crate::layout::{create_private, failed};

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use disk::Disk;
 use etcd_bootstrap::directory::{Error, Facts, Inspection, Owner, Responses, owner};
-use gryadka::node::REPAIR_RECORD;
+use gryadka::identity::start::REPAIR_RECORD;
 use gryadka::raft::Seeding;
 use serde::de::DeserializeOwned;
 

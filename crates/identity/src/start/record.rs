@@ -12,6 +12,8 @@ const MAX_FAILURES: usize = 10;
 /// Self-repair gives up if it sets aside more stores within `PERIOD_SECONDS` without finishing.
 const MAX_ATTEMPTS: usize = 5;
 const PERIOD_SECONDS: u64 = 3600;
+/// The file in the data directory that holds the [`Record`].
+pub const REPAIR_RECORD: &str = "repair.json";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Stage {

@@ -38,8 +38,12 @@ impl Site {
 #[test]
 fn a_flag_that_stays_recovers_once_and_leaves_self_repair_on() {
     let site = Site::of(3);
-    drop(site.start_all(GRYADKA));
-    site.shell("rm -r 2 3").unwrap();
+    let (members, record) = (site.start_all(GRYADKA), "1/member/gryadka/repair.json");
+    wait_until("it has its repair record", || site.path(record).exists());
+    drop(members);
+    // The survivor was waiting for a repair, which the recovery must end.
+    site.shell(&format!("rm -r 2 3; grep -q Intact {record}; sed -i s/Intact/Diverged/ {record}"))
+        .unwrap();
     let first = site.serve(GRYADKA, 1, FORCE);
     site.write_key(1, "a recovered");
     let others = [2, 3].map(|number| site.join(number));
