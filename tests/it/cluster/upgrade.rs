@@ -77,19 +77,22 @@ impl Programs {
         self.0.path().join(node.to_string())
     }
 
-    /// Starts a cluster whose nodes all run this program.
+    /// Starts a cluster whose nodes all run this program. An empty `self_repair` means the default.
     fn start(
         &self,
         program: &Path,
         protocol: Protocol,
         file: &serde_json::Value,
         address: String,
+        self_repair: &str,
     ) -> Cluster {
         let next = Cell::new(0);
         let cluster = Cluster::with_command(protocol, file, address, || {
             let node = next.replace(next.get() + 1);
             self.install(node, program);
-            Command::new(self.of(node))
+            let mut command = Command::new(self.of(node));
+            command.env("GRYADKA_SELF_REPAIR", self_repair);
+            command
         });
         cluster.started()
     }
@@ -107,12 +110,14 @@ fn from_the_previous_release_and_back() {
     for (protocol, on_redis) in
         [(Protocol::Caspaxos, false), (Protocol::Caspaxos, true), (Protocol::Raft, false)]
     {
-        println!("{protocol:?}, on Redis: {on_redis}");
-        upgrade(&Path::new(&directory).join("gryadka"), protocol, on_redis);
+        for self_repair in ["", "true", "false"] {
+            println!("{protocol:?}, on Redis: {on_redis}, self-repair: {self_repair:?}");
+            upgrade(&Path::new(&directory).join("gryadka"), protocol, on_redis, self_repair);
+        }
     }
 }
 
-fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
+fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool, self_repair: &str) {
     let programs = Programs(tempfile::tempdir().expect("a directory"));
     let address = own_address();
     let mut file = file_at(&address, protocol, 3);
@@ -124,7 +129,7 @@ fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
         // A member that was away needs a snapshot, often from the other release.
         file["raft"] = serde_json::json!({ "snapshot_entries": 50, "keep_entries": 5 });
     }
-    let mut cluster = programs.start(previous, protocol, &file, address);
+    let mut cluster = programs.start(previous, protocol, &file, address, self_repair);
     let load = Load::retrying_writers(&cluster);
     let wire_of = |cluster: &Cluster, node| {
         get(&format!("{}/version", cluster.url(node))).json()["wire"].take()
@@ -191,7 +196,7 @@ fn a_mixed_cluster_survives_transfers_kills_and_snapshots() {
         let address = own_address();
         let mut file = file_at(&address, Protocol::Raft, 3);
         file["raft"] = serde_json::json!({ "snapshot_entries": 50, "keep_entries": 5 });
-        let mut cluster = programs.start(&previous, Protocol::Raft, &file, address);
+        let mut cluster = programs.start(&previous, Protocol::Raft, &file, address, "");
         for node in 0..upgraded {
             cluster.stop(node);
             programs.install(node, &program("gryadka"));
