@@ -21,6 +21,8 @@ pub struct Given {
     pub notes: Vec<Note>,
     /// Problems that do not block a start, but make `--check` fail.
     pub hazards: Vec<String>,
+    /// A source that was meant to name the data directory, but has no effect.
+    pub ignored_data_dir: Option<String>,
     /// The names of the settings that were read, so a test can prove that all supported ones are.
     #[cfg(test)]
     pub read: std::cell::RefCell<std::collections::BTreeSet<&'static str>>,
@@ -70,6 +72,13 @@ impl Given {
     /// Forgets a setting, and returns whether it was given.
     pub fn unset(&mut self, name: &str) -> bool {
         self.values.remove(name).is_some()
+    }
+
+    /// Records an ignored `source` whose setting is spelled `name`, if that means `data-dir`.
+    pub fn note_ignored(&mut self, source: &str, name: &str) {
+        if name.replace(['-', '_'], "").eq_ignore_ascii_case("datadir") {
+            self.ignored_data_dir = Some(source.to_owned());
+        }
     }
 
     pub fn warn(&mut self, line: String) {

@@ -133,6 +133,15 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     }
     // Test the listen addresses first. If etcd still runs, this fails before its files are read.
     actix::System::new().block_on(async { node::try_endpoints(&plan.listeners.endpoints) })?;
+    // The default directory may be in a container's own file system, which does not outlive it.
+    if let Some(source) = plan.ignored_data_dir.as_ref().filter(|_| !layout.data_dir.exists()) {
+        let why = format!(
+            "{source} has no effect, so the data would go to {}; set data-dir in the configuration \
+             file or, if there is none, --data-dir or ETCD_DATA_DIR",
+            layout.data_dir.display()
+        );
+        return Err(why.into());
+    }
     layout::create_private(&layout.data_dir)?;
     let _lock = layout.lock()?;
 

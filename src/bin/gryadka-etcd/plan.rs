@@ -35,6 +35,8 @@ pub struct Plan {
     /// How to bootstrap or join. An error here is fatal only for a member without data.
     pub bootstrap: Result<Bootstrap, String>,
     pub forces_new_cluster: bool,
+    /// An ignored source that names a data directory, if the member uses the default one.
+    pub ignored_data_dir: Option<String>,
     pub listeners: Listeners,
     pub client_tls: Option<Certificates>,
     pub peer_tls: Option<Certificates>,
@@ -113,6 +115,7 @@ impl Plan {
         Ok(Plan {
             bootstrap: bootstrap::plan(given, &member.name, &peer_urls),
             forces_new_cluster: given.is_on("force-new-cluster"),
+            ignored_data_dir: given.ignored_data_dir.clone().filter(|_| !given.has("data-dir")),
             member,
             listeners,
             client_tls,

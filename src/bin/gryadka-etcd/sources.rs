@@ -84,6 +84,7 @@ fn complete_file(mut file: Given, flags: &Given, variables: &[Variable]) -> Resu
         if setting.is_added && !setting.name.starts_with("listen-") {
             file.merge(setting, &flag, value, true)?;
         } else if setting.name != "config-file" {
+            file.note_ignored(&flag, setting.name);
             replaced.push(flag);
         }
     }
@@ -94,7 +95,10 @@ fn complete_file(mut file: Given, flags: &Given, variables: &[Variable]) -> Resu
             // Apply this variable even with a file, which would otherwise drop root's password.
             "ETCD_ROOT_PASSWORD_FILE" => variable.apply(&mut file, true)?,
             Threads::VARIABLE => variable.apply(&mut file, !flags.has("threads"))?,
-            name if is_replaced => replaced.push(name.to_owned()),
+            name if is_replaced => {
+                file.note_ignored(name, &variable.suffix);
+                replaced.push(name.to_owned());
+            }
             _ => variable.apply(&mut file, false)?,
         }
     }
@@ -210,12 +214,13 @@ impl Variable {
         }
         match Setting::find(&self.flag()) {
             Some(setting) if self.is_etcds() || setting.is_added => {
-                given.merge(setting, &name, text?, overrides)?
+                return given.merge(setting, &name, text?, overrides);
             }
             Some(_) => given.warn(format!("ignoring {name}; etcd's setting is ETCD_{suffix}")),
             None if !self.is_etcds() && OF_TOOLS.contains(&suffix) => {}
             None => given.warn(format!("ignoring the unknown variable {name:?}")),
         }
+        given.note_ignored(&name, suffix);
         Ok(())
     }
 }

@@ -144,6 +144,7 @@ fn set(given: &mut Given, name: &str, source: &str, node: &Node) -> Result<(), S
     let (setting, text) = match (setting, node) {
         (_, Node::Null) => return Ok(()),
         (None, _) => {
+            given.note_ignored(&format!("the key {source:?}"), name);
             given.warn(format!("ignoring the unknown key {source:?}"));
             return Ok(());
         }

@@ -4,7 +4,10 @@ use gryadka::perseus::cluster::ends_with_stdin;
 use serde_json::{Value, json};
 
 use super::{Site, wait_until_ready};
-use crate::support::{Process, freeze, program, require, wait_for_end, wait_for_log, wait_until};
+use crate::support::site::PLAIN_URLS;
+use crate::support::{
+    Process, freeze, own_address, program, require, wait_for_end, wait_for_log, wait_until,
+};
 
 /// The flags of a member that lists the first so many, followed by `more`.
 fn listing(count: u8, more: &str) -> String {
@@ -216,4 +219,28 @@ fn a_file_system_without_locks_is_distinguished_from_a_directory_in_use() {
     let owner = site.start(1, "");
     wait_until_ready(&owner);
     assert_exits(site.start(2, "--data-dir=m1"), &["m1 is in use"]);
+}
+
+#[test]
+fn an_ignored_data_directory_stops_only_a_first_start_in_the_default_one() {
+    let site = Site::with_flags(own_address(), &format!("--name=m# {PLAIN_URLS}"));
+    let start = |flags: &str| {
+        let mut command = site.command(&program("gryadka-etcd"), 1, flags);
+        command.env("GRYADKA_DATA_DIR", "volume");
+        site.launch(1, command)
+    };
+    assert_exits(start(""), &["GRYADKA_DATA_DIR has no effect", "m1.etcd"]);
+    site.shell("echo 'data_dir: volume' >misspelt.yaml; echo 'name: m1' >short.yaml").unwrap();
+    assert_exits(site.start(1, "--config-file=misspelt.yaml"), &["\"data_dir\" has no effect"]);
+    assert_exits(
+        site.start(1, "--config-file=short.yaml --data-dir=volume"),
+        &["--data-dir has no"],
+    );
+    assert!(!site.path("m1.etcd").exists());
+
+    let member = start("--data-dir=m1.etcd");
+    site.put(1, "b2xk");
+    drop(member);
+    let _member = start("");
+    assert_eq!(site.get(1), "b2xk");
 }
