@@ -29,6 +29,7 @@ pub fn target() -> Target {
         part: 0,
         has_more: false,
         has_cluster_times: true,
+        users_version: Some(3),
     };
     let mut seed = segment.to_bytes();
     seed.truncate(seed.len() - size_of::<u64>());
