@@ -6,12 +6,8 @@
 //! serves reads, completes the writes in flight, and pauses its maintenance. It is in place again
 //! once the directory is back.
 
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-
-use crate::segment;
-use crate::shared::Shared;
 
 /// Shows whether a log is displaced. It does not keep the log open.
 #[derive(Clone, Debug, Default)]
@@ -41,29 +37,6 @@ impl Sightings {
         let is_missing = !is_in_place?;
         let was_missing = std::mem::replace(&mut self.was_missing, is_missing);
         (was_missing || !is_missing).then_some(is_missing)
-    }
-}
-
-impl Shared {
-    /// Whether a start at the log's path would find the files that are being written.
-    pub fn is_in_place(&self) -> io::Result<bool> {
-        Ok(self.directory.is_at_its_path()? && self.has_its_files()?)
-    }
-
-    /// Whether the newest segment is still in the open directory. Cleaning never removes that one.
-    fn has_its_files(&self) -> io::Result<bool> {
-        let newest = self.lock().segments.last_key_value().map(|(n, file)| (*n, file.clone()));
-        newest
-            .map_or(Ok(true), |(number, file)| self.directory.holds(&segment::name(number), &*file))
-    }
-
-    /// Checks now whether the log's files were deleted or replaced, and if so, marks it displaced.
-    pub fn notice_lost_files(&self) -> bool {
-        let are_lost = matches!(self.has_its_files(), Ok(false));
-        if are_lost {
-            self.displacement.set(true);
-        }
-        are_lost
     }
 }
 

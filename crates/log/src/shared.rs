@@ -426,6 +426,28 @@ impl Shared {
         self.lock().unwritten_bytes() > MAX_UNWRITTEN_BYTES
     }
 
+    /// Whether a start at the log's path would find the files that are being written.
+    pub fn is_in_place(&self) -> std::io::Result<bool> {
+        Ok(self.directory.is_at_its_path()? && self.has_its_files()?)
+    }
+
+    /// Whether the newest segment is still in the open directory. Cleaning never removes that one.
+    fn has_its_files(&self) -> std::io::Result<bool> {
+        let newest = self.lock().segments.last_key_value().map(|(n, file)| (*n, file.clone()));
+        newest.map_or(Ok(true), |(number, file)| {
+            self.directory.holds(&crate::segment::name(number), &*file)
+        })
+    }
+
+    /// Checks now whether the log's files were deleted or replaced, and if so, marks it displaced.
+    pub fn notice_lost_files(&self) -> bool {
+        let are_lost = matches!(self.has_its_files(), Ok(false));
+        if are_lost {
+            self.displacement.set(true);
+        }
+        are_lost
+    }
+
     /// Returns the log's fatal error, if it has one.
     pub fn check(&self) -> Result<(), Error> {
         self.failure.get().cloned().map_or(Ok(()), Err)
