@@ -10,7 +10,8 @@ use std::io::{self, PipeReader, PipeWriter, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, getpgid, getpgrp, kill_process, setpgid};
+use nix::unistd::{self, getpgid, getpgrp};
+use rustix::process::{Pid, Signal, kill_process, setpgid};
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
@@ -198,8 +199,9 @@ async fn receive(messages: &mut Lines<BufReader<pipe::Receiver>>) -> Option<Mess
 struct Job {
     /// The command's PID; `None` once it is reaped, because the PID may then be reused.
     command: Option<Pid>,
-    /// The caller's process group, which the command may leave.
-    group: Pid,
+    /// The caller's process group, which the command may leave. It is 0 if its leader is outside the
+    /// PID namespace, which rustix's type cannot hold.
+    group: unistd::Pid,
     deadlines: Deadlines,
     /// The exit status, which is decided when stopping begins.
     code: Option<Exit>,
@@ -212,7 +214,8 @@ impl Job {
             Message::Extend(_) => {}
             Message::Forward { signal, has_reached_group } => {
                 if let Some((pid, signal)) = self.command.zip(Signal::from_named_raw(signal))
-                    && !(has_reached_group && getpgid(Some(pid)) == Ok(self.group))
+                    && !(has_reached_group
+                        && getpgid(Some(unistd::Pid::from_raw(pid.as_raw_pid()))) == Ok(self.group))
                 {
                     // Ignore the error, which only occurs for a command that runs as another user.
                     let _ = kill_process(pid, signal);
