@@ -65,7 +65,7 @@ pub fn start_own_acceptor(
         if store.membership().is_torn() {
             log::warn!(
                 "acceptor {acceptor}: its store may lack its last writes, so it serves only once a \
-                 proposer with self-repair has compared it with the others"
+                 proposer with self-repair has rescanned all keys"
             );
         }
         let is_member = store.membership().cluster.is_some();

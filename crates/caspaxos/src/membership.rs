@@ -298,6 +298,7 @@ impl Membership {
             self.generations.doubt();
         }
         let raised = self.raise_fence(fence);
+        self.note_torn_rescan();
         match self.generations.serves() {
             true => raised,
             false => Reply::Unconfirmed(self.claim()),

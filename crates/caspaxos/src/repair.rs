@@ -18,7 +18,7 @@
 //!
 //! If half or more of the acceptors are stale copies, no quorum is left to repair them.
 //! `Repairer::next` then restarts the cluster from the copies (`resumption.rs`), or halts. A store
-//! with a torn tail returns in the same two ways (`torn_tail.rs`).
+//! with a torn tail is not replaced, and returns as `torn_tail.rs` describes.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 
 use super::planted::{Planted, is_planted};
 use super::resumption::{self, newest_fence};
-use super::torn_tail::explain_wait;
+use super::torn_tail::{self, explain_wait};
 use super::{
     AcceptorAddress, AcceptorId, AcceptorStatus, Call, Configuration, ConfigurationStep, Fence,
     Membership, Quorum, Reply, Request,
@@ -52,9 +52,6 @@ pub struct RepairTarget {
     /// Its positions in the prepare list and the accept list before the repair removed it.
     prepare: Option<usize>,
     accept: Option<usize>,
-    /// Whether its store has a torn tail but is not stale, so that it needs no safety copy.
-    #[serde(default)]
-    pub(crate) is_only_torn: bool,
 }
 
 /// The next action of a repair.
@@ -95,8 +92,10 @@ impl Repairer {
         let earlier = refuted_by(before.values().filter(|it| it.cluster == Some(ours)), &copies);
         let mut stale = refuted_by(copies.values(), &copies);
         stale.retain(|id| earlier.contains(id));
+        let for_torn = torn_tail::next_step(now, &copies).map(Next::Step);
         self.halt(now, &copies, &stale)
             .or_else(|| resume(now, copies, &stale))
+            .or(for_torn)
             .unwrap_or_else(|| self.repair_one(ours, now, &before))
     }
 
@@ -129,7 +128,7 @@ impl Repairer {
     }
 
     /// Continues the repair that the configuration names, or begins one for the first acceptor that
-    /// is empty, stale or torn. It waits unless the other acceptors are an intact quorum.
+    /// is empty or stale. It waits unless the other acceptors are an intact quorum.
     fn repair_one(&self, ours: ClusterId, now: &Configuration, before: &Statuses) -> Next {
         let statuses = &self.previous;
         let is_intact = |it: &AcceptorStatus| it.cluster == Some(ours) && it.is_confirmed;
@@ -141,18 +140,13 @@ impl Repairer {
                 && !is.is_confirmed
                 && known.any(|known| known.is_some_and(|it| !is.claim.continues(*it)));
             (was.nonce, was.cluster, &was.claim) == (is.nonce, is.cluster, &is.claim)
-                && (is.cluster.is_none() || is_stale || is.cluster == Some(ours) && is.is_torn())
+                && (is.cluster.is_none() || is_stale)
         };
         let damaged = Vec::from_iter(now.acceptors().filter(is_damaged));
         let named = now
             .repairing()
             .filter(|_| damaged.is_empty() || !is_planted!(self.planted, RepairsTwoAtOnce));
-        let begin = |id: &&AcceptorId| {
-            let is_stale = refuted_by(statuses.values(), statuses).contains(id);
-            let is_only_torn = statuses[*id].is_torn() && !is_stale;
-            RepairTarget { is_only_torn, ..RepairTarget::new(now, id) }
-        };
-        let Some(target) = named.or_else(|| damaged.first().map(begin)) else {
+        let Some(target) = named.or_else(|| Some(RepairTarget::new(now, damaged.first()?))) else {
             return Next::Nothing;
         };
         let id = &target.id;
@@ -198,7 +192,7 @@ fn is_half(now: &Configuration, acceptors: &[AcceptorId]) -> bool {
 }
 
 /// The next action if half or more of the acceptors are stale, if torn stores leave no quorum that
-/// could repair them, or if a resumption is in progress.
+/// could rescan without them, or if a resumption is in progress.
 fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option<Next> {
     let (fence, under_way) = (newest_fence(&copies), now.resumption());
     let torn = Vec::from_iter(copies.iter().filter(|it| it.1.is_torn()).map(|it| it.0.clone()));
@@ -303,8 +297,7 @@ impl RepairTarget {
     fn new(now: &Configuration, id: &AcceptorId) -> RepairTarget {
         let position = |quorum: &Quorum| quorum.acceptors.iter().position(|it| it == id);
         let (prepare, accept) = (position(&now.prepare), position(&now.accept));
-        let address = now.addresses.get(id).cloned();
-        RepairTarget { id: id.clone(), address, prepare, accept, is_only_torn: false }
+        RepairTarget { id: id.clone(), address: now.addresses.get(id).cloned(), prepare, accept }
     }
 
     fn step(

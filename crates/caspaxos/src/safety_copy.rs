@@ -56,12 +56,10 @@ pub fn cause(
         // store's epoch may be ahead of the copies from which the others resumed.
         None => next.resumption().is_some() || skipped >= SKIPPED_EPOCHS / 2,
     };
-    // Stores that are only torn have one history, so neither remedy overwrites a write of theirs.
+    // Stores that are only torn have one history, so resuming overwrites no write of theirs.
     let is_resumption = is_resumption && next.resumption().is_none_or(|it| it.is_from_copies());
-    let target = |it: &Configuration| it.repairing().filter(|target| target.id == *id);
-    let is_repair = target(next).is_some_and(|it| !it.is_only_torn)
-        && target(current).is_none()
-        && !status.is_confirmed;
+    let is_target = |it: &Configuration| it.repairing().is_some_and(|target| target.id == *id);
+    let is_repair = is_target(next) && !is_target(current) && !status.is_confirmed;
     match (is_resumption, is_repair) {
         (true, _) => Some(Cause::Resumption),
         (false, true) => Some(Cause::Repair),

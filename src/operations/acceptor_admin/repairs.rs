@@ -70,7 +70,9 @@ impl AcceptorAdmin {
                 now.repairing().is_some_and(|target| now.accept.acceptors.contains(&target.id));
             let limit = if is_filling { MAX_FILLING_TIMEOUT } else { MAX_RESCAN_TIMEOUT };
             // Act if nothing has begun, if we made the latest step, or after the takeover timeout.
-            let is_its_turn = now.repairing().is_none() && now.resumption().is_none()
+            let has_begun =
+                now.repairing().is_some() || now.resumption().is_some() || now.awaits_torn_rescan();
+            let is_its_turn = !has_begun
                 || own == now.epoch
                 || seen.1.elapsed()
                     > limit.min(TAKEOVER_TIMEOUT + TIME_PER_KEY.mul_f64(rescanned as f64));
@@ -166,6 +168,7 @@ impl AcceptorAdmin {
         step: ConfigurationStep,
         keys: u64,
     ) -> Result<Epoch, String> {
+        let ends_torn_rescan = step.is_rescanned && now.awaits_torn_rescan();
         if step.is_rescanned {
             let rewriting = AcceptorAdmin { rewrites: true, ..self.clone() };
             let show_progress = async {
@@ -185,6 +188,9 @@ impl AcceptorAdmin {
         match (now.repairing(), self.configuration().repairing()) {
             (None, Some(target)) => log::warn!("acceptor {} is being repaired", target.id),
             (Some(target), None) => log::info!("acceptor {} is repaired", target.id),
+            _ if ends_torn_rescan => {
+                log::info!("all keys are rescanned, so torn stores serve again")
+            }
             _ => {}
         }
         Ok(epoch)

@@ -79,6 +79,7 @@ impl Configuration {
         next.inherit_numbers(&self.addresses);
         next.inherit_numbers(&addresses);
         next.inherit_repair(self, &addresses);
+        next.name_torn_stores(&addresses);
         next.inherit_resumption(self, is_rescanned);
         Ok(next)
     }

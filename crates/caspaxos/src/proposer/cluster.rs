@@ -70,11 +70,7 @@ impl Proposer {
             Reply::Fenced(fence) if is_member => return self.follow(fence),
             // Ask a non-member for its status instead: its fence may be from an earlier cluster.
             Reply::Fenced(_) => self.context.tell(from, Request::Status),
-            Reply::Behind => {
-                let fence = self.context.fence();
-                let raise = Request::Membership(MembershipRequest::RaiseFence { fence });
-                self.context.tell(from, raise);
-            }
+            Reply::Behind => self.send_fence(from),
             Reply::Unconfirmed(claim) => self.make_sure_of(from, claim.clone(), false),
             Reply::Marked(store_version) => {
                 // Only `Marked` proves that an acceptor has space: full ones accept deletes too.
@@ -87,12 +83,21 @@ impl Proposer {
                 if is_ours && self.follow(&status.fence) {
                     return true;
                 } else if is_ours && !status.is_confirmed {
+                    // A torn store may have missed the step after which it can be confirmed.
+                    if status.is_torn() && status.fence.epoch < self.context.configuration.epoch {
+                        self.send_fence(from);
+                    }
                     self.make_sure_of(from, status.claim.clone(), false);
                 }
             }
             _ => {}
         }
         false
+    }
+
+    fn send_fence(&mut self, to: &AcceptorId) {
+        let fence = self.context.fence();
+        self.context.tell(to, Request::Membership(MembershipRequest::RaiseFence { fence }));
     }
 
     /// Adopts a fence's configuration and age if they are newer, and returns false if neither is.

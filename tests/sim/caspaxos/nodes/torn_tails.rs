@@ -83,14 +83,20 @@ fn run(seed: u64, flaw: Option<Flaw>) -> Result<(), String> {
     }
     // The node that still has the write starts last.
     nodes[1..].shuffle(&mut world.random);
-    for node in nodes.into_iter().rev() {
+    for node in nodes.clone().into_iter().rev() {
         world.start(node);
         world.wait_at_most(2 * SECOND);
-        world.expect(Some("new"))?;
+        // A read may write the value again, so half of the seeds leave that to the rescan.
+        if seed.is_multiple_of(2) {
+            world.expect(Some("new"))?;
+        }
     }
     if !world.becomes_whole() {
         return Err("the acceptors do not return".into());
     }
+    // The acceptors that lost the write are trusted again, so any minority may now fail.
+    nodes.shuffle(&mut world.random);
+    nodes[..size / 2].iter().for_each(|node| world.stop(*node));
     world.expect(Some("new"))
 }
 
@@ -143,4 +149,22 @@ fn a_majority_with_a_torn_store_waits_across_restarts_until_an_operator_accepts_
     world.volumes[1].accepts_torn_tail = false;
     world.start(1);
     assert!(read(&mut world).is_some());
+}
+
+#[test]
+fn the_operators_step_works_if_a_host_dies_while_the_others_rescan() {
+    let mut stuck = 0;
+    for seed in 0..SEEDS {
+        let mut world = World::with_tasks(seed, None, 3);
+        assert!(world.write(0, "kept"));
+        world.interrupt(1);
+        world.wait_at_most(2 * SECOND);
+        world.stop(2);
+        world.wait(3 * SECOND);
+        stuck += world.torn().len();
+        world.accept_torn_tails();
+        let read = world.within(LIMIT, |world| world.ask(0, Command::Get));
+        assert_eq!(read.and_then(|it| it.after.value), Some("kept".into()), "seed {seed}");
+    }
+    assert!(stuck > 0 && stuck < SEEDS as usize, "the host dies too early or too late: {stuck}");
 }
