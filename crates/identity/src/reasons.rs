@@ -30,8 +30,8 @@ reasons! {
     }
     Alone "this member began as a cluster of one" {
         WRONGLY_ALONE = ", but its settings now list other members, so it takes no writes. To keep \
-            its data, add those members (`etcdctl member add`) or list only this one. To form a new \
-            cluster with them, stop it and move its data directory away",
+            its data, list only this member, or add the others (`etcdctl member add`) and start \
+            them on empty directories. To join their cluster instead, stop it and move its data directory away",
     }
     ReplicaStopped "the replica has stopped" { REPLICA_STOPPED = "", }
     NodeStopped "the node stopped " {

@@ -26,7 +26,7 @@ pub(super) fn is_served_while_displaced(call: &Call) -> bool {
 
 /// Whether a command only offers the key for login tokens. The cluster's first login writes it, and
 /// that login may be the one for a backup. If the key is lost, clients just log in again.
-fn is_token_key(command: &Command) -> bool {
+pub(crate) fn is_token_key(command: &Command) -> bool {
     let Command::V3(proposal) = command else { return false };
     matches!(
         proposal.command(),

@@ -13,7 +13,7 @@ pub mod check_quorum;
 pub mod clients;
 pub mod compacting;
 pub mod dispatch;
-mod displacement;
+pub mod displacement;
 pub mod expiring;
 pub mod following;
 pub mod forwarding;

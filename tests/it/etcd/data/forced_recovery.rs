@@ -6,7 +6,7 @@ use crate::support::{Process, request, wait_for_log, wait_until};
 
 const FORCE: &str = "--force-new-cluster";
 const ALONE: &str = "--initial-cluster=m1=http://HOST:11380";
-const ISOLATED: &str = "its settings now list other members, so it takes no writes";
+const NO_WRITES: &str = "its settings now list other members, so it takes no writes";
 
 impl Site {
     fn start_all(&self, server: &str) -> [Process; 3] {
@@ -113,9 +113,9 @@ fn a_member_that_began_alone_takes_no_writes_until_it_has_a_listed_member() {
     let first = site.serve(GRYADKA, 1, "");
     for write in ["put a lonely", "del a", "lease grant 60"] {
         let error = site.try_ctl(1, write, b"").unwrap_err();
-        assert!(error.contains(ISOLATED), "{write}: {error}");
+        assert!(error.contains(NO_WRITES), "{write}: {error}");
     }
-    wait_for_log(&first, ISOLATED);
+    wait_for_log(&first, NO_WRITES);
     assert_eq!(request("GET", &format!("{}/health", site.url(1)), None).unwrap().status, 503);
     assert_eq!(site.ctl(1, "get a"), "a\ntrial\n");
     site.ctl(1, "snapshot save trial.db");
@@ -126,9 +126,26 @@ fn a_member_that_began_alone_takes_no_writes_until_it_has_a_listed_member() {
     site.write_key(1, "a corrected");
     drop(first);
     let _first = site.serve(GRYADKA, 1, "");
-    let _second = site.join(2);
+    site.ctl(1, &format!("member add m2 --peer-urls {}", site.peer(2)));
+    assert!(site.try_ctl(1, "put a early", b"").unwrap_err().contains(NO_WRITES));
+    let _second = site.serve(GRYADKA, 2, "--initial-cluster-state=existing");
     site.write_key(1, "a shared");
     assert_eq!(site.ctl(2, "get a"), "a\nshared\n");
+}
+
+#[test]
+fn the_first_login_succeeds_on_a_member_that_takes_no_writes() {
+    let site = Site::of(3);
+    let first = site.serve(GRYADKA, 1, &format!("{ALONE} --bcrypt-cost=4"));
+    for line in ["put a trial", "user add root:tulip", "user grant-role root root", "auth enable"] {
+        site.ctl(1, line);
+    }
+    drop(first);
+    let _first = site.serve(GRYADKA, 1, "");
+    assert_eq!(site.ctl(1, "--user root:tulip get a"), "a\ntrial\n");
+    assert!(
+        site.try_ctl(1, "--user root:tulip put a lonely", b"").unwrap_err().contains(NO_WRITES)
+    );
 }
 
 #[test]
