@@ -430,8 +430,25 @@ fn merge_floor(
     if is_own_past || floor <= target.revision {
         return Ok(0);
     }
-    if !target.can_skip {
-        warn("warning: revisions are not raised above the backup's; that needs feature level 6");
+    if !target.can_skip && bump != Some(0) {
+        return Err(ControlError::Refused(
+            "revisions cannot continue above those of the backup below feature level 6. No key was \
+             written. Run `gryadkactl upgrade finish`, or add --bump-index 0 to let them be reused"
+                .into(),
+        ));
     }
     Ok(revision)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_merge_fails_only_if_it_must_raise_the_revision_and_cannot() {
+        let old = Some(Merges { revision: 50, compacted: None, can_skip: false });
+        assert!(merge_floor(90, old, false, None).is_err());
+        assert_eq!(merge_floor(90, old, false, Some(0)).unwrap(), 90);
+        assert_eq!(merge_floor(40, old, true, None).unwrap(), 0);
+    }
 }
