@@ -42,7 +42,8 @@ const OWN_ENTRIES: &str = "it may hold writes that the most complete copy lacks;
                            docs/run/disasters.md for how to choose between them";
 const ACCEPT_TORN_TAIL: &str = ". If that cannot be mended, restart this member with \
                                 --self-repair=false, which loses those writes even if they were \
-                                acknowledged (docs/run/disasters.md#after-a-power-cut)";
+                                acknowledged. With the package, set ETCD_SELF_REPAIR=false instead \
+                                (docs/run/disasters.md#after-a-power-cut)";
 
 #[doc(hidden)]
 impl Replica {
