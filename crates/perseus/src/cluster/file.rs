@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn the_shipped_cluster_is_one_of_these() {
-        let mut file = cluster_file("demo", Protocol::Caspaxos, &["127.0.0.1"; 3], 8000);
+        let file = cluster_file("demo", Protocol::Caspaxos, &["127.0.0.1"; 3], 8000);
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("cluster.json");
         std::fs::write(&path, file.to_string()).unwrap();

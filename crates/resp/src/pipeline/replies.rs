@@ -9,7 +9,7 @@ use crate::Reply;
 
 /// The reply to one command.
 pub enum Response {
-    /// A reply that was passed to [`Pipeline::add_reply`].
+    /// A reply that was passed to `Pipeline::add_reply`.
     Known(Reply),
     /// The result of a request.
     Result(Result<Reply, Refusal>),
