@@ -46,7 +46,6 @@ mod output;
 pub mod plan;
 mod rebuild;
 mod recover;
-mod replacing;
 mod rescan;
 #[doc(hidden)]
 pub mod rollout;
@@ -62,6 +61,8 @@ mod v3_data;
 mod v3_keys;
 mod watch;
 
+#[doc(hidden)]
+pub use backup::commit_backup;
 #[doc(hidden)]
 pub use backup::{ArchiveHealth, RestoreOptions, Retention, verify_archive};
 pub use backup::{
@@ -93,8 +94,6 @@ pub use rebuild::{RebuildError, RebuildPlan, replace_member, write_members};
 #[doc(hidden)]
 pub use recover::describe_loss;
 pub use recover::{WHAT_MAY_BE_LOST, found_anew, lock_own_store, parse_index_bump, recover};
-#[doc(hidden)]
-pub use replacing::commit_backup;
 pub use status::show_status;
 #[doc(hidden)]
 pub use status::{StatusOptions, show_status_at, show_status_of};

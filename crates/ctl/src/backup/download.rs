@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
-use super::output::Unfinished;
+use super::unfinished::Unfinished;
 use super::writes::TIMEOUT;
 use crate::ControlError;
 use crate::handle::{ClusterHandle, Node};

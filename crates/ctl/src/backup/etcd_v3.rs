@@ -15,8 +15,9 @@ use tokio::time::timeout;
 
 use super::access::is_v3_protected;
 use super::input::{Ceiling, Input};
-use super::output::{COMPRESSION, Unfinished, unwritten};
+use super::output::{COMPRESSION, unwritten};
 use super::restoring::{RestoreOptions, restore_input};
+use super::unfinished::Unfinished;
 use super::writes::Merge;
 use crate::ControlError;
 use crate::handle::{ClusterHandle, Timeouts};

@@ -10,10 +10,11 @@ use files::Replacement;
 
 use super::download::{ROUTE, node_error_first};
 use super::output::unwritten;
+use super::replacing::commit_backup;
 use super::writes::TIMEOUT;
+use crate::ControlError;
 use crate::handle::{ClusterHandle, Node};
 use crate::output::warn;
-use crate::{ControlError, commit_backup};
 use ::backup::EtcdHeading;
 use client::{Operator, OperatorError};
 

@@ -6,7 +6,7 @@ use etcd_proto::RangeRequest;
 
 use super::access::V2_AUTH_ROUTE;
 use super::download::{ROUTE, download};
-use super::output::Unfinished;
+use super::unfinished::Unfinished;
 use super::writes::TIMEOUT;
 use crate::ControlError;
 use crate::denial::{explain, explain_v2, is_denied_call};

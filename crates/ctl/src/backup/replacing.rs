@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use etcd_files::{Database, is_snapshot};
 use files::Replacement;
 
-use crate::backup::Input;
+use super::input::Input;
 use crate::output::warn;
 use ::backup::Entry;
 
