@@ -18,7 +18,7 @@ fn only_the_node_that_has_it_is_deployed_differently() {
     let edits = [
         (OF_P2, Some(json!("0.0.0.0:6379"))),
         ("/insecure", Some(json!(true))),
-        ("/self_repair", Some(json!(false))),
+        ("/self_repair", Some(json!(true))),
     ];
     let cluster = cluster(CASPAXOS, &edits).unwrap();
     let out = tempfile::tempdir().unwrap();
@@ -29,6 +29,24 @@ fn only_the_node_that_has_it_is_deployed_differently() {
         assert_eq!(node.open_listeners_with(options), Vec::from_iter(options.redis));
         let as_before = serde_json::to_string_pretty(&node).unwrap() + "\n";
         assert_eq!(std::fs::read_to_string(file).unwrap() == as_before, node.node != "p2");
+    }
+}
+
+#[test]
+fn self_repair_is_on_unless_the_cluster_or_the_node_turns_it_off() {
+    let (off, on) = (|path| (path, Some(json!(false))), |path| (path, Some(json!(true))));
+    for (edits, expected) in [
+        (vec![], [true, true]),
+        (vec![off("/self_repair")], [false, false]),
+        (vec![off("/nodes/p2/self_repair")], [true, false]),
+        (vec![off("/self_repair"), on("/nodes/p2/self_repair")], [false, true]),
+    ] {
+        let out = tempfile::tempdir().unwrap();
+        for file in write_deployment(&cluster(CASPAXOS, &edits).unwrap(), &[], out.path()).unwrap()
+        {
+            let (node, options) = Deployment::load_with_options(&file).unwrap();
+            assert_eq!(options.self_repair, expected[usize::from(node.node == "p2")], "{edits:?}");
+        }
     }
 }
 

@@ -40,7 +40,10 @@ use crate::support::{Cluster, Process, program, start};
 fn command(cluster: &Cluster, line: &str) -> Command {
     let mut command = Command::new(program("gryadkactl"));
     command.current_dir(cluster.dir.path()).env("GRYADKA_TIMEOUT", "100s");
-    command.env("GRYADKA_CLUSTER", "cluster.json");
+    // etcd has no cluster file, and a variable that cannot be compared with the other is an error.
+    if cluster.dir.path().join("cluster.json").exists() {
+        command.env("GRYADKA_CLUSTER", "cluster.json");
+    }
     command.env("GRYADKA_ENDPOINTS", cluster.urls().join(","));
     match line.split_once(" -- ") {
         Some((line, script)) => command.args(line.split(' ')).args(["--", "sh", "-c", script]),
