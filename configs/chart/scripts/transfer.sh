@@ -89,7 +89,7 @@ download() {
   earlier=$(restored_into "$name")
   if [ "${earlier:-$cluster}" != "$cluster" ]; then
     echo "$name was restored before, into cluster $earlier, whose later writes it lacks. Name a newer"
-    echo "backup in restore.from, or add 1000000000 to restore.bumpIndex to restore this one again."
+    echo "backup in restore.from, or change restore.bumpIndex, say to 1, to restore this one again."
     return 1
   fi
   echo "downloading $name from $PLACE"

@@ -37,7 +37,7 @@ impl From<WrongClock> for crate::ControlError {
 }
 
 /// Returns the floor for a counter that is known to have reached `highest`. `bump` is the value of
-/// `--bump-index`: 0 keeps the counter, and any other value but the default skips that many more.
+/// `--bump-index`: 0 keeps the counter, and any other value but the default skips at least that many.
 pub fn floor(
     counter: Counter,
     highest: u64,
@@ -56,7 +56,7 @@ pub fn floor(
         // The counter is ahead of the clock, which so can only tell two restores apart.
         false => highest.saturating_add(DEFAULT_INDEX_BUMP + clock % DEFAULT_INDEX_BUMP),
     };
-    Ok(least.saturating_add(if bump == DEFAULT_INDEX_BUMP { 0 } else { bump }))
+    Ok(least.max(highest.saturating_add(if bump == DEFAULT_INDEX_BUMP { 0 } else { bump })))
 }
 
 /// Returns the [`floor`] for a v3 revision.
@@ -100,7 +100,9 @@ mod tests {
     fn the_operator_keeps_the_counter_or_skips_more() {
         assert_eq!(floor(Counter::Key, 7, 0, UNIX_EPOCH), Ok(7));
         assert_eq!(floor(Counter::Key, 7, 5, UNIX_EPOCH), Err(WrongClock));
-        assert_eq!(at(Counter::Key, 7, 5, 2), 2005);
+        assert_eq!(at(Counter::Key, 7, 5000, 2), 5007);
+        // A bump that the clock covers must not lead past the next restore's floor.
+        assert_eq!(at(Counter::Key, 7, 5, 2), 2000);
     }
 
     #[test]

@@ -134,8 +134,8 @@ pub struct Restore {
     /// key, {"key": "color", "value": "green"}
     #[structopt(long)]
     lines: bool,
-    /// Skip N more indices and revisions than the clock requires; with 0, nothing is skipped and
-    /// fencing tokens may be reused
+    /// Skip at least N indices and revisions, even if the clock requires fewer; with 0, nothing is
+    /// skipped and fencing tokens may be reused
     #[structopt(long, value_name = "N", parse(try_from_str = gryadka::ctl::parse_index_bump))]
     bump_index: Option<u64>,
     /// Restore an archive as of this revision or time (default: its end)

@@ -33,8 +33,8 @@ pub struct Arguments {
     /// Confirm that writes stored only on other nodes may be lost
     #[structopt(long)]
     yes_i_lose: bool,
-    /// Skip N more indices and revisions than the clock requires; with 0, nothing is skipped and
-    /// fencing tokens may be reused
+    /// Skip at least N indices and revisions, even if the clock requires fewer; with 0, nothing is
+    /// skipped and fencing tokens may be reused
     #[structopt(long, value_name = "N", parse(try_from_str = gryadka::ctl::parse_index_bump))]
     bump_index: Option<u64>,
 }

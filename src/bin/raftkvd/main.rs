@@ -89,8 +89,8 @@ struct Arguments {
     /// Confirm that writes stored only on other members are lost
     #[structopt(long, requires = "force-new-cluster")]
     yes_i_lose: bool,
-    /// Skip N more indices and revisions than the clock requires; with 0, nothing is skipped and
-    /// fencing tokens may be reused
+    /// Skip at least N indices and revisions, even if the clock requires fewer; with 0, nothing is
+    /// skipped and fencing tokens may be reused
     #[structopt(long, value_name = "N", requires = "force-new-cluster", parse(try_from_str = gryadka::ctl::parse_index_bump))]
     bump_index: Option<u64>,
     /// Reject clients until `gryadkactl restore` has finished. Give it to every node of a new
