@@ -246,6 +246,8 @@ pub struct Origin {
     pub highest_index: u64,
     /// Whether the header says that the source requires logins.
     pub is_protected: bool,
+    /// Whether the backup was read through etcd's API, or from a snapshot in its format.
+    pub is_etcd: bool,
     /// A checksum of the backup's lines, by which a resumed restore recognizes the same backup.
     pub digest: u64,
 }
@@ -262,6 +264,7 @@ impl<R: BufRead> Reader<R> {
         reader.origin.cluster_id = Some(heading.cluster_id);
         reader.origin.highest_index = heading.index.unwrap_or(0);
         reader.origin.is_protected = heading.protected;
+        reader.origin.is_etcd = heading.protocol == "etcd";
         reader.checksum.update(&first);
         Ok(reader)
     }

@@ -55,6 +55,17 @@ fn a_file_is_replaced_only_by_a_later_one_of_its_cluster() {
 }
 
 #[test]
+fn the_backup_of_an_etcd_that_began_again_is_kept_although_its_id_is_the_same() {
+    run(r#"
+        save() { gryadkactl import-etcd $ETCDCTL_ENDPOINTS --output saved; }
+        fresh etcd; soon etcdctl put a 1; etcdctl put b 1; save
+        etcdctl del a; etcdctl put a 2; etcdctl put b 2; save; kept saved 0
+        fresh etcd; soon etcdctl put c 1; for key in d e f g h i; do etcdctl put $key 1; done
+        save; kept saved 1
+    "#);
+}
+
+#[test]
 fn the_v2_backup_of_a_real_etcd_succeeds_and_outlasts_its_data() {
     run(r#"
         fresh etcd --enable-v2; soon etcdctl put only-v3 1

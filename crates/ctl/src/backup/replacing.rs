@@ -2,12 +2,14 @@
 //! good copy, it stays under another name. Failing instead would stop a nightly job after every
 //! restore.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use etcd_files::{Database, is_snapshot};
 use files::Replacement;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::input::Input;
 use crate::output::warn;
@@ -22,6 +24,9 @@ struct Contents {
     index: u64,
     revision: i64,
     has_keys: bool,
+    /// For a backup of etcd, each v3 key's create revision and hash. etcd derives its cluster ID
+    /// from its flags, so only the keys show that it has begun again.
+    created: BTreeSet<(i64, u64)>,
 }
 
 /// Returns why `new` does not supersede `old`, or `None` if it does.
@@ -32,6 +37,8 @@ fn reason_to_keep(old: &Contents, new: &Contents) -> Option<&'static str> {
         Some("comes from another cluster")
     } else if old.index > new.index || old.revision > new.revision {
         Some("has later writes than the new one")
+    } else if new.created.range(..(old.revision + 1, 0)).any(|key| !old.created.contains(key)) {
+        Some("comes from another history of this cluster")
     } else if old.has_keys && !new.has_keys {
         Some("has keys, and the new one has none")
     } else {
@@ -89,7 +96,7 @@ impl Contents {
             Ok(())
         })?;
         let cluster_id = database.provenance()?.map(|it| it.cluster);
-        Ok(Contents { is_snapshot: true, cluster_id, index: 0, revision, has_keys })
+        Ok(Contents { is_snapshot: true, cluster_id, revision, has_keys, ..Contents::default() })
     }
 
     fn of_backup(mut input: Input) -> Result<Contents, crate::ControlError> {
@@ -100,9 +107,13 @@ impl Contents {
         for entry in input.entries()? {
             match entry? {
                 Entry::Revision(revision) => contents.revision = revision,
+                Entry::KeyValue(pair) if origin.is_etcd => {
+                    contents.has_keys = true;
+                    contents.created.insert((pair.create_revision, xxh3_64(&pair.key)));
+                }
                 entry => contents.has_keys |= entry.is_key(),
             }
-            if contents.has_keys && contents.revision > 0 {
+            if contents.has_keys && contents.revision > 0 && !origin.is_etcd {
                 break;
             }
         }
@@ -117,8 +128,14 @@ mod tests {
     #[test]
     fn only_a_later_backup_of_the_same_cluster_supersedes_a_file() {
         let cluster_id = Some("1f".into());
-        let old =
-            Contents { cluster_id, index: 5, revision: 9, has_keys: true, is_snapshot: false };
+        let old = Contents {
+            cluster_id,
+            index: 5,
+            revision: 9,
+            has_keys: true,
+            created: [(4, 7)].into(),
+            is_snapshot: false,
+        };
         let empty = Contents { has_keys: false, ..old.clone() };
         for (new, is_kept) in [
             (old.clone(), false),
@@ -128,6 +145,8 @@ mod tests {
             (Contents { cluster_id: Some("2f".into()), revision: 10, ..old.clone() }, true),
             (Contents { is_snapshot: true, ..old.clone() }, true),
             (empty.clone(), true),
+            (Contents { revision: 12, created: [(11, 8)].into(), ..old.clone() }, false),
+            (Contents { revision: 12, created: [(9, 8)].into(), ..old.clone() }, true),
         ] {
             assert_eq!(reason_to_keep(&old, &new).is_some(), is_kept);
         }
