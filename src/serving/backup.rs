@@ -78,7 +78,10 @@ fn take_turn() -> Result<Grant, ApiError> {
 }
 
 /// Starts a snapshot in etcd's format, which stops when the parts are dropped.
-pub(crate) async fn stream_etcd(local: Local) -> Result<(EtcdHeading, Parts), ApiError> {
+pub(crate) async fn stream_etcd(
+    local: Local,
+    has_users_file: bool,
+) -> Result<(EtcdHeading, Parts), ApiError> {
     let (turn, state, is_current) = (take_turn()?, local.replica.state().clone(), local.is_current);
     let ((mut lines, parts), (announce, heading)) = (mpsc::channel(MAX_PARTS), oneshot::channel());
     let cluster = local.cluster;
@@ -91,6 +94,7 @@ pub(crate) async fn stream_etcd(local: Local) -> Result<(EtcdHeading, Parts), Ap
         };
         let summary = state.summary();
         let provenance = cluster.map(|it| provenance(it, summary.applied.last, &summary.members));
+        let provenance = provenance.map(|it| Provenance { protected: has_users_file, ..it });
         drop(summary);
         let (_, reader) = state.export_with_v3(look).map_err(io::Error::other)?;
         let snapshot = Snapshot::with_provenance(&reader, provenance)?;
@@ -130,6 +134,7 @@ pub fn provenance(cluster: ClusterId, last: Option<LogId>, members: &Members) ->
         position: position(last),
         members_position: position(*members.membership.log_id()),
         members: members.membership.nodes().map(listed).collect(),
+        protected: false,
     }
 }
 

@@ -37,6 +37,7 @@ mod unfinished;
 mod users;
 mod writes;
 
+pub(super) use self::access::is_v3_protected;
 pub(super) use self::archive::Archive;
 pub use self::archive::verify_archive;
 pub use self::download::back_up;

@@ -14,6 +14,9 @@ pub struct Provenance {
     pub members_position: (u64, u64),
     /// The members, by ascending ID.
     pub members: Vec<Listed>,
+    /// Whether the cluster requires logins of users who are not in the snapshot.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub protected: bool,
 }
 
 /// A member, in the JSON that etcd stores.

@@ -86,6 +86,9 @@ pub struct Revert {
     /// Write even if the keys seem not to fit the quota, the memory or the disk
     #[structopt(long)]
     ignore_limits: bool,
+    /// Write keys from a store that requires logins into a cluster that does not
+    #[structopt(long, requires = "from")]
+    allow_open: bool,
     /// Make the changes
     #[structopt(long)]
     yes: bool,
@@ -106,13 +109,24 @@ pub fn history(arguments: History) -> ! {
 
 /// Shows or makes the changes, then exits.
 pub fn revert(arguments: Revert) -> ! {
-    let Revert { target, key, prefix, pattern, to, from, deleted_only, ignore_limits, yes } =
-        arguments;
+    let Revert {
+        target,
+        key,
+        prefix,
+        pattern,
+        to,
+        from,
+        deleted_only,
+        ignore_limits,
+        allow_open,
+        yes,
+    } = arguments;
     let selection = Selection { prefixes: prefix, patterns: pattern };
     let revert = ctl::Revert {
         key,
         selection,
         ignores_limits: ignore_limits,
+        allows_open: allow_open,
         to,
         from,
         is_deleted_only: deleted_only,

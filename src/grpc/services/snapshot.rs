@@ -33,7 +33,7 @@ pub async fn snapshot(call: Call, _: SnapshotRequest) -> Result<Messages<Snapsho
 }
 
 async fn of_etcd(call: Call, local: Local) -> Result<Messages<SnapshotResponse>> {
-    let (heading, parts) = stream_etcd(local).await.map_err(unavailable)?;
+    let (heading, parts) = stream_etcd(local, call.users().is_some()).await.map_err(unavailable)?;
     let (mut header, mut remaining_bytes) = (call.header(), heading.size_bytes);
     header.revision = heading.revision;
     let responses = parts.map_ok(move |blob| {

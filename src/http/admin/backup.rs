@@ -26,7 +26,9 @@ pub(crate) async fn in_any_format(state: State, request: HttpRequest) -> ApiResu
         Some("etcd-stale") => true,
         Some(_) => return Err(ApiError::Malformed("format must be etcd or etcd-stale".into())),
     };
-    let (heading, parts) = stream_etcd(Local::of(&state, accepts_stale).await?).await?;
+    let has_users_file = request.conn_data::<Authorization>().is_some();
+    let (heading, parts) =
+        stream_etcd(Local::of(&state, accepts_stale).await?, has_users_file).await?;
     let mut line = serde_json::to_vec(&heading).expect("numbers and flags");
     line.push(b'\n');
     let body = stream::iter([Ok(line.into())]).chain(parts);

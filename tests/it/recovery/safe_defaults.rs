@@ -255,6 +255,21 @@ fn only_a_whole_restore_changes_users_and_none_opens_a_store_unasked() {
           member; protect; gryadkactl restore $words --user root:tulip
           [[ $(etcdctl user list --user root:tulip) == root ]]
         done
+        revert() { gryadkactl revert k --from saved --yes "$@"; }
+        member; fails --allow-open revert; [[ ! $(etcdctl get k) ]]
+        revert --allow-open; [[ $(gryadkactl v3 get k) == secret ]]
+        member; protect; revert --user root:tulip
+    "#);
+}
+
+#[test]
+fn a_snapshot_records_that_a_users_file_protects_its_keys() {
+    run(r#"
+        token=$(gryadkactl user ops users.json --role admin)
+        fresh raftkvd --port 2379 --users ../users.json
+        soon env GRYADKA_TOKEN=$token gryadkactl v3 put k secret
+        GRYADKA_TOKEN=$token gryadkactl export-etcd saved
+        member; fails --allow-open gryadkactl restore saved; [[ ! $(etcdctl get k) ]]
     "#);
 }
 

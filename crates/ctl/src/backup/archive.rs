@@ -256,7 +256,7 @@ impl Archive {
         Err(self.directory.invalid(&format!(
             "it does not show which users and roles held at that point, because they may have \
              changed after {until}. Pass --at {until}{}, or restore the keys without users with \
-             --merge",
+             --merge, and with --allow-open if the cluster requires no logins",
             later.unwrap_or_default()
         )))
     }
@@ -312,6 +312,10 @@ impl Archive {
             times.late_since = times.late_since.or(part.late_since_ms.map(Time));
         }
         Ok(times)
+    }
+
+    pub fn open_full(&self, full: &FileName) -> Result<Input, ControlError> {
+        Input::open(&self.directory.path(full), false)
     }
 
     pub fn cluster_of(&self, full: &FileName) -> Result<u64, ControlError> {

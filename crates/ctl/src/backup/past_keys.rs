@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::archive::users::{is_enabled_in, version_in};
 use super::archive::{Archive, parse_id};
 use super::input::{Input, unspooled};
 use crate::ControlError;
@@ -17,6 +18,8 @@ pub struct PastKeys {
     pub may_be_early: bool,
     /// The ID of the cluster that the keys come from; `None` for an etcd snapshot.
     pub cluster_id: Option<u64>,
+    /// Whether that cluster required logins.
+    pub is_protected: bool,
 }
 
 /// Reads the selected keys, and verifies all input before it returns. This call blocks.
@@ -26,13 +29,12 @@ pub fn read_keys(
     selection: &Selection,
 ) -> Result<PastKeys, ControlError> {
     let invalid = |why: String| ControlError::Arguments(format!("{}: {why}", path.display()));
-    let (revision, sorter, may_be_early, cluster_id) = match when {
+    let (revision, sorter, may_be_early, mut input) = match when {
         None if path.is_dir() => return Err(invalid("an archive needs --to".into())),
         Some(when) if path.is_dir() => {
             let archive = Archive::open(path)?;
             let state = archive.state_at(when, selection)?;
-            let cluster_id = archive.cluster_of(&state.base)?;
-            (state.revision, state.keys, state.may_be_early, cluster_id)
+            (state.revision, state.keys, state.may_be_early, archive.open_full(&state.base)?)
         }
         _ => {
             let mut sorter = Sorter::default();
@@ -41,13 +43,15 @@ pub fn read_keys(
             if revision > 0 && when.is_some_and(|when| when != When::Revision(revision)) {
                 return Err(invalid(format!("it has only revision {revision}; leave out --to")));
             }
-            (revision, sorter, false, parse_id(input.entries()?.into_origin().cluster_id))
+            (revision, sorter, false, input)
         }
     };
     if revision == 0 {
         return Err(invalid("it has no v3 data; use `gryadkactl restore --merge`".into()));
     }
     let keys = sorter.finish().map_err(unspooled)?;
-    let cluster_id = Some(cluster_id).filter(|id| *id != 0);
-    Ok(PastKeys { revision, keys, may_be_early, cluster_id })
+    let origin = input.entries()?.into_origin();
+    let cluster_id = Some(parse_id(origin.cluster_id)).filter(|id| *id != 0);
+    let is_protected = origin.is_protected || is_enabled_in(version_in(&mut input)?);
+    Ok(PastKeys { revision, keys, may_be_early, cluster_id, is_protected })
 }

@@ -232,7 +232,7 @@ impl Restore<'_> {
             return Ok(());
         }
         Err(ControlError::Refused(
-            "the keys come from a store that requires logins, but this cluster does not, and the \
+            "the keys come from a store that may have required logins, but this cluster does not, and the \
              command brings no users. No key was written. Turn its authentication on first, or \
              restore a whole backup or etcd snapshot that has the users. To let everybody read the \
              keys, add --allow-open"

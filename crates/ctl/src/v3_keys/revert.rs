@@ -40,6 +40,8 @@ pub struct Revert {
     /// Whether keys that exist now are left alone.
     pub is_deleted_only: bool,
     pub ignores_limits: bool,
+    /// Whether the keys of a store that requires logins may go into a cluster that does not.
+    pub allows_open: bool,
     /// Whether to write. Otherwise the revert is a dry run.
     pub is_confirmed: bool,
 }

@@ -23,6 +23,11 @@ pub fn version(auth_revision: u64, is_enabled: bool) -> u64 {
     auth_revision.saturating_sub(1).saturating_mul(2) | u64::from(is_enabled)
 }
 
+/// Whether authentication is enabled in this version of the users.
+pub fn is_enabled_in(version: u64) -> bool {
+    version & 1 == 1
+}
+
 /// Reads the version of a backup's users, which is 0 if it has none.
 pub fn version_in(backup: &mut Input) -> Result<u64, ControlError> {
     for entry in backup.entries()? {

@@ -8,7 +8,7 @@ use etcd_proto::ResponseHeader;
 use super::source::{Origin, Source};
 use super::{Revert, unspooled};
 use crate::KeyError;
-use crate::backup::{KeptSource, PastKeys, read_keys};
+use crate::backup::{KeptSource, PastKeys, is_v3_protected, read_keys};
 use crate::output::warn;
 use crate::v3_data::nodes::Nodes;
 use crate::v3_data::preview;
@@ -104,8 +104,20 @@ impl Revert {
         path: &Path,
         present: i64,
     ) -> Result<(Source, Keys), KeyError> {
-        let PastKeys { revision, keys, may_be_early, cluster_id } =
+        let PastKeys { revision, keys, may_be_early, cluster_id, is_protected } =
             self.read_keys(path.into(), self.to).await?;
+        if is_protected && !self.allows_open {
+            let own = nodes.header(&self.ranges()[0].0).await?.cluster_id;
+            let target = nodes.attempt(async |client| is_v3_protected(client).await).await;
+            // An operator who has turned authentication off has opened this cluster's keys already.
+            if !target.map_err(|status| nodes.failure(&status))? && cluster_id != Some(own) {
+                return Err(KeyError::Arguments(
+                    "the keys come from a store that requires logins, but this cluster does not. \
+                     Turn its authentication on first, or add --allow-open to let everybody read them"
+                        .into(),
+                ));
+            }
+        }
         // The archive may end before `time`. That is harmless if the cluster was idle in between.
         if let Some(When::Time(time)) = self.to.filter(|_| may_be_early && revision != present)
             && !matches!(find(nodes, &self.ranges()[0].0, time).await, Ok(Ok(it)) if it == revision)
