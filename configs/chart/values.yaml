@@ -147,7 +147,7 @@ restore:
   # The same file is restored again only with another `bumpIndex`.
   from: ""
   # Revisions and fencing tokens continue above all earlier ones. Another value than this one skips
-  # that many more, and 0 keeps the backup's.
+  # at least that many, and 0 keeps the backup's.
   bumpIndex: 1000000000
 
 # The jobs that change the membership, replace pods and create users.

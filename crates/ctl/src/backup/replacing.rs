@@ -4,12 +4,12 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use etcd_files::{Database, is_snapshot};
 use files::Replacement;
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::input::Input;
 use crate::output::warn;
@@ -109,7 +109,10 @@ impl Contents {
                 Entry::Revision(revision) => contents.revision = revision,
                 Entry::KeyValue(pair) if origin.is_etcd => {
                     contents.has_keys = true;
-                    contents.created.insert((pair.create_revision, xxh3_64(&pair.key)));
+                    contents.created.insert((
+                        pair.create_revision,
+                        BuildHasherDefault::<DefaultHasher>::default().hash_one(&pair.key),
+                    ));
                 }
                 entry => contents.has_keys |= entry.is_key(),
             }
