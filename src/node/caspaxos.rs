@@ -59,7 +59,7 @@ pub fn start_own_acceptor(
             let directory = disk.directory().display().to_string();
             let failed =
                 |error: StoreError| OpenError::Failed { directory, why: error.to_string() };
-            store.note_tail(self_repair).map_err(failed).map(|()| store)
+            store.note_tail(options.self_repair).map_err(failed).map(|()| store)
         });
         let store = opened.map_err(unopened)?;
         if store.membership().is_torn() {

@@ -229,8 +229,8 @@ fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option
                 false => Next::Nothing,
             }
         }
-        // The next poll shows whether a torn store is also stale, and so needs a safety copy.
-        _ if !is_from_copies && !refuted_by(copies.values(), &copies).is_empty() => Next::Nothing,
+        // The next poll shows whether more stores are stale, which may need a safety copy or a halt.
+        _ if refuted_by(copies.values(), &copies) != stale => Next::Nothing,
         _ => resumption::begin(&copies, is_from_copies)
             .map_or_else(wait, |fence| Next::Resume(fence, first_to_resume(&copies))),
     })

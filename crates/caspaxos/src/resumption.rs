@@ -94,7 +94,6 @@ impl Resumption {
             self.ages.iter().filter(|(_, age)| Some(*age) > newest).map(|(id, _)| id.clone());
         let is_unchanged = now.held.len() == 1 && now.prepare.size == self.ages.len();
         is_unchanged
-            && self.is_from_copies()
             && newest.is_some()
             && now.accept.is_out_of_reach_without(&Vec::from_iter(later))
     }
@@ -134,8 +133,10 @@ pub(crate) fn begin(
     }
     let earlier = next.resumption();
     let prepare = earlier.as_ref().map_or(next.prepare.size, |it| it.prepare);
+    // With equal ages, no value is ignored. A torn store may lack a value that is still current.
+    let age_of = |it: &AcceptorStatus| if is_from_copies { it.fence.age } else { age };
     let ages = earlier.filter(Resumption::is_from_copies).map_or_else(
-        || copies.iter().map(|(id, it)| (id.clone(), it.fence.age)).collect(),
+        || copies.iter().map(|(id, it)| (id.clone(), age_of(it))).collect(),
         |it| it.ages,
     );
     if is_from_copies {

@@ -14,7 +14,8 @@
 //! chosen value is still on one of them. If all that held it have lost it, waiting does not help.
 //!
 //! An operator who cannot wait accepts the risk by starting the acceptor without self-repair. The
-//! acceptor keeps its store and its place in the lists throughout, so that works at any step.
+//! acceptor keeps its store and its place in the lists throughout, so that works until
+//! a resumption has begun, which needs all acceptors.
 
 use std::collections::BTreeMap;
 
@@ -65,6 +66,7 @@ impl Membership {
         } else if is_torn {
             self.known.insert(ENTRY.into(), self.claim().store_version());
         }
+        self.note_torn_rescan();
     }
 
     /// Whether the store may lack its last writes.
@@ -106,10 +108,14 @@ pub(crate) fn next_step(now: &Configuration, members: &Statuses) -> Option<Confi
         return None;
     }
     let names_all = |it: &TornStores| marks.iter().all(|(id, mark)| it.marks.get(id) == Some(mark));
-    let next = match now.torn_stores().filter(names_all) {
-        None => TornStores { marks, is_rescanned: false },
-        Some(named) if !named.is_rescanned => TornStores { is_rescanned: true, ..named },
-        Some(_) => return None,
+    let next = match now.torn_stores() {
+        Some(named) if names_all(&named) && named.is_rescanned => return None,
+        Some(named) if names_all(&named) => TornStores { is_rescanned: true, ..named },
+        // Keep the stores that are named already, in case they have only missed this poll.
+        named => {
+            let earlier = named.into_iter().flat_map(|it| it.marks).filter(|it| now.has(&it.0));
+            TornStores { marks: earlier.chain(marks.clone()).collect(), is_rescanned: false }
+        }
     };
     let entry = serde_json::to_string(&next).expect("it has only plain values");
     Some(ConfigurationStep {

@@ -49,6 +49,7 @@ fn describe(status: Option<AcceptorStatus>, ours: Option<ClusterId>) -> Value {
             "isConfirmed": status.is_confirmed,
             "generation": status.claim.claim.generation.count,
             "knownGenerations": status.known.iter()
+                .filter(|(id, _)| !id.0.starts_with('#'))
                 .map(|(id, known)| (id.to_string(), json!(known.generation.count)))
                 .collect::<serde_json::Map<_, _>>(),
             "registers": status.registers,

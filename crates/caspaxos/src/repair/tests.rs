@@ -84,6 +84,19 @@ fn store_at(count: u64, now: &Configuration, is_confirmed: bool) -> AcceptorStat
 }
 
 #[test]
+fn a_torn_copy_does_not_resume_beside_a_running_acceptor_that_has_missed_a_poll() {
+    let now = three(2, 2);
+    let mut torn = store_at(3, &now, false);
+    torn.known.insert("#torn".into(), torn.claim.store_version());
+    let mut statuses = Statuses::from([("a".into(), store_at(2, &now, false)), ("b".into(), torn)]);
+    let mut repairer = Repairer::default();
+    repairer.next(OURS.unwrap(), &now, statuses.clone());
+    statuses.insert("c".into(), store_at(9, &now, true));
+    assert_eq!(repairer.next(OURS.unwrap(), &now, statuses.clone()), Next::Nothing);
+    assert!(matches!(repairer.next(OURS.unwrap(), &now, statuses), Next::Halt(_)));
+}
+
+#[test]
 fn an_outdated_proposer_counts_old_copies_in_the_newest_configuration() {
     let halts = |own: Configuration, newest: Configuration| {
         let old = own.acceptors().map(|id| (id.clone(), store_at(2, &own, true)));
