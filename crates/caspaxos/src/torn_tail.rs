@@ -21,7 +21,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::repair::Statuses;
 use crate::{
     AcceptorAddress, AcceptorId, AcceptorStatus, Configuration, ConfigurationStep, Epoch,
     Membership, StoreVersion,
@@ -100,7 +99,10 @@ fn mark(known: &BTreeMap<AcceptorId, StoreVersion>, admitted: Epoch) -> Option<S
 }
 
 /// The next of the two steps, if one is due and an intact quorum of these `members` can make it.
-pub(crate) fn next_step(now: &Configuration, members: &Statuses) -> Option<ConfigurationStep> {
+pub(crate) fn next_step(
+    now: &Configuration,
+    members: &BTreeMap<AcceptorId, AcceptorStatus>,
+) -> Option<ConfigurationStep> {
     let torn = members.iter().filter_map(|(id, it)| Some((id.clone(), it.torn_mark()?)));
     let marks = BTreeMap::from_iter(torn);
     let intact = members.iter().filter(|(_, it)| it.is_confirmed).map(|(id, _)| id);

@@ -11,6 +11,7 @@
 //! With the order `key`, groups on different keys run concurrently. With the order `connection`, they
 //! run one at a time, and wait in a queue that only renewals may pass (`queue.rs`).
 
+mod group;
 mod node;
 mod order;
 mod queue;
@@ -24,6 +25,7 @@ use std::time::Duration;
 
 use kv::{Key, Refusal};
 
+use self::group::Group;
 pub use self::node::{Clock, Ended, Node, Pause};
 pub use self::order::Turn;
 use self::queue::{Passed, Queue};
@@ -48,45 +50,6 @@ pub enum Output<Tag> {
     Repeat(u64, Request),
     /// Sends these replies.
     Replies(Replies<Tag>),
-}
-
-/// Commands on one key, and the replies between them that need no key, such as `QUEUED`.
-struct Group<Tag> {
-    request: Option<Request>,
-    parts: Vec<(Tag, Option<Reply>)>,
-    weight: Weight,
-    loads_script: bool,
-    /// When the first of its requests was added.
-    arrived_at: Duration,
-}
-
-impl<Tag> Default for Group<Tag> {
-    fn default() -> Self {
-        Group {
-            request: None,
-            parts: Vec::new(),
-            weight: Weight::default(),
-            loads_script: false,
-            arrived_at: Duration::ZERO,
-        }
-    }
-}
-
-impl<Tag> Group<Tag> {
-    fn key(&self) -> Option<&Key> {
-        self.request.as_ref()?.key()
-    }
-
-    fn may_renew(&self) -> bool {
-        self.request.as_ref().is_some_and(Request::may_renew)
-    }
-
-    fn size_bytes(&self) -> usize {
-        let replies = self.parts.iter().filter_map(|(_, reply)| reply.as_ref());
-        self.request.as_ref().map_or(0, Request::size_bytes)
-            + size_of_val(&self.parts[..])
-            + replies.map(Reply::size_bytes).sum::<usize>()
-    }
 }
 
 /// A group whose request has been passed to the caller to run.

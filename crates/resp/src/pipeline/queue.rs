@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use kv::Key;
 
-use super::Group;
+use super::group::Group;
 use super::node::{Ended, Node};
 use super::order::is_unknown;
 use crate::{Request, WITHDRAWN};

@@ -7,9 +7,9 @@ use std::io::Write;
 use etcd_proto::AuthStatusRequest;
 use tokio::sync::Notify;
 
-use super::TIMEOUT;
 use crate::backup::access::is_v3_protected;
 use crate::backup::archive::users::version;
+use crate::handle::REQUEST_TIMEOUT;
 use client::v3::{Client, Code, Status};
 use client::{Operator, OperatorError};
 
@@ -87,7 +87,7 @@ impl UserWatch {
     /// Reads the version from etcd 3.4, which has no `AuthStatus`.
     async fn read_from_metrics(&self) -> Result<Option<u64>, Status> {
         let mut text = Vec::new();
-        match self.node.download("/metrics", TIMEOUT, |bytes| text.write_all(bytes)).await {
+        match self.node.download("/metrics", REQUEST_TIMEOUT, |bytes| text.write_all(bytes)).await {
             Ok(()) => {}
             Err(OperatorError::Refused { .. }) => return Ok(None),
             Err(error) => return Err(Status::unavailable(error.to_string())),

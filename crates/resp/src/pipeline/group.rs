@@ -1,0 +1,47 @@
+//! A connection's consecutive commands on one key, which commit as one request.
+
+use std::time::Duration;
+
+use kv::Key;
+
+use super::window::Weight;
+use crate::{Reply, Request};
+
+/// Commands on one key, and the replies between them that need no key, such as `QUEUED`.
+pub(super) struct Group<Tag> {
+    pub request: Option<Request>,
+    pub parts: Vec<(Tag, Option<Reply>)>,
+    pub weight: Weight,
+    pub loads_script: bool,
+    /// When the first of its requests was added.
+    pub arrived_at: Duration,
+}
+
+impl<Tag> Default for Group<Tag> {
+    fn default() -> Self {
+        Group {
+            request: None,
+            parts: Vec::new(),
+            weight: Weight::default(),
+            loads_script: false,
+            arrived_at: Duration::ZERO,
+        }
+    }
+}
+
+impl<Tag> Group<Tag> {
+    pub fn key(&self) -> Option<&Key> {
+        self.request.as_ref()?.key()
+    }
+
+    pub fn may_renew(&self) -> bool {
+        self.request.as_ref().is_some_and(Request::may_renew)
+    }
+
+    pub fn size_bytes(&self) -> usize {
+        let replies = self.parts.iter().filter_map(|(_, reply)| reply.as_ref());
+        self.request.as_ref().map_or(0, Request::size_bytes)
+            + size_of_val(&self.parts[..])
+            + replies.map(Reply::size_bytes).sum::<usize>()
+    }
+}
