@@ -12,8 +12,8 @@ use tempfile::{NamedTempFile, TempPath};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::position::Head;
-use super::recording::Recording;
-use super::source::{Full, Source};
+use super::recording::{Full, Recording};
+use super::source::Source;
 use super::stop::Stop;
 use super::summary::Summary;
 use super::{Follower, HOUSEKEEPING, RETRY_AFTER};

@@ -15,9 +15,8 @@ use super::clock::Clock;
 use super::draft::Draft;
 use super::health::ArchiveHealth;
 use super::position::{Head, Position};
-use super::source::Full;
 use super::stop::Stop;
-use super::users::UserWatch;
+use super::users::{Saved, UserWatch};
 use crate::ControlError;
 use crate::backup::archive::directory::Directory;
 use crate::backup::archive::name::{FileName, Kind};
@@ -38,6 +37,14 @@ const MIN_IDLE_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_IDLE_INTERVAL: Duration = Duration::from_secs(60);
 /// The timeout for one page of keys, which allows for a slow link.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// A full backup that has been downloaded.
+pub struct Full {
+    pub revision: i64,
+    /// When the download ended.
+    pub time: Time,
+    pub users: Saved,
+}
 
 pub struct Recording<'a> {
     directory: &'a Directory,

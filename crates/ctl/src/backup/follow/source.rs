@@ -2,27 +2,18 @@
 
 use std::path::Path;
 
-use super::recording::Recording;
+use super::recording::{Full, Recording};
 use super::summary::Summary;
 use super::users::Saved;
 use crate::ControlError;
 use crate::backup::download::back_up;
 use crate::backup::etcd_snapshot;
-use crate::v3_data::when::Time;
 use client::v3::Client;
 
 pub struct Source<'a> {
     pub url: &'a str,
     /// Set if the source is etcd, which provides full backups as snapshots.
     pub etcd: Option<Client>,
-}
-
-/// A full backup that has been downloaded.
-pub struct Full {
-    pub revision: i64,
-    /// When the download ended.
-    pub time: Time,
-    pub users: Saved,
 }
 
 impl Source<'_> {
