@@ -21,6 +21,8 @@ x-caspaxos: &caspaxos
   environment:
     # With "key", pipelined commands on different keys commit concurrently.
     GRYADKA_REDIS_ORDER: ${GRYADKA_REDIS_ORDER:-}
+    # This keeps web pages out. Add any name with dots that your clients use, after a comma.
+    GRYADKA_HOST_WHITELIST: local
 
 x-etcd: &etcd
   <<: *node
@@ -31,6 +33,7 @@ x-etcd: &etcd
     ETCD_LISTEN_PEER_URLS: http://0.0.0.0:2380
     ETCD_INITIAL_CLUSTER: e1=http://e1:2380,e2=http://e2:2380,e3=http://e3:2380
     ETCD_AUTO_COMPACTION_RETENTION: 1h
+    ETCD_HOST_WHITELIST: local
 
 services:
   p1:

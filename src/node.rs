@@ -49,7 +49,7 @@ pub use directories::{check_directories, is_volume, snapshot_dir};
 pub use error::StartError;
 #[doc(hidden)]
 pub use front::{Endpoint, EtcdFront, Listeners, Serves};
-pub use listeners::try_addresses;
+pub use listeners::{HostNames, try_addresses};
 #[doc(hidden)]
 pub use listeners::{listen_for_bootstrap, try_endpoints};
 pub use security::{check_security, secure_connections, tls_files};

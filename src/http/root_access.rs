@@ -28,6 +28,9 @@ const UNAUTHORIZED: &str = "etcd's authentication is enabled, and this needs a u
 const WRONG_LOGIN: &str = "The name, password or token is wrong, or the token has expired. TOKEN is \
                            NAME:PASSWORD, or the result of a v3 login.";
 
+/// Marks a request that needs a login even where others need none, because of its `Host`.
+pub(crate) struct NeedsLogin;
+
 /// The state for [`require_root`]. Only a replica's client-facing listeners have one.
 pub(crate) struct Gate {
     state: web::Data<ClientState>,
@@ -112,7 +115,9 @@ async fn admit(client: &V3, needs_quorum: bool) -> Result<(), ApiError> {
 /// Returns a v3 handle with the request's login, or `None` if the route is open to everybody.
 fn acting_for(request: &HttpRequest, v3: &V3, state: &ClientState) -> Option<V3> {
     let path = request.match_info().as_str();
-    let requirement = requirement(route(request), request.method(), path)?;
+    let because_of_host = || request.extensions().get::<NeedsLogin>().map(|_| Requirement::User);
+    let requirement =
+        requirement(route(request), request.method(), path).or_else(because_of_host)?;
     let credentials = request.headers().get(AUTHORIZATION).map(HeaderValue::as_bytes);
     let common_name = state.certified_name(request.conn_data::<Caller>());
     Some(v3.acting_for(Login::new(requirement, credentials, common_name)))

@@ -5,6 +5,7 @@
 
 pub(crate) mod etcd;
 
+use actix_web::dev::RequestHead;
 use actix_web::guard::{Options, Post, fn_guard};
 use actix_web::http::Method;
 use actix_web::middleware::DefaultHeaders;
@@ -212,6 +213,15 @@ impl Route {
 /// Whether a request is HAProxy's default check, `OPTIONS /`. As in etcd, it gets an empty 200.
 pub(super) fn is_balancer_check(method: &Method, path: &str) -> bool {
     *method == Method::OPTIONS && path == "/"
+}
+
+/// Whether a request only asks for the node's health or version.
+pub(crate) fn is_health_check(routes: &[Route], head: &RequestHead) -> bool {
+    let path = head.uri.path();
+    let is_one_check = |route: &Route| [READY_CHECK.path, LIVE_CHECK.path].contains(&route.path);
+    let is_open =
+        guard::OPEN_PATHS.contains(&path) || Route::find(routes, path).is_some_and(is_one_check);
+    is_open && head.method.is_safe() || is_balancer_check(&head.method, path)
 }
 
 /// Adds the routes of a listener.

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use super::listeners::{HostNames, is_loopback};
 use crate::config::{EtcdOptions, HttpUrl};
 use crate::identity::ClusterId;
 use crate::tls::Tls;
@@ -40,8 +41,8 @@ pub struct Listeners {
     pub endpoints: Vec<Endpoint>,
     /// Whether client listeners serve the JSON gateway.
     pub has_gateway: bool,
-    /// Unless empty, the only values of `Host` that clients may send without TLS.
-    pub hosts: Vec<String>,
+    /// The names that decide which values of `Host` are served without TLS.
+    pub hosts: HostNames,
     /// Whether a peer must connect from a host that its certificate names.
     pub checks_peer_hosts: bool,
 }
@@ -59,6 +60,13 @@ pub struct Endpoint {
     pub is_tls: bool,
     /// Whether a TLS listener also serves plaintext clients on the same address.
     pub is_also_plain: bool,
+}
+
+impl Endpoint {
+    /// Whether this machine's browsers reach it without TLS, and no other machine does.
+    pub fn is_plain_loopback(&self) -> bool {
+        (!self.is_tls || self.is_also_plain) && self.path.is_none() && is_loopback(self.address)
+    }
 }
 
 /// What an [`Endpoint`] serves.

@@ -8,6 +8,7 @@
 //! | `accept` | accepts sockets and hands each to a thread |
 //! | `dispatch` | begins TLS and chooses the protocol |
 //! | `http1` | the HTTP/1 server and its checks |
+//! | `host_rule` | decides under which names it serves |
 //! | `relay` | forwards non-gRPC requests from HTTP/2 to that server |
 //! | `front`, `hosts` | the listeners of `gryadka-etcd` |
 
@@ -15,6 +16,7 @@ mod accept;
 mod caps;
 mod dispatch;
 mod front;
+mod host_rule;
 mod hosts;
 mod http1;
 mod relay;
@@ -30,6 +32,7 @@ use tokio::net::{TcpListener, TcpSocket};
 use self::caps::{Cap, Descriptors};
 use self::dispatch::{Client, Entrance, Handler, Server};
 pub use self::front::{listen_as_etcd, listen_for_bootstrap, try_endpoints};
+pub use self::host_rule::HostNames;
 use self::http1::{Apis, Routes, Site};
 use self::sockets::Socket;
 use super::error::StartError;
@@ -70,7 +73,8 @@ pub fn listen_for_peers(
         }
     }));
     let tls = security.tls.clone().map(|tls| (tls, Callers::Certified));
-    let site = Site::new(address, tls.is_some(), routes);
+    let hosts = HostNames::of(deployment).rule(is_loopback(address), false);
+    let site = Site::new(address, tls.is_some(), hosts, routes);
     let entrance = Entrance::new("peer", tls, Descriptors::available(pool.size()).cap());
     Ok(Some(serve(bind_named("peer", address)?, entrance, site, &Pool::local())))
 }
@@ -116,7 +120,8 @@ impl<'a> Clients<'a> {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         let site = |address, routes| {
             let routes = Routes::Clients(self.apis.clone(), routes);
-            Site { has_gateway: true, ..Site::new(address, self.tls.is_some(), routes) }
+            let hosts = HostNames::of(self.deployment).rule(is_loopback(address), true);
+            Site { has_gateway: true, ..Site::new(address, self.tls.is_some(), hosts, routes) }
         };
         let mut listeners = Vec::new();
         if let Some(address) = *client {
@@ -215,6 +220,10 @@ fn serve(socket: Socket, entrance: Entrance, site: Site, pool: &Pool) -> Listene
     let (site, shared) = (Arc::new(site), entrance.clone());
     let task = accept::start(socket, entrance, pool, move || http1::build(site.clone(), &shared));
     Listener { task, grpc: None, redis: None }
+}
+
+pub fn is_loopback(address: SocketAddr) -> bool {
+    address.ip().to_canonical().is_loopback()
 }
 
 fn bind_named(listener: &'static str, address: SocketAddr) -> Result<Socket, StartError> {

@@ -14,13 +14,13 @@
 //!   dashboard.
 //! - **`Host`** is the name under which the node was reached. A page can point its own name at
 //!   127.0.0.1 (DNS rebinding) and then shares the node's origin, but `Host` shows the page's name.
-//!   So a loopback listener accepts only an IP address, localhost, or a name without a dot, which
-//!   may come from /etc/hosts and cannot be registered. Other listeners may have DNS names, so
-//!   there the rule applies only to browsers' writes, which have an `Origin`.
+//!   So a request with an `Origin` must use an IP address, localhost, or a name without a dot,
+//!   which may come from /etc/hosts and cannot be registered. A page's reads have no `Origin`, so
+//!   the listener's `HostRule` stops those.
 //!
 //! Clients that are not browsers send neither of the first two.
 
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 use actix_web::dev::RequestHead;
 use actix_web::guard::GuardContext;
@@ -39,19 +39,18 @@ pub const JSON: &str = "application/json";
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 /// Paths that reveal nothing useful to a web page, and that other sites may link to.
-const OPEN_PATHS: [&str; 4] = ["/health", "/readyz", "/livez", "/version"];
+pub(crate) const OPEN_PATHS: [&str; 4] = ["/health", "/readyz", "/livez", "/version"];
 
 /// The cross-site request check for one listener.
 #[derive(Clone, Copy, Debug)]
 pub struct Guard {
-    is_loopback: bool,
     is_tls: bool,
 }
 
 impl Guard {
-    /// Creates the guard for a listener at this address.
-    pub fn new(listener: SocketAddr, is_tls: bool) -> Self {
-        Guard { is_loopback: listener.ip().is_loopback(), is_tls }
+    /// Creates the guard for a listener with or without TLS.
+    pub fn new(is_tls: bool) -> Self {
+        Guard { is_tls }
     }
 
     /// Rejects a request that a browser must not send.
@@ -62,10 +61,6 @@ impl Guard {
     /// Like [`Guard::check`]. With `any_name`, a browser's same-origin write may use a DNS name.
     pub(crate) fn check_as(&self, head: &RequestHead, any_name: bool) -> Result<(), ApiError> {
         let host = host(head);
-        // HTTP/1.0 requests may lack a Host, but browsers do not use HTTP/1.0.
-        if self.is_loopback && host.is_some_and(|host| !is_an_address(host)) {
-            return Err(ApiError::Misdirected(host.unwrap_or_default().to_owned()));
-        }
         let is_read = head.method == Method::GET || head.method == Method::HEAD;
         if is_read && (OPEN_PATHS.contains(&head.uri.path()) || is_link_to_dashboard(head)) {
             return Ok(());
@@ -114,14 +109,14 @@ fn texts(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &str> {
 
 /// The name under which the node was reached. The request target's authority takes precedence
 /// over the `Host` header (RFC 9112 §3.2.2).
-fn host(head: &RequestHead) -> Option<&str> {
+pub(crate) fn host(head: &RequestHead) -> Option<&str> {
     let authority = head.uri.authority().map(|authority| authority.as_str());
     authority.or_else(|| texts(head.headers(), HOST).next())
 }
 
 /// Whether `host` is an IP address, localhost or a name without a dot, with an optional port.
 /// An attacker cannot point such a name at this node.
-fn is_an_address(host: &str) -> bool {
+pub(crate) fn is_an_address(host: &str) -> bool {
     let Ok(authority) = host.parse::<Authority>() else { return false };
     let name = authority.host();
     // Text before the host name would be a user name (`user@host`), which is rejected.
@@ -180,13 +175,13 @@ mod tests {
 
     use super::*;
 
-    fn status(listener: &str, method: Method, target: &str, headers: &[(&str, &str)]) -> u16 {
+    fn status(method: Method, target: &str, headers: &[(&str, &str)]) -> u16 {
         let mut request = TestRequest::default().method(method).uri(target);
         for header in headers {
             request = request.append_header(*header);
         }
         let request = request.to_http_request();
-        let checked = Guard::new(listener.parse().unwrap(), false).check(request.head());
+        let checked = Guard::new(false).check(request.head());
         checked.map_or_else(|error| error.response().finish().status().as_u16(), |()| 200)
     }
 
@@ -248,11 +243,11 @@ mod tests {
             (Method::GET, "/he%61lth", site("cross-site"), 403),
             (Method::PUT, "/health", origin("null"), 403),
         ] {
-            let found = status("127.0.0.1:8001", method.clone(), target, &headers[1..]);
+            let found = status(method.clone(), target, &headers[1..]);
             // Without a Host no origin is the node's.
             let expected_alone = if headers[1].0 == "origin" { 403 } else { expected };
             assert_eq!(found, expected_alone, "{method} {target} {:?}", headers[1]);
-            let found = status("127.0.0.1:8001", method.clone(), target, &headers);
+            let found = status(method.clone(), target, &headers);
             assert_eq!(found, expected, "{method} {target} {headers:?}");
         }
     }
@@ -270,44 +265,27 @@ mod tests {
                 ("sec-fetch-mode", "navigate"),
                 ("sec-fetch-dest", destination),
             ];
-            assert_eq!(status("127.0.0.1:8001", method, target, &headers), expected, "{target}");
+            assert_eq!(status(method, target, &headers), expected, "{target}");
         }
     }
 
     #[test]
     fn a_post_that_only_reads_may_use_a_name_but_no_other_origin() {
-        for (listener, origin, expected) in [
-            ("10.0.0.1:8001", "http://node.example:8001", true),
-            ("10.0.0.1:8001", "http://other.example:8001", false),
-            ("127.0.0.1:8001", "http://node.example:8001", false),
-        ] {
+        for (origin, expected) in
+            [("http://node.example:8001", true), ("http://other.example:8001", false)]
+        {
             let request = TestRequest::post().insert_header((HOST, "node.example:8001"));
             let request = request.insert_header((ORIGIN, origin)).to_http_request();
-            let guard = Guard::new(listener.parse().unwrap(), false);
+            let guard = Guard::new(false);
             assert_eq!(guard.check_as(request.head(), true).is_ok(), expected, "{origin}");
             assert!(guard.check(request.head()).is_err());
         }
     }
 
     #[test]
-    fn hosts_are_checked_where_only_this_machine_can_ask() {
-        let foreign = [("host", "evil.example:8001")];
-        let rebound = [foreign[0], ("origin", "http://evil.example:8001")];
-        for (listener, method, target, headers, expected) in [
-            ("127.0.0.1:8001", Method::GET, "/k", &foreign[..], 421),
-            ("127.0.0.1:8001", Method::GET, "/health", &foreign, 421),
-            ("[::1]:8001", Method::GET, "/k", &foreign, 421),
-            ("127.0.0.1:8001", Method::GET, "http://evil.example/k", &[("host", "127.0.0.1")], 421),
-            ("127.0.0.1:8001", Method::GET, "/k", &[], 200),
-            ("10.0.0.1:8001", Method::GET, "/k", &foreign, 200),
-            ("0.0.0.0:8001", Method::PUT, "/k", &foreign, 200),
-            ("0.0.0.0:8001", Method::PUT, "/k", &rebound, 403),
-        ] {
-            assert_eq!(
-                status(listener, method, target, headers),
-                expected,
-                "{listener} {headers:?}"
-            );
-        }
+    fn only_a_program_may_write_under_a_foreign_name() {
+        let rebound = [("host", "evil.example:8001"), ("origin", "http://evil.example:8001")];
+        assert_eq!(status(Method::PUT, "/k", &rebound[..1]), 200);
+        assert_eq!(status(Method::PUT, "/k", &rebound), 403);
     }
 }

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use gryadka::config::HttpUrl;
-use gryadka::node::{Endpoint, Listeners, Serves};
+use gryadka::node::{Endpoint, HostNames, Listeners, Serves};
 
 use crate::given::{Given, invalid};
 
@@ -103,11 +103,18 @@ pub fn listeners(given: &Given) -> Result<Listeners, String> {
         }
     }
     check_dashboards(&listeners.endpoints)?;
-    let hosts = given.list("host-whitelist");
-    listeners.hosts = if hosts.iter().any(|host| host == "*") { Vec::new() } else { hosts };
+    listeners.hosts = HostNames { whitelist: given.list("host-whitelist"), own: own_hosts(given) };
     listeners.has_gateway = given.is_on("enable-grpc-gateway");
     listeners.checks_peer_hosts = !given.is_on("peer-skip-client-san-verification");
     Ok(listeners)
+}
+
+/// The member's name, and the hosts under which its settings say that the members are reached.
+fn own_hosts(given: &Given) -> Vec<String> {
+    let settings = ["advertise-client-urls", "initial-advertise-peer-urls", "initial-cluster"];
+    let items = settings.into_iter().flat_map(|name| given.list(name));
+    let urls = items.filter_map(|item| Url::parse("", item.rsplit('=').next()?).ok());
+    urls.map(|url| url.host).chain([given.text("name").to_owned()]).collect()
 }
 
 /// Rejects a dashboard listener that is more exposed than every client listener, as it shows keys.

@@ -8,7 +8,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use etcd_bootstrap::directory::{Owner, check_empty};
-use gryadka::node::{self, StartError};
+use gryadka::node::{self, Endpoint, Listeners, StartError};
 use gryadka::tls::Tls;
 use rustix::fs::{Access, access, statvfs};
 
@@ -72,7 +72,13 @@ impl Report {
 
     /// Tries to bind the listeners. An address in use is fine, as etcd may be listening there.
     fn listeners(&mut self, plan: &Plan) {
-        for endpoint in &plan.listeners.endpoints {
+        let Listeners { endpoints, hosts, .. } = &plan.listeners;
+        if hosts.whitelist.is_empty() && endpoints.iter().any(Endpoint::is_plain_loopback) {
+            let line = "unlike in etcd, plain HTTP on loopback gets 421 under a foreign Host; if a \
+                        local proxy passes a name with dots, set --host-whitelist=local,NAME";
+            self.notes.push(line.into());
+        }
+        for endpoint in endpoints {
             match actix::System::new()
                 .block_on(async { node::try_endpoints(std::slice::from_ref(endpoint)) })
             {

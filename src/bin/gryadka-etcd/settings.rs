@@ -137,7 +137,7 @@ pub const SETTINGS: &[Setting] = &[
     added("threads", Text, "", "Threads that serve clients, 1 to 64; by default one less than the cores, at most 8"),
     added("listen-dashboard-urls", Text, "", "Where to serve the dashboard, under the TLS and login rules of clients"),
     honoured("advertise-client-urls", Text, "http://localhost:2379", "Client URLs in the member list"),
-    honoured("host-whitelist", Text, "*", "Values of Host that HTTP/1 clients may send without TLS"),
+    honoured("host-whitelist", Text, "", "Values of Host that HTTP/1 clients may send without TLS: names, * for all, or local for localhost, IP addresses and the member's own names (default: local on loopback, and * elsewhere)"),
     // The first start
     honoured("initial-advertise-peer-urls", Text, "http://localhost:2380", "Where other members reach this one"),
     honoured("initial-cluster", Text, "", "NAME=URL of each member (default: this member alone)"),

@@ -24,7 +24,7 @@ use super::{Clients, Listener, bind, bind_socket, serve};
 use crate::http::routes::etcd::{
     DASHBOARD_ROUTES, METRICS_ROUTES, V2_AND_V3_ROUTES, V2_DASHBOARD_ROUTES, V3_ROUTES,
 };
-use crate::http::{self, ClientState, Guard, PeerState, member_list};
+use crate::http::{self, ClientState, PeerState, member_list};
 use crate::node::error::StartError;
 use crate::node::front::{Endpoint, EtcdFront, Serves};
 use crate::node::threads::Pool;
@@ -117,8 +117,7 @@ pub fn listen_for_bootstrap(
                 std::future::ready(response.body(body))
             }));
         }));
-        let site = Site::new(endpoint.address, endpoint.is_tls, routes);
-        let site = Site { guard: guard(endpoint), names_callers: false, ..site };
+        let site = Site { names_callers: false, ..bare_site(front, endpoint, routes) };
         let entrance = entrance(front, endpoint, cap.clone());
         Ok(serve(bind_endpoint(endpoint)?, entrance, site, &Pool::local()))
     };
@@ -176,9 +175,11 @@ fn entrance(front: &EtcdFront, endpoint: &Endpoint, cap: Cap) -> Entrance {
     entrance
 }
 
-/// Returns a cross-site request check that, like etcd, accepts any `Host` even on loopback.
-fn guard(endpoint: &Endpoint) -> Guard {
-    Guard::new((Ipv4Addr::UNSPECIFIED, endpoint.address.port()).into(), endpoint.is_tls)
+/// Returns a site with the endpoint's rule for `Host`, and without the v3 API.
+fn bare_site(front: &EtcdFront, endpoint: &Endpoint, routes: Routes) -> Site {
+    let serves_keys = !matches!(endpoint.serves, Serves::Peers | Serves::Metrics);
+    let hosts = front.listeners.hosts.rule(endpoint.is_plain_loopback(), serves_keys);
+    Site::new(endpoint.address, endpoint.is_tls, hosts, routes)
 }
 
 fn site(
@@ -187,9 +188,8 @@ fn site(
     clients: &Clients,
     peer_parts: &(web::Data<PeerState>, Disk, Replica),
 ) -> Site {
-    let (&Endpoint { serves, address, is_tls, .. }, guard) = (endpoint, guard(endpoint));
-    let hosts = front.listeners.hosts.clone();
-    let with = |routes| Site::new(address, is_tls, Routes::Clients(clients.apis.clone(), routes));
+    let serves = endpoint.serves;
+    let with = |routes| bare_site(front, endpoint, Routes::Clients(clients.apis.clone(), routes));
     let has_v2 = front.options.serves_v2;
     match serves {
         Serves::Peers => {
@@ -202,19 +202,17 @@ fn site(
                 http::inquiries::add_room(config);
             }));
             // Do not identify callers: any certificate from the peers' CA may act as any member.
-            Site { guard, names_callers: false, ..Site::new(address, is_tls, routes) }
+            Site { names_callers: false, ..bare_site(front, endpoint, routes) }
         }
-        Serves::Metrics => Site { guard, ..with(METRICS_ROUTES) },
+        Serves::Metrics => with(METRICS_ROUTES),
         Serves::Dashboard => {
             let routes = if has_v2 { V2_DASHBOARD_ROUTES } else { DASHBOARD_ROUTES };
-            Site { has_gateway: true, is_dashboard: true, hosts, ..with(routes) }
+            Site { has_gateway: true, is_dashboard: true, ..with(routes) }
         }
         Serves::Clients | Serves::Grpc | Serves::Http => Site {
-            guard,
             is_measured: true,
             has_grpc: serves != Serves::Http,
             has_gateway: front.listeners.has_gateway,
-            hosts,
             ..with(if has_v2 { V2_AND_V3_ROUTES } else { V3_ROUTES })
         },
     }

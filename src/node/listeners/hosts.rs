@@ -1,30 +1,9 @@
-//! etcd's two host checks: a request's `Host` header must be allowed, and a peer must connect from
-//! a host that its certificate names.
+//! etcd's check that a peer connects from a host that its certificate names.
 
 use std::net::IpAddr;
 
-use actix_web::dev::RequestHead;
-use actix_web::http::header::HOST;
-use actix_web::http::uri::Authority;
-
-use crate::http::ApiError;
-
 /// The most names of one certificate that are resolved.
 const MAX_LOOKUPS: usize = 64;
-
-/// Requires a request's `Host` to be one of `allowed`, unless that is empty.
-pub fn check_host(allowed: &[String], head: &RequestHead) -> Result<(), ApiError> {
-    if allowed.is_empty() {
-        return Ok(());
-    }
-    let header = || Authority::try_from(head.headers().get(HOST)?.as_bytes()).ok();
-    let authority = head.uri.authority().cloned().or_else(header);
-    let host = authority.as_ref().map_or("", |it| it.host().trim_matches(['[', ']']));
-    match allowed.iter().any(|name| name.eq_ignore_ascii_case(host)) {
-        true => Ok(()),
-        false => Err(ApiError::Forbidden(format!("Host {host:?} is not in --host-whitelist"))),
-    }
-}
 
 /// Whether `address` belongs to one of the hosts that a peer's certificate names. A certificate
 /// without hosts passes, as in etcd. So does a wildcard, which cannot be resolved.
@@ -40,21 +19,7 @@ pub async fn is_among(address: IpAddr, hosts: &[String]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use actix_web::test::TestRequest;
-
     use super::*;
-
-    #[test]
-    fn only_listed_hosts_are_served() {
-        let allowed = ["etcd.example".to_owned(), "::1".to_owned()];
-        for (host, expected) in
-            [("ETCD.example:2379", true), ("[::1]:2379", true), ("other", false), ("", false)]
-        {
-            let request = TestRequest::default().insert_header((HOST, host)).to_http_request();
-            assert_eq!(check_host(&allowed, request.head()).is_ok(), expected, "{host}");
-            assert!(check_host(&[], request.head()).is_ok());
-        }
-    }
 
     #[actix::test]
     async fn a_peer_must_connect_from_a_host_of_its_certificate() {

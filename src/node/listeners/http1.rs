@@ -13,21 +13,22 @@ use actix_web::dev::{
     AppConfig, RequestHead, Service, ServiceFactory, ServiceRequest, ServiceResponse,
 };
 use actix_web::error::InternalError;
-use actix_web::http::header::AUTHORIZATION;
+use actix_web::http::header::{AUTHORIZATION, ORIGIN};
 use actix_web::http::{Method, Uri};
 use actix_web::middleware::from_fn;
-use actix_web::{App, Error, web};
+use actix_web::{App, Error, HttpMessage, web};
 use futures::FutureExt;
 use futures::future::{Either, LocalBoxFuture};
 use requests::clients;
 
 use super::dispatch::{Entrance, HEAD_TIMEOUT, Server};
-use super::hosts;
+use super::host_rule::HostRule;
 use crate::config::Users;
 use crate::grpc::{self, gateway};
 use crate::http::accounting::Accounting;
 use crate::http::admin::page::{accepts_writes, allows_dns_name, serves_v3};
-use crate::http::root_access::{Gate, require_root};
+use crate::http::root_access::{Gate, NeedsLogin, require_root};
+use crate::http::routes::is_health_check;
 use crate::http::{
     self, Access, Activity, ApiError, Authorization, ClientState, Connections, Guard, Portions,
     Route,
@@ -71,8 +72,8 @@ pub struct Site {
     pub has_gateway: bool,
     /// Whether the gateway has only the methods that the dashboard needs.
     pub is_dashboard: bool,
-    /// Unless empty, the only values of `Host` that it serves without TLS.
-    pub hosts: Vec<String>,
+    /// The values of `Host` that it serves without TLS.
+    pub hosts: HostRule,
     /// Whether handlers receive the identity in the client's certificate.
     pub names_callers: bool,
 }
@@ -81,16 +82,16 @@ struct WithTls;
 
 impl Site {
     /// A site without request metrics and without the v3 API.
-    pub fn new(address: SocketAddr, is_tls: bool, routes: Routes) -> Site {
+    pub fn new(address: SocketAddr, is_tls: bool, hosts: HostRule, routes: Routes) -> Site {
         Site {
             address,
             routes,
-            guard: Guard::new(address, is_tls),
+            guard: Guard::new(is_tls),
             is_measured: false,
             has_grpc: false,
             has_gateway: false,
             is_dashboard: false,
-            hosts: Vec::new(),
+            hosts,
             names_callers: true,
         }
     }
@@ -136,15 +137,34 @@ impl Checks {
     fn check(&self, request: &ServiceRequest, is_v3: bool) -> Result<(), ApiError> {
         Connections::check(request.request())?;
         let is_tls = request.conn_data::<WithTls>().is_some();
+        if !is_tls {
+            self.site.hosts.check(request.head(), || self.may_use_any_name(request, is_v3))?;
+        }
         // A dashboard loaded from a DNS name may read, but writes only under TLS: a browser then
         // checks the name against the certificate, which rules out DNS rebinding.
         let any_name =
             self.site.is_dashboard && allows_dns_name(request.head(), is_tls && accepts_writes());
         self.site.guard.check_as(request.head(), any_name)?;
-        if !is_tls {
-            hosts::check_host(&self.site.hosts, request.head())?;
-        }
         self.access.as_ref().filter(|_| !is_v3).map_or(Ok(()), |access| access.check(request))
+    }
+
+    /// Whether a request is harmless even if a web page has sent it: it is a health check, or it
+    /// fails later unless its login is valid.
+    fn may_use_any_name(&self, request: &ServiceRequest, is_v3: bool) -> bool {
+        let (head, has) = (request.head(), |name| request.headers().contains_key(name));
+        let is_programs_post = head.method == Method::POST && !has(ORIGIN);
+        let (Routes::Clients(_, routes), Some(apis)) = (&self.site.routes, &self.apis) else {
+            // etcd's `member update` can give a member a name that its own settings lack.
+            return is_health_check(&[], head) || is_programs_post && !self.site.names_callers;
+        };
+        if is_health_check(routes, head) {
+            return true;
+        }
+        request.extensions_mut().insert(NeedsLogin);
+        let has_logins =
+            apis.users.is_some() || apis.state.service.v3().is_some_and(|v3| v3.requires_login());
+        // The gateway's clients must be able to log in, and to learn that they have to.
+        has_logins && (has(AUTHORIZATION) || is_v3 && is_programs_post)
     }
 
     /// Starts the per-client accounting. Returns `None` for the gateway, which does its own.

@@ -133,7 +133,7 @@ methods! {
     gryadka::http::Activity: begin(_, _) leaves_body(_) end(_, _);
     gryadka::http::ApiError: outcome(_) response(_);
     gryadka::http::Connections: new(_, _) cap(_) note(_, _, _) check(_);
-    gryadka::http::Guard: new(_, _) check(_, _);
+    gryadka::http::Guard: new(_) check(_, _);
     gryadka::http::Metrics: new(_, _) age(_) gather(_) connections(_) begin(_, _);
     gryadka::http::Portions: new(_) tcp(_) certificates(_) activity(_);
     gryadka::http::Route: find(_, _) role(_, _);

@@ -2,6 +2,7 @@
 
 mod credentials;
 mod files_and_text;
+mod host_names;
 mod ipv6;
 mod lone_member;
 mod recovery;
