@@ -120,17 +120,30 @@ fn a_member_that_began_alone_takes_no_writes_until_it_has_a_listed_member() {
     assert_eq!(site.ctl(1, "get a"), "a\ntrial\n");
     site.ctl(1, "snapshot save trial.db");
 
+    // An addition with a mistyped URL, and its removal, leave it alone.
+    let added = site.ctl(1, &format!("member add m3 --peer-urls {}", site.peer(3)));
+    site.ctl(1, &format!("member remove {}", added.split_whitespace().nth(1).unwrap()));
+    assert!(site.try_ctl(1, "put a lonely", b"").unwrap_err().contains(NO_WRITES));
+
     // Both remedies work.
     drop(first);
     let first = site.serve(GRYADKA, 1, ALONE);
     site.write_key(1, "a corrected");
     drop(first);
-    let _first = site.serve(GRYADKA, 1, "");
-    site.ctl(1, &format!("member add m2 --peer-urls {}", site.peer(2)));
+    let first = site.serve(GRYADKA, 1, "");
+    let added = site.ctl(1, &format!("member add m2 --peer-urls {}", site.peer(2)));
     assert!(site.try_ctl(1, "put a early", b"").unwrap_err().contains(NO_WRITES));
     let _second = site.serve(GRYADKA, 2, "--initial-cluster-state=existing");
     site.write_key(1, "a shared");
     assert_eq!(site.ctl(2, "get a"), "a\nshared\n");
+
+    // It has had a peer, so it may go on without one.
+    let remove = format!("member remove {}", added.split_whitespace().nth(1).unwrap());
+    wait_until("the peer is removed", || site.try_ctl(1, &remove, b"").is_ok());
+    site.write_key(1, "a last");
+    drop(first);
+    let _first = site.serve(GRYADKA, 1, "");
+    site.write_key(1, "a restarted");
 }
 
 #[test]
