@@ -1,0 +1,243 @@
+//! Reads a backup, and verifies its checksums.
+
+use std::collections::HashSet;
+use std::io::{self, BufRead, Read};
+
+use bytes::Bytes;
+use kv::Key;
+use xxhash_rust::xxh3::Xxh3;
+
+use crate::Heading;
+use crate::entry::Entry;
+use crate::item::{Format, Item};
+use crate::trailer::Check;
+
+const NEWEST_FORMAT: u32 = Format::WithAuth as u32;
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+
+/// Why a backup cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    /// Reading the input failed.
+    #[error("it cannot be read: {0}")]
+    Unreadable(#[from] io::Error),
+    /// The input does not start with a backup header.
+    #[error("not a gryadkactl backup: invalid header")]
+    Foreign,
+    /// The format version is not supported.
+    #[error("it is in format {0}, and this program reads formats 1 to {NEWEST_FORMAT} only")]
+    OtherFormat(u32),
+    /// The backup is truncated.
+    #[error("it is cut off after line {0}")]
+    CutOff(u64),
+    /// There is data after the end of the backup.
+    #[error("unexpected line {0} after the end of the backup; were several backups concatenated?")]
+    TooLong(u64),
+    /// A line is invalid (in input without checksums), or has data that the `Reader` method cannot
+    /// return, such as a TTL in `next_key`.
+    #[error("line {line}: {why}")]
+    BadLine {
+        /// The line number, starting at 1.
+        line: u64,
+        /// Why the line was rejected.
+        why: String,
+    },
+    /// The backup is corrupt.
+    #[error("it is damaged between lines {from} and {to}")]
+    Damaged {
+        /// The last line that is known to be intact.
+        from: u64,
+        /// The line at which the corruption was detected.
+        to: u64,
+    },
+}
+
+/// Reads a backup, key by key.
+pub struct Reader<R> {
+    input: R,
+    checksum: Xxh3,
+    /// The fingerprints of the entries read, to reject duplicates. `None` if there are checksums.
+    seen: Option<HashSet<u128>>,
+    /// The number of lines read. Of those, the first `checked` lines have passed a checksum.
+    line: u64,
+    checked: u64,
+    keys: u64,
+    is_complete: bool,
+    origin: Origin,
+}
+
+/// Information about the cluster that a backup was taken from.
+#[derive(Default)]
+#[doc(hidden)]
+pub struct Origin {
+    /// The source cluster's ID. `None` for input that has only key lines and no header.
+    pub cluster_id: Option<String>,
+    pub highest_index: u64,
+    /// Whether the header says that the source requires logins.
+    pub is_protected: bool,
+    /// Whether the backup was read through etcd's API, or from a snapshot in its format.
+    pub is_etcd: bool,
+    /// A checksum of the backup's lines, by which a resumed restore recognizes the same backup.
+    pub digest: u64,
+}
+
+impl<R: BufRead> Reader<R> {
+    /// Reads the header, and returns a reader for the rest of the backup.
+    pub fn begin(input: R) -> Result<Reader<R>, BackupError> {
+        let mut reader = Reader { seen: None, ..Reader::of_lines(input) };
+        let first = reader.line()?;
+        let heading: Heading = serde_json::from_slice(&first).map_err(|_| BackupError::Foreign)?;
+        if !(1..=NEWEST_FORMAT).contains(&heading.backup) {
+            return Err(BackupError::OtherFormat(heading.backup));
+        }
+        reader.origin.cluster_id = Some(heading.cluster_id);
+        reader.origin.highest_index = heading.index.unwrap_or(0);
+        reader.origin.is_protected = heading.protected;
+        reader.origin.is_etcd = heading.protocol == "etcd";
+        reader.checksum.update(&first);
+        Ok(reader)
+    }
+
+    /// Creates a reader for plain key lines, without a header or checksums.
+    pub fn of_lines(input: R) -> Reader<R> {
+        let (line, checked, keys, is_complete) = (0, 0, 0, false);
+        let (checksum, seen) = (Xxh3::new(), Some(HashSet::new()));
+        Reader {
+            input,
+            checksum,
+            seen,
+            line,
+            checked,
+            keys,
+            is_complete,
+            origin: Origin::default(),
+        }
+    }
+
+    fn next_line(&mut self) -> Result<Option<Entry>, BackupError> {
+        let bytes = self.line()?;
+        if bytes.is_empty() {
+            return Ok(None);
+        }
+        let line = self.line;
+        let entry = self.take(&bytes).map_err(|why| BackupError::BadLine { line, why })?;
+        match self.seen.get_or_insert_default().insert(entry.fingerprint()) {
+            true => Ok(Some(entry)),
+            false => Err(BackupError::BadLine { line, why: format!("{entry} is there twice") }),
+        }
+    }
+
+    /// Returns the next key with its value, or `None` at the end. Keys are returned before their
+    /// checksum is verified, so a later error invalidates those since the previous checksum line.
+    ///
+    /// Skips directories, and fails on a key with a TTL. [`Reader::next_item`] returns both.
+    pub fn next_key(&mut self) -> Result<Option<(Key, Bytes)>, BackupError> {
+        while let Some(Item { key, value, ttl, .. }) = self.next_item()? {
+            if ttl.is_some() {
+                let why = format!("{key:?} has a TTL; read it with Reader::next_item");
+                return Err(BackupError::BadLine { line: self.line, why });
+            }
+            if let Some(value) = value {
+                return Ok(Some((key, value)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the next v2 key or directory with its TTL, or `None` at the end. Fails on a v3 key.
+    /// As with [`Reader::next_key`], a later checksum error may invalidate the returned item.
+    pub fn next_item(&mut self) -> Result<Option<Item>, BackupError> {
+        while let Some(entry) = self.next_entry()? {
+            match entry {
+                Entry::Node(item) => return Ok(Some(item)),
+                Entry::Revision(_) | Entry::Lease { .. } => {}
+                Entry::User(_) | Entry::Role(_) | Entry::Auth { .. } => {}
+                Entry::KeyValue(_) => {
+                    let why = format!("{entry} can only be read by `gryadkactl restore`");
+                    return Err(BackupError::BadLine { line: self.line, why });
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    #[doc(hidden)]
+    pub fn next_entry(&mut self) -> Result<Option<Entry>, BackupError> {
+        if self.seen.is_some() {
+            return self.next_line();
+        }
+        while !self.is_complete {
+            let bytes = self.line()?;
+            if bytes.last() != Some(&b'\n') {
+                return Err(BackupError::CutOff(self.line - 1));
+            }
+            if !bytes.starts_with(Check::START) {
+                return self.take(&bytes).map(Some).map_err(|_| self.damaged());
+            }
+            let check = Check::verify(&bytes, &self.checksum).filter(|it| it.keys == self.keys);
+            self.is_complete = check.ok_or_else(|| self.damaged())?.complete;
+            self.checksum.update(&bytes);
+            self.checked = self.line;
+            if self.is_complete && !self.line()?.is_empty() {
+                return Err(BackupError::TooLong(self.line));
+            }
+        }
+        Ok(None)
+    }
+
+    /// How many keys were read.
+    pub fn keys(&self) -> u64 {
+        self.keys
+    }
+
+    /// Returns the origin, based on the lines that have been read so far.
+    #[doc(hidden)]
+    pub fn into_origin(self) -> Origin {
+        Origin { digest: self.checksum.digest(), ..self.origin }
+    }
+
+    fn take(&mut self, line: &[u8]) -> Result<Entry, String> {
+        self.checksum.update(line);
+        let entry = Entry::parse(line)?;
+        if let Entry::Node(item) = &entry {
+            self.origin.highest_index = self.origin.highest_index.max(item.modified_index);
+        }
+        self.keys += u64::from(entry.is_key());
+        Ok(entry)
+    }
+
+    fn damaged(&self) -> BackupError {
+        BackupError::Damaged { from: self.checked, to: self.line }
+    }
+
+    /// The next line that is not blank; empty at the end of the input.
+    fn line(&mut self) -> Result<Vec<u8>, BackupError> {
+        loop {
+            let mut line = self.any_line()?;
+            // Editors may add a byte order mark, which ends up mid-file if files are joined.
+            if self.seen.is_some() && line.starts_with(BYTE_ORDER_MARK) {
+                line.drain(..BYTE_ORDER_MARK.len());
+            }
+            if line.is_empty() || !line.trim_ascii().is_empty() {
+                return Ok(line);
+            }
+        }
+    }
+
+    /// Reads the next line with its terminator, up to the maximum line length.
+    fn any_line(&mut self) -> Result<Vec<u8>, BackupError> {
+        let mut line = Vec::new();
+        let read =
+            (&mut self.input).take(Entry::MAX_LINE_BYTES as u64).read_until(b'\n', &mut line);
+        self.line += 1;
+        match read {
+            Ok(_) => Ok(line),
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                Err(BackupError::CutOff(self.line - 1))
+            }
+            // An error that does not come from the OS comes from decompression.
+            Err(error) if error.raw_os_error().is_none() => Err(self.damaged()),
+            Err(error) => Err(error.into()),
+        }
+    }
+}

@@ -1,0 +1,100 @@
+use std::io;
+
+use bytes::Bytes;
+use kv::{Key, Record};
+
+use super::*;
+
+fn backup() -> Vec<u8> {
+    let record = |value: &'static [u8]| Record {
+        value: Some(Bytes::from_static(value)),
+        created_index: 1,
+        modified_index: 2,
+    };
+    let key = |name: &str| Key::try_from(name).unwrap();
+    let (mut writer, mut bytes) = Writer::begin("demo", "1f".into(), "raft");
+    let gone = (key("c"), Record::default());
+    bytes.extend(writer.part(vec![(key("a"), record(b"1\n2")), (key("b"), record(b"\xff\0"))]));
+    bytes.extend(writer.part(vec![gone, (key("_hidden/d"), record(b""))]));
+    bytes.extend(writer.end(Some(7)));
+    bytes
+}
+
+fn read(bytes: &[u8]) -> Result<Vec<(String, Bytes)>, BackupError> {
+    let mut reader = Reader::begin(bytes)?;
+    let mut all = Vec::new();
+    while let Some((key, value)) = reader.next_key()? {
+        all.push((key.as_str().to_owned(), value));
+    }
+    Ok(all)
+}
+
+#[test]
+fn what_is_written_is_read() {
+    let all = read(&backup()).unwrap();
+    let all: Vec<(&str, &[u8])> = all.iter().map(|(key, value)| (&**key, &**value)).collect();
+    assert_eq!(all, [("a", &b"1\n2"[..]), ("b", b"\xff\0"), ("_hidden/d", b"")]);
+}
+
+#[test]
+fn lines_of_keys_need_no_checksums() {
+    let read = |text: &str| {
+        let mut reader = Reader::of_lines(text.as_bytes());
+        std::iter::from_fn(|| reader.next_key().transpose()).collect::<Result<Vec<_>, _>>()
+    };
+    let all = read("{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"b\",\"base64\":\"/w==\"}").unwrap();
+    assert_eq!(all.iter().map(|(_, value)| &value[..]).collect::<Vec<_>>(), [&b"1"[..], b"\xff"]);
+    let twice = "{\"key\":\"a\",\"value\":\"2\"}";
+    let nameless = "{\"key\":\"\",\"value\":\"\"}";
+    for bad in ["x", "{\"key\":\"b\"}", nameless, "{\"keys\":2}", twice] {
+        let why = read(&format!("{{\"key\":\"a\",\"value\":\"1\"}}\n{bad}\n")).unwrap_err();
+        assert!(why.to_string().starts_with("line 2: "), "{why}");
+    }
+}
+
+#[test]
+fn blank_lines_are_skipped_but_counted() {
+    assert_eq!(read(&[backup(), b"\n \r\n".into()].concat()).unwrap().len(), 3);
+    let mut reader = Reader::of_lines(&b"\n{\"key\":\"a\",\"value\":\"\"}\r\n \n{\n"[..]);
+    assert!(reader.next_key().unwrap().is_some());
+    let why = reader.next_key().unwrap_err().to_string();
+    assert_eq!(why, "line 4: EOF while parsing an object at column 1");
+}
+
+#[test]
+fn the_trailer_accepts_only_a_whole_backup_however_it_is_chunked() {
+    let whole = backup();
+    let keys = |bytes: &[u8], size: usize| {
+        let mut trailer = Trailer::default();
+        bytes.chunks(size).for_each(|chunk| io::Write::write_all(&mut trailer, chunk).unwrap());
+        trailer.keys()
+    };
+    for size in 1..whole.len() {
+        assert_eq!(keys(&whole, size), Some(3));
+        assert_eq!(keys(&whole[..size], 7), None);
+        assert_eq!(keys(&whole[size..], 7), None);
+    }
+}
+
+#[test]
+fn one_after_the_other_is_not_taken_for_the_first_alone() {
+    let both = [backup(), backup()].concat();
+    assert!(matches!(read(&both), Err(BackupError::TooLong(_))));
+}
+
+#[test]
+fn every_change_of_a_byte_and_every_end_before_the_last_is_noticed() {
+    let whole = backup();
+    let keys = read(&whole).unwrap();
+    for at in 0..whole.len() {
+        for bit in 0..8 {
+            let mut damaged = whole.clone();
+            damaged[at] ^= 1 << bit;
+            // No checksum covers the last line, so a harmless change there may pass.
+            let found = read(&damaged);
+            assert!(found.is_err() || found.unwrap() == keys, "bit {bit} of byte {at}");
+        }
+        assert!(read(&whole[..at]).is_err(), "cut off at {at}");
+    }
+    assert!(matches!(read(b"{\"keys\": 1}\n"), Err(BackupError::Foreign)));
+}

@@ -1,0 +1,112 @@
+//! Writes a backup.
+
+use kv::v2::Node;
+use kv::{Key, Record};
+use serde::Serialize;
+use xxhash_rust::xxh3::Xxh3;
+
+use crate::Heading;
+use crate::entry::Entry;
+use crate::item::{Format, Item};
+use crate::trailer::Check;
+
+/// Encodes a backup as chunks of lines, each with a checksum. The caller writes out the bytes.
+pub struct Writer {
+    checksum: Xxh3,
+    keys: u64,
+    format: Format,
+}
+
+impl Writer {
+    /// Starts a backup of the given cluster. Returns the writer and the header line.
+    pub fn begin(cluster: &str, cluster_id: String, protocol: &str) -> (Writer, Vec<u8>) {
+        Writer::begin_at(cluster, cluster_id, protocol, None, Format::Plain)
+    }
+
+    #[doc(hidden)]
+    pub fn begin_at(
+        cluster: &str,
+        cluster_id: String,
+        protocol: &str,
+        index: Option<u64>,
+        format: Format,
+    ) -> (Writer, Vec<u8>) {
+        Writer::begin_protected(cluster, cluster_id, protocol, index, format, false)
+    }
+
+    /// Starts a backup that says whether its source requires logins of users that it lacks.
+    #[doc(hidden)]
+    pub fn begin_protected(
+        cluster: &str,
+        cluster_id: String,
+        protocol: &str,
+        index: Option<u64>,
+        format: Format,
+        protected: bool,
+    ) -> (Writer, Vec<u8>) {
+        let (backup, cluster, protocol) = (format as u32, cluster.to_owned(), protocol.to_owned());
+        let heading = Heading { backup, cluster, cluster_id, protocol, index, protected };
+        let mut writer = Writer { checksum: Xxh3::new(), keys: 0, format };
+        let line = writer.line(&heading);
+        (writer, line)
+    }
+
+    #[doc(hidden)]
+    pub fn format(&self) -> Format {
+        self.format
+    }
+
+    /// Encodes the next keys, followed by a checksum line.
+    pub fn part(&mut self, records: Vec<(Key, Record)>) -> Vec<u8> {
+        let nodes = records.into_iter().map(|(key, record)| Node::from_record(key, record));
+        self.items(nodes.filter_map(Item::from_node).collect())
+    }
+
+    /// Encodes the next nodes. Fails if the format cannot express one of them.
+    #[doc(hidden)]
+    pub fn nodes(&mut self, nodes: Vec<Node>) -> Result<Vec<u8>, &'static str> {
+        let items: Vec<Item> = nodes.into_iter().filter_map(Item::from_node).collect();
+        if items.iter().any(|item| item.format() > self.format) {
+            return Err("the feature level was raised during the backup; take it again");
+        }
+        Ok(self.items(items))
+    }
+
+    /// Encodes the next items, which must fit the format.
+    #[doc(hidden)]
+    pub fn items(&mut self, items: Vec<Item>) -> Vec<u8> {
+        self.entries(items.into_iter().map(Entry::Node))
+    }
+
+    /// Encodes the next entries, which must fit the format, followed by a checksum line.
+    #[doc(hidden)]
+    pub fn entries(&mut self, entries: impl IntoIterator<Item = Entry>) -> Vec<u8> {
+        let mut lines = Vec::new();
+        for entry in entries {
+            self.keys += u64::from(entry.is_key());
+            entry.write_line(&mut lines);
+        }
+        self.checksum.update(&lines);
+        let check = self.check(false, None);
+        lines.extend(self.line(&check));
+        lines
+    }
+
+    /// Returns the final checksum line, which marks the backup as complete.
+    pub fn end(mut self, log_index: Option<u64>) -> Vec<u8> {
+        let check = self.check(true, log_index);
+        self.line(&check)
+    }
+
+    fn check(&self, complete: bool, log_index: Option<u64>) -> Check {
+        let checksum = format!("{:016x}", self.checksum.digest());
+        Check { keys: self.keys, checksum, complete, log_index }
+    }
+
+    fn line(&mut self, fields: &impl Serialize) -> Vec<u8> {
+        let mut line = serde_json::to_vec(fields).expect("texts and numbers");
+        line.push(b'\n');
+        self.checksum.update(&line);
+        line
+    }
+}
