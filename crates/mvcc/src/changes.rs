@@ -1,8 +1,11 @@
 //! Notifications from the state machine to watchers and to the lessor, which expires leases.
 
+use std::collections::BTreeMap;
+
 use etcd_proto::Event;
 
 use crate::command::Lease;
+use crate::growth::Growth;
 
 /// The changes made by one batch of commands.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -21,6 +24,8 @@ pub struct Changes {
     pub leases: Vec<(i64, Option<Lease>)>,
     /// The tag and revision of each [tagged](crate::Proposal::tagged) command that wrote keys.
     pub tags: Vec<(u64, i64)>,
+    /// The name of each user who has changed the data, and how much that user has added.
+    pub writers: BTreeMap<String, Growth>,
     /// Whether users, roles or alarms have changed.
     pub has_changed_access: bool,
 }

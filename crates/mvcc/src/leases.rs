@@ -5,7 +5,7 @@ use packed::{PrefixMap, Table};
 use crate::command::Lease;
 
 /// The bytes that each lease counts toward the quota, as in etcd.
-const LEASE_BYTES: u64 = 64;
+pub const LEASE_BYTES: u64 = 64;
 
 /// Converts a signed lease ID to an unsigned table key that sorts in the same order.
 pub fn pack_id(id: i64) -> u64 {

@@ -28,6 +28,7 @@ mod counts;
 mod cursor;
 mod deletions;
 mod export;
+mod growth;
 mod hash;
 mod history;
 mod holdings;
@@ -70,6 +71,7 @@ pub use compactor::Compactor;
 pub use cursor::RangeCursor;
 pub use etcd_proto::Error;
 pub use export::Export;
+pub use growth::Growth;
 pub use history::History;
 #[doc(hidden)]
 pub use holdings::IndexSizes;

@@ -8,6 +8,7 @@
 //! | `held_open` | bounds the memory of connections, watch streams and lock waiters |
 //! | `survey` | measures the node's memory, disk and quota into the `room::Account` |
 //! | `accountant` | checks each command against that account, and ranks clients by added data |
+//! | `quota_users` | ranks etcd's users by added data, and decides who gives way near the quota |
 
 #[doc(hidden)]
 pub mod accountant;
@@ -21,4 +22,5 @@ pub mod held_open;
 #[doc(hidden)]
 pub mod memory;
 pub(crate) mod permit;
+pub(crate) mod quota_users;
 mod survey;

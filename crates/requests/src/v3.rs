@@ -18,6 +18,7 @@ mod password_file;
 mod passwords;
 pub mod queue;
 mod quota;
+mod quota_sharing;
 mod range_parts;
 mod reads;
 mod renewals;
@@ -49,6 +50,7 @@ pub use self::feed::{FeedSettings, V3Feed};
 use self::leases::Leases;
 pub use self::login::{Login, Requirement};
 use self::passwords::Passwords;
+use self::quota_sharing::InFlight;
 use self::tokens::Tokens;
 pub use self::watches::WatchStream;
 use self::watches::Watches;
@@ -271,26 +273,30 @@ impl V3 {
     }
 
     async fn propose(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {
-        self.await_admission(&proposal).await?;
+        let _in_flight = self.await_admission(&proposal).await?;
         self.propose_admitted(proposal).await
     }
 
     /// Checks a proposal against the feature level and the quota. This may wait for a compaction,
     /// so the caller must not hold the view from `pin_v3`, which keeps history from being freed.
-    async fn await_admission(&self, proposal: &Proposal) -> Result<(), Error> {
+    async fn await_admission(&self, proposal: &Proposal) -> Result<Option<InFlight>, Error> {
         // Check the level on this node, since a leader on an earlier release gives no clear error.
         let level = || self.replica().state().feature_level().require(OVERSIZE_LEVEL);
         if proposal.is_oversized() && level().is_err() {
             Box::pin(self.catch_up()).await?;
             level().map_err(|low| Error::new(Code::FailedPrecondition, low.to_string()))?;
         }
+        let in_flight = match self.shares_quota(proposal) {
+            true => Box::pin(self.await_share(proposal)).await?,
+            false => None,
+        };
         let admitted = match self.exceeds_quota(proposal) {
             false => Ok(()),
             true if self.fits_history() => Box::pin(self.await_quota(proposal)).await,
             true => Err(Box::pin(self.report_quota()).await),
         };
         self.note_admission(proposal, admitted.is_ok());
-        admitted
+        admitted.map(|()| in_flight)
     }
 
     async fn propose_admitted(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {

@@ -8,6 +8,7 @@
 use crate::account::Account;
 use crate::backpressure::Backpressure;
 use crate::cost::{Cost, Effect};
+use crate::limit::Resource;
 use crate::stage::{HYSTERESIS_PERCENT, Stage};
 
 /// The role of a member in handling the command that it admits or rejects.
@@ -162,6 +163,16 @@ impl Account {
     pub fn limits_clients(&self) -> bool {
         let majority = self.quorum_stage.unwrap_or(self.stage);
         majority >= Stage::Tight || self.stage >= Stage::Tight && majority >= Stage::Low
+    }
+
+    /// The room left in the quota, if adding `bytes` would take its use beyond the target. History
+    /// that compaction in the mode `fit` will discard counts as room.
+    pub fn scarce_quota_bytes(&self, bytes: u64) -> Option<u64> {
+        let limit = self.present_limit(Resource::Quota)?;
+        let lasting_history_bytes = if self.fits_history { 0 } else { self.quota.history_bytes };
+        let used_bytes = self.quota.live_bytes + lasting_history_bytes;
+        (used_bytes + bytes > limit.target_bytes)
+            .then(|| limit.hard_bytes.saturating_sub(used_bytes))
     }
 
     /// Whether the member rejects some or all of its clients' deletes until history is freed.

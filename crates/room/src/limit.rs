@@ -3,6 +3,7 @@
 
 use crate::stage::Stage;
 
+/// The target for the quota. Beyond it, the users who add the most must also give way to others.
 const QUOTA_TARGET_PERCENT: u64 = 85;
 /// The target for memory. Compactions leave gaps in the allocator's pages, of up to a third of the
 /// history. Even with those, the process must stay below `Tight`, where clients are rejected.

@@ -3,7 +3,9 @@
 use etcd_proto::{Code, Error};
 
 use super::Batch;
+use crate::auth::Principal;
 use crate::command::{Command, Output, Proposal};
+use crate::growth::Growth;
 use crate::query::check_revision;
 use crate::rows::{Position, Rows};
 
@@ -11,11 +13,11 @@ impl<R: Rows> Batch<'_, R> {
     /// Applies a command. The inner error is a rejection: it is the same on every replica and
     /// changes nothing. After the outer error, a storage failure, the machine is unusable.
     pub fn apply(&mut self, proposal: &Proposal) -> Result<Result<Output, Error>, Error> {
-        let command = match self.admit(proposal) {
-            Ok(command) => command,
+        let (command, principal) = match self.admit(proposal) {
+            Ok(admitted) => admitted,
             Err(rejection) => return Ok(Err(rejection)),
         };
-        match self.execute(&command) {
+        match self.execute_as(principal, &command) {
             Err(error) if error.code() == Code::DataLoss => Err(error),
             Ok(output) if output.revision > output.base => {
                 self.changes.tags.extend(proposal.tag().map(|tag| (tag, output.revision)));
@@ -25,11 +27,26 @@ impl<R: Rows> Batch<'_, R> {
         }
     }
 
-    fn admit(&self, proposal: &Proposal) -> Result<Command, Error> {
-        let command = proposal.command()?;
-        self.authorize(&command, &proposal.principal()?)?;
+    fn admit(&self, proposal: &Proposal) -> Result<(Command, Principal), Error> {
+        let (command, principal) = (proposal.command()?, proposal.principal()?);
+        self.authorize(&command, &principal)?;
         self.check_alarms(&command, proposal.may_grow())?;
-        Ok(command)
+        Ok((command, principal))
+    }
+
+    /// Executes a command. If a user has sent it, this reports how much that user has added.
+    fn execute_as(&mut self, principal: Principal, command: &Command) -> Result<Output, Error> {
+        if principal.is_member || principal.name.is_empty() {
+            return self.execute(command);
+        }
+        let before = self.machine.index.read().growth_since(Growth::default());
+        let output = self.execute(command)?;
+        let growth = self.machine.index.read().growth_since(before);
+        if growth != Growth::default() {
+            let sum = self.changes.writers.entry(principal.name).or_default();
+            *sum = *sum + growth;
+        }
+        Ok(output)
     }
 
     pub(super) fn execute(&mut self, command: &Command) -> Result<Output, Error> {

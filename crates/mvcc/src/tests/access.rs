@@ -10,7 +10,7 @@ use etcd_proto::{
 
 use super::{Store, all, delete, grant, put, txn};
 use crate::AuthChange::{self, AddRole, AddUser, DeleteRole, DeleteUser, SetEnabled, Stage};
-use crate::{AuthData, Batch, Command, Error, Principal, Proposal};
+use crate::{AuthData, Batch, Command, Error, Growth, Principal, Proposal};
 
 fn user(name: &str) -> User {
     User { name: name.to_owned().into(), password: "hash".into(), ..User::default() }
@@ -104,6 +104,31 @@ fn leases_count_toward_the_quota() {
     assert_eq!(store.machine.moment().status().size_bytes, 128);
     store.restart();
     assert_eq!(store.machine.moment().status().size_bytes, 128);
+}
+
+#[test]
+fn a_users_growth_is_predicted_and_reported() {
+    let mut store = Store::with_users();
+    let ann = store.login("ann");
+    let rewrite = PutRequest { ignore_value: true, ..put("a", "") };
+    let puts = [put("a", "1"), put("b", "12")].map(Request::RequestPut);
+    for (command, live_bytes, stored_bytes) in [
+        (Command::Put(put("a", "12345")), 70, 70),
+        (Command::Put(put("a", "1234567")), 2, 72),
+        (Command::Put(rewrite), 0, 72),
+        (Command::Txn(txn(puts)), 61, 133),
+        (grant(1), 64, 64),
+        (Command::DeleteRange(delete("a", "")), -66, 65),
+    ] {
+        let (growth, proposal) = (Growth { live_bytes, stored_bytes }, Proposal::new(&command));
+        let predicted = if live_bytes < 0 { Growth::default() } else { growth };
+        assert_eq!(store.machine.moment().growth_of(&command), predicted);
+        let mut batch = Batch::new(&mut store.machine, store.rows.clone(), false);
+        batch.apply(&proposal.unwrap().signed(&ann)).unwrap().unwrap();
+        let (writes, changes) = batch.finish().unwrap();
+        assert_eq!(changes.writers, [("ann".into(), growth)].into());
+        store.commit(writes);
+    }
 }
 
 #[test]

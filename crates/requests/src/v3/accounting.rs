@@ -3,6 +3,7 @@
 use etcd_proto::Error;
 use mvcc::{Command, Proposal, Status};
 use room::{Account, Cost, Role, Shortage, Usage};
+use util::lock;
 
 use super::{V3, v3_error};
 
@@ -20,6 +21,7 @@ impl V3 {
         let mut holdings = state.holdings();
         // Add a quarter, because the metrics keep another copy of each lease's ID and last renewal.
         holdings.lease_bytes += self.leases().timers.memory_bytes() / 4 * 5;
+        lock(&self.member.feed.quota_users).decay(self.context().environment.now());
         self.context().count_data(holdings, |account| {
             account.disk = disk;
             account.may_lag = true;
@@ -52,10 +54,14 @@ impl V3 {
 
     /// Whether the quota rejects a proposal, given the current usage.
     pub(super) fn exceeds_quota(&self, proposal: &Proposal) -> bool {
-        if self.quota_bytes().is_none() {
-            return false;
-        }
-        let account = Account { quota: self.quota_usage(self.status()), ..Account::default() };
-        account.admit(Role::Entry { is_heavy: false }, proposal.cost()) == Err(Shortage::Quota)
+        let role = Role::Entry { is_heavy: false };
+        self.quota_bytes().is_some()
+            && self.quota_account().admit(role, proposal.cost()) == Err(Shortage::Quota)
+    }
+
+    /// An account of the quota alone, which is more current than the node's account.
+    pub(super) fn quota_account(&self) -> Account {
+        let (quota, fits_history) = (self.quota_usage(self.status()), self.fits_history());
+        Account { quota, fits_history, ..Account::default() }
     }
 }

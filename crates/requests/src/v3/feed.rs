@@ -1,6 +1,7 @@
-//! Passes a store's v3 changes to the watchers, the lease timers and the calls that wait for locks.
+//! Passes a store's v3 changes to the watchers, the lease timers, the calls that wait for locks and
+//! the ranking of users.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use config::EtcdOptions;
@@ -8,6 +9,7 @@ use mvcc::watch::{Common, Limits};
 use mvcc::{Bug, Changes, Lease, Lessor, Observer};
 use raft::{Clock, LeaseTimers, Store};
 use tokio::sync::{Notify, watch};
+use util::lock;
 
 use super::contenders::Contenders;
 use super::counters::{COUNTERS, LeaseCounter};
@@ -15,6 +17,7 @@ use super::leases::Leases;
 use super::pages::Pages;
 use super::watches::Watches;
 use super::watches::fan_out::Shared;
+use crate::limits::quota_users::QuotaUsers;
 use crate::node::context::Context;
 
 /// Extra time for leases after an election, for clients to reconnect (Go's retries every 500 ms).
@@ -52,6 +55,7 @@ pub struct V3Feed {
     pub watches: Watches,
     pub leases: Leases,
     pub(super) contenders: Arc<Contenders>,
+    pub(super) quota_users: Arc<Mutex<QuotaUsers>>,
     pub auth_changes: watch::Sender<()>,
     activity: Arc<Notify>,
     /// Counts lease events for the metrics. Only the clone that observes the store uses it.
@@ -84,6 +88,7 @@ impl V3Feed {
             watches,
             leases,
             contenders: Arc::default(),
+            quota_users: Arc::default(),
             auth_changes: watch::Sender::new(()),
             activity,
             lease_counter: LeaseCounter::default(),
@@ -101,6 +106,9 @@ impl Observer for V3Feed {
         }
         if !changes.tags.is_empty() {
             self.contenders.applied(&changes.tags);
+        }
+        for (user, growth) in std::mem::take(&mut changes.writers) {
+            lock(&self.quota_users).note_growth(user, growth);
         }
         if !changes.leases.is_empty() {
             self.lease_counter.count(&changes.leases);

@@ -13,9 +13,9 @@ use tokio::time::{Instant, sleep};
 use super::V3;
 use super::counters::COUNTERS;
 
-const INTERVAL: Duration = Duration::from_millis(100);
-/// How long a write waits for a compaction to make room in the quota.
-const QUOTA_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const INTERVAL: Duration = Duration::from_millis(100);
+/// How long a write waits for room in the quota.
+pub(super) const QUOTA_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Resets `awaited_bytes` when a write stops waiting for quota. Other waiting writes set it again.
 struct Awaited<'a>(&'a AtomicU64);

@@ -157,7 +157,7 @@ impl V3 {
         render: fn(&Reader, &Request, &Output) -> Result<Response, Error>,
     ) -> Result<Reserved<Response>, Error> {
         let proposal = self.prepare(&command(request.clone()))?;
-        self.await_admission(&proposal).await?;
+        let _in_flight = self.await_admission(&proposal).await?;
         // Keep compaction from freeing the history that the response is rendered from.
         let _history = self.replica().state().pin_v3();
         let (output, permit) = self.propose_admitted(proposal).await?;

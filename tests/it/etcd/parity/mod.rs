@@ -11,6 +11,7 @@ mod failures;
 mod health;
 mod limits;
 mod members;
+mod quota_shares;
 mod rescues;
 mod root_password;
 mod settings;

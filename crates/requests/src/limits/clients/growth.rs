@@ -50,6 +50,11 @@ pub struct Allowance {
     pub limit_bytes: u64,
 }
 
+/// Whether `bytes` are few beside the `top_bytes` of the heaviest writer, and below `most_bytes`.
+pub fn is_modest(bytes: u64, top_bytes: u64, most_bytes: u64) -> bool {
+    bytes < (top_bytes / 2).min(most_bytes).max(MODEST_BYTES)
+}
+
 /// The bytes that one client has recently added.
 #[derive(Default)]
 pub struct Growth {
@@ -81,7 +86,7 @@ impl Growth {
     ) -> bool {
         // Without this cap, a client adding under half of `top_bytes` could still fill the memory.
         let most_bytes = allowance.limit_bytes / 64;
-        if self.total.bytes() < (allowance.top_bytes / 2).min(most_bytes).max(MODEST_BYTES) {
+        if is_modest(self.total.bytes(), allowance.top_bytes, most_bytes) {
             return true;
         }
         let quiet_bytes = QUIET_BYTES_PER_SECOND * (age.as_secs() + 1);

@@ -39,7 +39,7 @@ pub use current::{
     note_rejection, note_stream_bytes, scope, update_audit,
 };
 pub(crate) use current::{forget_growth, may_grow, note_growth};
-pub(crate) use growth::{Allowance, DECAY_INTERVAL, MODEST_BYTES, decayed};
+pub(crate) use growth::{Allowance, DECAY_INTERVAL, MODEST_BYTES, decayed, is_modest};
 pub use limit::{Grant, Limit, Rejected};
 pub use registry::{RedisState, Registry, Session};
 pub use report::describe;

@@ -1,0 +1,127 @@
+use super::*;
+
+const MB: u64 = 1_000_000;
+
+/// One member with a quota of 100 MB, which applies each admitted write immediately.
+struct Member {
+    users: QuotaUsers,
+    account: Account,
+    now: Duration,
+}
+
+impl Member {
+    fn new(fits_history: bool) -> Member {
+        let mut account = Account { fits_history, ..Account::default() };
+        account.quota.limit_bytes = Some(100 * MB);
+        Member { users: QuotaUsers::default(), account, now: Duration::ZERO }
+    }
+
+    fn admit(&mut self, user: &str, bytes: u64) -> Verdict {
+        self.users.admit(&self.account, 3, Write { user, is_root: user == "root", bytes })
+    }
+
+    fn apply(&mut self, user: &str, live_bytes: i64, stored_bytes: i64) {
+        self.users.note_growth(user.into(), Growth { live_bytes, stored_bytes });
+        let quota = &mut self.account.quota;
+        quota.live_bytes = quota.live_bytes.strict_add_signed(live_bytes);
+        quota.history_bytes = quota.history_bytes.strict_add_signed(stored_bytes - live_bytes);
+    }
+
+    fn put(&mut self, user: &str, bytes: u64) -> bool {
+        let is_admitted = self.admit(user, bytes) == Verdict::Admit;
+        if is_admitted {
+            self.users.settle(user, bytes);
+            self.apply(user, bytes as i64, bytes as i64);
+        }
+        is_admitted
+    }
+
+    /// How many megabytes the user can add, until the quota is full at the latest.
+    fn fill(&mut self, user: &str) -> usize {
+        (self.account.quota.live_bytes / MB..100).filter(|_| self.put(user, MB)).count()
+    }
+
+    fn pass(&mut self, intervals: u32) {
+        for _ in 0..intervals {
+            self.now += DECAY_INTERVAL;
+            self.users.decay(self.now);
+        }
+    }
+}
+
+#[test]
+fn each_flood_leaves_room_for_a_lighter_user() {
+    for fits_history in [false, true] {
+        let mut member = Member::new(fits_history);
+        assert!(member.put("shop", 100));
+        assert_eq!(["a", "b", "c"].map(|user| member.fill(user)), [84, 8, 4]);
+        assert!(!member.put("a", 1) && member.put("shop", 100) && member.put("newcomer", 100));
+        assert_eq!(member.admit("newcomer", 5 * MB), Verdict::Reject, "it would raise the alarm");
+        assert!(member.put("newcomer", 100), "one large write does not make it heavy");
+    }
+}
+
+#[test]
+fn a_sole_writer_and_the_lightest_one_may_use_the_whole_quota() {
+    assert_eq!(Member::new(false).fill("kubernetes"), 100);
+
+    let mut member = Member::new(false);
+    assert!(member.put("b", 40 * MB));
+    assert_eq!(["a", "b"].map(|user| member.fill(user)), [45, 15]);
+
+    let mut member = Member::new(false);
+    assert!(member.put("shop", 100));
+    member.pass(MAX_IDLE_INTERVALS);
+    assert_eq!(member.fill("agent"), 84);
+    member.pass(1);
+    assert_eq!(member.fill("agent"), 16);
+}
+
+#[test]
+fn a_leak_that_keeps_trying_stays_rejected_for_a_day() {
+    let mut member = Member::new(true);
+    for _ in 0..2 * 2880 {
+        assert!(member.put("shop", 100));
+        member.apply("shop", -100, 100);
+        member.put("agent", 30_000);
+        member.pass(1);
+    }
+    assert_eq!(member.account.quota.live_bytes, 84_990_000);
+}
+
+#[test]
+fn history_counts_only_if_no_compaction_will_discard_it() {
+    for (fits_history, verdict) in [(true, Verdict::Admit), (false, Verdict::Reject)] {
+        let mut member = Member::new(fits_history);
+        member.apply("shop", 100, 100);
+        member.apply("agent", MB as i64, 90 * MB as i64);
+        assert_eq!(member.admit("agent", 100), verdict);
+    }
+    let mut member = Member::new(true);
+    member.account.quota.live_bytes = 90 * MB;
+    member.apply("shop", 100, 100);
+    member.apply("busy", 1000, 5 * MB as i64);
+    assert!(member.put("busy", 100), "its overwrites do not rank it");
+}
+
+#[test]
+fn root_may_undo_a_delete_although_nobody_else_adds_much() {
+    for (user, added) in [("root", 5), ("agent", 1)] {
+        let mut member = Member::new(true);
+        member.account.quota.live_bytes = 90 * MB;
+        member.apply("shop", 100, 100);
+        assert_eq!(member.fill(user), added);
+    }
+}
+
+#[test]
+fn concurrent_writes_wait_until_those_in_flight_are_counted() {
+    let mut member = Member::new(false);
+    member.apply("shop", 100, 100);
+    let admitted = (0..100).filter(|_| member.admit("agent", MB) == Verdict::Admit).count();
+    assert_eq!(admitted, 28, "the other two members may admit as many");
+    assert_eq!(member.admit("agent", MB), Verdict::Wait);
+    assert!(member.put("shop", 100));
+    member.users.settle("agent", 28 * MB);
+    assert!(member.put("agent", MB), "those writes have failed, and count no longer");
+}

@@ -1,0 +1,67 @@
+//! Applies the verdicts of `limits/quota_users.rs` to the writes of this member's clients.
+
+use std::sync::{Arc, Mutex};
+
+use etcd_proto::Error;
+use mvcc::Proposal;
+use tokio::time::{Instant, sleep};
+use util::lock;
+
+use super::V3;
+use super::fitting::{INTERVAL, QUOTA_TIMEOUT};
+use crate::limits::clients;
+use crate::limits::quota_users::{QuotaUsers, Verdict, Write};
+
+/// Counts an admitted write as in flight, until it is dropped.
+pub struct InFlight {
+    users: Arc<Mutex<QuotaUsers>>,
+    user: String,
+    bytes: u64,
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        lock(&self.users).settle(&self.user, self.bytes);
+    }
+}
+
+impl V3 {
+    /// Whether the caller is a user who shares the quota with others, and the proposal needs some.
+    pub(super) fn shares_quota(&self, proposal: &Proposal) -> bool {
+        let principal = self.principal();
+        self.quota_bytes().is_some()
+            && proposal.cost().quota_bytes > 0
+            && !principal.is_member
+            && self.auth().is_enabled()
+            && lock(&self.member.feed.quota_users).has_others(&principal.name)
+            && !self.replica().unblocks_compaction(proposal)
+    }
+
+    /// Fails if the caller must leave the rest of the quota to other users. That raises no alarm,
+    /// because an alarm would stop them too.
+    pub(super) async fn await_share(&self, proposal: &Proposal) -> Result<Option<InFlight>, Error> {
+        let growth = self.replica().state().pin_v3().growth_of(&proposal.command()?);
+        let bytes = if self.fits_history() { growth.live_bytes } else { growth.stored_bytes };
+        let Ok(bytes @ 1..) = u64::try_from(bytes) else { return Ok(None) };
+        let is_root = self.rights(&self.auth()).is_ok_and(|rights| rights.check_root().is_ok());
+        let write = Write { user: &self.principal().name, is_root, bytes };
+        let members = self.replica().state().members().membership.nodes().count() as u64;
+        let (users, deadline) = (&self.member.feed.quota_users, Instant::now() + QUOTA_TIMEOUT);
+        loop {
+            // The usage is read under the lock, so a write that has just settled is part of it.
+            let verdict = lock(users).admit(&self.quota_account(), members, write);
+            match verdict {
+                Verdict::Admit => {
+                    let (users, user) = (users.clone(), write.user.into());
+                    return Ok(Some(InFlight { users, user, bytes }));
+                }
+                Verdict::Wait if Instant::now() < deadline => sleep(INTERVAL / 4).await,
+                Verdict::Wait => return Err(Error::TooManyRequests),
+                Verdict::Reject => {
+                    clients::note_rejection("one user's share of the quota");
+                    return Err(Error::NoSpace);
+                }
+            }
+        }
+    }
+}

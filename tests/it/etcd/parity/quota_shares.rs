@@ -1,0 +1,132 @@
+//! Near the quota, the user who adds the most gives way to the others.
+
+use std::thread;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+
+use super::Site;
+use crate::support::{Process, request_with, wait_for_log, wait_until};
+
+const QUOTA_BYTES: usize = 8_000_000;
+const VALUE_BYTES: usize = 100_000;
+const FIT: &str = "--auto-compaction-mode=fit";
+
+struct Cluster {
+    members: [Process; 2],
+    site: Site,
+}
+
+impl Cluster {
+    /// Two members, and the users root, agent and shop, who may write all keys.
+    fn start(flags: &str) -> Cluster {
+        let site = Site::new();
+        let flags = format!(
+            "--initial-cluster=m1=http://HOST:11380,m2=http://HOST:12380 --bcrypt-cost=4 \
+             --quota-backend-bytes={QUOTA_BYTES} {flags}"
+        );
+        let members = [1, 2].map(|member| site.start(member, &flags));
+        site.call(1, "kv/range", &json!({ "key": "aw==" }));
+        let everything = json!({ "permType": "READWRITE", "key": "AA==", "range_end": "AA==" });
+        site.call(1, "auth/role/add", &json!({ "name": "all" }));
+        site.call(1, "auth/role/grant", &json!({ "name": "all", "perm": everything }));
+        for (user, role) in [("root", "root"), ("agent", "all"), ("shop", "all")] {
+            site.call(1, "auth/user/add", &json!({ "name": user, "password": "tulip" }));
+            site.call(1, "auth/user/grant", &json!({ "user": user, "role": role }));
+        }
+        site.call(1, "auth/enable", &json!({}));
+        Cluster { members, site }
+    }
+
+    fn call(&self, member: u8, user: &str, path: &str, body: &Value) -> Value {
+        let (url, body) = (format!("{}/v3/{path}", self.site.url(member)), body.to_string());
+        let login = [("Authorization", &*format!("{user}:tulip"))];
+        let body = Some(("application/json", body.as_bytes()));
+        request_with("POST", &url, &login, body).map_or(Value::Null, |it| it.json())
+    }
+
+    /// Returns false if there is no space. It repeats a put that fails for another reason.
+    fn put(&self, member: u8, user: &str, key: &str, bytes: usize) -> bool {
+        let put = json!({ "key": STANDARD.encode(key), "value": STANDARD.encode(vec![1; bytes]) });
+        let mut response = Value::Null;
+        wait_until("the put has a result", || {
+            response = self.call(member, user, "kv/put", &put);
+            response["header"].is_object() || response.to_string().contains("space exceeded")
+        });
+        response["header"].is_object()
+    }
+
+    /// Has the agent add keys until that fails, and returns their number.
+    fn leak(&self, member: u8, prefix: &str) -> usize {
+        let put = |at: &usize| self.put(member, "agent", &format!("{prefix}/{at}"), VALUE_BYTES);
+        (0..2 * QUOTA_BYTES / VALUE_BYTES).take_while(put).count()
+    }
+
+    fn has_alarm(&self) -> bool {
+        let response = self.call(1, "root", "maintenance/alarm", &json!({}));
+        assert!(response["header"].is_object(), "{response}");
+        response["alarms"].is_array()
+    }
+}
+
+#[test]
+fn a_leak_through_one_member_leaves_room_for_a_user_of_another() {
+    for flags in ["", FIT] {
+        let cluster = Cluster::start(flags);
+        assert!(cluster.put(2, "shop", "price", 10));
+        assert_eq!(cluster.leak(1, "a") * VALUE_BYTES, QUOTA_BYTES / 100 * 85 - VALUE_BYTES);
+        wait_for_log(
+            &cluster.members[0],
+            r#"quota is reached; rejected a request from user \"agent"#,
+        );
+        cluster.call(2, "shop", "kv/range", &json!({ "key": "aw==" }));
+        assert_eq!(cluster.leak(2, "b"), 0, "the other member knows the ranking too");
+
+        assert!(cluster.put(2, "shop", "price", 20) && cluster.put(1, "shop", "stock", 50_000));
+        assert!(cluster.call(2, "shop", "lease/grant", &json!({ "TTL": 60 }))["ID"].is_string());
+        assert!(!cluster.has_alarm());
+        // An overwrite adds only history.
+        assert_eq!(cluster.put(1, "agent", "a/0", VALUE_BYTES), flags == FIT);
+    }
+}
+
+#[test]
+fn deleting_keys_lets_the_heaviest_user_write_again() {
+    let cluster = Cluster::start(FIT);
+    assert!(cluster.put(1, "shop", "price", 10));
+    let count = cluster.leak(1, "a");
+    let all = json!({ "key": STANDARD.encode("a/"), "range_end": STANDARD.encode("a0") });
+    assert_eq!(cluster.call(1, "root", "kv/deleterange", &all)["deleted"], count.to_string());
+    assert_eq!(cluster.leak(1, "b"), count);
+}
+
+#[test]
+fn concurrent_puts_do_not_overshoot_the_share() {
+    let cluster = &Cluster::start("");
+    assert!(cluster.put(1, "shop", "price", 10));
+    thread::scope(|scope| {
+        for number in 0..24 {
+            let key = format!("a/{number}");
+            scope.spawn(move || cluster.put(1, "agent", &key, 5 * VALUE_BYTES));
+        }
+    });
+    assert!(cluster.put(2, "shop", "price", 20) && !cluster.has_alarm());
+}
+
+#[test]
+fn a_sole_user_fills_the_whole_quota_and_raises_the_alarm() {
+    let cluster = Cluster::start("");
+    assert_eq!(cluster.leak(1, "a") * VALUE_BYTES, QUOTA_BYTES - VALUE_BYTES);
+    assert!(cluster.has_alarm());
+}
+
+#[test]
+fn nothing_is_shared_once_authentication_is_off() {
+    let cluster = Cluster::start("");
+    assert!(cluster.put(1, "shop", "price", 10));
+    let count = cluster.leak(1, "a");
+    cluster.call(1, "root", "auth/disable", &json!({}));
+    assert_eq!((count + cluster.leak(1, "b")) * VALUE_BYTES, QUOTA_BYTES - VALUE_BYTES);
+    assert!(cluster.has_alarm());
+}
