@@ -127,14 +127,15 @@ campaign_expiring-keys() {
   run_isolated overload/expiring_keys.py "$@"
 }
 
-# A modest client beside each of ten abusers, on both protocols, etcd and Redis
+# A modest client beside each of eleven abusers, on both protocols, etcd and Redis
 #
 #   bin/campaign fairness [--systems raft caspaxos etcd redis] [--abusers NAME...]
 #                         [--variants apart shared container] [--seconds 4]
 #   bin/campaign fairness --crowds [--systems raft caspaxos] [--connections 10000] [--visits 100000]
 #
 # Abusers: watchers, streams, small-requests, large-values, slow-readers, slow-uploaders,
-# connections, passwords, scripts and pipelines. Each case gets a new cluster of one node.
+# connections, passwords, quota, scripts and pipelines. Each case gets a new cluster of one node.
+# `quota` runs on gryadka-etcd, and only in the variants where the abuser has its own user.
 #
 # In the variant `apart`, the abuser has its own address and user. In `shared`, it has those of the
 # modest client, and the node has the smallest memory budget, 64 MiB. `container` is like

@@ -23,6 +23,7 @@ from redis_api import respdiff
 # A node with this open-file limit runs out of connections soon.
 FEW_FILES = 4096
 HOARDED = 5000
+QUOTA_BYTES = 32 << 20
 HTTP_RESPONSE = b"HTTP/1.1 "
 
 
@@ -129,6 +130,19 @@ def v3_passwords(abuse: Abuse) -> None:
     keep_calling(abuse, 300, 1, AUTHENTICATE, request(ABUSER, "old"), pause=0.05)
 
 
+def v3_quota(abuse: Abuse) -> None:
+    """Adds keys of 100 kB, with 64 puts in flight. Its load is full once it has sent the quota twice."""
+    value = "x" * 100_000
+
+    def feed(calls: Calls) -> bool:
+        for _ in range(16 - len(calls.streams())):
+            calls.start(PUT, request(f"abuse/{abuse.attempts.value}", value))
+            abuse.attempts.value += 1
+        return abuse.attempts.value * len(value) > 2 * QUOTA_BYTES
+
+    drive(abuse, 4, feed, 0.02)
+
+
 def scripts(abuse: Abuse) -> None:
     """Each script stays just below the limit of 1,000,000 instructions."""
     script = "local n = 0 for i = 1, 400000 do n = n + i end return 1"
@@ -149,6 +163,8 @@ class Abuser:
     few_files: tuple[str, ...] = ()
     # How many large values the node needs below `large/`.
     large_keys: int = 0
+    # The node's quota. It is shared by user, so such an abuser runs only as a user of its own.
+    quota_bytes: int | None = None
 
 
 ABUSERS = {
@@ -194,6 +210,7 @@ ABUSERS = {
             ),
         }
     ),
+    "quota": Abuser({"v3": v3_quota}, quota_bytes=QUOTA_BYTES),
     "scripts": Abuser({"redis": scripts}),
     "pipelines": Abuser({"redis": pipelines}),
 }

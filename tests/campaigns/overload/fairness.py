@@ -36,6 +36,7 @@ SMALL_BUDGET_MIB = 64
 CONTAINER_MIB = 512
 # How long an abuser may take to reach its full load.
 RAMP_SECONDS = 10
+LOGIN_GOAL_MS = 500
 SHOWN = ["user", "connections", "requestsPerSecond", "bytesPerSecond", "watchers", "rejections"]
 
 
@@ -67,6 +68,7 @@ class Result:
     slowest_ms: float
     # Whether `gryadkactl clients` puts the abuser first; None where that cannot be told.
     is_ranked_first: bool | None
+    slowest_login_ms: float = 0
 
     def cell(self) -> str:
         errors = {0: "no errors", 1: "**1 error**"}.get(self.errors, f"**{self.errors} errors**")
@@ -100,7 +102,7 @@ def run_case(
     wrapper = ["prlimit", f"--nofile={FEW_FILES}"] if api in abuser.few_files else []
     if variant.limit_mib:
         wrapper += ["env", f"GRYADKA_MEMORY_LIMIT_BYTES={variant.limit_mib << 20}"]
-    with running(system, parent, variant.budget_mib, wrapper) as site:
+    with running(system, parent, variant.budget_mib, wrapper, abuser.quota_bytes) as site:
         site.load(LISTED | {f"large/{number}": LARGE_VALUE for number in range(abuser.large_keys)})
         token = site.tokens.get(variant.user, "")
         abuse = Abuse(site.ports[api], variant.address, variant.user, token)
@@ -130,7 +132,8 @@ def run_case(
         # An abuser that never logs in has no user.
         names = [(variant.user, variant.address), (None, variant.address)]
         is_first = bool(clients) and (clients[0]["user"], clients[0]["address"]) in names
-    return Result(len(modest.errors), modest.has_kept_lock, slowest * 1000, is_first)
+    login = max(seconds for seconds, step in modest.steps if step.endswith("login"))
+    return Result(len(modest.errors), modest.has_kept_lock, slowest * 1000, is_first, login * 1000)
 
 
 def print_figures(system: str, name: str, results: list[Result]) -> None:
@@ -139,6 +142,8 @@ def print_figures(system: str, name: str, results: list[Result]) -> None:
     figure(f"{what}: errors of the modest client", sum(it.errors for it in results), goal)
     figure(f"{what}: locks lost", sum(it.has_kept_lock is False for it in results), goal)
     figure(f"{what}: slowest request, ms", round(max(it.slowest_ms for it in results)))
+    login_ms = round(max(it.slowest_login_ms for it in results))
+    figure(f"{what}: slowest login, ms", login_ms, LOGIN_GOAL_MS if system in OURS else None)
     if ranks := [it.is_ranked_first for it in results if it.is_ranked_first is not None]:
         figure(f"{what}: abuser not shown first", ranks.count(False), 0)
 
@@ -158,10 +163,13 @@ def run_cases(options: argparse.Namespace, parent: Path) -> bool:
     for system in options.systems:
         for name in options.abusers:
             api = next((it for it in APIS[system] if it in ABUSERS[name].apis), None)
-            if api is None:
+            variants = options.variants if system in OURS else ["apart"]
+            if ABUSERS[name].quota_bytes:
+                variants = [it for it in variants if VARIANTS[it].user != MODEST]
+            if api is None or not variants:
                 continue
             results = []
-            for variant in options.variants if system in OURS else ["apart"]:
+            for variant in variants:
                 directory = Path(mkdtemp(prefix=f"{system}-{name}-{variant}-", dir=parent))
                 result = run_case(system, api, name, variant, directory, options.seconds)
                 title = TITLES[system] + ("" if variant == "apart" else f", {variant}")

@@ -12,7 +12,7 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any
 
-from cluster import HOST, Cluster
+from cluster import HOST, Cluster, our_program
 from grpc_calls import PUT, TIMEOUT, Calls
 from harness import b64
 from redis_api import respdiff
@@ -169,7 +169,11 @@ class Site:
 
 @contextmanager
 def running(
-    system: str, parent: Path, budget_mib: int | None, wrapper: Sequence[str]
+    system: str,
+    parent: Path,
+    budget_mib: int | None,
+    wrapper: Sequence[str],
+    quota_bytes: int | None,
 ) -> Iterator[Site]:
     users, directory = [ADMIN, MODEST, ABUSER], Path(mkdtemp(dir=parent))
     if system == "redis":
@@ -179,7 +183,12 @@ def running(
             yield Site({"redis": REFERENCE_PORT})
         return
     has_v3 = "v3" in APIS[system]
-    with Node(system, directory, [] if has_v3 else users, budget_mib, wrapper) as node:
+    node = Node(system, directory, [] if has_v3 else users, budget_mib, wrapper)
+    if quota_bytes:
+        node.flags = [f"--quota-backend-bytes={quota_bytes}"]
+        # Only this server has a quota. It has no setting for the memory budget.
+        node.program = our_program("gryadka-etcd") if system in OURS else None
+    with node:
         site = Site.of(node)
         if has_v3:
             node.enable_auth()
