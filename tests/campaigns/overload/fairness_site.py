@@ -129,6 +129,8 @@ class Node(Cluster):
         return file
 
     def serves(self, node: int) -> bool:
+        if self.program:
+            return super().serves(node)
         token = f"Bearer {password(ADMIN)}" if self.users else None
         return self.send(node, "PUT", "/v2/keys/probe", "value=1", token)[0] in (200, 201)
 
