@@ -65,6 +65,9 @@ pub fn plan(
         Vec::from_iter(urls.iter().filter(|it| it.is_tls == serves_tls).map(|it| it.host.clone()));
     let is_restricted =
         policy.revocations.is_some() || !policy.common_names.is_empty() || !policy.hosts.is_empty();
+    if is_required || is_restricted {
+        require_chosen_urls(given, side)?;
+    }
     if own.is_some() || is_required || is_generated || is_restricted {
         for url in urls.iter().filter(|url| !url.is_tls) {
             let line = format!("{url} is plain HTTP, so the {name} TLS settings do not protect it");
@@ -88,7 +91,15 @@ pub fn plan(
     policy.trusts_any_server = is_generated && is_peer;
     let authorities = match ca {
         Some(file) => Authorities::File(file),
-        None if is_required || is_peer && !is_generated => Authorities::System,
+        None if is_required && serves_tls => {
+            let why = format!(
+                "is required with --{}; to admit certificates from every public CA, name the \
+                 system's bundle",
+                side.setting("client-cert-auth")
+            );
+            return Err(invalid(&side.setting("trusted-ca-file"), why));
+        }
+        None if is_peer && !is_generated => Authorities::System,
         None => Authorities::Unused,
     };
     let years = given.number("self-signed-cert-validity");
@@ -109,6 +120,26 @@ pub fn plan(
         }
     };
     Ok(Some(Certificates { own, generated, authorities, policy }))
+}
+
+/// Rejects a side that must check certificates, but would listen at its default URL, which is plain
+/// HTTP. An `http://` URL that the operator has written is meant, as during a move to TLS.
+fn require_chosen_urls(given: &Given, side: Side) -> Result<(), String> {
+    let listen = format!("listen-{}-urls", side.name());
+    let advertise = match side {
+        Side::Client => "advertise-client-urls",
+        Side::Peer => "initial-advertise-peer-urls",
+    };
+    if given.has(&listen) || given.has(advertise) && !given.text(advertise).contains("https://") {
+        return Ok(());
+    }
+    let why = format!(
+        "is required, because its default, {}, would admit {}s without the certificates that the \
+         settings ask for; give an https URL, or an http URL if you mean that",
+        given.text(&listen),
+        side.name()
+    );
+    Err(invalid(&listen, why))
 }
 
 fn pair(given: &Given, cert: &str, key: &str) -> Result<Option<(PathBuf, PathBuf)>, String> {
@@ -177,6 +208,6 @@ impl Certificates {
 }
 
 fn system_bundle() -> Result<PathBuf, String> {
-    let why = "this system has no CA bundle; set --trusted-ca-file or --peer-trusted-ca-file";
+    let why = "this system has no CA bundle; set --peer-trusted-ca-file";
     tls::system_bundle().ok_or_else(|| why.to_owned())
 }

@@ -23,6 +23,8 @@ pub struct Given {
     pub hazards: Vec<String>,
     /// A source that was meant to name the data directory, but has no effect.
     pub ignored_data_dir: Option<String>,
+    /// Security settings from sources that have no effect: the source, the setting and its value.
+    ignored_protections: Vec<(String, &'static str, String)>,
     /// The names of the settings that were read, so a test can prove that all supported ones are.
     #[cfg(test)]
     pub read: std::cell::RefCell<std::collections::BTreeSet<&'static str>>,
@@ -79,6 +81,27 @@ impl Given {
         if name.replace(['-', '_'], "").eq_ignore_ascii_case("datadir") {
             self.ignored_data_dir = Some(source.to_owned());
         }
+    }
+
+    /// Records that `source` has no effect, if it turns a protection on.
+    pub fn note_ignored_protection(&mut self, source: &str, setting: &Setting, text: &str) {
+        let value = setting.kind.normalize(text).unwrap_or_else(|_| text.to_owned());
+        if setting.is_protection() && !["false", "*"].contains(&value.as_str()) {
+            self.ignored_protections.push((source.to_owned(), setting.name, value));
+        }
+    }
+
+    /// Fails if an ignored source asks for a protection that no other source configures.
+    pub fn check_protections(&self) -> Result<(), String> {
+        let mut ignored = self.ignored_protections.iter();
+        let lost = ignored
+            .find(|(_, name, value)| self.value_if_on(name).is_none() && self.text(name) != value);
+        let Some((source, name, _)) = lost else { return Ok(()) };
+        Err(format!(
+            "{source} has no effect, so the member would lack that protection; set it in the \
+             configuration file or, if there is none, with --{name} or ETCD_{}",
+            name.to_uppercase().replace('-', "_")
+        ))
     }
 
     pub fn warn(&mut self, line: String) {

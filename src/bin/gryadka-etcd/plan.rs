@@ -60,6 +60,7 @@ pub struct Member {
 
 impl Plan {
     pub fn new(given: &Given) -> Result<Plan, String> {
+        given.check_protections()?;
         let mut notes = given.notes.clone();
         notes.extend(given.hazards.iter().map(|line| (Level::Warn, line.clone())));
         check_unhonoured(given, &mut notes)?;

@@ -41,6 +41,12 @@ impl Setting {
         SETTINGS.iter().find(|setting| setting.name == name)
     }
 
+    /// Whether the setting keeps somebody out, so that the member must not start if it is ignored.
+    pub fn is_protection(&self) -> bool {
+        PROTECTIONS.contains(&self.name.trim_start_matches("peer-").trim_start_matches("client-"))
+            && matches!(self.treatment, Treatment::Honoured { .. })
+    }
+
     /// Whether etcd ignores the setting too, and so accepts any value for it.
     pub fn is_obsolete(&self) -> bool {
         matches!(self.treatment, Treatment::Needless(OBSOLETE))
@@ -83,6 +89,24 @@ const DISCOVERING: Str = "it applies only to discovery";
 const NO_DOWNGRADE: Str = "etcd's version negotiation does not apply";
 const INTERNALS: Str = "it tunes etcd's internals";
 const OBSOLETE: Str = "etcd ignores it too";
+
+/// The security settings, without the prefixes `peer-` and `client-`.
+const PROTECTIONS: [Str; 14] = [
+    "auth-token",
+    "auth-token-ttl",
+    "auto-tls",
+    "bcrypt-cost",
+    "cert-allowed-cn",
+    "cert-allowed-hostname",
+    "cert-auth",
+    "cert-file",
+    "cipher-suites",
+    "crl-file",
+    "host-whitelist",
+    "key-file",
+    "tls-min-version",
+    "trusted-ca-file",
+];
 
 /// The gates of etcd 3.6 and 3.7 that change nothing here, each with the reason.
 pub const NEEDLESS_GATES: [(Str, Str); 9] = [

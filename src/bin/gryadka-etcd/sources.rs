@@ -3,7 +3,7 @@
 //!
 //! A setting that etcd lacks comes from its flag, else from the file or its `ETCD_` variable, else
 //! from its `GRYADKA_` variable. Whatever is ignored causes a warning, which omits the value,
-//! because that may be a password.
+//! because that may be a password. An ignored security setting prevents the start.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -85,17 +85,19 @@ fn complete_file(mut file: Given, flags: &Given, variables: &[Variable]) -> Resu
             file.merge(setting, &flag, value, true)?;
         } else if setting.name != "config-file" {
             file.note_ignored(&flag, setting.name);
+            file.note_ignored_protection(&flag, setting, value);
             replaced.push(flag);
         }
     }
     for variable in variables {
-        let is_replaced = variable.is_etcds() && Setting::find(&variable.flag()).is_some();
-        match variable.name().as_str() {
-            "ETCD_CONFIG_FILE" => {}
+        let replaced_setting = Setting::find(&variable.flag()).filter(|_| variable.is_etcds());
+        match (variable.name().as_str(), replaced_setting) {
+            ("ETCD_CONFIG_FILE", _) => {}
             // Apply this variable even with a file, which would otherwise drop root's password.
-            "ETCD_ROOT_PASSWORD_FILE" => variable.apply(&mut file, true)?,
-            Threads::VARIABLE => variable.apply(&mut file, !flags.has("threads"))?,
-            name if is_replaced => {
+            ("ETCD_ROOT_PASSWORD_FILE", _) => variable.apply(&mut file, true)?,
+            (Threads::VARIABLE, _) => variable.apply(&mut file, !flags.has("threads"))?,
+            (name, Some(setting)) => {
+                file.note_ignored_protection(name, setting, &variable.value.to_string_lossy());
                 file.note_ignored(name, &variable.suffix);
                 replaced.push(name.to_owned());
             }
@@ -216,7 +218,10 @@ impl Variable {
             Some(setting) if self.is_etcds() || setting.is_added => {
                 return given.merge(setting, &name, text?, overrides);
             }
-            Some(_) => given.warn(format!("ignoring {name}; etcd's setting is ETCD_{suffix}")),
+            Some(setting) => {
+                given.note_ignored_protection(&name, setting, &self.value.to_string_lossy());
+                given.warn(format!("ignoring {name}; etcd's setting is ETCD_{suffix}"));
+            }
             None if !self.is_etcds() && OF_TOOLS.contains(&suffix) => {}
             None => given.warn(format!("ignoring the unknown variable {name:?}")),
         }

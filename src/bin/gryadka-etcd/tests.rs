@@ -270,18 +270,71 @@ fn flags_variables_and_files_say_the_same() {
 
 #[test]
 fn what_is_ignored_is_logged_without_its_value() {
-    let file = given("ETCD_NAME=x --config-file=f --client-cert-auth", "colour: red").unwrap();
+    let file = given("ETCD_NAME=x --config-file=f --enable-v2", "colour: red").unwrap();
     let file = Plan::new(&file).unwrap();
-    assert_eq!((file.member.name.as_str(), file.api.client_cert_auth), ("default", false));
+    assert_eq!((file.member.name.as_str(), file.api.serves_v2), ("default", false));
     let expected = [
         "ignoring the unknown key \"colour\"",
-        "the configuration file replaces --client-cert-auth, ETCD_NAME",
+        "the configuration file replaces --enable-v2, ETCD_NAME",
     ];
     assert_eq!(notes(&file), expected);
     let unknown = plan("ETCD_ROOT_PASSWORD=secret");
     assert_eq!(notes(&unknown), ["ignoring the unknown variable \"ETCD_ROOT_PASSWORD\""]);
-    for flag in ["--client-cert-auth", "--client-crl-file=r", "--client-cert-allowed-hostname=h"] {
-        assert!(notes(&plan(flag))[0].contains("http://localhost:2379 is plain HTTP"), "{flag}");
+}
+
+#[test]
+fn a_protection_from_an_ignored_source_prevents_the_start() {
+    let file = "peer-transport-security: {allowed-cn: a, client-cert-auth: false}\n\
+                listen-peer-urls: http://localhost:1";
+    for source in [
+        "GRYADKA_CLIENT_CERT_AUTH=true",
+        "GRYADKA_CLIENT_CERT_AUTH=yes",
+        "GRYADKA_TRUSTED_CA_FILE=ca",
+        "GRYADKA_PEER_CRL_FILE=r",
+        "GRYADKA_HOST_WHITELIST=local",
+        "GRYADKA_TLS_MIN_VERSION=TLS1.3",
+        "ETCD_PEER_CLIENT_CERT_AUTH=true --config-file=f",
+        "--trusted-ca-file=ca --config-file=f",
+    ] {
+        let expected = format!("{} has no effect, so", source.split('=').next().unwrap());
+        assert!(error(source, file).starts_with(&expected), "{source}");
+    }
+    for harmless in [
+        "GRYADKA_CLIENT_CERT_AUTH=false GRYADKA_HOST_WHITELIST=* GRYADKA_AUTH_TOKEN=simple",
+        "GRYADKA_CERT=c GRYADKA_KEY=k GRYADKA_CACERT=ca GRYADKA_CLIENT_CERT_FILE=c",
+        "GRYADKA_TLS_MIN_VERSION=TLS1.3 ETCD_TLS_MIN_VERSION=TLS1.3",
+        "--peer-cert-allowed-cn=a --config-file=f",
+    ] {
+        Plan::new(&given(harmless, file).unwrap()).expect(harmless);
+    }
+}
+
+#[test]
+fn required_certificates_need_a_named_ca_and_chosen_urls() {
+    let sides = [
+        ("", "client", "advertise-client-urls", HTTPS),
+        ("peer-", "peer", "initial-advertise-peer-urls", PEER_HTTPS),
+    ];
+    for (prefix, side, advertise, https) in sides {
+        let line = |rest: &str| format!("--@cert-file c --@key-file k {rest}").replace('@', prefix);
+        let found = error(&line(&format!("{https} --@client-cert-auth")), "");
+        assert!(found.starts_with(&format!("--{prefix}trusted-ca-file: is required")), "{found}");
+        for flag in
+            ["--@client-cert-auth", "--@trusted-ca-file=ca", &format!("--{side}-crl-file=r")]
+        {
+            for urls in [String::new(), format!("--{advertise}=https://h:1")] {
+                let found = error(&line(&format!("{flag} {urls}")), "");
+                assert!(
+                    found.starts_with(&format!("--listen-{side}-urls: is required")),
+                    "{found}"
+                );
+            }
+            let plain = format!("--listen-{side}-urls=http://[::1]:1 --{advertise}=http://h:1");
+            let plan = plan(&line(&format!("{flag} {plain}")));
+            assert!(notes(&plan).concat().contains("http://[::1]:1 is plain HTTP"), "{flag}");
+        }
+        let both = format!("--listen-{side}-urls=http://[::1]:1,https://[::1]:2");
+        plan(&line(&format!("{https} {both} --@client-cert-auth --@trusted-ca-file=ca")));
     }
 }
 
@@ -375,7 +428,6 @@ fn each_side_has_etcds_tls_rules() {
     for (rest, clients, authorities, peer_authorities) in [
         ("", Ignored, Authorities::Unused, Authorities::System),
         ("--@trusted-ca-file ca", Required, file(), file()),
-        ("--@client-cert-auth", Required, Authorities::System, Authorities::System),
     ] {
         let side = |prefix| format!("--@cert-file c --@key-file k {rest}").replace('@', prefix);
         let plan = plan(&format!("{HTTPS} {PEER_HTTPS} {} {}", side(""), side("peer-")));
@@ -395,8 +447,8 @@ fn each_side_has_etcds_tls_rules() {
     assert!(policy.trusts_any_server && policy.versions == Versions::Only13);
 
     let file = "listen-peer-urls: https://127.0.0.1:2\nclient-transport-security: &tls\n  \
-                cert-file: c\n  key-file: k\n  client-cert-auth: true\n  allowed-cn: [a, b]\n\
-                peer-transport-security: *tls";
+                cert-file: c\n  key-file: k\n  trusted-ca-file: ca\n  allowed-cn: [a, b]\n\
+                listen-client-urls: https://127.0.0.1:1\npeer-transport-security: *tls";
     let peer = Plan::new(&given("--config-file f", file).unwrap()).unwrap().peer_tls.unwrap();
     assert_eq!(peer.policy.common_names, ["a", "b"]);
     assert_eq!((peer.own, peer.policy.client_certificates), (("c".into(), "k".into()), Required));
