@@ -74,7 +74,11 @@ pub fn check_security(deployment: &Deployment, name: &str) -> Result<Vec<String>
     let tls = tls_files(deployment).map(Tls::load).transpose().map_err(unusable)?;
     let users = read_users(deployment)?;
     let Some(tls) = tls else { return Ok(Vec::new()) };
-    tls.set_names(users.0.into_keys().collect(), certificate::node_names(deployment));
+    tls.set_names(
+        users.names(),
+        Vec::from_iter(users.removed()),
+        certificate::node_names(deployment),
+    );
     let mut warnings = certificate::require(&tls, deployment, name).map_err(unusable)?;
     warnings.extend(tls.expires().and_then(expiry_warning));
     Ok(warnings)
@@ -225,7 +229,7 @@ impl Security {
         let Some((path, users)) = &self.users else { return };
         match Users::load(path) {
             Ok(read) => {
-                let (count, applied) = (read.0.len(), users.replace(read));
+                let (count, applied) = (read.names().len(), users.replace(read));
                 self.share_names();
                 applied.await;
                 log::info!("{node}: {count} users in {}", path.display());
@@ -246,7 +250,8 @@ impl Security {
     fn share_names(&self) {
         let Some(tls) = &self.tls else { return };
         let users = self.users.as_ref().map(|(_, users)| users.names());
-        tls.set_names(users.unwrap_or_default(), self.nodes.clone());
+        let (current, removed) = users.unwrap_or_default();
+        tls.set_names(current, removed, self.nodes.clone());
     }
 
     /// Logs the certificate's expiry and updates its metric.

@@ -1,6 +1,7 @@
 //! The contents of the users file, of which each thread reads its own copy.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -18,16 +19,23 @@ pub struct SharedUsers(Arc<Mutex<State>>);
 
 struct State {
     current: Users,
+    /// The users before each reload. An editor may have removed some without a record in the file.
+    earlier: BTreeSet<String>,
     copies: Vec<mpsc::UnboundedSender<Update>>,
 }
 
 impl SharedUsers {
     pub fn new(current: Users) -> Self {
-        SharedUsers(Arc::new(Mutex::new(State { current, copies: Vec::new() })))
+        let state = State { current, earlier: BTreeSet::new(), copies: Vec::new() };
+        SharedUsers(Arc::new(Mutex::new(state)))
     }
 
-    pub fn names(&self) -> Vec<String> {
-        self.state().current.0.keys().cloned().collect()
+    /// The names of the current users, and of the removed ones.
+    pub fn names(&self) -> (Vec<String>, Vec<String>) {
+        let State { current, earlier, .. } = &*self.state();
+        let (names, mut removed) = (current.names(), &current.removed() | earlier);
+        removed.retain(|name| !current.0.contains_key(name));
+        (names, Vec::from_iter(removed))
     }
 
     /// A copy for the calling thread, which a task of that thread keeps current.
@@ -53,7 +61,8 @@ impl SharedUsers {
             drop(copy.send((users.clone(), sender)));
             applied
         }));
-        state.current = users;
+        let previous = std::mem::replace(&mut state.current, users);
+        state.earlier.extend(previous.names());
         futures::future::join_all(applied)
     }
 

@@ -90,6 +90,11 @@ impl<'de> Deserialize<'de> for Token {
     }
 }
 
+/// The entry that records the names of removed users, whose certificates may still be valid. It has
+/// the form of a user without a token, so that every release can read the file. Its `keys` are this
+/// name and theirs, separated by slashes.
+const REMOVED: &str = "_removed";
+
 /// The users, by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -107,6 +112,25 @@ impl Users {
         let users: Users = json::parse(text)?;
         users.sense()?;
         Ok(users)
+    }
+
+    /// The names of the current users.
+    pub fn names(&self) -> Vec<String> {
+        self.0.keys().filter(|name| *name != REMOVED).cloned().collect()
+    }
+
+    /// The names that [`Users::record_removal`] has recorded. Some may be users again.
+    pub fn removed(&self) -> BTreeSet<String> {
+        let keys = self.0.get(REMOVED).and_then(|entry| entry.keys.as_deref());
+        keys.unwrap_or_default().split('/').skip(1).map(str::to_owned).collect()
+    }
+
+    /// Records that a user has been removed, so that no node takes its certificate for a node's.
+    pub fn record_removal(&mut self, name: String) {
+        let mut names = self.removed();
+        names.insert(name);
+        let keys = Some(format!("{REMOVED}/{}", Vec::from_iter(names).join("/")));
+        self.0.insert(REMOVED.into(), User { role: Role::Read, keys, token: None });
     }
 
     /// Writes the file atomically.

@@ -36,6 +36,10 @@ impl AltNames {
         found
     }
 
+    pub fn count(&self) -> usize {
+        self.names.len() + self.addresses.len()
+    }
+
     /// Whether these names cover a host. As in Go, `*` matches the first label, even in `*.etcd`.
     pub fn has(&self, host: &str) -> bool {
         if let Ok(address) = host.parse::<IpAddr>() {

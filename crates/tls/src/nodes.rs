@@ -7,11 +7,17 @@ use super::fields::{AltNames, common_name, parse};
 /// Names that [`Authority`](crate::Authority) puts in every node certificate.
 pub(crate) const LOOPBACK_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
-/// The users and nodes that a process knows. Other nodes may join later.
+/// The users and nodes that a process knows.
+///
+/// A caller need not be among the nodes: a node that was down while others were added must still
+/// accept their calls, and a removed node must get a response that tells it so.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
     pub users: Vec<String>,
+    pub removed_users: Vec<String>,
     pub nodes: Vec<String>,
+    /// Whether this node's own certificate has only one name, which then is its host too.
+    pub has_one_name: bool,
 }
 
 impl Names {
@@ -21,26 +27,38 @@ impl Names {
         self.users.is_empty() && self.nodes.is_empty()
     }
 
-    /// Whether a certificate is a node's, not a user's. The caller verifies the chain and the name.
+    /// Whether a caller's certificate is a node's, not a user's. This does not verify the chain.
+    ///
+    /// An unknown node's certificate must name a host besides the node, unless this cluster's nodes
+    /// are named after their hosts. That excludes a user's even if nobody remembers the user.
     pub fn is_node(&self, leaf: &CertificateDer<'_>) -> bool {
-        let Some(parsed) = parse(leaf) else { return false };
         let own = AltNames::of(leaf);
-        let has_any = |names: &[String]| names.iter().any(|name| own.has(name));
-        let names_user = || {
-            has_any(&self.users) || common_name(leaf).is_some_and(|name| self.users.contains(&name))
+        let is_known = self.nodes.iter().any(|name| own.has(name));
+        (is_known || own.count() > 1 || self.has_one_name) && self.may_serve(leaf)
+    }
+
+    /// Whether a node may serve with a certificate. This verifies neither the chain nor the host.
+    pub fn may_serve(&self, leaf: &CertificateDer<'_>) -> bool {
+        let Some(parsed) = parse(leaf) else { return false };
+        let (own, common_name) = (AltNames::of(leaf), common_name(leaf));
+        let is_known = self.nodes.iter().any(|name| own.has(name));
+        let is_named = |user: &String| own.has(user) || common_name.as_ref() == Some(user);
+        let names_user = || self.users.iter().any(is_named);
+        let names_removed_user = || {
+            let mut names = self.removed_users.iter();
+            names.any(|name| is_named(name) && !LOOPBACK_NAMES.contains(&name.as_str()))
         };
         match (parsed.subject_alternative_name(), parsed.extended_key_usage()) {
             // Some CAs give every certificate serverAuth, so check the names too. A node's name
             // wins over a user's, so that a user with the same name cannot lock the node out.
             (Ok(Some(_)), Ok(Some(usages))) if usages.value.server_auth => {
-                LOOPBACK_NAMES.iter().all(|name| own.has(name))
-                    || has_any(&self.nodes)
-                    || !names_user()
+                let is_generated = LOOPBACK_NAMES.iter().all(|name| own.has(name));
+                is_known || !names_removed_user() && (is_generated || !names_user())
             }
             // A missing extension permits every usage (RFC 5280 §4.2.1.12), and openssl omits it
             // for users too. So require a node's name: an unknown name may be a removed user's.
             (Ok(Some(_)), Ok(usages)) if usages.as_ref().is_none_or(|it| it.value.any) => {
-                has_any(&self.nodes) && !names_user()
+                is_known && !names_user()
             }
             _ => false,
         }

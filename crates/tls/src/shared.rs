@@ -81,7 +81,7 @@ impl ServerCertVerifier for Shared {
         }
         self.policy.check_names(leaf)?;
         let names = self.names();
-        match names.is_empty() || names.is_node(leaf) {
+        match names.is_empty() || names.may_serve(leaf) {
             true => Ok(ServerCertVerified::assertion()),
             false => Err(Error::General(
                 "not a node certificate: it needs serverAuth and must not name a user".into(),

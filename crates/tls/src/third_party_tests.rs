@@ -45,10 +45,15 @@ fn as_expired_ca(params: &mut CertificateParams) {
     params.not_after = date_time_ymd(2001, 1, 1);
 }
 
-/// Node p1, which knows node p2 and the user ann.
+fn with_host(params: &mut CertificateParams) {
+    let host = CertificateParams::new(["192.0.2.1".to_owned()]).unwrap();
+    params.subject_alt_names.extend(host.subject_alt_names);
+}
+
+/// Node p1, which knows node p2, the user ann and the removed user eve.
 fn node(directory: &Path) -> Tls {
     let node = load(directory, Some("p1"));
-    node.set_names(vec!["ann".into()], vec!["p1".into(), "p2".into()]);
+    node.set_names(vec!["ann".into()], vec!["eve".into()], vec!["p1".into(), "p2".into()]);
     node.require(Purpose::Peer, vec!["p1".into()]).unwrap();
     node
 }
@@ -162,6 +167,26 @@ fn without_extended_key_usage_only_known_nodes_are_nodes() {
 }
 
 #[test]
+fn an_unknown_node_needs_a_host_unless_the_nodes_are_named_after_theirs() {
+    let directory = directory();
+    let (directory, bare): (_, Edit) = (directory.path(), |_| {});
+    for (own, name, edit, expected) in [
+        (with_host as Edit, "p2", bare, true),
+        (with_host, "p3", with_host, true),
+        (with_host, "p3", bare, false),
+        (with_host, "eve", with_host, false),
+        (bare, "p3", bare, true),
+        (bare, "eve", bare, false),
+    ] {
+        issue(directory, "p1", "ca", own);
+        issue(directory, name, "ca", edit);
+        let (caller, node) = (load(directory, Some(name)), node(directory));
+        let caller = connect(&caller, &node, Callers::Certified, "p1").unwrap().unwrap();
+        assert_eq!(caller.is_any_node(), expected, "{name}");
+    }
+}
+
+#[test]
 fn a_common_name_identifies_a_user_but_never_a_node() {
     let directory = directory();
     let directory = directory.path();
@@ -187,13 +212,13 @@ fn a_reload_distrusts_only_the_affected_connections() {
     let directory = directory();
     let directory = directory.path();
     let node = node(directory);
-    issue(directory, "bob", "ca", |_| {});
+    issue(directory, "bob", "ca", with_host);
     let open = |file| node.distrusted(&certificates(&directory.join(file)).unwrap());
     let (mut ann, mut bob) = (pin!(open("ann.pem")), pin!(open("bob.pem")));
     let context = &mut Context::from_waker(Waker::noop());
     node.reload().unwrap();
     assert!(bob.as_mut().poll(context).is_pending());
-    node.set_names(vec!["bob".into()], Vec::new());
+    node.set_names(vec!["bob".into()], Vec::new(), Vec::new());
     assert!(bob.poll(context).is_ready(), "it passed as a node until now");
     assert!(ann.as_mut().poll(context).is_pending());
     issue(directory, "ca", "ca", as_ca);

@@ -37,7 +37,7 @@ impl Chain<'_> {
         known: &Names,
     ) -> Result<(), String> {
         let now = UnixTime::now();
-        if purpose == Purpose::Peer && !known.is_node(self.leaf) {
+        if purpose == Purpose::Peer && !known.may_serve(self.leaf) {
             return Err("not a node certificate; reissue it with gryadkactl certs, or with \
                  extendedKeyUsage=serverAuth,clientAuth and the node's name in subjectAltName"
                 .into());

@@ -43,7 +43,7 @@ pub struct Arguments {
     /// Keep the user's token, and so its open streams, instead of printing a new one
     #[structopt(long, conflicts_with = "remove")]
     keep_token: bool,
-    /// Remove the user
+    /// Remove the user. The file keeps its name, so that its certificate cannot pass as a node's
     #[structopt(long, conflicts_with_all = &["role", "keys"])]
     remove: bool,
 }
@@ -63,6 +63,7 @@ pub fn run(Arguments { name, file, role, keys, keep_token, remove }: Arguments) 
         fail(EXIT_BAD_CONFIG, format!("{shown}: there is no user {name:?}"));
     }
     let token = if remove {
+        users.record_removal(name);
         None
     } else {
         let role = role.or(old.as_ref().map(|old| old.role));

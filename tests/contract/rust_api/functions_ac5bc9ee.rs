@@ -80,7 +80,7 @@ methods! {
     gryadka::client::Pages: is_finished(_) of(_) omits_hidden(_) with_hidden(_, _) with_limit(_, _)
         with_values(_, _);
     gryadka::client::Tls: distrusted(_, _) generation(_) has_name(_, _) require(_, _, _)
-        server_with_http2(_) set_names(_, _, _);
+        server_with_http2(_) set_names(_, _, _, _);
     gryadka::client::Watcher: entries(_) next(_);
     gryadka::client::v3::Client: authenticate(_, _, _) connect(_) connect_with(_, _) watch(_, _)
         with_metadata(_, _, _) with_timeout(_, _);

@@ -5,6 +5,7 @@ mod files_and_text;
 mod host_names;
 mod ipv6;
 mod lone_member;
+mod node_certificates;
 mod recovery;
 mod rotation;
 
@@ -367,7 +368,8 @@ fn a_user_certificate_is_not_a_node_on_any_listener() {
         ("p2", "", "ca", "403", "401"),
         ("p2", "", "intermediate", "403", "401"),
         ("p2", "extendedKeyUsage=clientAuth,anyExtendedKeyUsage", "ca", "403", "401"),
-        ("p2", both, "intermediate", "400", "200"),
+        ("p2", both, "intermediate", "403", "401"),
+        ("p2,IP:192.0.2.2", both, "intermediate", "400", "200"),
         ("p2", both, "too-deep", "000", "000"),
         // Nodes that share a name with a user.
         ("p1", both, "ca", "400", "200"),
@@ -402,7 +404,7 @@ fn a_server_with_a_user_certificate_is_not_a_node() {
     });
     let directory = &cluster.dir.path().to_owned();
     let tls = Tls::load(Files { authorities: directory.join("certs/ca.pem"), own: None }).unwrap();
-    tls.set_names(vec!["ann".into()], Vec::new());
+    tls.set_names(vec!["ann".into()], Vec::new(), Vec::new());
     let host = cluster.url(0).replace("https://", "");
     let server = "extendedKeyUsage=serverAuth";
     for (name, usages, is_node) in [("p1", "", false), ("ann", server, false), ("p1", server, true)]
