@@ -20,8 +20,8 @@ RUN case $GRYADKA_BUILD in \
   esac && cd target/release && strip gryadka gryadka-etcd gryadkactl perseus raftkvd
 
 FROM $BASE
-# The Helm chart's scripts use them.
-RUN apt-get update -qq && apt-get install -y -qq --no-install-recommends curl jq >/dev/null && \
+# The Helm chart's scripts use curl and jq. Programs that are given no CA file use the system's CAs.
+RUN apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates curl jq >/dev/null && \
   rm -r /var/lib/apt/lists/*
 COPY --from=build /source/target/release/gryadka /source/target/release/gryadkactl \
   /source/target/release/gryadka-etcd /source/target/release/perseus \

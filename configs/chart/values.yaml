@@ -39,7 +39,7 @@ raft:
 caspaxos:
   # With `connection`, a Redis connection's commands take effect in the order in which they were sent.
   redisOrder: connection
-# More flags and variables for the server.
+# More flags and variables for the server. A GRYADKA_ variable replaces the one that the chart would set.
 extraArgs: []
 extraEnv: []
 
@@ -108,6 +108,7 @@ serviceMonitor:
 
 backup:
   enabled: false
+  # It may begin with a time zone, as in "CRON_TZ=Europe/Berlin 17 3 * * *". The default is the control plane's.
   schedule: "17 * * * *"
   # How many backups to keep.
   keep: 48

@@ -51,6 +51,17 @@ renders "$tls,tls.clientCertAuth=true" '- --client-cert-auth'
 renders "nodeSelector.disk=ssd,tolerations[0].key=db,imagePullSecrets[0].name=hub,extraArgs={--log-level=warn}" \
   'disk: ssd' 'key: db' 'name: hub' '"--log-level=warn"'
 renders 'hooks.podLabels.mesh=on,hooks.podAnnotations.linkerd\.io/inject=enabled' 'mesh: "on"' 'inject: enabled'
+renders "$s3,backup.schedule=CRON_TZ=Europe/Berlin 17 3 * * *" 'schedule: "17 3 \* \* \*"' 'timeZone: "Europe/Berlin"'
+renders "$s3" 'schedule: "17 \* \* \* \*"'
+! grep timeZone "$work/rendered" || fail "a schedule without a time zone gets one"
+for length in 62 70; do
+  renders "$s3,nameOverride=$(printf "%0${length}d" | tr 0 n)"
+  ! grep -E 'name: "?[a-z-]{64}' "$work/rendered" || fail "a long nameOverride gives an invalid name or label"
+done
+for it in raft:GRYADKA_MEMORY_LIMIT_BYTES raft:ETCD_MEMORY_LIMIT_BYTES caspaxos:GRYADKA_REDIS_ORDER; do
+  renders "protocol=${it%:*},extraEnv[0].name=${it#*:},extraEnv[0].value=mine" 'value: mine'
+  [[ $(grep -c "name: [A-Z]*_${it#*_}" "$work/rendered") == 1 ]] || fail "extraEnv does not replace ${it#*:}"
+done
 renders image.tag=0.4.0 'image: gryadka:0.4.0' 'name: tools'
 helm template "$chart" --is-upgrade --values - <<<'raft: {autoCompactionRetention: 1000000}' >"$work/rendered"
 grep -q 'retention=1000000$' "$work/rendered" || fail "a large number is not rendered in digits"
@@ -85,6 +96,8 @@ rejects "$s3,backup.existingClaim=disk" 'exactly one of'
 rejects 'auth.users[0].name=ann,auth.users[0].role=read' 'needs auth.existingSecret'
 rejects "$users,auth.users[1].name=ann,auth.users[1].role=write" twice
 rejects "protocol=caspaxos,$users,auth.users[0].prefix=/shop" 'without a slash'
+rejects 'extraEnv[0].name=POD' 'set POD a second time'
+rejects 'extraEnv[0].name=A,extraEnv[1].name=A' 'set A a second time'
 rejects fullnameOverride=1st 'must begin with a letter'
 rejects tls.clientCertAuth=true 'needs tls.existingSecret'
 rejects protocol=caspaxos,hooks.enabled=false 'need hooks.enabled'
@@ -103,6 +116,7 @@ version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)
 for file in configs/{compose.yaml,kubeadm-patches/etcd.yaml}; do
   grep -q "image: gryadka:$version\$" "$file" || fail "$file does not use its image, gryadka:$version"
 done
+tac configs/Dockerfile | sed '/^FROM/q' | grep -c '^RUN.* ca-certificates' >/dev/null || fail "its image lacks the system's CAs"
 
 {
   echo "# Three members that serve etcd v3 at gryadka-client:2379, without authentication. The membership"

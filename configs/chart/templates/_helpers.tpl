@@ -1,12 +1,13 @@
+{{/* A label's value has at most 63 characters, and ends with a letter or a digit. */}}
 {{- define "gryadka.name" -}}
-{{ .Values.nameOverride | default .Chart.Name }}
+{{ .Values.nameOverride | default .Chart.Name | trunc 63 | trimAll "-." }}
 {{- end }}
 
 {{/* A CronJob's name has at most 52 characters, and ours adds seven. */}}
 {{- define "gryadka.fullname" -}}
 {{- $name := include "gryadka.name" . }}
 {{- $usual := contains $name .Release.Name | ternary .Release.Name (printf "%s-%s" .Release.Name $name) }}
-{{- .Values.fullnameOverride | default $usual | replace "." "-" | trunc 45 | trimSuffix "-" }}
+{{- .Values.fullnameOverride | default $usual | replace "." "-" | trunc 45 | trimAll "-" }}
 {{- end }}
 
 {{/* Each pod's host name is its name in this domain. */}}
@@ -38,7 +39,7 @@ app.kubernetes.io/component: member
 {{- end }}
 
 {{- define "gryadka.jobLabels" -}}
-app.kubernetes.io/name: {{ include "gryadka.name" . }}-job
+app.kubernetes.io/name: {{ include "gryadka.name" . | trunc 59 }}-job
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 

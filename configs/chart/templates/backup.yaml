@@ -3,7 +3,12 @@ apiVersion: batch/v1
 kind: CronJob
 metadata: {{- include "gryadka.metadata" (list . "-backup") | nindent 2 }}
 spec:
-  schedule: {{ quote .Values.backup.schedule }}
+  {{- /* Kubernetes takes the time zone only in a field of its own. */}}
+  {{- $zone := regexFind "^(CRON_)?TZ=\\S+" .Values.backup.schedule }}
+  schedule: {{ trimPrefix $zone .Values.backup.schedule | trim | quote }}
+  {{- with $zone }}
+  timeZone: {{ splitList "=" . | last | quote }}
+  {{- end }}
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:

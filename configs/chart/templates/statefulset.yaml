@@ -1,5 +1,9 @@
 {{- $name := include "gryadka.fullname" . }}
 {{- $scheme := include "gryadka.scheme" . }}
+{{- $given := list }}
+{{- range .Values.extraEnv }}
+{{- $given = append $given .name }}
+{{- end }}
 {{- $isRaft := eq .Values.protocol "raft" }}
 {{- $probe := $isRaft | ternary "port: metrics" (printf "port: client, scheme: %s" (upper $scheme)) -}}
 apiVersion: apps/v1
@@ -86,10 +90,12 @@ spec:
             - name: NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - {name: DOMAIN, value: {{ $name }}.$(NAMESPACE).svc}
+            {{- if not (or (has "GRYADKA_MEMORY_LIMIT_BYTES" $given) (and $isRaft (has "ETCD_MEMORY_LIMIT_BYTES" $given))) }}
             # Without a limit, this is the node's allocatable memory, which cgroup v2 hides from a pod.
             - name: GRYADKA_MEMORY_LIMIT_BYTES
               valueFrom: {resourceFieldRef: {resource: limits.memory, divisor: "1"}}
-            {{- if not $isRaft }}
+            {{- end }}
+            {{- if not (or $isRaft (has "GRYADKA_REDIS_ORDER" $given)) }}
             - {name: GRYADKA_REDIS_ORDER, value: {{ .Values.caspaxos.redisOrder }}}
             {{- end }}
             {{- with .Values.extraEnv }}

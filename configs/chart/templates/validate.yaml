@@ -21,6 +21,13 @@
 {{- if ne (len $names) (len (uniq $names)) }}
 {{- fail "auth.users lists a name twice" }}
 {{- end }}
+{{- $variables := list "POD" "NAMESPACE" "DOMAIN" }}
+{{- range .extraEnv }}
+{{- if has .name $variables }}
+{{- fail (printf "extraEnv would set %s a second time; the chart itself sets POD, NAMESPACE and DOMAIN" .name) }}
+{{- end }}
+{{- $variables = append $variables .name }}
+{{- end }}
 {{- if and .tls.clientCertAuth (not (and $isRaft .tls.existingSecret)) }}
 {{- fail "tls.clientCertAuth needs tls.existingSecret and protocol=raft" }}
 {{- end }}
