@@ -91,6 +91,6 @@ def restore_from_archive(lab: Lab) -> None:
     lab.run(
         OPERATOR,
         ETCD_SHELL
-        + """gryadkactl restore /var/lib/gryadka-archive --user "root:$(<root-password)"
+        + """GRYADKA_TOKEN="root:$(<root-password)" gryadkactl restore /var/lib/gryadka-archive
         gryadkactl status --wait 60s""",
     )

@@ -3,6 +3,7 @@
 mod demo;
 mod example;
 mod original_steps;
+mod passwords;
 mod raftkvd;
 mod ten_nodes;
 mod tutorial;
