@@ -257,6 +257,15 @@ fn the_hubs_of_a_replica_share_the_limit_on_watchers() {
 }
 
 #[test]
+fn a_watcher_beyond_the_limit_on_names_is_told_so() {
+    let mut member = Member::new(Limits::default());
+    member.watch(WatchCreateRequest { key: vec![1; 64 << 20].into(), ..Default::default() });
+    assert_eq!(member.read(), ["0: created"]);
+    member.watch(from(0));
+    assert!(member.read()[0].contains("may total 67108864 bytes"));
+}
+
+#[test]
 fn the_hubs_of_a_replica_share_the_limit_on_ranges_with_one_prefix() {
     const RANGES: u16 = 4096;
     let common = Common::default();
@@ -265,7 +274,10 @@ fn the_hubs_of_a_replica_share_the_limit_on_ranges_with_one_prefix() {
     let is_accepted = |member: &mut Member, number: u16| {
         let key = [&b"a"[..], &number.to_be_bytes()].concat().into();
         member.watch(WatchCreateRequest { key, range_end: "z".into(), ..Default::default() });
-        member.read()[0].ends_with("created")
+        let response = member.read().remove(0);
+        let is_created = response.ends_with("created");
+        assert!(is_created || response.contains("4096 different ranges"), "{response}");
+        is_created
     };
     assert!((0..RANGES).all(|number| is_accepted(&mut members[usize::from(number % 16)], number)));
     let [first, second, ..] = &mut members;

@@ -43,15 +43,25 @@ struct Selectors {
 
 impl Common {
     /// Counts a watcher and the bytes that its range adds, unless either would exceed its limit.
-    pub(super) fn try_add_watcher(&self, selector_bytes: usize, max_watchers: usize) -> bool {
+    pub(super) fn try_add_watcher(
+        &self,
+        selector_bytes: usize,
+        max_watchers: usize,
+    ) -> Result<(), String> {
         if !try_add(&self.totals.watchers, 1, max_watchers) {
-            return false;
+            return Err(format!(
+                "too many watchers on this member, which serves {max_watchers}; cancel some or use \
+                 another member"
+            ));
         }
-        let fits = try_add(&self.totals.selector_bytes, selector_bytes, MAX_SELECTOR_BYTES);
-        if !fits {
+        if !try_add(&self.totals.selector_bytes, selector_bytes, MAX_SELECTOR_BYTES) {
             self.remove_watcher(0);
+            return Err(format!(
+                "the names of the keys that are watched on this member may total \
+                 {MAX_SELECTOR_BYTES} bytes; cancel some watchers or use another member"
+            ));
         }
-        fits
+        Ok(())
     }
 
     pub(super) fn remove_watcher(&self, selector_bytes: usize) {
@@ -60,18 +70,21 @@ impl Common {
     }
 
     /// Counts a selector that is new to a hub, unless its prefix would have too many.
-    pub(super) fn try_add_selector(&self, selector: &Selector) -> bool {
+    pub(super) fn try_add_selector(&self, selector: &Selector) -> Result<(), String> {
         let Selectors { hubs, per_prefix } = &mut *self.selectors();
         if !hubs.contains_key(selector) {
             // Copy the prefix, because a slice would keep the selector's whole key alive.
             let count = per_prefix.entry(Bytes::copy_from_slice(&selector.prefix)).or_default();
             if *count == MAX_SELECTORS_PER_PREFIX {
-                return false;
+                return Err(format!(
+                    "this member already watches {MAX_SELECTORS_PER_PREFIX} different ranges with \
+                     the same common prefix; watch single keys or whole prefixes instead"
+                ));
             }
             *count += 1;
         }
         *hubs.entry(selector.clone()).or_default() += 1;
-        true
+        Ok(())
     }
 
     pub(super) fn remove_selector(&self, selector: &Selector) {
@@ -134,9 +147,12 @@ mod tests {
     #[test]
     fn a_rejected_watcher_counts_for_nothing() {
         let common = Common::default();
-        assert!(common.try_add_watcher(MAX_SELECTOR_BYTES, 2));
-        assert_eq!([1, 0, 0].map(|bytes| common.try_add_watcher(bytes, 2)), [false, true, false]);
+        assert!(common.try_add_watcher(MAX_SELECTOR_BYTES, 2).is_ok());
+        assert_eq!(
+            [1, 0, 0].map(|bytes| common.try_add_watcher(bytes, 2).is_ok()),
+            [false, true, false]
+        );
         common.remove_watcher(MAX_SELECTOR_BYTES);
-        assert!(common.try_add_watcher(1, 2));
+        assert!(common.try_add_watcher(1, 2).is_ok());
     }
 }

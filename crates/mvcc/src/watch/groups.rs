@@ -68,29 +68,27 @@ impl Groups {
         self.by_id.get_mut(&id).expect("a group outlives its watchers")
     }
 
-    /// Adds a watcher, unless a limit is reached. A new group starts after `revision`.
+    /// Adds a watcher, or names the limit that it hit. A new group starts after `revision`.
     pub fn join(
         &mut self,
         selector: Selector,
         revision: i64,
         max_watchers: usize,
-    ) -> Option<GroupId> {
+    ) -> Result<GroupId, String> {
         let with_previous = selector.with_previous;
         let siblings = self.by_prefix.get(&selector.prefix).map_or(&[][..], Vec::as_slice);
         let existing = siblings.iter().copied().find(|id| self.by_id[id].selector == selector);
         let added_bytes = if existing.is_some() { 0 } else { selector.size_bytes };
-        if !self.common.try_add_watcher(added_bytes, max_watchers) {
-            return None;
-        }
-        if existing.is_none() && !self.common.try_add_selector(&selector) {
-            self.common.remove_watcher(added_bytes);
-            return None;
+        self.common.try_add_watcher(added_bytes, max_watchers)?;
+        if existing.is_none() {
+            let added = self.common.try_add_selector(&selector);
+            added.inspect_err(|_| self.common.remove_watcher(added_bytes))?;
         }
         let id = existing.unwrap_or_else(|| self.insert(selector, revision + 1));
         self.get(id).watchers += 1;
         self.watchers += 1;
         self.watchers_with_previous += usize::from(with_previous);
-        Some(id)
+        Ok(id)
     }
 
     fn insert(&mut self, selector: Selector, since: i64) -> GroupId {

@@ -17,8 +17,6 @@ use crate::planted::{Bug, is_planted};
 
 /// Serving a watcher counts this much against a delivery's budget, even without events.
 const WATCHER_BYTES: usize = 64;
-const TOO_MANY_WATCHERS: &str =
-    "too many watchers on this member; cancel some or use another member";
 
 /// The responses to send and the read to start for one stream.
 #[derive(Debug)]
@@ -110,8 +108,7 @@ impl Stream {
         };
         let selector = Selector::new(request)?;
         let id = self.choose_id(request.watch_id)?;
-        let group = shared.groups.join(selector, shared.revision, shared.limits.watchers);
-        let group = group.ok_or(TOO_MANY_WATCHERS)?;
+        let group = shared.groups.join(selector, shared.revision, shared.limits.watchers)?;
         let (allows_fragments, wants_progress) = (request.fragment, request.progress_notify);
         let watcher = Watcher { group, next, allows_fragments, wants_progress, was_active: false };
         self.watchers.insert(id, watcher);
