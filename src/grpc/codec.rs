@@ -6,15 +6,14 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
 use futures::future::LocalBoxFuture;
+use mvcc::RequestLimits;
 use prost::Message;
 use requests::context::context;
 use requests::memory::{Reservation, Reserved};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-use serde_json::Value;
+use requests::v3::decoding::{Request, from_json, from_protobuf};
+use serde::{Serialize, Serializer};
 
 use super::error::Result;
-use super::json;
 
 /// Messages up to this size are converted on the event loop.
 const INLINE_BYTES: usize = 64 << 10;
@@ -32,10 +31,6 @@ pub enum Format {
     /// The gateway's streams: one `{"result": message}` per line.
     JsonLines,
 }
-
-pub trait Request: Message + Default + DeserializeOwned + 'static {}
-
-impl<T: Message + Default + DeserializeOwned + 'static> Request for T {}
 
 pub trait Response: Send + 'static {
     fn protobuf_len(&self) -> usize;
@@ -178,25 +173,18 @@ impl Output {
     }
 }
 
-pub async fn decode<T: Request>(format: Format, bytes: Bytes) -> Result<T> {
+pub async fn decode<T: Request>(format: Format, bytes: Bytes, limits: RequestLimits) -> Result<T> {
     let is_small = bytes.len() <= INLINE_BYTES;
     let decode = move || match format {
-        Format::Protobuf => T::decode(bytes).map_err(malformed),
-        Format::Json | Format::JsonLines => T::deserialize(parse_json(&bytes)?).map_err(malformed),
+        Format::Protobuf => from_protobuf(bytes, limits),
+        Format::Json | Format::JsonLines => from_json(&bytes, limits),
     };
     if is_small { decode() } else { offload(decode).await }
 }
 
-/// The error for a malformed request. The text is truncated because it may quote the request.
-pub fn malformed(error: impl ToString) -> Error {
-    Error::new(Code::InvalidArgument, format!("malformed request: {:.200}", error.to_string()))
-}
-
-fn parse_json(bytes: &[u8]) -> Result<Value> {
-    let bytes = if bytes.trim_ascii().is_empty() { b"{}" } else { bytes };
-    let mut value = serde_json::from_slice(bytes).map_err(malformed)?;
-    json::normalize(&mut value);
-    Ok(value)
+/// Writes a 64-bit integer as a JSON string, which JavaScript does not round.
+pub fn quoted<S: Serializer>(number: &i64, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(number)
 }
 
 /// Runs `work` on the blocking pool.
@@ -220,31 +208,9 @@ fn run_blocking(work: Box<dyn FnOnce() -> Erased + Send>) -> LocalBoxFuture<'sta
 
 #[cfg(test)]
 mod tests {
-    use etcd_proto::{KeyValue, RangeRequest};
+    use etcd_proto::KeyValue;
 
     use super::*;
-
-    #[actix::test]
-    async fn json_accepts_every_spelling_that_etcds_gateway_does() {
-        let parse = |text: &'static str| decode::<RangeRequest>(Format::Json, text.into());
-        let expected =
-            RangeRequest { range_end: "a".into(), limit: 2, sort_order: 2, ..Default::default() };
-        for text in [
-            r#"{"range_end":"YQ==","limit":"2","sort_order":"DESCEND"}"#,
-            r#"{"rangeEnd":"YQ","limit":2,"sortOrder":2,"key":null,"newer":1}"#,
-            r#"{"range_end":"YQ==","limit":2.0,"sort_order":2.0,"revision":"0.0"}"#,
-            r#"{"range_end":"YQ==","limit":"0.2e1","sort_order":2,"revision":-0e3}"#,
-        ] {
-            assert_eq!(parse(text).await, Ok(expected.clone()));
-        }
-        assert_eq!(parse(" ").await, Ok(RangeRequest::default()));
-        assert_eq!(parse(r#"{"key":"1e10"}"#).await.unwrap().key, b"\xd5\xed\x74"[..]);
-        let numbers = [r#"{"limit":2.5}"#, r#"{"limit":"inf"}"#, r#"{"limit":9007199254740993.0}"#];
-        let others = ["{", "{}{}", "[]", r#"{"key":"*"}"#, r#"{"sort_order":"UP"}"#];
-        for text in numbers.into_iter().chain(others) {
-            assert_eq!(parse(text).await.unwrap_err().code(), Code::InvalidArgument, "{text}");
-        }
-    }
 
     #[actix::test]
     async fn output_keeps_the_order_of_small_large_and_shared_pieces() {

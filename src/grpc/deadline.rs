@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use etcd_proto::{Code, Error};
 use futures::future::LocalBoxFuture;
+use requests::v3::decoding::malformed;
 use tokio::time::{Instant, timeout_at};
-
-use super::codec::malformed;
 
 /// A longer timeout is treated as no deadline, because the timer cannot represent every value.
 const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);

@@ -12,15 +12,17 @@ use bytes::Bytes;
 use etcd_proto::request_op::Request;
 use etcd_proto::{Code, Error, PutRequest, TxnRequest};
 use futures::{StreamExt, TryStreamExt, stream};
+use mvcc::RequestLimits;
 use requests::clients::{self, Grant};
 use requests::context::context;
 use requests::memory::{Outgoing, Reservation};
+use requests::v3::decoding::{from_json, malformed};
 use serde::de::IgnoredAny;
 use serde_json::{Deserializer, json};
 use tokio::time::timeout;
 
 use super::call::{Messages, Requests};
-use super::codec::{Format, malformed};
+use super::codec::Format;
 use super::deadline::Deadline;
 use super::error::{Result, api_error};
 use super::identity::IdentityCache;
@@ -101,8 +103,8 @@ async fn call(
     };
     RECEIVED_BYTES.inc_by(body.len() as u64);
     if endpoint.method.shape == Shape::Unary {
-        let (path, body) = (endpoint.method.path, body.clone());
-        withdraw_if_abandoned(request.request(), move || is_harmful(path, &body))
+        let (path, body, limits) = (endpoint.method.path, body.clone(), endpoint.request_limits());
+        withdraw_if_abandoned(request.request(), move || is_harmful(path, &body, limits))
             .map_err(api_error)?;
     }
     let mut streaming = None;
@@ -146,7 +148,7 @@ async fn call(
 
 /// Whether a call could delete a key or attach it to a lease. Such a call is cancelled if its
 /// client disconnects, because it could later free a lock that another client has taken.
-fn is_harmful(path: &str, body: &[u8]) -> bool {
+fn is_harmful(path: &str, body: &[u8], limits: RequestLimits) -> bool {
     fn has_harm(txn: &TxnRequest) -> bool {
         let mut operations = txn.success.iter().chain(&txn.failure).flat_map(|it| &it.request);
         operations.any(|operation| match operation {
@@ -158,8 +160,8 @@ fn is_harmful(path: &str, body: &[u8]) -> bool {
     }
     match path.rsplit('/').next() {
         Some("DeleteRange" | "LeaseRevoke") => true,
-        Some("Put") => serde_json::from_slice(body).is_ok_and(|put: PutRequest| put.lease != 0),
-        Some("Txn") => serde_json::from_slice(body).is_ok_and(|txn| has_harm(&txn)),
+        Some("Put") => from_json(body, limits).is_ok_and(|put: PutRequest| put.lease != 0),
+        Some("Txn") => from_json(body, limits).is_ok_and(|txn| has_harm(&txn)),
         _ => false,
     }
 }

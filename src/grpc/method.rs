@@ -8,9 +8,10 @@ use futures::future::LocalBoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use requests::clients;
 use requests::v3::Requirement;
+use requests::v3::decoding::{Request, malformed};
 
 use super::call::{Call, Messages, Requests};
-use super::codec::{Format, Request, Response, decode, malformed};
+use super::codec::{Format, Response, decode};
 use super::subjects;
 use crate::config::Role;
 
@@ -117,14 +118,14 @@ pub fn duplex<Q: Request, R: Response>(
     handle: impl AsyncFn(Call, Messages<Q>) -> Result<Messages<R>, Error> + Copy + 'static,
 ) -> Method {
     let handler: Box<Handler> = Box::new(move |call, requests| {
-        let format = call.format;
+        let (format, limits) = (call.format, call.v3().request_limits());
         let requests = match requests {
             Requests::One(request) => stream::iter([Ok(request)]).boxed_local(),
             Requests::Stream(requests) => requests,
         };
         let requests = requests.and_then(move |bytes| {
             clients::note_stream_bytes(1, bytes.len());
-            decode(format, bytes)
+            decode(format, bytes, limits)
         });
         let requests = requests.fuse().boxed_local();
         Box::pin(async move { handle(call, requests).await.map(many) })
@@ -143,7 +144,8 @@ async fn receive<Q: Request>(call: &Call, requests: Requests) -> Result<Q, Error
     let bytes = only(requests).await?;
     // JSON requests were already counted when the gateway read their body.
     clients::note_bytes(if format == Format::Protobuf { bytes.len() } else { 0 });
-    decode(format, bytes).await.inspect(|request: &Q| subjects::note(call, request))
+    let decoded = decode(format, bytes, call.v3().request_limits()).await;
+    decoded.inspect(|request: &Q| subjects::note(call, request))
 }
 
 async fn only(requests: Requests) -> Result<Bytes, Error> {

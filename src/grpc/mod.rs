@@ -18,7 +18,7 @@
 //! | `call`, `identity` | a handler's context: the node, the caller and its permissions |
 //! | `interrupts` | ends streams on shutdown, leader loss or revoked access |
 //! | `deadline` | ends a call at its `grpc-timeout` |
-//! | `gzip`, `json` | compressed requests, and the spellings of JSON values |
+//! | `gzip` | compressed requests |
 //! | `codec`, `range`, `unsent` | encoding, and the memory of responses until they are sent |
 //! | `metrics` | counts calls by method and outcome |
 //! | `error` | maps errors shared with the HTTP APIs to gRPC codes |
@@ -33,7 +33,6 @@ mod gzip;
 pub(crate) mod http2;
 mod identity;
 mod interrupts;
-mod json;
 pub(crate) mod keepalive;
 mod method;
 mod methods;

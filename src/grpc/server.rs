@@ -174,6 +174,10 @@ impl Endpoint {
         })
     }
 
+    pub fn request_limits(&self) -> mvcc::RequestLimits {
+        self.node.v3.request_limits()
+    }
+
     /// Fails until a restarted member has caught up with a leader. Until then it listens only for
     /// operators, and other clients should use another member. Keep the error text: it is the only
     /// one after which etcd's client retries even a write.

@@ -1,5 +1,8 @@
 //! What every store and every disk must do, asked of each of them; and what every
 //! module must not.
+//!
+//! `allocation_counter` sets this program's allocator. So it would not compile if the library chose
+//! an allocator for the programs that use it.
 
 #[path = "../it/support/directory.rs"]
 mod directory;
@@ -19,7 +22,3 @@ mod stores;
 
 use directory::directory;
 use requirements::require;
-
-/// This would not compile if the library chose an allocator for the programs that use it.
-#[global_allocator]
-static ALLOCATOR: system::Allocator = system::Allocator;

@@ -92,7 +92,7 @@ errors! {
     ValueProvided = InvalidArgument, "etcdserver: value is provided";
     /// A put sets both `lease` and `ignore_lease`.
     LeaseProvided = InvalidArgument, "etcdserver: lease is provided";
-    /// A transaction is too long or nested too deeply.
+    /// A list of a transaction exceeds `max-txn-ops`.
     TooManyOps = InvalidArgument, "etcdserver: too many operations in txn request";
     /// A transaction writes one key twice.
     DuplicateKey = InvalidArgument, "etcdserver: duplicate key given in txn request";
@@ -180,4 +180,15 @@ errors! {
     InvalidAuthManagement = InvalidArgument, "etcdserver: invalid auth management";
     /// Users or roles changed while the request was in progress.
     AuthOldRevision = InvalidArgument, "etcdserver: revision of auth store is old";
+    /// Transactions are nested too deeply. etcd has neither this limit nor the next two.
+    TxnTooDeep = InvalidArgument,
+        "etcdserver: too many operations in txn request; it may have 32 levels of nesting";
+    /// A transaction and its nested ones are too long in total.
+    TooManyNestedOps = InvalidArgument,
+        "etcdserver: too many operations in txn request; with its nested transactions it may have \
+         4096, or 32 times a raised --max-txn-ops, up to 196608";
+    /// A transaction compares or deletes too many ranges.
+    TooManyScans = InvalidArgument,
+        "etcdserver: too many operations in txn request; it may compare or delete 128 ranges, or \
+         as many as a raised --max-txn-ops";
 }

@@ -93,3 +93,4 @@ pub use validation::RequestLimits;
 #[doc(hidden)]
 pub use validation::highest_revision;
 pub use validation::{MAX_REQUEST_BYTES, check_range, check_txn, is_read_only, is_serializable};
+pub use validation::{TxnLists, check_compare, check_operation};

@@ -4,14 +4,14 @@ use std::cmp::Ordering;
 
 use etcd_proto::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_proto::request_op::Request;
-use etcd_proto::{Compare, Error, TxnRequest};
+use etcd_proto::{Code, Compare, Error, TxnRequest};
 use smallvec::SmallVec;
 
 use crate::index::Key;
 use crate::key_range::Span;
 use crate::query::{Query, SCAN_BYTES, check_revision};
 use crate::rows::{Position, Version};
-use crate::validation::{requests, require};
+use crate::validation::requests;
 
 /// The most bytes that one transaction's comparisons examine, as they run on every replica.
 const MAX_COMPARED_BYTES: usize = if cfg!(test) { 4 << 20 } else { 256 << 20 };
@@ -70,7 +70,9 @@ impl<'a> Plan<'a> {
                 if compare.target() == CompareTarget::Value {
                     self.compared_bytes += version.attributes.value_bytes;
                 }
-                require(self.compared_bytes <= MAX_COMPARED_BYTES, Error::RequestTooLarge)?;
+                if self.compared_bytes > MAX_COMPARED_BYTES {
+                    return Err(compares_too_much());
+                }
                 if !holds_for(compare, query, &key, version)? {
                     return Ok(false);
                 }
@@ -88,6 +90,14 @@ impl<'a> Plan<'a> {
             _ => Ok(()),
         })
     }
+}
+
+fn compares_too_much() -> Error {
+    let why = format!(
+        "a transaction may compare {MAX_COMPARED_BYTES} bytes of stored values, and each key \
+         counts as {COMPARED_KEY_BYTES} more; compare fewer keys"
+    );
+    Error::new(Code::InvalidArgument, why)
 }
 
 pub fn branch(txn: &TxnRequest, succeeded: bool) -> impl Iterator<Item = &Request> {

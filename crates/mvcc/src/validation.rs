@@ -33,14 +33,44 @@ impl RequestLimits {
 
     /// Rejects a transaction that is malformed, is too long, or writes a key twice.
     pub fn check_txn(self, txn: &TxnRequest) -> Result<(), Error> {
+        self.check_lists(txn)?;
         // Limit the number of range scans, since they block every replica's writer. The keys that
         // they scan cannot be limited, because replicas hold different numbers of deleted keys.
-        let max_scans = self.ops.max(Self::DEFAULT.ops);
-        let max_total = (MAX_TXN_DEPTH * max_scans).min(3 * Self::HIGHEST.ops);
-        require(check_nested(txn, self.ops, 1)? <= max_total, Error::TooManyOps)?;
-        require(most_scans(txn) <= max_scans, Error::TooManyOps)?;
+        require(most_scans(txn) <= self.max_scans(), Error::TooManyScans)?;
         Footprint::of(&txn.success)?;
         Footprint::of(&txn.failure).map(drop)
+    }
+
+    /// Rejects a transaction that is too long or has a malformed item. Returns the total number of
+    /// its operations and comparisons.
+    pub fn check_lists(self, txn: &impl TxnLists) -> Result<usize, Error> {
+        let max_total = (MAX_TXN_DEPTH * self.max_scans()).min(3 * Self::HIGHEST.ops);
+        let total = check_nested(txn, self.ops, 1)?;
+        require(total <= max_total, Error::TooManyNestedOps).map(|()| total)
+    }
+
+    fn max_scans(self) -> usize {
+        self.ops.max(Self::DEFAULT.ops)
+    }
+}
+
+/// The lists of a transaction, which may still be encoded.
+pub trait TxnLists {
+    /// The number of comparisons, and of the operations in each branch.
+    fn lengths(&self) -> Result<[usize; 3], Error>;
+
+    /// Checks the comparisons and then the operations, and passes each transaction to `nested`.
+    fn check_items(&self, nested: impl FnMut(&Self) -> Result<(), Error>) -> Result<(), Error>;
+}
+
+impl TxnLists for TxnRequest {
+    fn lengths(&self) -> Result<[usize; 3], Error> {
+        Ok([self.compare.len(), self.success.len(), self.failure.len()])
+    }
+
+    fn check_items(&self, mut nested: impl FnMut(&Self) -> Result<(), Error>) -> Result<(), Error> {
+        self.compare.iter().try_for_each(check_compare)?;
+        self.success.iter().chain(&self.failure).try_for_each(|it| check_operation(it, &mut nested))
     }
 }
 
@@ -93,24 +123,31 @@ pub fn count_reads(txn: &TxnRequest) -> usize {
 }
 
 /// Returns the total number of operations and comparisons.
-fn check_nested(txn: &TxnRequest, max_ops: usize, depth: usize) -> Result<usize, Error> {
-    let lengths = [txn.compare.len(), txn.success.len(), txn.failure.len()];
+fn check_nested(txn: &impl TxnLists, max_ops: usize, depth: usize) -> Result<usize, Error> {
+    let lengths = txn.lengths()?;
     let longest = lengths.into_iter().fold(0, usize::max);
-    require(longest <= max_ops && depth <= MAX_TXN_DEPTH, Error::TooManyOps)?;
-    txn.compare.iter().try_for_each(check_compare)?;
+    require(longest <= max_ops, Error::TooManyOps)?;
+    require(depth <= MAX_TXN_DEPTH, Error::TxnTooDeep)?;
     let mut total = lengths.iter().sum();
-    for op in txn.success.iter().chain(&txn.failure) {
-        match op.request.as_ref().ok_or(Error::KeyNotFound)? {
-            Request::RequestRange(range) => check_range(range)?,
-            Request::RequestPut(put) => check_put(put)?,
-            Request::RequestDeleteRange(delete) => check_key(&delete.key)?,
-            Request::RequestTxn(txn) => total += check_nested(txn, max_ops - longest, depth + 1)?,
-        }
-    }
+    txn.check_items(|it| check_nested(it, max_ops - longest, depth + 1).map(|more| total += more))?;
     Ok(total)
 }
 
-fn check_compare(compare: &Compare) -> Result<(), Error> {
+/// Rejects a malformed operation. `nested` checks a transaction.
+pub fn check_operation(
+    operation: &RequestOp,
+    nested: impl FnOnce(&TxnRequest) -> Result<(), Error>,
+) -> Result<(), Error> {
+    match operation.request.as_ref().ok_or(Error::KeyNotFound)? {
+        Request::RequestRange(range) => check_range(range),
+        Request::RequestPut(put) => check_put(put),
+        Request::RequestDeleteRange(delete) => check_key(&delete.key),
+        Request::RequestTxn(txn) => nested(txn),
+    }
+}
+
+/// Rejects a malformed comparison.
+pub fn check_compare(compare: &Compare) -> Result<(), Error> {
     check_key(&compare.key)?;
     match CompareResult::is_valid(compare.result) && CompareTarget::is_valid(compare.target) {
         true => Ok(()),

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `service` | [`Service`], the entry point that the client APIs call |
 //! | `v2` | etcd v2's keys and watchers, on either protocol |
-//! | `v3` | etcd v3's keys, watches, leases, locks, logins and compaction |
+//! | `v3` | etcd v3's decoding, keys, watches, leases, locks, logins and compaction |
 //! | `redis` | the queues of Redis requests, and the CASPaxos commands that they become |
 //! | `consensus` | passes requests to the consensus loop |
 //! | `limits` | client identity, admission control and memory budgets |

@@ -7,6 +7,7 @@ mod auth;
 mod auto_compaction;
 mod contenders;
 mod counters;
+pub mod decoding;
 mod errors;
 mod feed;
 mod fitting;

@@ -9,9 +9,9 @@ use etcd_proto as pb;
 use etcd_proto::{Code, Error, ResponseHeader, User};
 use mvcc::{Auth, AuthChange};
 use requests::clients;
+use requests::v3::decoding::malformed;
 
 use crate::grpc::call::Call;
-use crate::grpc::codec::malformed;
 use crate::grpc::error::{Result, api_error};
 use crate::raft::AUTH_LEVEL;
 use crate::serving::credentials;

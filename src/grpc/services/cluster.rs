@@ -25,8 +25,6 @@ use crate::raft::{
 };
 use crate::serving::body::{MAX_URL_BYTES, peer_url};
 
-const MAX_PEER_URLS: usize = 64;
-
 pub async fn list(call: Call, request: MemberListRequest) -> Result<MemberListResponse> {
     let members = if request.linearizable { current(&call).await? } else { known(&call) };
     Ok(MemberListResponse { header: Some(call.header()), members: listed(&members) })
@@ -196,7 +194,7 @@ fn was_used(members: &Members, id: ReplicaId) -> bool {
 
 /// Validates a request's peer URLs. There must be at least one; members use and list the first.
 fn checked_urls(urls: &[String]) -> Result<Vec<String>> {
-    if !(1..=MAX_PEER_URLS).contains(&urls.len()) {
+    if urls.is_empty() {
         return Err(Error::MemberBadUrls);
     }
     let checked = |url: &String| {

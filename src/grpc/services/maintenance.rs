@@ -16,10 +16,10 @@ use requests::V3;
 use requests::context::context;
 use requests::distances::unexplained;
 use requests::raft_loop::Task;
+use requests::v3::decoding::malformed;
 
 use crate::config::Role;
 use crate::grpc::call::Call;
-use crate::grpc::codec::malformed;
 use crate::grpc::error::{Result, api_error};
 use crate::kv::SILENT;
 use crate::raft::AUTH_LEVEL;

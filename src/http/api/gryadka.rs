@@ -4,13 +4,12 @@
 //! name can be registered: Gryadka JS evaluates a function that the client sends, but this server
 //! runs no code from clients.
 
-use std::collections::BTreeMap;
-
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures::TryFutureExt;
 use requests::clients;
 use requests::clients::audit::Action;
+use requests::v3::decoding::Document;
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -40,7 +39,8 @@ struct Change<'a> {
 #[derive(Deserialize)]
 #[serde(expecting = "an object with ver and val")]
 struct WriteParams<'a> {
-    ver: u64,
+    #[serde(borrow)]
+    ver: &'a RawValue,
     #[serde(borrow)]
     val: &'a RawValue,
 }
@@ -82,7 +82,7 @@ impl Refused {
 /// `POST /change {"name", "key", "params"}`: runs `read`, `write` or `id` on a key.
 pub async fn change(request: HttpRequest, payload: web::Payload, state: State) -> ApiResult {
     let (body, _memory) = body::read_reserved(request.headers(), payload, MAX_JSON_BYTES).await?;
-    let change: Change = match serde_json::from_slice(&body) {
+    let change: Change = match parse(&body) {
         Ok(change) => change,
         Err(error) => return Ok(malformed(&error)),
     };
@@ -104,7 +104,7 @@ pub async fn change(request: HttpRequest, payload: web::Payload, state: State) -
             Err(why) => return Ok(refuse(StatusCode::BAD_REQUEST, "UpdateError", why)),
         },
         other => {
-            let why = format!("{other:?} is not one of {CHANGES:?}");
+            let why = format!("\"{other:.64}\" is not one of {CHANGES:?}");
             return Ok(refuse(StatusCode::NOT_FOUND, "UnknownChangeFunction", why));
         }
     };
@@ -144,6 +144,16 @@ async fn run(
     Ok(if is_done { response } else { Outcome::Precondition.attach(response) })
 }
 
+/// Parses an object or a number. A string is shortened first, because serde quotes it in the
+/// error, with up to six bytes for each.
+fn parse<'a, T: Deserialize<'a>>(json: &'a [u8]) -> serde_json::Result<T> {
+    serde_json::from_slice(if json.trim_ascii_start().starts_with(b"\"") {
+        b"\"...\""
+    } else {
+        json
+    })
+}
+
 fn malformed(error: &serde_json::Error) -> HttpResponse {
     let why = format!("invalid JSON body: {error}");
     refuse(StatusCode::BAD_REQUEST, "BadRequest", why)
@@ -152,7 +162,9 @@ fn malformed(error: &serde_json::Error) -> HttpResponse {
 /// Parses the `params` of a write. The inner error is reported as Gryadka JS's `UpdateError`.
 fn write_command(params: Option<&RawValue>) -> ApiResult<Result<Command, String>> {
     let params = params.map_or("null", RawValue::get);
-    let WriteParams { ver, val } = match serde_json::from_str(params) {
+    let parsed = parse(params.as_bytes())
+        .and_then(|WriteParams { ver, val }| Ok((parse(ver.get().as_bytes())?, val)));
+    let (ver, val) = match parsed {
         Ok(params) => params,
         Err(error) => {
             let form = r#"{"ver": a version, "val": any JSON}"#;
@@ -167,9 +179,10 @@ fn write_command(params: Option<&RawValue>) -> ApiResult<Result<Command, String>
 /// Rejects unsupported write options, such as `ttl`, among the other fields of an object.
 fn check_extra_fields(json: &[u8], known: &[&str]) -> ApiResult<()> {
     // serde also reads a struct from an array, which has no field names.
-    let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(json).unwrap_or_default();
-    let mut extra = fields.iter().filter(|(name, _)| !known.contains(&name.as_str()));
-    extra.try_for_each(|(name, value)| write_options::check_parameter(name, value.get()))
+    let document = Document::parse(json);
+    let fields = document.iter().filter_map(|it| it.root().entries()).flatten();
+    let mut extra = fields.filter(|(name, _)| !known.contains(&&**name));
+    extra.try_for_each(|(name, value)| write_options::check_parameter(&name, value.text()))
 }
 
 /// Renders the value as JSON. A non-JSON value that another API has stored becomes a string.
@@ -184,7 +197,7 @@ fn render(record: &Record, absent: &str) -> String {
 /// `POST /register-change {"name", "body"}`: accepts only built-in names, and stores nothing.
 pub async fn register_change(payload: web::Payload) -> ApiResult {
     let body = body::read(payload, MAX_FUNCTION_BYTES).await?;
-    let change: RegisterChange = match serde_json::from_slice(&body) {
+    let change: RegisterChange = match parse(&body) {
         Ok(change) => change,
         Err(error) => return Ok(malformed(&error)),
     };

@@ -109,7 +109,10 @@ pub fn parse_pair(pair: &str) -> Result<(String, Bytes), ApiError> {
         true => percent_decode(&text.replace('+', " ")),
         false => percent_decode(text),
     };
-    Ok((String::from_utf8_lossy(&decode(name)?).into_owned(), decode(value)?.into()))
+    // No parameter has a long name, and an error quotes it with up to six bytes for each.
+    let mut name = decode(name)?;
+    name.truncate(64);
+    Ok((String::from_utf8_lossy(&name).into_owned(), decode(value)?.into()))
 }
 
 #[cfg(test)]

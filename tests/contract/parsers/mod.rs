@@ -1,5 +1,6 @@
 //! Seeded property tests of the parsers. `bin/campaign fuzz` runs the same targets under libFuzzer.
 
+mod memory;
 mod targets;
 
 use std::cell::{Cell, RefCell};

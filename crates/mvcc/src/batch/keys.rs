@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use etcd_proto::request_op::Request;
-use etcd_proto::{DeleteRangeRequest, Error, PutRequest, TxnRequest};
+use etcd_proto::{Code, DeleteRangeRequest, Error, PutRequest, TxnRequest};
 
 use super::{Batch, MAX_EVENT_BYTES};
 use crate::command::Output;
@@ -10,10 +10,20 @@ use crate::key_range::Span;
 use crate::query::{ITEM_BYTES, key_value};
 use crate::rows::{Attributes, Change, Position, Rows, Version};
 use crate::txn::Plan;
-use crate::validation::require;
 
 /// The most bytes of old values that one command may rewrite by `ignore_value`, to bound a commit.
 const MAX_REWRITTEN_BYTES: usize = 3 << 20;
+
+fn check_rewritten(bytes: usize) -> Result<(), Error> {
+    if bytes <= MAX_REWRITTEN_BYTES {
+        return Ok(());
+    }
+    let why = format!(
+        "ignore_value would keep {bytes} bytes of values, but one request may keep \
+         {MAX_REWRITTEN_BYTES}; put fewer keys, or send the value"
+    );
+    Err(Error::new(Code::InvalidArgument, why))
+}
 
 impl<R: Rows> Batch<'_, R> {
     pub(super) fn txn(&mut self, txn: &TxnRequest, output: &mut Output) -> Result<(), Error> {
@@ -28,7 +38,7 @@ impl<R: Rows> Batch<'_, R> {
             }
         }
         plan.check_ranges(self.machine.meta.compacted, output.base)?;
-        require(rewritten_bytes <= MAX_REWRITTEN_BYTES, Error::RequestTooLarge)?;
+        check_rewritten(rewritten_bytes)?;
         for operation in plan.operations {
             match operation {
                 Request::RequestPut(put) => self.put(put)?,
@@ -53,10 +63,10 @@ impl<R: Rows> Batch<'_, R> {
     pub(super) fn put(&mut self, put: &PutRequest) -> Result<(), Error> {
         let inherited = self.inherited(put)?;
         let value = match put.ignore_value {
-            true if inherited.attributes.value_bytes > MAX_REWRITTEN_BYTES => {
-                return Err(Error::RequestTooLarge);
+            true => {
+                check_rewritten(inherited.attributes.value_bytes)?;
+                inherited.value(&put.key, &self.rows)?
             }
-            true => inherited.value(&put.key, &self.rows)?,
             false => put.value.clone(),
         };
         let revision = self.next.revision;

@@ -35,6 +35,7 @@ impl Logged {
         match Proposal::new(&self.command).err() {
             // etcd's limits may have been higher.
             None | Some(Error::TooManyOps | Error::RequestTooLarge) => {}
+            Some(Error::TxnTooDeep | Error::TooManyNestedOps | Error::TooManyScans) => {}
             Some(_) if matches!(self.command, Command::Grant(_)) => {}
             Some(error) => return Err(error),
         }
@@ -77,10 +78,8 @@ impl Replay {
             let why = "whether its user may do this depends on etcd's patch release";
             return Err(Error::new(Code::FailedPrecondition, why));
         }
-        // These two errors come from our own limits, not from etcd's rules.
-        if let Err(error @ (Error::Other(..) | Error::RequestTooLarge)) =
-            admitted.and_then(|()| batch.execute(command))
-        {
+        // Such an error comes from our own limits, not from etcd's rules.
+        if let Err(error @ Error::Other(..)) = admitted.and_then(|()| batch.execute(command)) {
             return Err(error);
         }
         let mut writes = batch.finish().map(|(writes, _)| writes).unwrap_or_default();

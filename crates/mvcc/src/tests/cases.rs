@@ -21,7 +21,7 @@ fn rejections_follow_etcd_and_change_nothing() {
     let costly = TxnRequest { compare: vec![is_not_empty; 3], ..txn([write()]) };
     let deletions = RequestTxn(txn(vec![RequestDeleteRange(delete("a", "z")); 65]));
     for (command, error) in [
-        (of(&[deletions.clone(), deletions]), Error::TooManyOps),
+        (of(&[deletions.clone(), deletions]), Error::TooManyScans),
         (Command::Put(put("", "v")), Error::EmptyKey),
         (Command::Put(PutRequest { value: "v".into(), ..keep("a", 0) }), Error::ValueProvided),
         (Command::Put(PutRequest { ignore_lease: true, ..keep("a", 1) }), Error::LeaseProvided),
@@ -34,9 +34,8 @@ fn rejections_follow_etcd_and_change_nothing() {
         (of(&[write(), RequestDeleteRange(delete("a", "z"))]), Error::DuplicateKey),
         (of(&vec![write(); 129]), Error::TooManyOps),
         (of(&[RequestTxn(txn(vec![read(0); 128]))]), Error::TooManyOps),
-        (of(&[(0..32).fold(write(), |it, _| nest(it))]), Error::TooManyOps),
-        (of(&keys.map(|key| RequestPut(keep(key, 0)))), Error::RequestTooLarge),
-        (Command::Txn(costly), Error::RequestTooLarge),
+        (of(&[(0..32).fold(write(), |it, _| nest(it))]), Error::TxnTooDeep),
+        (of(&vec![RequestTxn(txn(vec![read(0); 64])); 64]), Error::TooManyNestedOps),
         (Command::Compact(3), Error::Compacted),
         (Command::Compact(i64::MAX), Error::FutureRevision),
         (grant(1), Error::LeaseExists),
@@ -45,6 +44,13 @@ fn rejections_follow_etcd_and_change_nothing() {
     ] {
         assert_eq!(store.run(command), Err(error));
         assert!(store.rows == rows);
+    }
+    for (command, limit) in [
+        (of(&keys.map(|key| RequestPut(keep(key, 0)))), "one request may keep 3145728"),
+        (Command::Txn(costly), "may compare 4194304 bytes"),
+    ] {
+        let error = store.run(command).unwrap_err().to_string();
+        assert!(error.contains(limit) && store.rows == rows, "{error}");
     }
     assert_eq!(store.run(of(&[(0..31).fold(write(), |it, _| nest(it))])).unwrap().revision, 5);
 }

@@ -7,7 +7,7 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 
 use super::intervals::{Clock, oldest_change};
-use crate::grpc::json::quoted;
+use crate::grpc::codec::quoted;
 
 const MAX_LISTED_KEYS: i64 = 1000;
 const PAGE_KEYS: usize = 50;

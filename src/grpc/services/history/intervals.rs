@@ -4,7 +4,7 @@ use etcd_proto::times::{TimeMark, TimesRequest};
 use mvcc::Reader;
 use serde::{Deserialize, Serialize};
 
-use crate::grpc::json::quoted;
+use crate::grpc::codec::quoted;
 
 const INTERVALS: i64 = 48;
 /// The possible lengths of an interval. Longer intervals are whole days.

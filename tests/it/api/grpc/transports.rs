@@ -124,6 +124,11 @@ fn the_gateway_maps_messages_and_errors(cluster: &Cluster) {
         assert_eq!(response.status, status, "{path}");
         assert_eq!(response.json().pointer(field), Some(&json!(code as i32)), "{path}");
     }
+    let long = json!({ "compare": vec![json!({}); 100_000] }).to_string();
+    assert_eq!(
+        post(cluster, "/v3/kv/txn", &[], &long).json()["error"],
+        Error::TooManyOps.to_string()
+    );
     let renewed = post(cluster, "/v3/lease/keepalive", &[], r#"{"ID":7} {"ID":8}"#);
     let id = |line| serde_json::from_str::<Value>(line).unwrap()["result"]["ID"].take();
     assert_eq!(renewed.text().lines().map(id).collect::<Vec<_>>(), ["7", "8"]);

@@ -44,9 +44,10 @@ async fn large_requests_reach_every_member_and_survive_a_backup() {
     raised.put("large", large.clone()).await.unwrap();
     raised.call(puts(5000)).await.unwrap();
     let keep = PutRequest { key: "large".into(), ignore_value: true, ..Default::default() };
+    let error = raised.call(keep).await.unwrap_err();
+    assert!(error.to_string().contains("ignore_value would keep"), "{error}");
     for (error, expected) in [
         (raised.put("larger", vec![0; 10 << 20]).await.unwrap_err(), Error::RequestTooLarge),
-        (raised.call(keep).await.unwrap_err(), Error::RequestTooLarge),
         (raised.call(puts(5001)).await.unwrap_err(), Error::TooManyOps),
         (usual.call(puts(129)).await.unwrap_err(), Error::TooManyOps),
     ] {
