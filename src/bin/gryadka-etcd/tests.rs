@@ -500,6 +500,16 @@ fn a_top_level_tls_key_is_a_hazard_unless_its_section_agrees() {
 }
 
 #[test]
+fn the_check_names_the_whitelist_if_a_listener_would_reject_a_foreign_host() {
+    let tls = "--listen-client-urls=https://localhost:0 --advertise-client-urls=https://h:1 \
+               --listen-peer-urls=https://localhost:0 --auto-tls --peer-auto-tls";
+    for (line, expected) in [("", true), ("--host-whitelist=*", false), (tls, false)] {
+        let (report, _) = crate::check::check(given(line, "").unwrap());
+        assert_eq!(report.contains("--host-whitelist"), expected, "{line}: {report}");
+    }
+}
+
+#[test]
 fn no_other_key_weakens_a_security_section() {
     let section = "peer-transport-security: {cert-file: c, key-file: k, trusted-ca-file: ca}\n";
     let others = "listen-peer-urls: https://127.0.0.1:2\npeer-trusted-ca-file: ''\n\
