@@ -1,7 +1,7 @@
 //! A pool of connections that share a cap, and the policy for evicting one to admit another.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -31,6 +31,18 @@ pub(super) struct Pool {
 struct Members {
     by_number: BTreeMap<u64, Member>,
     joined: u64,
+    plan: Plan,
+}
+
+/// The further connections that the latest search chose for eviction. A client that replaces each
+/// evicted connection would otherwise keep the node searching, while others wait to be accepted.
+#[derive(Default)]
+struct Plan {
+    newcomer: Traits,
+    /// The value of `joined` at which too many connections have changed since the search.
+    stale_at: u64,
+    /// The rank and the number of each connection. The last is evicted first.
+    victims: Vec<(u64, u64)>,
 }
 
 struct Member {
@@ -83,6 +95,10 @@ impl Members {
     /// idle first. If none is idle, the crowd's newest connection is closed, but only if far fewer
     /// connections resemble `newcomer`. Returns `None` if nothing may be evicted.
     fn make_room(&mut self, newcomer: Traits) -> Option<()> {
+        let is_planned = self.plan.newcomer == newcomer && self.joined < self.plan.stale_at;
+        if is_planned && self.evict_planned().is_some() {
+            return Some(());
+        }
         let now = Instant::now();
         let members = Vec::from_iter(self.by_number.iter().map(|(n, it)| (*n, it, it.traits(now))));
         let crowd = Crowd::among(members.iter().map(|(.., traits)| *traits), newcomer);
@@ -91,17 +107,30 @@ impl Members {
             let priority = (Reverse(crowd.likeness(*traits)), it.is_active(now));
             Some((priority, it.idleness.rank()?, *number))
         });
-        if let Some((_, rank, number)) = idle.min() {
-            if self.by_number[&number].idleness.dismiss(rank) {
-                self.by_number.remove(&number);
-            }
-            return Some(());
+        let mut idle = BinaryHeap::from_iter(idle.map(Reverse));
+        if let Some(&Reverse((first, ..))) = idle.peek() {
+            // So few changes hardly alter the crowd.
+            let count = members.len().div_ceil(64);
+            let next = std::iter::from_fn(|| idle.pop()).take(count).filter(|it| it.0.0 == first);
+            let mut victims = Vec::from_iter(next.map(|Reverse((_, rank, number))| (rank, number)));
+            victims.reverse();
+            self.plan = Plan { newcomer, stale_at: self.joined + 2 * count as u64, victims };
+            return self.evict_planned();
         }
         let mut newest = members.iter().rev().filter(|(.., traits)| crowd.must_yield(*traits));
         let (number, session) =
             newest.find_map(|(n, it, _)| Some((*n, it.session.as_ref()?.id)))?;
         context().clients.end_connection(session, "most connections are like it");
         self.by_number.remove(&number).map(drop)
+    }
+
+    /// Evicts the plan's next connection, unless it has been used since. `None` if none is left.
+    fn evict_planned(&mut self) -> Option<()> {
+        let (rank, number) = self.plan.victims.pop()?;
+        if self.by_number.get(&number).is_some_and(|it| it.idleness.dismiss(rank)) {
+            self.by_number.remove(&number);
+        }
+        Some(())
     }
 }
 
@@ -202,6 +231,29 @@ mod tests {
             assert_eq!(join(&pool, ("", ""), None).await.is_some(), is_admitted);
             assert!(idle.is_dismissed() == is_admitted && busy.iter().all(|it| !it.0.has_ended()));
         }
+    }
+
+    #[tokio::test]
+    async fn one_search_serves_several_newcomers_and_evicts_one_idle_connection_for_each() {
+        const CAP: usize = 256;
+        let pool = Pool::default();
+        let join = async |host: u8| {
+            let session = Session::open(&context().clients, ([10, 9, 2, host], 1).into());
+            let idleness = Arc::new(Idleness::new());
+            clients::scope(Some(session), async { pool.join(&idleness, CAP) }).await.unwrap();
+            idleness.set(Some(Instant::now()));
+            idleness
+        };
+        let mut joined = vec![join(1).await];
+        for _ in 0..CAP {
+            joined.push(join(2).await);
+        }
+        assert_eq!(lock(&pool.members).plan.victims.len(), 3);
+        joined[2].set(None);
+        join(2).await;
+        assert_eq!(lock(&pool.members).plan.victims.len(), 1);
+        let dismissed = (0..=CAP).filter(|number| joined[*number].is_dismissed());
+        assert_eq!((Vec::from_iter(dismissed), pool.len()), (vec![1, 3], CAP));
     }
 
     #[tokio::test]
