@@ -15,7 +15,7 @@ use requests::memory::{Budget, Reservation, SMALL_BYTES};
 use tokio::time::{Instant, timeout};
 
 use crate::config::HttpUrl;
-use crate::kv::{Key, MAX_VALUE_BYTES};
+use crate::kv::{Key, MAX_VALUE_BYTES, Refusal};
 use crate::serving::ApiError;
 
 /// The memory that is reserved for a body besides its bytes: the buffers of its connection.
@@ -99,6 +99,7 @@ async fn read_all(
 ) -> Result<(Bytes, Reservation), ApiError> {
     let (mut body, mut memory) = (Blocks::default(), budget.nothing());
     let (mut chunks, mut transfer) = (0, None);
+    let announced = announced_length(headers).map(|length| length.min(limit));
     while let Some(chunk) = payload.next().await {
         let broken = |error| ApiError::Malformed(format!("the body is broken: {error}"));
         let chunk = chunk.map_err(broken)?;
@@ -110,9 +111,9 @@ async fn read_all(
         if chunks > FREE_CHUNKS + length / CHUNK_BYTES {
             return Err(ApiError::TooFragmented { pieces: chunks, length });
         }
-        if length > SMALL_BYTES && body.length <= SMALL_BYTES {
-            let bytes = OVERHEAD_BYTES + announced_length(headers).unwrap_or(limit).min(limit);
-            memory = budget.reserve(bytes, Instant::now() + MEMORY_TIMEOUT).await?;
+        // Reserve as early as possible, so that a body that must wait holds little.
+        if transfer.is_none() && length.max(announced.unwrap_or(0)) > SMALL_BYTES {
+            memory = reserve(budget, OVERHEAD_BYTES + announced.unwrap_or(limit)).await?;
             transfer = Some(Transfer::begin());
         }
         transfer.iter().for_each(|transfer| transfer.advance(chunk.len()));
@@ -122,6 +123,19 @@ async fn read_all(
     clients::note_bytes(body.length);
     memory.shrink_to(OVERHEAD_BYTES + body.length);
     Ok((body.join(), memory))
+}
+
+/// Waits for the memory of a large body. Meanwhile a client's buffers, here and in the kernel, are
+/// charged to the share `backlog`, as those of a gRPC call are.
+async fn reserve(budget: &Arc<Budget>, bytes: usize) -> Result<Reservation, Refusal> {
+    let (mut memory, mut waiting) = (budget.nothing(), context().memory().backlog.nothing());
+    if memory.try_resize_or_borrow(bytes) {
+        return Ok(memory);
+    }
+    if clients::current_session().is_some() && !waiting.try_resize_or_borrow(OVERHEAD_BYTES) {
+        return Err(waiting.budget().reject());
+    }
+    budget.reserve(bytes, Instant::now() + MEMORY_TIMEOUT).await
 }
 
 fn announced_length(headers: &HeaderMap) -> Option<usize> {
@@ -228,7 +242,6 @@ mod tests {
     use actix_web::test::TestRequest;
 
     use super::*;
-    use crate::kv::Refusal;
 
     #[test]
     fn a_body_is_what_came() {
@@ -264,6 +277,25 @@ mod tests {
         drop(held);
         let (body, _memory) = waiting.await.unwrap();
         assert_eq!(budget.used_bytes(), OVERHEAD_BYTES + body.len());
+    }
+
+    #[actix::test]
+    async fn a_clients_body_waits_only_while_the_backlog_has_room_for_its_buffers() {
+        let node = context();
+        let backlog = &node.memory_within(Some(config::MemoryBudget::MIN)).backlog;
+        let budget = &Arc::new(Budget::new("test", 4 << 10, Arc::default()));
+        let session = clients::Session::open(&node.clients, ([10, 0, 0, 1], 1).into());
+        let ask = |session| Box::pin(clients::scope(session, reserve(budget, 3 << 10)));
+        let held = ask(Some(session.clone())).await.unwrap();
+        let mut waiting = vec![ask(Some(session.clone()))];
+        while futures::poll!(waiting.last_mut().unwrap()).is_pending() {
+            assert!(waiting.len() * OVERHEAD_BYTES <= backlog.limit_bytes());
+            waiting.push(ask(Some(session.clone())));
+        }
+        assert!(waiting.len() > 400, "{}", waiting.len());
+        assert!(futures::poll!(ask(None)).is_pending(), "another node's batch may always wait");
+        drop((waiting, held));
+        assert_eq!(backlog.used_bytes(), 0);
     }
 
     #[test]

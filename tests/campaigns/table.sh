@@ -59,12 +59,13 @@ campaign_bursts() {
 
 # gryadka-etcd is flooded on cgroup v2, under the shipped systemd unit with a small MemoryMax
 #
-#   bin/campaign cgroup-v2 [--scenes keys watchers streams locks pod] [--mib 64]
+#   bin/campaign cgroup-v2 [--scenes keys watchers streams locks sockets pod] [--mib 64]
 #
 #   keys      new keys, until they are rejected
 #   watchers  events pile up in the sockets of 600 watchers whose network is cut
 #   streams   a client leaks watch streams
 #   locks     a client queues Lock calls behind a held lock
+#   sockets   hundreds of connections each put 100 KB over HTTP/1 at the same moment
 #   pod       new keys again, in a container that has no limit and cannot see its parent's. It gets
 #             GRYADKA_MEMORY_LIMIT_BYTES, as from the chart and the StatefulSet
 #

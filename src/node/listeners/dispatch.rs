@@ -202,6 +202,9 @@ impl Entrance {
     /// Serves an established connection until it closes or the client's session is ended.
     async fn dispatch(&self, server: &Server, stream: Stream, peer: SocketAddr) {
         let session = (self.name != PEER_LISTENER).then(|| Session::open(&context().clients, peer));
+        if let Some(bytes) = session.as_ref().and_then(|_| context().receive_buffer_bytes()) {
+            limit_receive_buffer(tcp(&stream), bytes);
+        }
         let ended = async {
             let Some(session) = &session else { return pending().await };
             session.ended().await;
@@ -335,6 +338,16 @@ fn certificates(stream: &Stream) -> &[CertificateDer<'static>] {
     match stream {
         Stream::Left(_) => &[],
         Stream::Right(tls) => tls.get_ref().1.peer_certificates().unwrap_or_default(),
+    }
+}
+
+/// Keeps the kernel from buffering more than about twice `bytes` of the client's requests. A window
+/// must hold a whole segment, or the client stalls, so the loopback's buffers stay larger.
+fn limit_receive_buffer(stream: &TcpStream, bytes: usize) {
+    let socket = SockRef::from(stream);
+    let limit = |segment_bytes| socket.set_recv_buffer_size(bytes.max(segment_bytes as usize));
+    if let Err(error) = socket.tcp_mss().and_then(limit) {
+        log::debug!("could not limit a receive buffer: {error}");
     }
 }
 

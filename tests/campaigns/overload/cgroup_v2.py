@@ -1,6 +1,7 @@
 """Floods a member on cgroup v2, inside lib/guest.sh. See `bin/campaign cgroup-v2 --help`."""
 
 import array
+import json
 import os
 import re
 import shutil
@@ -10,9 +11,12 @@ import subprocess
 import sys
 import time
 from argparse import ArgumentParser
+from base64 import b64encode
 from collections.abc import Callable, Iterable
-from contextlib import closing, suppress
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
+from threading import Barrier
 
 from grpc_calls import GRANT, LOCK, PUT, RANGE, WATCH, Calls, encode, request
 from grpc_socket import prefixed, varint
@@ -29,6 +33,8 @@ SO_ATTACH_FILTER = 26
 WATCHERS, EVENTS, EVENT_BYTES = 600, 8, 20_000
 # A stream takes about 10 KiB, so this many are more than fit.
 STREAMS_PER_MIB = 150
+# This many puts of 100 KB, as JSON, are more than fit.
+PUTS_PER_MIB = 9
 # The container has a cgroup namespace, in which its own group is the root. "+" lifts the unit's
 # sandbox, which forbids that.
 POD = """Slice=pods.slice
@@ -178,11 +184,34 @@ def flood_locks(member: Member) -> str:
     return leak(member, LOCK, request("/lock", waiter), is_last=True)
 
 
+def flood_sockets(member: Member) -> str:
+    body = json.dumps({"key": "YQ==", "value": b64encode(bytes(100_000)).decode()})
+    head = f"POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n"
+
+    def put(link: socket.socket) -> bool:
+        start.wait()
+        with suppress(OSError):
+            link.sendall((head + body).encode())
+            return link.recv(12).endswith(b"200")
+        return False
+
+    with ExitStack() as stack:
+        address = ("127.0.0.1", PORT)
+        links = [
+            stack.enter_context(socket.create_connection(address, 30, (SOURCE, 0)))
+            for _ in range(member.mib * PUTS_PER_MIB)
+        ]
+        start = Barrier(len(links))
+        served = sum(stack.enter_context(ThreadPoolExecutor(len(links))).map(put, links))
+    return f"{len(links)} puts were sent at once, and {served} succeeded"
+
+
 SCENES: dict[str, Callable[[Member], str]] = {
     "keys": flood_keys,
     "watchers": flood_watchers,
     "streams": flood_streams,
     "locks": flood_locks,
+    "sockets": flood_sockets,
     "pod": flood_keys,
 }
 

@@ -10,11 +10,12 @@ use std::net::{IpAddr, SocketAddr};
 use util::lock;
 
 use crate::limits::clients::{Claim, Holder};
+use crate::limits::memory::SMALL_BYTES;
 use crate::limits::memory::calls::MIN_CALLS;
 use crate::limits::memory::meter::MAX_INTERVAL;
 use crate::node::context::{Context, MAX_STREAMS};
 
-/// The memory of an idle connection's buffers, including its first stream.
+/// The most memory that an idle connection takes, including its first stream.
 pub const CONNECTION_BYTES: u64 = 32 << 10;
 /// The memory of each further watch stream or lock waiter.
 const WAITER_BYTES: u64 = 11 << 10;
@@ -22,6 +23,23 @@ const WAITER_BYTES: u64 = 11 << 10;
 fn held_bytes(connections: usize, waiters: usize, socket_bytes: u64) -> u64 {
     let further_waiters = waiters.saturating_sub(connections) as u64;
     connections as u64 * CONNECTION_BYTES + further_waiters * WAITER_BYTES + socket_bytes
+}
+
+/// Caps an estimate of what clients hold open at the measured memory that is not data. Some
+/// connections take far less than their estimate, such as a Redis client's without TLS.
+pub(super) fn plausible_bytes(estimated_bytes: u64, memory: &room::Memory) -> u64 {
+    match memory.measurement.used_bytes {
+        0 => estimated_bytes,
+        used_bytes => estimated_bytes.min(used_bytes.saturating_sub(memory.holdings.data_bytes())),
+    }
+}
+
+/// The receive buffer for a new connection beside this many, or `None` for the system's choice.
+///
+/// The kernel fills these buffers without asking, faster than the node can measure or close them.
+/// So they are small once buffers of Linux's initial 128 KiB could take half of the free memory.
+fn receive_buffer_bytes(connections: usize, memory: &room::Memory) -> Option<usize> {
+    ((connections as u64) << 17 > memory.idle_pool_bytes() / 2).then_some(SMALL_BYTES)
 }
 
 /// The limit on watch streams and lock waiters, given that `used` are open. Clients that hold few
@@ -33,6 +51,11 @@ fn waiter_capacity(used: u64, memory: &room::Memory) -> usize {
 }
 
 impl Context {
+    /// The value of `SO_RCVBUF` for a client's new connection, or `None` while memory is ample.
+    pub fn receive_buffer_bytes(&self) -> Option<usize> {
+        receive_buffer_bytes(self.clients.connection_count(), &self.accountant.account().memory)
+    }
+
     /// The memory of all connections, watch streams and lock waiters, including `socket_bytes`.
     pub(super) fn open_bytes(&self, socket_bytes: u64) -> u64 {
         held_bytes(self.clients.connection_count(), self.waiters.used(), socket_bytes)
@@ -206,6 +229,24 @@ mod tests {
             assert!(!heavy.claim(&clients, "streams"));
             assert_eq!(modest.claim(&clients, "streams"), is_admitted, "{data_mib} MiB");
         }
+    }
+
+    #[test]
+    fn connections_count_for_no_more_than_the_measured_memory_beside_the_data() {
+        for (used_mib, expected_mib) in [(0, 40), (8, 0), (30, 20), (60, 40)] {
+            let mut memory = member(10, 0);
+            memory.measurement.used_bytes = used_mib << 20;
+            assert_eq!(plausible_bytes(40 << 20, &memory), expected_mib << 20);
+        }
+    }
+
+    #[test]
+    fn receive_buffers_are_small_only_if_full_ones_would_take_half_of_the_free_memory() {
+        let cases = [(10, 190), (10, 210), (50, 30), (50, 50)];
+        let bytes =
+            cases.map(|(mib, connections)| receive_buffer_bytes(connections, &member(mib, 0)));
+        assert_eq!(bytes, [None, Some(SMALL_BYTES), None, Some(SMALL_BYTES)]);
+        assert_eq!(receive_buffer_bytes(65_536, &room::Memory::default()), None);
     }
 
     #[test]

@@ -7,8 +7,9 @@ use std::{io, thread};
 
 use disk::{Disk, Space};
 use raft::ShortcutBug;
-use room::{Account, Holdings, Stage, Traffic};
+use room::{Account, Holdings, Stage};
 
+use crate::limits::held_open::plausible_bytes;
 use crate::limits::memory::meter;
 use crate::node::context::Context;
 
@@ -21,10 +22,11 @@ impl Context {
     pub fn measure_memory(&self) -> Account {
         let measurement = self.environment.memory();
         let connection_bytes = self.open_bytes(measurement.unwrap_or_default().socket_bytes);
-        let mut traffic = Traffic { connection_bytes, ..self.memory().traffic() };
+        let mut traffic = self.memory().traffic();
         traffic.queued_bytes += self.calls.bytes();
         let account = self.update_account(|account| {
             account.memory.measurement = measurement.unwrap_or(account.memory.measurement);
+            traffic.connection_bytes = plausible_bytes(connection_bytes, &account.memory);
             account.memory.traffic = traffic;
         });
         self.limit_open(&account.memory);

@@ -152,7 +152,7 @@ async fn watchers_that_stall_leave_room_for_reads() {
         client.put(format!("k/{number}"), vec![b'v'; 10_000]).await.unwrap();
     }
     client.put("large", vec![b'v'; 300_000]).await.unwrap();
-    let stalled = join_all((0..100).map(|_| stalled_watch(&cluster))).await;
+    let stalled = join_all((0..300).map(|_| stalled_watch(&cluster))).await;
     wait_until("their pages are reserved", || {
         metric(&cluster, r#"gryadka_memory_peak_bytes{share="pool"}"#) > f64::from(16 << 20)
     });
@@ -160,6 +160,30 @@ async fn watchers_that_stall_leave_room_for_reads() {
     assert!(client.call(LeaseLeasesRequest {}).await.unwrap().leases.is_empty());
     assert_never_exceeded(&mut cluster, LIMIT_KIB);
     drop(stalled);
+}
+
+#[tokio::test]
+async fn stalled_watchers_that_fit_the_memory_keep_nobody_waiting() {
+    const LIMIT_KIB: u64 = 256 << 10;
+    crate::support::deadlines::lengthen();
+    for (watchers, value_bytes) in [(200, 400_000), (80, 1_000_000)] {
+        let mut cluster = start(Protocol::Raft, 1, LIMIT_KIB, None);
+        let client = connect(&cluster).await;
+        client.put("k/1", vec![b'v'; value_bytes]).await.unwrap();
+        let stalled = join_all((0..watchers).map(|_| stalled_watch(&cluster))).await;
+        let is_held = || {
+            let pooled_bytes = metric(&cluster, r#"gryadka_memory_used_bytes{share="pool"}"#);
+            pooled_bytes as usize >= watchers * value_bytes
+        };
+        wait_until("all have their pages at once", is_held);
+        let create =
+            WatchCreateRequest { key: "k/1".into(), start_revision: 1, ..Default::default() };
+        let mut healthy = client.watch(create).await.unwrap();
+        while healthy.next().await.unwrap().events.is_empty() {}
+        assert!(is_held(), "it had to wait until stalled watchers were closed");
+        assert_never_exceeded(&mut cluster, LIMIT_KIB);
+        drop(stalled);
+    }
 }
 
 #[tokio::test]
@@ -254,9 +278,12 @@ fn a_client_whose_connections_fill_the_memory_loses_some_and_others_keep_theirs(
     let all = CONNECTIONS as f64 + 1.0;
     crate::support::wait_for_value(all, || metric(&cluster, "gryadka_watchers"));
 
-    // With the process itself, the connections count as 37 MiB.
-    write_meminfo(&mut cluster, 0, 38 << 10, AMPLE_KIB);
-    cluster.wait_for_log(0, "closing a connection of 127.0.0.3, because the memory is nearly full");
+    // The node counts 8 MiB for itself, and at most its measured size for the connections.
+    wait_until("it closes connections", || {
+        let limit_kib = process_status(&mut cluster, "RssAnon") + (9 << 10);
+        write_meminfo(&mut cluster, 0, limit_kib, AMPLE_KIB);
+        cluster.log(0).contains("connection of 127.0.0.3, because the memory is nearly full")
+    });
     wait_until("writes go on", || put(&format!("{}/other", cluster.url(0)), b"v").status == 204);
     assert!((100.0..all).contains(&metric(&cluster, "gryadka_watchers")));
     assert!(!cluster.log(0).contains("closing a connection of 127.0.0.2"));
