@@ -103,12 +103,13 @@ pub(crate) fn start_and_run(
     log::info!(
         "{node}: starting in cluster {cluster}, release {release}, wire version {wire}, {build} build"
     );
-    context().memory_within(options.memory_budget).announce(node, options.memory_budget);
+    context().memory_within(options.memory_budget);
     if let Err(error) = system::disable_huge_pages() {
         log::warn!("{node}: cannot turn huge pages off, so it may need more memory: {error}");
     }
     let measuring = context().start_measuring();
     measuring.map_err(|error| StartError::Thread { of: "the memory gauge".into(), error })?;
+    context().memory().announce(node, context().accountant.account().memory.measurement);
     let runtime = threads::new_runtime()
         .map_err(|error| StartError::Thread { of: "the event loop".into(), error })?;
     actix::System::with_tokio_rt(|| runtime).block_on(async {

@@ -138,6 +138,13 @@ pub struct Preempted(pub Vec<(Key, Ballot)>);
 pub type LinkTo =
     Box<dyn Fn(&AcceptorId, Option<&AcceptorAddress>, Addr<Proposer>) -> AcceptorLink + Send>;
 
+/// Scales one shard's cache by as much as the current memory limit shrinks the node's whole cache.
+fn fitted_cache_bytes(shard_bytes: usize) -> usize {
+    let whole_bytes = Settings::default().cached_bytes;
+    let fitted_bytes = requests::context::context().accountant.ledger.cache_bytes(whole_bytes);
+    (shard_bytes as u64 * fitted_bytes as u64 / whole_bytes as u64) as usize
+}
+
 impl Proposer {
     /// Starts a proposer with a new incarnation on an arbiter's event loop.
     pub fn start_on(
@@ -151,7 +158,9 @@ impl Proposer {
         Proposer::start_in_arbiter(arbiter, move |ctx| {
             let (cluster, configuration) = (view.cluster().get(), view.configuration());
             let (known, seed) = (configuration.clone(), rand::random());
+            let cached_bytes = settings.cached_bytes;
             let mut core = caspaxos::Proposer::new(id, cluster, known, settings, seed);
+            core.resize_cache(fitted_cache_bytes(cached_bytes));
             core.confirm_cluster();
             core.skip_ballots();
             let mut proposer = Proposer {
@@ -186,7 +195,8 @@ impl Proposer {
             };
             proposer.link(&configuration, ctx);
             proposer.handle_events([Event::Started], ctx);
-            ctx.run_interval(MARK_EVERY, |proposer, ctx| {
+            ctx.run_interval(MARK_EVERY, move |proposer, ctx| {
+                proposer.core.resize_cache(fitted_cache_bytes(cached_bytes));
                 // Report a full local acceptor first. `MarkDue` then sends all acceptors a small
                 // write, which shows whether they are full too, even if no client writes.
                 let full = proposer.view.store_problems.own_if_full();

@@ -98,11 +98,13 @@ pub async fn serve(
         () = sleep(REJECT_TIME), if client.connection.check().is_err() => {}
     }
     should_close.set(true);
-    // After GOAWAY, calls get `CLOSE_TIMEOUT` to finish. An evicted connection without calls closes
-    // sooner, even if its client ignores GOAWAY.
+    // After GOAWAY, calls get `CLOSE_TIMEOUT` to finish. An evicted or rejected connection without
+    // calls closes sooner, even if its client ignores GOAWAY, and keeps no new socket waiting.
     let displaced = async {
-        client.connection.dismissed().await;
-        sleep(DISMISS_TIME).await;
+        if client.connection.check().is_ok() {
+            client.connection.dismissed().await;
+        }
+        let _ = timeout(DISMISS_TIME, client.connection.socket_needed()).await;
         client.calls.get() == 0
     };
     tokio::select! {

@@ -240,8 +240,7 @@ fn start_shards(
 ) -> Result<(Vec<Addr<Proposer>>, Vec<Arbiter>), StartError> {
     let count = proposer.shards.get();
     let settings = Settings::default();
-    let cached_bytes =
-        context().accountant.ledger.cache_bytes(settings.cached_bytes) / count as usize;
+    let cached_bytes = settings.cached_bytes / count as usize;
     let settings = Settings { nearest, cached_bytes, ..settings };
     let start = |arbiter: &ArbiterHandle, view, keeper| {
         let links = links.clone();

@@ -31,6 +31,13 @@ const PROMPT_RELEASE_INTERVAL: Duration = Duration::from_millis(100);
 /// How long after its start a member may still be replaying and compacting its store.
 const SETTLING_TIME: Duration = Duration::from_secs(5);
 
+/// The memory budget for catching up: at most a quarter of the available memory. Unlike the budget
+/// for messages in transit, it does not shrink as the stored data grows.
+pub fn catch_up_bytes() -> u64 {
+    let limit_bytes = context().accountant.account().memory.available_bytes().unwrap_or(u64::MAX);
+    context().memory().total_bytes().min(limit_bytes / 4)
+}
+
 /// The parts of a node that hold data or know its peers.
 pub struct MemoryWatch {
     pub voters: Voters,
@@ -58,7 +65,12 @@ impl MemoryWatch {
 
     /// Periodically measures the memory that the stored data takes.
     async fn keep_counting(self: Rc<Self>) {
+        let mut budget_bytes = 0;
         loop {
+            if budget_bytes != catch_up_bytes() {
+                budget_bytes = catch_up_bytes();
+                self.replica().inspect(|it| it.state().set_memory_budget(budget_bytes));
+            }
             match self.voters.services.iter().find_map(Service::v3) {
                 Some(v3) => v3.count_data(),
                 None => {

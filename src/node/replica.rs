@@ -203,10 +203,7 @@ fn open_store(
     claim(&opened, disk.directory(), identity.into()).map_err(unopened)?;
     let store = Store::open(opened, Nonce(rand::random()), None);
     let store = store.map_err(|error| StartError::ReplicaData { id, error })?;
-    // Cap the memory budget for catching up at a quarter of the available memory. Unlike the budget
-    // for messages in transit, it does not shrink as the stored data grows.
-    let limit_bytes = context().accountant.account().memory.available_bytes().unwrap_or(u64::MAX);
-    store.state().set_memory_budget(context().memory().total_bytes.min(limit_bytes / 4));
+    store.state().set_memory_budget(super::memory::catch_up_bytes());
     // A new cluster's store holds only its members, in term 0. A converted one also has keys.
     let has_entries = lock(store.log()).last.is_some_and(|id| **id.committed_leader_id() > 0);
     disk.had_data |= has_entries || store.state().v3_status().revision > 1;

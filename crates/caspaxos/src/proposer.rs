@@ -188,6 +188,11 @@ impl Proposer {
         self.context.is_halted = is_halted;
     }
 
+    /// Changes the size of the cache of promises, which begins as [`Settings::cached_bytes`].
+    pub fn resize_cache(&mut self, bytes: usize) {
+        self.context.cached.resize(bytes);
+    }
+
     /// Plants a bug, to show that the simulator finds it.
     #[cfg(feature = "planted-bugs")]
     pub fn plant(&mut self, bug: super::Bug) {

@@ -74,7 +74,13 @@ impl<V: Weighed> Cache<V> {
         if let Some((key, old)) = self.by_key.push(key, value) {
             self.bytes -= Self::cost(&key, &old);
         }
-        while self.bytes > self.limit_bytes {
+        self.resize(self.limit_bytes);
+    }
+
+    /// Changes the limit, and evicts entries until the cache is within it.
+    pub fn resize(&mut self, limit_bytes: usize) {
+        self.limit_bytes = limit_bytes;
+        while self.bytes > limit_bytes {
             self.evict_oldest();
         }
     }

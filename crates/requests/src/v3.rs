@@ -177,6 +177,11 @@ impl V3 {
         (V3 { member, caller: Caller::Member, encoding: Encoding::Protobuf }, inbox)
     }
 
+    /// Opens a watch stream for the caller.
+    pub fn open_watch(&self) -> WatchStream {
+        self.watches().open(self.encoding)
+    }
+
     /// Returns this handle for a caller that sends its responses in `encoding`.
     pub fn with_encoding(self, encoding: Encoding) -> V3 {
         V3 { encoding, ..self }

@@ -274,6 +274,7 @@ impl DiskRegisters {
             self.disk.stamp(level, &mut self.writes)?;
         }
         self.is_durable = durability == Durability::Now;
+        self.known.resize(self.disk.ledger().cache_bytes(KNOWN_BYTES));
         self.disk.commit(std::mem::take(&mut self.writes), durability)
     }
 }

@@ -32,6 +32,13 @@ pub fn disable_huge_pages() -> io::Result<()> {
     Ok(())
 }
 
+/// The machine's memory, for a process that cannot read `/proc/meminfo`; see sysconf(3).
+pub fn physical_memory_bytes() -> Option<u64> {
+    // SAFETY: it takes an integer, and has no effect.
+    let value = |name| u64::try_from(unsafe { libc::sysconf(name) }).ok();
+    value(libc::_SC_PHYS_PAGES)?.checked_mul(value(libc::_SC_PAGESIZE)?)
+}
+
 /// The first words of a socket's `struct tcp_info`; see tcp(7). `None` if the system has fewer, as
 /// emulators and old kernels do.
 #[doc(hidden)]

@@ -121,8 +121,8 @@ struct Arguments {
     /// (default: GRYADKA_AUDIT_LOG, else none)
     #[structopt(long, value_name = "PATH")]
     audit_log: Option<PathBuf>,
-    /// Memory for requests, responses and events in transit, at least 64 (default: a quarter of
-    /// the cgroup limit or physical memory, at most 1024)
+    /// Memory for requests, responses and events in transit, at least 64 (default: half of
+    /// the memory limit, at most 1024)
     #[structopt(long, value_name = "MIB")]
     memory_budget_mib: Option<MemoryBudget>,
     /// Threads that serve clients, 1 to 64; 1 runs everything on one event loop (default:

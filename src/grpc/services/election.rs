@@ -74,7 +74,7 @@ impl Observer {
         let (RangeRequest { key, range_end, .. }, start_revision) =
             (queue::first(&name), revision + 1);
         let create = WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
-        let (stream, events) = (call.v3().watches().open(), Vec::new().into_iter());
+        let (stream, events) = (call.v3().open_watch(), Vec::new().into_iter());
         stream.request(RequestUnion::CreateRequest(create)).await?;
         Ok(Observer { call, name, stream, events, leader, unreported: Some(revision) })
     }

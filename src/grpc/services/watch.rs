@@ -23,7 +23,7 @@ pub async fn watch(call: Call, requests: Messages<WatchRequest>) -> Result<Messa
         call.v3().catch_up().await?;
     }
     let session = Session {
-        stream: call.v3().watches().open(),
+        stream: call.v3().open_watch(),
         auth_changes: call.v3().auth_changes(),
         watchers: Watchers::default(),
         requests: requests.fuse(),

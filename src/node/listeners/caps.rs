@@ -6,8 +6,6 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use requests::context::context;
-use requests::held_open::CONNECTION_BYTES;
 use requests::subscription::MAX_WATCHERS;
 
 use crate::http::{Connections, Metrics};
@@ -51,14 +49,8 @@ impl Descriptors {
 
     fn cap_with(self, watchers: usize, metrics: Option<&Metrics>) -> Cap {
         let gauge = metrics.map(Metrics::connections);
-        let borrowable = (context().memory().total_bytes / CONNECTION_BYTES) as usize;
         Cap {
-            connections: Connections::with_watch_cap(
-                self.connections(),
-                watchers,
-                borrowable,
-                gauge,
-            ),
+            connections: Connections::with_watch_cap(self.connections(), watchers, true, gauge),
             spare: self.0.saturating_sub(CAPS * self.connections()),
             sockets: Arc::default(),
         }
@@ -82,13 +74,17 @@ pub struct Cap {
 impl Cap {
     /// Counts an accepted socket, or returns `None` if too many are open. The limit is the cap,
     /// plus the connections admitted beyond it, plus a share of the unused descriptors for
-    /// connections that are being rejected or closed.
+    /// connections that are being rejected or closed. Those close early if that share is used up.
     pub fn count_socket(&self) -> Option<CountedSocket> {
         let (connections, cap) = (&self.connections, self.connections.cap());
         let share = self.spare.saturating_sub(connections.beyond_cap_anywhere()) / CAPS;
         let limit = cap + connections.beyond_cap_here() + share.clamp(1, cap);
         let counted = CountedSocket(self.sockets.clone());
-        (self.sockets.fetch_add(1, Relaxed) < limit).then_some(counted)
+        let fits = self.sockets.fetch_add(1, Relaxed) < limit;
+        if !fits {
+            connections.reclaim_sockets();
+        }
+        fits.then_some(counted)
     }
 
     /// Whether every open socket is serving a watch, or has been idle for at least `duration`.
@@ -104,5 +100,33 @@ pub struct CountedSocket(Arc<AtomicUsize>);
 impl Drop for CountedSocket {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::{FutureExt, poll};
+
+    use super::*;
+
+    #[actix::test]
+    async fn closing_connections_keep_their_sockets_until_a_new_one_lacks_room() {
+        let cap = Descriptors(6).cap();
+        let [evicted, busy] = [(); 2].map(|()| cap.connections.track());
+        busy.set_busy(true);
+        let rejected = cap.connections.track();
+        let mut waits = [
+            evicted.socket_needed().boxed_local(),
+            rejected.dismissed().boxed_local(),
+            busy.dismissed().boxed_local(),
+        ];
+        let mut sockets = Vec::new();
+        for has_room in [true, true, false] {
+            sockets.push(cap.count_socket());
+            assert_eq!(sockets.last().unwrap().is_some(), has_room);
+            for (wait, is_closing) in waits.iter_mut().zip([true, true, false]) {
+                assert_eq!(poll!(wait).is_ready(), is_closing && !has_room);
+            }
+        }
     }
 }

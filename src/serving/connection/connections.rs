@@ -19,6 +19,9 @@ use actix_web::HttpRequest;
 use actix_web::dev::Extensions;
 use actix_web::http::Method;
 use prometheus::IntGauge;
+use requests::context::context;
+use requests::held_open::CONNECTION_BYTES;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::activity::{Stage, Streaming, TIMEOUT};
@@ -43,10 +46,12 @@ struct Listed {
     watching: Arc<Pool>,
     /// How many of the watching connections belong to this listener.
     own_watching: AtomicUsize,
-    /// How many watcher slots this listener may borrow, and how many it has borrowed.
-    borrowable: usize,
+    /// Whether this listener may borrow watcher slots, and how many it has borrowed.
+    may_borrow: bool,
     borrowed: AtomicUsize,
     gauge: Option<IntGauge>,
+    /// Notified when a new socket has to wait for others to close.
+    lacks_sockets: Notify,
 }
 
 /// The pool of a connection, and its number there.
@@ -101,12 +106,22 @@ impl Connection {
         }
     }
 
-    /// Resolves when the connection is evicted to make room for another.
-    pub fn dismissed(&self) -> impl Future<Output = ()> {
+    /// Resolves when the connection is evicted to make room for another. For a connection beyond
+    /// the cap, that is as soon as its socket is needed.
+    pub async fn dismissed(&self) {
+        if self.slot.get().is_none() {
+            return Box::pin(self.socket_needed()).await;
+        }
         std::future::poll_fn(|context| {
             self.activity.wakes_when_dismissed(context.waker());
             if self.activity.is_dismissed() { Poll::Ready(()) } else { Poll::Pending }
         })
+        .await;
+    }
+
+    /// Resolves when a new socket has to wait for evicted and rejected connections to close.
+    pub fn socket_needed(&self) -> impl Future<Output = ()> {
+        self.listed.lacks_sockets.notified()
     }
 
     fn is_watching(&self) -> bool {
@@ -116,10 +131,12 @@ impl Connection {
     /// Moves the connection to the ordinary pool, whose cap grows by the watcher slots that it may
     /// borrow. The connection gets no slot if there is no room.
     fn join_served(&self) {
-        let Listed { served, cap, watching, watch_cap, borrowable, borrowed, .. } = &*self.listed;
+        let Listed { served, cap, watching, watch_cap, may_borrow, borrowed, .. } = &*self.listed;
+        let borrowable = (context().memory().total_bytes() / CONNECTION_BYTES) as usize;
         let others = watching.len().saturating_sub(self.is_watching().into());
         let taken = others + watching.lent.load(Relaxed);
-        let extra = (watch_cap + borrowed.load(Relaxed)).saturating_sub(taken).min(*borrowable);
+        let extra = (watch_cap + borrowed.load(Relaxed)).saturating_sub(taken).min(borrowable);
+        let extra = if *may_borrow { extra } else { 0 };
         self.move_to(served.join(&self.activity.idleness, cap + extra).map(Slot::Served));
     }
 
@@ -153,15 +170,15 @@ impl Connections {
     /// Serves up to `cap` connections, and reports their number in `gauge`. Further connections
     /// get 503 and are closed.
     pub fn new(cap: usize, gauge: Option<IntGauge>) -> Self {
-        Self::with_watch_cap(cap, cap, 0, gauge)
+        Self::with_watch_cap(cap, cap, false, gauge)
     }
 
-    /// Creates a limit of `cap` ordinary connections, which may also borrow up to `borrowable` idle
-    /// watcher slots. Watchers are admitted while all listeners have fewer than `watch_cap`.
+    /// Creates a limit of `cap` ordinary connections, which `may_borrow` idle watcher slots if
+    /// memory allows. Watchers are admitted while all listeners have fewer than `watch_cap`.
     pub(crate) fn with_watch_cap(
         cap: usize,
         watch_cap: usize,
-        borrowable: usize,
+        may_borrow: bool,
         gauge: Option<IntGauge>,
     ) -> Self {
         let (watching, (served, own_watching, borrowed)) =
@@ -172,15 +189,21 @@ impl Connections {
             watch_cap,
             watching,
             own_watching,
-            borrowable,
+            may_borrow,
             borrowed,
             gauge,
+            lacks_sockets: Notify::new(),
         }))
     }
 
     /// The maximum number of connections that are served.
     pub fn cap(&self) -> usize {
         self.0.cap
+    }
+
+    /// Makes the evicted and the rejected connections close without waiting for their clients.
+    pub(crate) fn reclaim_sockets(&self) {
+        self.0.lacks_sockets.notify_waiters();
     }
 
     /// The watching connections of this listener.

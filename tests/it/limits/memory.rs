@@ -247,8 +247,7 @@ async fn stalled_watchers_do_not_keep_another_of_their_client_from_catching_up()
         (response.await.unwrap(), request)
     };
     let stalled = join_all((0..STALLED).map(stall)).await;
-    // A page takes twice its size from the pool.
-    let stalled_bytes = STALLED * 2 * VALUE_BYTES;
+    let stalled_bytes = STALLED * VALUE_BYTES;
     wait_until("they hold their pages", || share(&cluster, "pool", "used_bytes") >= stalled_bytes);
 
     let (mut watch, mut events) = (client.watch(create).await.unwrap(), 0);

@@ -116,6 +116,11 @@ impl Hub {
         self.streams.update(id, |stream| stream.fetched(page, &mut self.shared));
     }
 
+    /// Changes [`Limits::recent_bytes`], with effect from the next event.
+    pub fn set_recent_bytes(&mut self, bytes: usize) {
+        self.shared.limits.recent_bytes = bytes;
+    }
+
     /// Passes the store's next batch of changes to the watchers that select them.
     pub fn publish(&mut self, changes: &Changes) {
         let is_complete = changes.has_previous || !self.needs_previous();

@@ -8,8 +8,8 @@ use disk::{Disk, StoreError};
 use kv::{Cache, Key, Record};
 use tree::{Directory, Kind, Lease};
 
-/// The size of the record cache.
-const CACHE_BYTES: usize = 32 << 20;
+/// The size of the record cache, unless the memory limit is low.
+pub const CACHE_BYTES: usize = 32 << 20;
 
 /// In-memory copies of rows.
 pub struct Resident {
@@ -35,7 +35,7 @@ impl Resident {
             rows.map(move |row| row.map(|(key, lease)| ((kind, key), lease)))
         });
         Ok(Resident {
-            records: Cache::new(disk.ledger().cache_bytes(CACHE_BYTES)),
+            records: Cache::new(CACHE_BYTES),
             directory_bytes: directories.keys().map(|name| directory_bytes(name)).sum(),
             directories,
             leases: leases.collect::<Result<_, _>>()?,

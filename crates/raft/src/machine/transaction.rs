@@ -112,6 +112,7 @@ impl<'a> Transaction<'a> {
     pub fn finish(self) -> Effects {
         let space = self.space();
         let (mut effects, cache) = (self.effects, &mut self.resident.records);
+        cache.resize(self.disk.ledger().cache_bytes(super::resident::CACHE_BYTES));
         for (key, Changed { record, was_read }) in self.records {
             match record.is_live() {
                 true => effects.writes.put(space, key.as_str(), encode(&record)),

@@ -23,14 +23,13 @@ mod queue;
 pub(crate) mod read_steps;
 mod spool;
 
-use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use config::MemoryBudget;
 use kv::Refusal;
-use room::Traffic;
+use room::{Measurement, Traffic};
 use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
@@ -54,7 +53,9 @@ const MAX_DEFAULT_BYTES: u64 = 1 << 30;
 
 /// A node's memory budgets: the pool, and one share for each kind of message.
 pub struct Memory {
-    pub total_bytes: u64,
+    setting: Option<MemoryBudget>,
+    /// The latest limit of the process, or 0 while that is unknown.
+    limit_bytes: AtomicU64,
     total: Arc<Total>,
     /// All responses, listings and pages of history, until they have been sent.
     pub pool: Arc<Budget>,
@@ -82,8 +83,8 @@ pub struct Memory {
     pub v2_watchers: Arc<Budget>,
     /// Large pages of history for lagging v3 watchers.
     pub v3_watchers: Arc<Budget>,
-    /// Small pages of history. Each stalled watcher holds some, and no connection is closed for so
-    /// little, so they are bounded by the pool and not by the smaller budget.
+    /// Pages of history of up to `LARGE_BYTES`. Each stalled watcher holds one, and no connection
+    /// is closed for so little, so they are bounded by the pool and not by the smaller budget.
     pub(crate) small_pages: Arc<Budget>,
     /// Moves the responses of slow readers to disk, which frees their memory.
     pub spool: Spool,
@@ -91,7 +92,7 @@ pub struct Memory {
 
 impl Memory {
     pub(crate) fn new(setting: Option<MemoryBudget>, clients: &Arc<Registry>) -> Memory {
-        let total_bytes = total_for(setting);
+        let total_bytes = setting.map_or(MAX_DEFAULT_BYTES, MemoryBudget::bytes);
         let total = Arc::new(Total { bytes: to_usize(total_bytes).into(), ..Total::default() });
         let budget = |name| Budget::new(name, 0, clients.clone());
         let share = |name| budget(name).share_of(&total, 2);
@@ -99,7 +100,8 @@ impl Memory {
         let copied = |name| budget(name).share_of(&total, 8);
         let pool = Arc::new(Budget::new("pool", usize::MAX, clients.clone()));
         let memory = Memory {
-            total_bytes,
+            setting,
+            limit_bytes: 0.into(),
             // Requests are copied too, but `resize` also throttles them by the free memory.
             requests: budget("requests").share_of(&total, 6).with_room_for_small().into(),
             backlog: share("backlog").with_room_for_small().into(),
@@ -149,14 +151,21 @@ impl Memory {
         }
     }
 
+    /// The configured size of the budget, or else the default for the current memory limit.
+    pub fn total_bytes(&self) -> u64 {
+        let limit_bytes = Some(self.limit_bytes.load(Relaxed)).filter(|bytes| *bytes > 0);
+        self.setting.map_or_else(|| default_bytes(limit_bytes), MemoryBudget::bytes)
+    }
+
     /// Resizes the total budget, the pool and the limit on large requests to fit the free memory.
     pub(crate) fn resize(&self, memory: &room::Memory) {
-        self.total.bytes.store(to_usize(self.total_bytes.min(memory.transit_bytes())), Relaxed);
+        self.limit_bytes.store(memory.measurement.limit_bytes, Relaxed);
+        self.total.bytes.store(to_usize(self.total_bytes().min(memory.transit_bytes())), Relaxed);
         self.shares().iter().for_each(|share| share.fit_to_total());
         let pool_bytes = to_usize(memory.pool_bytes());
         self.pool.resize(pool_bytes, large_part(pool_bytes));
         // A burst of pages can take twice what it has reserved, and reads need the pool too.
-        self.small_pages.resize(pool_bytes / 4, pool_bytes / 4);
+        self.small_pages.resize(pool_bytes / 2, pool_bytes / 2);
         self.requests.throttle(to_usize(memory.request_bytes()));
         self.largest_bytes.store(large_part(to_usize(memory.idle_pool_bytes())), Relaxed);
         self.sure_bytes.store(memory.sure_response_bytes() as usize, Relaxed);
@@ -166,22 +175,26 @@ impl Memory {
         self.largest_bytes.load(Relaxed)
     }
 
-    /// Logs the size of the budget.
-    pub fn announce(&self, node: &str, setting: Option<MemoryBudget>) {
-        let total = self.total_bytes;
-        let source = match setting {
-            _ if total != total_for(setting) => "set earlier in this process",
-            Some(_) => "configured",
-            None => "default",
-        };
-        log::info!("{node}: memory budget for data in transit: {} MiB ({source})", total >> 20);
+    /// Logs the memory limit and the size of the budget, and warns if a measurement is missing.
+    pub fn announce(&self, node: &str, measured: Measurement) {
+        let [limit, total] = [measured.limit_bytes, self.total_bytes()].map(|bytes| bytes >> 20);
+        let source = if self.setting.is_some() { "configured" } else { "default" };
+        log::info!(
+            "{node}: memory limit: {limit} MiB; memory budget for data in transit: {total} MiB ({source})"
+        );
+        if measured.used_bytes == 0 {
+            log::warn!(
+                "{node}: cannot read /proc/self/status, so it only estimates its memory and sees no \
+                 cgroup's limit; mount /proc, or set GRYADKA_MEMORY_LIMIT_BYTES"
+            );
+        }
     }
 
     /// The total and the state of each share, for the metrics.
     pub fn describe(&self) -> Value {
         let shares = self.shares().into_iter().chain([&self.pool]);
         let shares = shares.map(|share| (share.name().to_owned(), share.describe()));
-        json!({ "totalBytes": self.total_bytes, "shares": Map::from_iter(shares) })
+        json!({ "totalBytes": self.total_bytes(), "shares": Map::from_iter(shares) })
     }
 
     /// Resizes the reservation `memory` to `bytes`, the size of a response that is already built.
@@ -207,10 +220,6 @@ fn large_part(pool_bytes: usize) -> usize {
 
 fn to_usize(bytes: u64) -> usize {
     bytes.try_into().unwrap_or(usize::MAX)
-}
-
-fn total_for(setting: Option<MemoryBudget>) -> u64 {
-    setting.map_or_else(|| default_bytes(machine::limit_bytes(Path::new("/"))), MemoryBudget::bytes)
 }
 
 /// The default budget: half of the available memory, within bounds. It is only a cap: `resize`
@@ -262,11 +271,17 @@ mod tests {
     }
 
     #[test]
-    fn the_default_is_half_of_the_memory_within_bounds() {
-        for (available_mib, expected_mib) in
-            [(None, 1024), (Some(65_536), 1024), (Some(1001), 500), (Some(100), 64)]
-        {
-            assert_eq!(default_bytes(available_mib.map(|mib| mib << 20)), expected_mib << 20);
+    fn the_default_follows_half_of_the_limit_within_bounds() {
+        let [default, configured] =
+            [None, Some(MemoryBudget::MIN)].map(|setting| Memory::new(setting, &Arc::default()));
+        let mut account = room::Memory::default();
+        for (limit_mib, expected_mib) in [(0, 1024), (100, 64), (65_536, 1024), (1001, 500)] {
+            account.measurement.limit_bytes = limit_mib << 20;
+            let totals_mib = [&default, &configured].map(|memory| {
+                memory.resize(&account);
+                memory.total_bytes() >> 20
+            });
+            assert_eq!(totals_mib, [expected_mib, 64]);
         }
     }
 }

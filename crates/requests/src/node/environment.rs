@@ -2,6 +2,7 @@
 //!
 //! Timeouts use tokio's clock instead, which a simulator pauses.
 
+use std::path::Path;
 use std::sync::{LazyLock, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -64,7 +65,7 @@ impl Environment for System {
     }
 
     fn memory(&self) -> Option<Measurement> {
-        static METER: LazyLock<Mutex<Meter>> = LazyLock::new(|| Meter::new().into());
+        static METER: LazyLock<Mutex<Meter>> = LazyLock::new(|| Meter::new(Path::new("/")).into());
         lock(&METER).measure()
     }
 

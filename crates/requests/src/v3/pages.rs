@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::limits::clients::{Limit, Transfer};
 use crate::limits::memory::read_steps::ReadSteps;
-use crate::limits::memory::{Encoding, RESPONSE_TIMEOUT, Reservation};
+use crate::limits::memory::{Encoding, LARGE_BYTES, RESPONSE_TIMEOUT, Reservation};
 use crate::node::context::Context;
 use crate::v3::errors::v3_error;
 
@@ -23,9 +23,13 @@ use crate::v3::errors::v3_error;
 const MAX_SMALL_READS: usize = 2;
 const SMALL_BYTES: usize = 512 << 10;
 
-/// The pool memory that a page of this size needs. The transport copies it while sending.
-fn pooled_bytes(page_bytes: usize) -> usize {
-    Encoding::Protobuf.pooled_bytes(page_bytes)
+/// The pool memory that a page of this size needs until it is sent. gRPC sends large events as they
+/// are, and frees the others as it copies them, so only a huge page's copy takes notable memory.
+fn pooled_bytes(page_bytes: usize, encoding: Encoding) -> usize {
+    match encoding {
+        Encoding::Protobuf if page_bytes <= LARGE_BYTES => page_bytes,
+        _ => encoding.pooled_bytes(page_bytes),
+    }
 }
 
 /// Holds a page's memory until its last event has been sent. If others wait for that memory, a
@@ -42,13 +46,10 @@ impl Drop for Unsent {
     }
 }
 
-fn with_memory(mut page: Page, memory: Reservation) -> Page {
+fn with_memory(mut page: Page, memory: Reservation, encoding: Encoding) -> Page {
     let bytes = page.size_bytes();
-    page.attach(Unsent {
-        _memory: memory,
-        transfer: Transfer::pinning(pooled_bytes(bytes)),
-        bytes,
-    });
+    let transfer = Transfer::pinning(pooled_bytes(bytes, encoding));
+    page.attach(Unsent { _memory: memory, transfer, bytes });
     page
 }
 
@@ -72,32 +73,32 @@ impl Pages {
     }
 
     /// Reads a page. Cancel-safe: a read that has begun keeps its concurrency slot until it ends.
-    pub async fn read(&self, fetch: Fetch) -> Result<Page, Error> {
-        match self.read_small(&fetch).await {
-            Err(error) if error == over_budget() => self.read_large(fetch).await,
+    pub async fn read(&self, fetch: Fetch, encoding: Encoding) -> Result<Page, Error> {
+        match self.read_small(&fetch, encoding).await {
+            Err(error) if error == over_budget() => self.read_large(fetch, encoding).await,
             result => result,
         }
     }
 
     /// Reads a page of up to `SMALL_BYTES`. Its size is known only afterwards, so if that much
     /// memory is not free, the page is dropped and read again once it is. Waiters hold no memory.
-    async fn read_small(&self, fetch: &Fetch) -> Result<Page, Error> {
+    async fn read_small(&self, fetch: &Fetch, encoding: Encoding) -> Result<Page, Error> {
         let budget = &self.context.memory().small_pages;
         let mut memory = budget.nothing();
         loop {
             let turn = self.small_reads.take(1).await;
             let (result, turn) = self.run(fetch.clone(), SMALL_BYTES, turn).await?;
             let page = result?;
-            let bytes = pooled_bytes(page.size_bytes());
+            let bytes = pooled_bytes(page.size_bytes(), encoding);
             if memory.try_resize(bytes) {
-                return Ok(with_memory(page, memory));
+                return Ok(with_memory(page, memory, encoding));
             }
             drop((page, memory, turn));
             memory = budget.reserve_eventually(bytes, bytes).await;
         }
     }
 
-    async fn read_large(&self, mut fetch: Fetch) -> Result<Page, Error> {
+    async fn read_large(&self, mut fetch: Fetch, encoding: Encoding) -> Result<Page, Error> {
         let shares = self.context.memory();
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
         let mut steps =
@@ -115,8 +116,12 @@ impl Pages {
                 Err(error) if error == over_budget() => drop(memory),
                 result => {
                     let page = result?;
-                    memory.shrink_with_pool(page.size_bytes(), pooled_bytes(page.size_bytes()));
-                    return Ok(with_memory(page, memory));
+                    let bytes = pooled_bytes(page.size_bytes(), encoding);
+                    memory.shrink_with_pool(page.size_bytes(), bytes);
+                    // Leave the share if possible, which a few dozen stalled watchers would fill.
+                    let is_small = page.size_bytes() <= LARGE_BYTES;
+                    let moved = is_small.then(|| shares.small_pages.try_reserve(bytes)).flatten();
+                    return Ok(with_memory(page, moved.unwrap_or(memory), encoding));
                 }
             }
             if let Err(error) = steps.advance(deadline).await {

@@ -160,7 +160,7 @@ async fn wait(
 
 /// Waits until one of the keys is deleted, or compaction has hidden whether it was.
 async fn await_delete(v3: &V3, keys: [Bytes; 2], start_revision: i64) -> Result<(), Error> {
-    let mut stream = v3.watches().open();
+    let mut stream = v3.open_watch();
     for key in keys {
         let filters = vec![FilterType::Noput.into()];
         let create = WatchCreateRequest { key, start_revision, filters, ..Default::default() };

@@ -21,6 +21,7 @@ use util::lock;
 
 use self::fan_out::{Batch, FanOut, Hints, Input, Shared};
 use crate::limits::clients::Requester;
+use crate::limits::memory::Encoding;
 
 /// The most bytes of events that may wait for a hub. Beyond that, its watchers read the store.
 const MAX_BACKLOG_BYTES: usize = 32 << 20;
@@ -49,13 +50,12 @@ struct Entry {
 }
 
 impl Watches {
-    pub(super) fn new(mut shared: Shared) -> Self {
-        shared.limits.recent_bytes = shared.pages.ledger().cache_bytes(shared.limits.recent_bytes);
+    pub(super) fn new(shared: Shared) -> Self {
         Watches { shared: Arc::new(shared), hubs: Arc::default() }
     }
 
-    /// Opens a stream at the hub of this thread.
-    pub fn open(&self) -> WatchStream {
+    /// Opens a stream at the hub of this thread. Its responses will be sent in `encoding`.
+    pub fn open(&self, encoding: Encoding) -> WatchStream {
         let (thread, mut hubs) = (thread::current().id(), lock(&self.hubs));
         let hub = hubs.all.iter().position(|it| it.thread == thread).unwrap_or_else(|| {
             let (actor, hints) = FanOut::launch(self.shared.clone());
@@ -71,7 +71,7 @@ impl Watches {
         drop(hubs);
         // Unbounded, but the hub sends only one batch for each `Input::Demand`.
         let (sender, batches) = mpsc::unbounded_channel();
-        actor.do_send(Input::Open(id, sender, Requester::current()));
+        actor.do_send(Input::Open(id, sender, Requester::current(), encoding));
         let (watches, batch) = (self.clone(), Vec::new().into_iter());
         WatchStream { id, watches, hub, actor, batches, batch, has_demand: false, last_event: None }
     }
@@ -203,7 +203,7 @@ mod tests {
             changes.events = Some(vec![Event { kv, ..Event::default() }]);
             watches.publish(changes);
         };
-        let mut stream = watches.open();
+        let mut stream = watches.open(Encoding::Protobuf);
         // The hub runs only while this task waits.
         (1..=100).for_each(put);
         assert_eq!(Arc::strong_count(&value) - 1, MAX_BACKLOG_BYTES >> 20);

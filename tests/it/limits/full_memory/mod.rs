@@ -1,6 +1,7 @@
 //! Nodes whose memory runs short. Each sees a `/proc/meminfo` that the test writes, so nothing
 //! enforces the limit here. `bin/campaign memory-flood` uses real limits.
 
+mod connections;
 mod deletes;
 mod history;
 mod transit;
@@ -373,17 +374,44 @@ fn a_small_member_serves_although_other_programs_leave_it_less_than_full_caches(
 }
 
 #[test]
-fn a_declared_limit_applies_unless_it_is_zero() {
-    for (declared, expected) in [("1000000", 507), ("0", 204)] {
+fn a_declared_limit_applies_unless_it_is_zero_however_little_proc_shows() {
+    const NO_PROC: &str = "mount -t tmpfs none /proc";
+    let hidden = ["true", "mount --bind /dev/null /proc/meminfo", NO_PROC];
+    let cases = hidden.into_iter().flat_map(|hide| [(hide, "1000000", 507), (hide, "0", 204)]);
+    for (hide, declared, expected) in cases {
         let address = own_address();
         let file = file_at(&address, Protocol::Raft, 1);
         let mut cluster = Cluster::with_command(Protocol::Raft, &file, address, || {
-            let mut command = with_memory(AMPLE_KIB);
+            let mut command = with_own_mounts();
+            // Hide the cgroups too, because a limit in them would override the declared one.
+            let script = format!("mount -t tmpfs none /sys && {hide} && exec \"$@\"");
+            command.args(["sh", "-c", &script, "sh"]).arg(program("gryadka"));
             command.env("GRYADKA_MEMORY_LIMIT_BYTES", declared);
             command
         });
         cluster.launch(0);
         wait_until("it listens", || cluster.ask(0, "/version").is_some());
         wait_until(declared, || put(&format!("{}/k", cluster.url(0)), b"v").status == expected);
+        let log = cluster.log(0);
+        assert_eq!(log.contains("cannot read /proc/self/status"), hide == NO_PROC, "{log}");
+        assert_eq!(log.contains("in transit: 64 MiB (default)"), declared != "0", "{log}");
+    }
+}
+
+#[test]
+fn the_budget_and_the_caches_follow_a_limit_that_changes() {
+    crate::support::deadlines::lengthen();
+    let mut cluster = start(Protocol::Caspaxos, 1, AMPLE_KIB, None);
+    let url = cluster.url(0);
+    let fill = || (0..80).for_each(|key| _ = put(&format!("{url}/k{key}"), &[b'v'; 50_000]));
+    for (limit_mib, budget_mib, is_cache_small) in [(1024, 512, false), (130, 65, true)].repeat(2) {
+        set_limit(&mut cluster, 0, limit_mib << 10);
+        let budget = || metric(&cluster, "gryadka_memory_budget_bytes") as u64 >> 20;
+        crate::support::wait_for_value(budget_mib, budget);
+        wait_until("the cache has its new size", || {
+            fill();
+            let shown = get(&format!("{}/debug", cluster.admin_url(0))).json();
+            (shown["cachedPromises"]["bytes"].as_u64().unwrap() < 3 << 20) == is_cache_small
+        });
     }
 }

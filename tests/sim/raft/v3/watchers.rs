@@ -70,7 +70,7 @@ fn pick_replica(world: &World) -> Option<Caller> {
 impl Connection {
     async fn open(world: &World, watchers: &[Watcher]) -> Option<Self> {
         let replica = pick_replica(world)?;
-        let stream = world.within(replica.id, async |_, api| api.v3().watches().open()).await?;
+        let stream = world.within(replica.id, async |_, api| api.v3().open_watch()).await?;
         for watcher in watchers {
             stream.request(watcher.create()).await.ok()?;
         }

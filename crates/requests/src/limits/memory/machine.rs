@@ -1,4 +1,5 @@
-//! How much memory this process uses and may use, according to Linux.
+//! How much memory this process uses and may use, according to Linux. Sandboxes hide parts of that:
+//! gVisor has no `RssAnon`, and a `/proc` that is mounted with `subset=pid` has no `meminfo`.
 
 use std::fs::read_to_string;
 use std::path::{Path, PathBuf};
@@ -8,15 +9,9 @@ use std::sync::OnceLock;
 pub static DECLARED_LIMIT_BYTES: OnceLock<u64> = OnceLock::new();
 
 /// Returns the lowest of the physical memory, the declared limit, and the limits of the process's
-/// cgroup and its ancestors, or `None` if nothing can be read. `root` is the file system's root.
-pub fn limit_bytes(root: &Path) -> Option<u64> {
-    lowest_limit(root, &groups(root))
-}
-
-/// Like `limit_bytes`, given the cgroup directories from [`groups`].
+/// cgroup and its ancestors. `root` is the file system's root, and `groups` is from [`groups`].
 pub fn lowest_limit(root: &Path, groups: &[PathBuf]) -> Option<u64> {
-    let read = |path| read_to_string(root.join(path)).unwrap_or_default();
-    let physical = field(&read("proc/meminfo"), "MemTotal:").map(|kib| kib.saturating_mul(1024));
+    let physical = kib_field(&meminfo(root), "MemTotal:").or_else(system::physical_memory_bytes);
     let of_groups = groups.iter().filter_map(|directory| group_limit(directory));
     let visible = of_groups.chain(physical).min();
     // Use the declared limit only if no cgroup limit applies: that one can be raised at runtime.
@@ -29,7 +24,13 @@ pub fn lowest_limit(root: &Path, groups: &[PathBuf]) -> Option<u64> {
 /// out if other processes hold most of that cgroup's memory.
 pub fn used_bytes(root: &Path, groups: &[PathBuf]) -> Option<(u64, u64)> {
     let status = read_to_string(root.join("proc/self/status")).ok()?;
-    let own_bytes = (field(&status, "RssAnon:")? + field(&status, "VmSwap:").unwrap_or(0)) << 10;
+    // gVisor's `VmRSS` includes the program's file and pages that were never touched, 60 MiB on an
+    // empty member. Its `AnonPages` is exact, but covers all processes of the sandbox.
+    let anonymous_bytes = kib_field(&status, "RssAnon:").or_else(|| {
+        let in_sandbox = kib_field(&meminfo(root), "AnonPages:").filter(|bytes| *bytes > 0);
+        Some(kib_field(&status, "VmRSS:")?.min(in_sandbox.unwrap_or(u64::MAX)))
+    })?;
+    let own_bytes = anonymous_bytes + kib_field(&status, "VmSwap:").unwrap_or(0);
     let stat = groups.first().and_then(|own| read_to_string(own.join("memory.stat")).ok());
     let stat = stat.filter(|stat| field(stat, "anon ") < Some(2 * own_bytes)).unwrap_or_default();
     Some((own_bytes + kernel_bytes(&stat), field(&stat, "sock ").unwrap_or(0)))
@@ -42,14 +43,17 @@ fn kernel_bytes(stat: &str) -> u64 {
 }
 
 /// The memory that other processes leave to this process, including its own `used_bytes`.
+/// `None` if nothing is known about them.
 pub fn available_bytes(root: &Path, groups: &[PathBuf], used_bytes: u64) -> Option<u64> {
-    let machine = read_to_string(root.join("proc/meminfo")).unwrap_or_default();
-    let bytes = |name| field(&machine, name).map(|kib| kib.saturating_mul(1024));
+    let machine = meminfo(root);
+    let bytes = |name| kib_field(&machine, name);
+    // Without `meminfo`, only the cgroups show what other processes hold of the machine.
+    let physical = machine.is_empty().then(system::physical_memory_bytes).flatten();
     let more_bytes =
         used_bytes + bytes("SwapFree:").unwrap_or(0) + zfs_cache_bytes(root).unwrap_or(0);
     let reachable = bytes("MemAvailable:").map(|free| free.saturating_add(more_bytes));
     let in_groups = groups.iter().filter_map(|directory| {
-        let limit = group_limit(directory)?;
+        let limit = group_limit(directory).into_iter().chain(physical).min()?;
         let stat = read_to_string(directory.join("memory.stat")).unwrap_or_default();
         let either = |v1, v2| field(&stat, v1).or_else(|| field(&stat, v2)).unwrap_or(0);
         let all =
@@ -72,12 +76,16 @@ fn zfs_cache_bytes(root: &Path) -> Option<u64> {
     Some(value("size ")?.saturating_sub(value("c_min ")?))
 }
 
-/// The directories of all cgroups that can limit the memory of this process.
-pub fn groups(root: &Path) -> Vec<PathBuf> {
-    let read = |path| read_to_string(root.join(path)).unwrap_or_default();
-    let groups = read("proc/self/cgroup");
-    let mounts = read("proc/self/mountinfo");
-    mounts.lines().filter_map(|mount| group_directories(root, mount, &groups)).flatten().collect()
+/// The names of this process's cgroups, which change when it is moved.
+pub fn membership(root: &Path) -> Option<String> {
+    read_to_string(root.join("proc/self/cgroup")).ok()
+}
+
+/// The directories of all cgroups that can limit the memory of a process with this [`membership`].
+pub fn groups(root: &Path, membership: &str) -> Vec<PathBuf> {
+    let mounts = read_to_string(root.join("proc/self/mountinfo")).unwrap_or_default();
+    let groups = mounts.lines().filter_map(|mount| group_directories(root, mount, membership));
+    groups.flatten().collect()
 }
 
 /// The directories of the process's group and its visible ancestors, if this line of `mountinfo`
@@ -115,6 +123,15 @@ fn group_limit(directory: &Path) -> Option<u64> {
     own.iter().filter_map(|text| text.trim().parse().ok()).chain(inherited).min()
 }
 
+fn meminfo(root: &Path) -> String {
+    read_to_string(root.join("proc/meminfo")).unwrap_or_default()
+}
+
+/// Like `field`, but converts the number from KiB to bytes.
+fn kib_field(text: &str, name: &str) -> Option<u64> {
+    field(text, name).map(|kib| kib.saturating_mul(1024))
+}
+
 /// The number on the line that starts with `name`.
 fn field(text: &str, name: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
@@ -132,7 +149,6 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let proc = [
             ("proc/self/mountinfo", mounts),
-            ("proc/self/cgroup", groups),
             ("proc/meminfo", "MemTotal:       8 kB\nMemFree:        1 kB\n"),
         ];
         for (name, text) in proc.iter().chain(files) {
@@ -140,7 +156,7 @@ mod tests {
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, text).unwrap();
         }
-        limit_bytes(root.path())
+        lowest_limit(root.path(), &super::groups(root.path(), groups))
     }
 
     #[test]
@@ -195,10 +211,5 @@ mod tests {
             std::fs::write(root.path().join("memory.stat"), stat).unwrap();
             assert_eq!(used_bytes(root.path(), &[root.path().into()]), Some(expected));
         }
-    }
-
-    #[test]
-    fn without_proc_there_is_no_limit() {
-        assert_eq!(limit_bytes(tempfile::tempdir().unwrap().path()), None);
     }
 }

@@ -30,16 +30,21 @@ pub fn interval(measurement: &Measurement) -> Duration {
 
 /// Measures memory. It caches the limits for [`MAX_INTERVAL`], as they take several files to read.
 pub struct Meter {
+    root: PathBuf,
+    membership: String,
     groups: Vec<PathBuf>,
     /// The measurement with which the limits were read, and its time.
     limits: Option<(Measurement, Instant)>,
 }
 
 impl Meter {
-    pub fn new() -> Meter {
-        Meter { groups: machine::groups(Path::new("/")), limits: None }
+    /// Creates a meter that reads the file system at `root`.
+    pub fn new(root: &Path) -> Meter {
+        Meter { root: root.into(), membership: String::new(), groups: Vec::new(), limits: None }
     }
 
+    /// The `used_bytes` of the result are 0 if the system does not show them. `None` if a source
+    /// that has worked before fails, as it does while the process has no free descriptor.
     pub fn measure(&mut self) -> Option<Measurement> {
         let measurement = self.read()?;
         let available_bytes = measurement.limit_bytes - measurement.others_bytes;
@@ -52,16 +57,20 @@ impl Meter {
     }
 
     fn read(&mut self) -> Option<Measurement> {
-        let root = Path::new("/");
-        let (used_bytes, socket_bytes) = machine::used_bytes(root, &self.groups)?;
-        if let Some((limits, read_at)) = self.limits
-            && read_at.elapsed() < MAX_INTERVAL
-        {
+        let cached = self.limits.filter(|(_, read_at)| read_at.elapsed() < MAX_INTERVAL);
+        if cached.is_none() {
+            self.find_groups();
+        }
+        let Meter { root, groups, limits, .. } = self;
+        let has_worked = limits.is_some_and(|(earlier, _)| earlier.used_bytes > 0);
+        let (used_bytes, socket_bytes) =
+            machine::used_bytes(root, groups).or((!has_worked).then_some((0, 0)))?;
+        if let Some((limits, _)) = cached {
             return Some(Measurement { used_bytes, socket_bytes, ..limits });
         }
-        let limit_bytes = machine::lowest_limit(root, &self.groups)?.max(1);
-        let available_bytes =
-            machine::available_bytes(root, &self.groups, used_bytes)?.min(limit_bytes);
+        let limit_bytes = machine::lowest_limit(root, groups)?.max(1);
+        let available_bytes = machine::available_bytes(root, groups, used_bytes);
+        let available_bytes = available_bytes.unwrap_or(limit_bytes).min(limit_bytes);
         let cache_bytes = Ledger::cache_bytes_within(available_bytes, CACHE_BYTES) as u64;
         let measurement = Measurement {
             limit_bytes,
@@ -70,7 +79,82 @@ impl Meter {
             used_bytes,
             socket_bytes,
         };
-        self.limits = Some((measurement, Instant::now()));
+        *limits = Some((measurement, Instant::now()));
         Some(measurement)
+    }
+
+    /// Follows a move to another cgroup. The table of mounts can be long, so it is rarely read.
+    fn find_groups(&mut self) {
+        if let Some(membership) = machine::membership(&self.root)
+            && (membership != self.membership || self.groups.is_empty())
+        {
+            self.groups = machine::groups(&self.root, &membership);
+            self.membership = membership;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MOUNTS: (&str, &str) = ("proc/self/mountinfo", "3 2 0:2 / /cg rw - cgroup2 cgroup2 rw");
+
+    /// Writes the files, and returns the limit, the others' use and the own use in KiB.
+    fn measure(meter: &mut Meter, files: &[(&str, &str)]) -> Option<[u64; 3]> {
+        for (name, text) in files {
+            let path = meter.root.join(name);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, text).unwrap();
+        }
+        meter.limits.iter_mut().for_each(|(_, read_at)| *read_at -= MAX_INTERVAL);
+        let Measurement { limit_bytes, others_bytes, used_bytes, .. } = meter.measure()?;
+        Some([limit_bytes, others_bytes, used_bytes].map(|bytes| bytes >> 10))
+    }
+
+    #[test]
+    fn gvisor_is_measured_by_the_pages_that_were_touched() {
+        let root = tempfile::tempdir().unwrap();
+        for (status, meminfo, used_kib) in [
+            ("VmRSS: 60 kB", "MemTotal: 99 kB\nAnonPages: 6 kB", 6),
+            ("VmRSS: 60 kB", "MemTotal: 99 kB\nAnonPages: 80 kB", 60),
+            ("VmRSS: 60 kB", "MemTotal: 99 kB", 60),
+            ("VmRSS: 60 kB\nRssAnon: 9 kB", "MemTotal: 99 kB\nAnonPages: 6 kB", 9),
+        ] {
+            let files = [("proc/self/status", status), ("proc/meminfo", meminfo)];
+            assert_eq!(measure(&mut Meter::new(root.path()), &files), Some([99, 0, used_kib]));
+        }
+    }
+
+    #[test]
+    fn each_source_that_a_restricted_proc_leaves_is_used() {
+        let root = tempfile::tempdir().unwrap();
+        let meter = &mut Meter::new(root.path());
+        let machine_kib = system::physical_memory_bytes().unwrap() >> 10;
+        assert_eq!(measure(meter, &[]), Some([machine_kib, 0, 0]));
+        let status = ("proc/self/status", "RssAnon: 1 kB");
+        assert_eq!(measure(meter, &[status]), Some([machine_kib, 0, 1]));
+        let groups = [MOUNTS, ("proc/self/cgroup", "0::/a"), ("cg/memory.stat", "anon 5120")];
+        assert_eq!(measure(meter, &groups), Some([machine_kib, 4, 1]));
+        std::fs::remove_file(root.path().join(status.0)).unwrap();
+        assert_eq!(measure(meter, &[]), None, "a passing failure must not look like free memory");
+    }
+
+    #[test]
+    fn a_limit_may_appear_change_and_end_and_the_process_may_move() {
+        let root = tempfile::tempdir().unwrap();
+        let meter = &mut Meter::new(root.path());
+        let machine = [("proc/meminfo", "MemTotal: 99 kB"), ("cg/b/memory.max", "7168")];
+        measure(meter, &machine);
+        for (file, limit_kib) in [
+            (("proc/self/cgroup", "0::/a"), 99),
+            (MOUNTS, 99),
+            (("cg/a/memory.max", "2048"), 2),
+            (("cg/a/memory.max", "4096"), 4),
+            (("proc/self/cgroup", "0::/b"), 7),
+            (("cg/b/memory.max", "max"), 99),
+        ] {
+            assert_eq!(measure(meter, &[file]), Some([limit_kib, 0, 0]), "{file:?}");
+        }
     }
 }

@@ -20,6 +20,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::limits::clients::Requester;
+use crate::limits::memory::Encoding;
 use crate::v3::counters::COUNTERS;
 use crate::v3::pages::Pages;
 
@@ -67,7 +68,7 @@ pub(super) enum Input {
         revision: i64,
         compacted: i64,
     },
-    Open(StreamId, mpsc::UnboundedSender<Batch>, Requester),
+    Open(StreamId, mpsc::UnboundedSender<Batch>, Requester, Encoding),
     Request(StreamId, RequestUnion),
     Reject(StreamId, String),
     /// The stream is ready for one more batch of responses.
@@ -84,7 +85,7 @@ pub(super) struct FanOut {
     hub: Hub,
     shared: Arc<Shared>,
     hints: Arc<Hints>,
-    streams: HashMap<StreamId, (mpsc::UnboundedSender<Batch>, Requester)>,
+    streams: HashMap<StreamId, (mpsc::UnboundedSender<Batch>, Requester, Encoding)>,
     /// Bytes delivered since the actor last yielded.
     turn_bytes: usize,
     /// Time spent on changes since the actor last paused.
@@ -110,14 +111,16 @@ impl Handler<Input> for FanOut {
     fn handle(&mut self, input: Input, context: &mut Context<Self>) {
         match input {
             Input::Publish { changes, bytes } => {
+                let Shared { pages, limits, .. } = &*self.shared;
+                self.hub.set_recent_bytes(pages.ledger().cache_bytes(limits.recent_bytes));
                 self.advance(context, |hub| hub.publish(&changes));
                 self.hints.backlog_bytes.fetch_sub(bytes, Relaxed);
             }
             Input::SkipTo { revision, compacted } => {
                 self.advance(context, |hub| hub.skip_to(revision, compacted));
             }
-            Input::Open(id, sender, requester) => {
-                self.streams.insert(id, (sender, requester));
+            Input::Open(id, sender, requester, encoding) => {
+                self.streams.insert(id, (sender, requester, encoding));
                 self.hub.open(id);
             }
             Input::Request(id, request) => self.hub.request(id, &request),
@@ -191,19 +194,22 @@ impl FanOut {
     }
 
     fn send(&self, id: StreamId, batch: Batch) {
-        if let Some((stream, _)) = self.streams.get(&id) {
+        if let Some((stream, ..)) = self.streams.get(&id) {
             // Ignore a dropped stream, whose `Input::Close` follows.
             let _ = stream.send(batch);
         }
     }
 
     fn fetch(&self, id: StreamId, fetch: Fetch, actor: Addr<Self>) {
-        let (pages, (stream, requester)) = (self.shared.pages.clone(), self.streams[&id].clone());
+        let (stream, requester, encoding) = self.streams[&id].clone();
+        let pages = self.shared.pages.clone();
         actix::spawn(async move {
             tokio::select! {
                 biased;
                 () = stream.closed() => {}
-                page = requester.scope(pages.read(fetch)) => actor.do_send(Input::Fetched(id, page)),
+                page = requester.scope(pages.read(fetch, encoding)) => {
+                    actor.do_send(Input::Fetched(id, page));
+                }
             }
         });
     }
