@@ -51,7 +51,6 @@ pub use self::feed::{FeedSettings, V3Feed};
 use self::leases::Leases;
 pub use self::login::{Login, Requirement};
 use self::passwords::Passwords;
-use self::quota_sharing::InFlight;
 use self::tokens::Tokens;
 pub use self::watches::WatchStream;
 use self::watches::Watches;
@@ -62,6 +61,7 @@ use crate::limits::admission::{Admission, Admitter};
 use crate::limits::clients::Holder;
 use crate::limits::memory::{Encoding, Reserved};
 use crate::limits::permit::Permit;
+use crate::limits::quota_users::InFlight;
 use crate::node::context::Context;
 
 /// A read that handles more bytes than this leaves the event loop, and restarts on another thread.

@@ -5,10 +5,12 @@
 //! written less. So the lightest user, and a sole one, can always use the whole quota.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use mvcc::Growth;
 use room::Account;
+use util::lock;
 
 use super::clients::{DECAY_INTERVAL, decayed, is_modest};
 
@@ -51,6 +53,19 @@ pub enum Verdict {
     Reject,
 }
 
+/// Counts an admitted write as in flight, until it is dropped.
+pub struct InFlight {
+    pub users: Arc<Mutex<QuotaUsers>>,
+    pub user: String,
+    pub bytes: u64,
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        lock(&self.users).settle(&self.user, self.bytes);
+    }
+}
+
 impl QuotaUsers {
     /// Records what a user's applied commands have added.
     pub fn note_growth(&mut self, name: String, growth: Growth) {
@@ -79,7 +94,7 @@ impl QuotaUsers {
         self.users.keys().any(|name| name != user)
     }
 
-    /// Decides on a write. The caller must pass an admitted one to [`QuotaUsers::settle`] later.
+    /// Decides on a write. The caller must create an [`InFlight`] for an admitted one.
     /// Each of the cluster's `members` may have admitted as many writes as this one.
     pub fn admit(&mut self, account: &Account, members: u64, write: Write) -> Verdict {
         if self.must_yield(account, 0, write) {
@@ -99,7 +114,7 @@ impl QuotaUsers {
     }
 
     /// Records that an admitted write, which adds at least one byte, is no longer in flight.
-    pub fn settle(&mut self, user: &str, bytes: u64) {
+    fn settle(&mut self, user: &str, bytes: u64) {
         let left_bytes = self.in_flight.get_mut(user).expect("the write was admitted");
         *left_bytes -= bytes;
         if *left_bytes == 0 {

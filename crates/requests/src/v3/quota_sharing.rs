@@ -1,7 +1,5 @@
 //! Applies the verdicts of `limits/quota_users.rs` to the writes of this member's clients.
 
-use std::sync::{Arc, Mutex};
-
 use etcd_proto::Error;
 use mvcc::Proposal;
 use tokio::time::{Instant, sleep};
@@ -10,20 +8,7 @@ use util::lock;
 use super::V3;
 use super::fitting::{INTERVAL, QUOTA_TIMEOUT};
 use crate::limits::clients;
-use crate::limits::quota_users::{QuotaUsers, Verdict, Write};
-
-/// Counts an admitted write as in flight, until it is dropped.
-pub struct InFlight {
-    users: Arc<Mutex<QuotaUsers>>,
-    user: String,
-    bytes: u64,
-}
-
-impl Drop for InFlight {
-    fn drop(&mut self) {
-        lock(&self.users).settle(&self.user, self.bytes);
-    }
-}
+use crate::limits::quota_users::{InFlight, Verdict, Write};
 
 impl V3 {
     /// Whether the caller is a user who shares the quota with others, and the proposal needs some.
