@@ -97,16 +97,17 @@ impl QuotaUsers {
     /// Decides on a write. The caller must create an [`InFlight`] for an admitted one.
     /// Each of the cluster's `members` may have admitted as many writes as this one.
     pub fn admit(&mut self, account: &Account, members: u64, write: Write) -> Verdict {
-        if self.must_yield(account, 0, write) {
+        if self.must_yield(account, 0, write, write.bytes) {
             // Without this, the decay would let a persistent user take the rest piece by piece.
-            if self.must_yield(account, 0, Write { bytes: 0, ..write }) {
+            // A user whose only fault is the size of this write keeps its rank.
+            if self.must_yield(account, 0, write, 0) {
                 let bytes = write.bytes as i64;
                 let attempt = Growth { live_bytes: bytes, stored_bytes: bytes };
                 self.note_growth(write.user.into(), attempt);
             }
             return Verdict::Reject;
         }
-        if self.must_yield(account, members, write) {
+        if self.must_yield(account, members, write, write.bytes) {
             return Verdict::Wait;
         }
         *self.in_flight.entry(write.user.into()).or_default() += write.bytes;
@@ -122,8 +123,9 @@ impl QuotaUsers {
         }
     }
 
-    /// Whether the write must give way, if each write in flight counts `copies` times.
-    fn must_yield(&self, account: &Account, copies: u64, write: Write) -> bool {
+    /// Whether the write must give way, if each write in flight counts `copies` times, and its user
+    /// is charged `charge_bytes` for it.
+    fn must_yield(&self, account: &Account, copies: u64, write: Write, charge_bytes: u64) -> bool {
         let in_flight_bytes = copies * self.in_flight.values().sum::<u64>();
         let Some(room_bytes) = account.scarce_quota_bytes(in_flight_bytes + write.bytes) else {
             return false;
@@ -136,8 +138,8 @@ impl QuotaUsers {
         let top_bytes = others.clone().fold(own_bytes, u64::max);
         let is_among_top = !write.is_root && !is_modest(own_bytes, top_bytes, u64::MAX);
         // A second flood, which ranks far below the first, gets half of what the first has left.
-        let exceeds_room = own_bytes + write.bytes > room_bytes;
-        let has_lighter = others.min().is_some_and(|bytes| bytes < own_bytes + write.bytes);
+        let exceeds_room = own_bytes + charge_bytes > room_bytes;
+        let has_lighter = others.min().is_some_and(|bytes| bytes < own_bytes + charge_bytes);
         (is_among_top || exceeds_room) && has_lighter
     }
 }
