@@ -13,6 +13,7 @@ mod disk;
 mod error;
 mod front;
 mod health;
+mod host_rule;
 mod initial_members;
 mod listeners;
 mod memory;
@@ -49,7 +50,8 @@ pub use directories::{check_directories, is_volume, snapshot_dir};
 pub use error::StartError;
 #[doc(hidden)]
 pub use front::{Endpoint, EtcdFront, Listeners, Serves};
-pub use listeners::{HostNames, try_addresses};
+pub use host_rule::HostNames;
+pub use listeners::try_addresses;
 #[doc(hidden)]
 pub use listeners::{listen_for_bootstrap, try_endpoints};
 pub use security::{check_security, secure_connections, tls_files};

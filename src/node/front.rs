@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::listeners::{HostNames, is_loopback};
+use super::host_rule::{HostNames, is_loopback};
 use crate::config::{EtcdOptions, HttpUrl};
 use crate::identity::ClusterId;
 use crate::tls::Tls;

@@ -8,7 +8,6 @@
 //! | `accept` | accepts sockets and hands each to a thread |
 //! | `dispatch` | begins TLS and chooses the protocol |
 //! | `http1` | the HTTP/1 server and its checks |
-//! | `host_rule` | decides under which names it serves |
 //! | `relay` | forwards non-gRPC requests from HTTP/2 to that server |
 //! | `front`, `hosts` | the listeners of `gryadka-etcd` |
 
@@ -16,7 +15,6 @@ mod accept;
 mod caps;
 mod dispatch;
 mod front;
-mod host_rule;
 mod hosts;
 mod http1;
 mod relay;
@@ -32,10 +30,10 @@ use tokio::net::{TcpListener, TcpSocket};
 use self::caps::{Cap, Descriptors};
 use self::dispatch::{Client, Entrance, Handler, Server};
 pub use self::front::{listen_as_etcd, listen_for_bootstrap, try_endpoints};
-pub use self::host_rule::HostNames;
 use self::http1::{Apis, Routes, Site};
 use self::sockets::Socket;
 use super::error::StartError;
+use super::host_rule::{HostNames, is_loopback};
 use super::security::Security;
 use super::threads::{PerThread, Pool};
 use crate::config::{Deployment, Listen, NodeOptions, RedisOrder};
@@ -220,10 +218,6 @@ fn serve(socket: Socket, entrance: Entrance, site: Site, pool: &Pool) -> Listene
     let (site, shared) = (Arc::new(site), entrance.clone());
     let task = accept::start(socket, entrance, pool, move || http1::build(site.clone(), &shared));
     Listener { task, grpc: None, redis: None }
-}
-
-pub fn is_loopback(address: SocketAddr) -> bool {
-    address.ip().to_canonical().is_loopback()
 }
 
 fn bind_named(listener: &'static str, address: SocketAddr) -> Result<Socket, StartError> {

@@ -22,7 +22,6 @@ use futures::future::{Either, LocalBoxFuture};
 use requests::clients;
 
 use super::dispatch::{Entrance, HEAD_TIMEOUT, Server};
-use super::host_rule::HostRule;
 use crate::config::Users;
 use crate::grpc::{self, gateway};
 use crate::http::accounting::Accounting;
@@ -34,6 +33,7 @@ use crate::http::{
     Route,
 };
 use crate::kv::Refusal;
+use crate::node::host_rule::HostRule;
 use crate::node::threads::PerThread;
 use crate::serving::connection::activity::ABANDONED;
 use crate::serving::connection::persistence::Persistence;

@@ -5,6 +5,8 @@
 //! because the browser compares the name with the certificate. Neither does gRPC, because browsers
 //! speak HTTP/2 only over TLS.
 
+use std::net::SocketAddr;
+
 use actix_web::dev::RequestHead;
 use actix_web::http::uri::Authority;
 
@@ -87,6 +89,10 @@ impl HostRule {
             false => Err(ApiError::Misdirected(host(head).unwrap_or_default().to_owned())),
         }
     }
+}
+
+pub fn is_loopback(address: SocketAddr) -> bool {
+    address.ip().to_canonical().is_loopback()
 }
 
 fn is_listed(host: &str, names: &[String]) -> bool {
