@@ -13,7 +13,7 @@ use identity::start::{Flags, Peers, Responses, Start, choose};
 use identity::{ClusterId, Nonce, ReplicaId};
 
 use crate::agreement::{Candidate, Needs, PeerStatus, Statuses, Step};
-use crate::cluster_match::{InitialCluster, Match};
+use crate::cluster_match::{InitialCluster, Match, Roster};
 
 /// How long a majority waits for a member that is still converting etcd's files. A member that is
 /// left out needs a snapshot later.
@@ -217,6 +217,9 @@ impl Lookout {
             self.foreign.insert(url.clone(), cluster);
             return drop(self.heard.remove(url));
         }
+        if let PeerStatus::Running { cluster: Some(_), roster: Some(roster), .. } = &status {
+            self.locate_callers(url, roster);
+        }
         let seen = match &status {
             PeerStatus::Candidate(peer) if peer.origin.data.is_none() => {
                 // This peer is empty, so clear any sign recorded under its other, unreachable URLs.
@@ -236,6 +239,17 @@ impl Lookout {
         };
         self.signs.observe(Peer::At(url.clone()), seen);
         self.heard.insert(url.clone(), status);
+    }
+
+    /// Learns the ID of the member that responds at `url`, so that its calls count under that URL.
+    /// A sign under a bare ID would never end, not even once an empty member has replaced it there.
+    fn locate_callers(&mut self, url: &HttpUrl, roster: &Roster) {
+        let is_there =
+            |(_, (_, listed)): &(_, &(String, String))| listed.parse().ok().as_ref() == Some(url);
+        if let Some((id, _)) = roster.members.iter().find(is_there) {
+            self.announced.extend((self.announced.len() < MAX_URLS).then(|| (*id, url.clone())));
+            self.signs.observe(Peer::Caller(*id), Observation::Empty);
+        }
     }
 
     pub fn note_call(&mut self, me: &Candidate, call: ClusterCall) {
@@ -269,5 +283,39 @@ impl Lookout {
         self.heard.values().any(|peer| {
             matches!(peer, PeerStatus::Running { nonces, .. } if nonces.get(&id).is_some_and(|known| *known != nonce))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::origin::Origin;
+
+    #[test]
+    fn a_callers_sign_ends_only_when_an_empty_member_responds_at_its_url() {
+        let url = |id: u64| format!("http://m{id}:1").parse::<HttpUrl>().unwrap();
+        let origin = Origin::empty([1, 2].map(|id| (id, vec![url(id)])).into());
+        let [me, peer] = [1, 2].map(|id| Candidate::new(id, Nonce(id), origin.clone()));
+        let cluster = identity::Founding::new(8).id();
+        // Member 9 of an earlier cluster runs at the peer's URL, and never announces that URL.
+        let call = || ClusterCall { cluster, from: 9, to: 8, members: BTreeMap::new() };
+        let members = [(9, ("m2".into(), url(2).to_string()))].into();
+        let roster = Some(Roster { members, ..Roster::default() });
+        let running = PeerStatus::Running {
+            cluster: Some(cluster),
+            nonces: BTreeMap::new(),
+            charter: None,
+            roster,
+        };
+        let mut lookout = Lookout::default();
+        lookout.note_call(&me, call());
+        lookout.note_response(&url(2), Some(running), Duration::ZERO);
+        lookout.note_call(&me, call());
+        lookout.note_response(&url(2), None, Duration::ZERO);
+        lookout.observe(&url(2), Observation::Absent);
+        assert_eq!(Vec::from_iter(lookout.signs.members()), [&Peer::At(url(2))]);
+
+        lookout.note_response(&url(2), Some(PeerStatus::Candidate(peer.into())), Duration::ZERO);
+        assert_eq!(lookout.signs.members().count(), 0);
     }
 }
