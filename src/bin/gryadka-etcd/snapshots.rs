@@ -102,6 +102,13 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
     }
     as_owner(layout, || {
         let saved = data.provenance().map_err(failed(file))?;
+        if saved.as_ref().is_some_and(|it| it.protected) {
+            return Err(format!(
+                "{} comes from a cluster with a users file, which it lacks, so everybody could \
+                 read its keys; restore it with `gryadkactl restore`",
+                file.display()
+            ));
+        }
         let current = Held::current(member)?;
         let is_own = current.is_some();
         let etcd = if is_own { None } else { etcd_that_ran(layout)? };

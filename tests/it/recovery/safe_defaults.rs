@@ -247,7 +247,9 @@ fn only_a_whole_restore_changes_users_and_none_opens_a_store_unasked() {
         member; etcdctl put k secret; etcdctl user add ann:x; protect
         gryadkactl backup saved --user root:tulip; zstdcat saved | grep '^{"v3' >lines
         etcdctl auth disable --user root:tulip; etcdctl user delete ann; etcdctl del k
-        gryadkactl restore saved --merge keep; [[ $(etcdctl user list) == root ]]
+        fails --allow-open gryadkactl restore saved --merge keep
+        fails --allow-open gryadkactl revert k --from saved --yes
+        gryadkactl restore saved --merge keep --allow-open; [[ $(etcdctl user list) == root ]]
         for words in 'saved --merge keep' 'saved --merge replace --prefix k' '--lines lines'; do
           member; fails --allow-open gryadkactl restore $words; [[ ! $(etcdctl get k) ]]
           gryadkactl restore $words --allow-open
@@ -270,6 +272,7 @@ fn a_snapshot_records_that_a_users_file_protects_its_keys() {
         soon env GRYADKA_TOKEN=$token gryadkactl v3 put k secret
         GRYADKA_TOKEN=$token gryadkactl export-etcd saved
         member; fails --allow-open gryadkactl restore saved; [[ ! $(etcdctl get k) ]]
+        mkdir unused; fails 'users file' gryadka-etcd snapshot restore saved --data-dir unused
     "#);
 }
 

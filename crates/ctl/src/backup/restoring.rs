@@ -219,15 +219,11 @@ impl Restore<'_> {
                  or give --lines only v3 keys, which `gryadkactl restore --help` shows"
             )));
         }
-        // An operator who has turned authentication off has opened this cluster's keys already.
-        let is_own_merge = async || {
-            options.merge.is_some() && lineage::has_same_id(plan, target).await == Some(true)
-        };
+        // The backup's own cluster is no exception, because a wiped etcd keeps its cluster ID.
         if !plan.origin.is_protected
             || plan.users.is_enabled()
             || options.allows_open
             || access::is_protected(target).await?
-            || is_own_merge().await
         {
             return Ok(());
         }

@@ -107,10 +107,9 @@ impl Revert {
         let PastKeys { revision, keys, may_be_early, cluster_id, is_protected } =
             self.read_keys(path.into(), self.to).await?;
         if is_protected && !self.allows_open {
-            let own = nodes.header(&self.ranges()[0].0).await?.cluster_id;
             let target = nodes.attempt(async |client| is_v3_protected(client).await).await;
-            // An operator who has turned authentication off has opened this cluster's keys already.
-            if !target.map_err(|status| nodes.failure(&status))? && cluster_id != Some(own) {
+            // The file's own cluster is no exception, because a wiped etcd keeps its cluster ID.
+            if !target.map_err(|status| nodes.failure(&status))? {
                 return Err(KeyError::Arguments(
                     "the keys come from a store that requires logins, but this cluster does not. \
                      Turn its authentication on first, or add --allow-open to let everybody read them"
