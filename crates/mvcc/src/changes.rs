@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use etcd_proto::Event;
 
 use crate::command::Lease;
-use crate::growth::Growth;
+use crate::growth::Written;
 
 /// The changes made by one batch of commands.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -25,7 +25,7 @@ pub struct Changes {
     /// The tag and revision of each [tagged](crate::Proposal::tagged) command that wrote keys.
     pub tags: Vec<(u64, i64)>,
     /// The name of each user who has changed the data, and how much that user has added.
-    pub writers: BTreeMap<String, Growth>,
+    pub writers: BTreeMap<String, Written>,
     /// Whether users, roles or alarms have changed.
     pub has_changed_access: bool,
 }

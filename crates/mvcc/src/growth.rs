@@ -32,6 +32,15 @@ impl Add for Growth {
     }
 }
 
+/// What one user's commands have done to the data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Written {
+    /// How much they have added.
+    pub growth: Growth,
+    /// Whether one of them was a put or a grant, and not just a way to remove data.
+    pub needs_room: bool,
+}
+
 impl Index {
     /// How much the data has grown since `earlier`, which this returned for the default.
     pub fn growth_since(&self, earlier: Growth) -> Growth {

@@ -71,7 +71,7 @@ pub use compactor::Compactor;
 pub use cursor::RangeCursor;
 pub use etcd_proto::Error;
 pub use export::Export;
-pub use growth::Growth;
+pub use growth::{Growth, Written};
 pub use history::History;
 #[doc(hidden)]
 pub use holdings::IndexSizes;

@@ -174,7 +174,9 @@ impl V3 {
             etcd,
         };
         let member = Arc::new(member);
-        (V3 { member, caller: Caller::Member, encoding: Encoding::Protobuf }, inbox)
+        let v3 = V3 { member, caller: Caller::Member, encoding: Encoding::Protobuf };
+        v3.presume_writers();
+        (v3, inbox)
     }
 
     /// Opens a watch stream for the caller.
@@ -279,8 +281,8 @@ impl V3 {
     }
 
     async fn propose(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {
-        let _in_flight = self.await_admission(&proposal).await?;
-        self.propose_admitted(proposal).await
+        let in_flight = self.await_admission(&proposal).await?;
+        self.propose_admitted(proposal, in_flight).await
     }
 
     /// Checks a proposal against the feature level and the quota. This may wait for a compaction,
@@ -305,23 +307,34 @@ impl V3 {
         admitted.map(|()| in_flight)
     }
 
-    async fn propose_admitted(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {
-        match self.submit(self.signed(&proposal)).await {
+    async fn propose_admitted(
+        &self,
+        proposal: Proposal,
+        in_flight: Option<InFlight>,
+    ) -> Result<(Output, Permit), Error> {
+        match self.submit(self.signed(&proposal), in_flight).await {
             // Rejected for lack of a user: auth was enabled meanwhile. Catch up and sign it again.
             Err(Error::UserEmpty) => {
                 Box::pin(self.catch_up()).await?;
-                Box::pin(self.submit(self.signed(&proposal))).await
+                Box::pin(self.submit(self.signed(&proposal), None)).await
             }
             result => result,
         }
     }
 
-    async fn submit(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {
+    async fn submit(
+        &self,
+        proposal: Proposal,
+        in_flight: Option<InFlight>,
+    ) -> Result<(Output, Permit), Error> {
         // Large values in flight must not hold up lease renewals or deletions.
         let is_light = !proposal.may_grow() && proposal.size_bytes() < INLINE_BYTES;
         let bytes = if is_light { 0 } else { proposal.size_bytes() };
         let Admission { permit, timeout, .. } =
             self.member.admitter.admit(bytes).await.map_err(v3_error)?;
+        if let Some(write) = in_flight {
+            permit.hold(write);
+        }
         let timeout = timeout + TIME_PER_KEY * self.status().keys.min(MAX_TIMED_KEYS) as u32;
         let executed =
             self.member.raft.execute(MachineCommand::V3(proposal), timeout, permit).await;

@@ -43,8 +43,11 @@ impl<R: Rows> Batch<'_, R> {
         let output = self.execute(command)?;
         let growth = self.machine.index.read().growth_since(before);
         if growth != Growth::default() {
-            let sum = self.changes.writers.entry(principal.name).or_default();
-            *sum = *sum + growth;
+            let has_deleted = output.deleted.iter().any(|count| *count > 0);
+            let is_overwrite = matches!(command, Command::Put(_) | Command::Txn(_)) && !has_deleted;
+            let written = self.changes.writers.entry(principal.name).or_default();
+            written.growth = written.growth + growth;
+            written.needs_room |= growth.live_bytes > 0 || is_overwrite;
         }
         Ok(output)
     }

@@ -10,7 +10,7 @@ use etcd_proto::{
 
 use super::{Store, all, delete, grant, put, txn};
 use crate::AuthChange::{self, AddRole, AddUser, DeleteRole, DeleteUser, SetEnabled, Stage};
-use crate::{AuthData, Batch, Command, Error, Growth, Principal, Proposal};
+use crate::{AuthData, Batch, Command, Error, Growth, Principal, Proposal, Written};
 
 fn user(name: &str) -> User {
     User { name: name.to_owned().into(), password: "hash".into(), ..User::default() }
@@ -126,7 +126,10 @@ fn a_users_growth_is_predicted_and_reported() {
         let mut batch = Batch::new(&mut store.machine, store.rows.clone(), false);
         batch.apply(&proposal.unwrap().signed(&ann)).unwrap().unwrap();
         let (writes, changes) = batch.finish().unwrap();
-        assert_eq!(changes.writers, [("ann".into(), growth)].into());
+        assert_eq!(
+            changes.writers,
+            [("ann".into(), Written { growth, needs_room: live_bytes >= 0 })].into()
+        );
         store.commit(writes);
     }
 }

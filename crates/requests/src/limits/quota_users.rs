@@ -1,21 +1,21 @@
 //! Shares the end of the quota among etcd's users. This module does no I/O.
 //!
 //! Each member ranks the users by the entries that it applies, so it also knows those who write
-//! through other members. Near the quota, a user who adds much gives way to any user who has lately
-//! written less. So the lightest user, and a sole one, can always use the whole quota.
+//! through other members. Near the quota, the user who has added the most gives way to lighter
+//! ones, and each of those gets half of the room that is left. A sole user gets the whole quota.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use mvcc::Growth;
+use mvcc::{Growth, Written};
 use room::Account;
 use util::lock;
 
 use super::clients::{DECAY_INTERVAL, decayed, is_modest};
 
-/// A user is forgotten after this many decay intervals without a write, which is an hour.
-const MAX_IDLE_INTERVALS: u32 = 120;
+/// A user is forgotten after this many decay intervals without a put or a grant, which is an hour.
+const REMEMBERED_INTERVALS: u32 = 120;
 
 /// The users who have lately written.
 #[derive(Default)]
@@ -26,13 +26,42 @@ pub struct QuotaUsers {
     decayed_at: Duration,
 }
 
-/// What a user has lately added, less what the user has deleted. The amounts decay.
 #[derive(Clone, Copy, Default)]
 struct User {
+    /// What the user has lately added.
+    added: Amount,
+    /// The part of that which came after the quota had become scarce.
+    added_while_scarce: Amount,
+    /// The decay intervals until the user is forgotten.
+    intervals_left: u32,
+}
+
+/// Added bytes, less those that the same user has deleted.
+#[derive(Clone, Copy, Default)]
+struct Amount {
     live_bytes: u64,
     /// The live data and the history.
     stored_bytes: u64,
-    idle_intervals: u32,
+}
+
+impl Amount {
+    fn add(&mut self, growth: Growth) {
+        self.live_bytes = self.live_bytes.saturating_add_signed(growth.live_bytes);
+        self.stored_bytes = self.stored_bytes.saturating_add_signed(growth.stored_bytes);
+    }
+
+    fn decay(&mut self) {
+        self.live_bytes = decayed(self.live_bytes);
+        self.stored_bytes = decayed(self.stored_bytes);
+    }
+
+    /// The amount without the history that is compacted already, or that `fit` will discard.
+    fn lasting_bytes(self, account: &Account) -> u64 {
+        match account.fits_history {
+            true => self.live_bytes,
+            false => self.stored_bytes.min(self.live_bytes + account.quota.history_bytes),
+        }
+    }
 }
 
 /// A write that needs room in the quota.
@@ -67,26 +96,48 @@ impl Drop for InFlight {
 }
 
 impl QuotaUsers {
-    /// Records what a user's applied commands have added.
-    pub fn note_growth(&mut self, name: String, growth: Growth) {
-        let user = self.users.entry(name).or_default();
-        user.live_bytes = user.live_bytes.saturating_add_signed(growth.live_bytes);
-        user.stored_bytes = user.stored_bytes.saturating_add_signed(growth.stored_bytes);
-        user.idle_intervals = 0;
+    /// Assumes for ten minutes that these users have lately written. A member that has just started
+    /// does not know, and a leak that it had stopped before is still trying.
+    pub fn presume(&mut self, names: impl Iterator<Item = String>) {
+        for name in names {
+            let user = User { intervals_left: REMEMBERED_INTERVALS / 6, ..User::default() };
+            self.users.entry(name).or_insert(user);
+        }
     }
 
-    /// Lets the amounts decay, if that is due.
-    pub fn decay(&mut self, now: Duration) {
+    /// Records a user's applied commands. Deletes alone give no claim to a share, or else an
+    /// operator who frees some space would cut a sole user's quota.
+    pub fn note(&mut self, name: String, Written { growth, needs_room }: Written) {
+        if !needs_room && !self.users.contains_key(&name) {
+            return;
+        }
+        let user = self.users.entry(name).or_default();
+        user.added.add(growth);
+        user.added_while_scarce.add(growth);
+        if needs_room {
+            user.intervals_left = REMEMBERED_INTERVALS;
+        }
+    }
+
+    /// Follows the use of the quota, and lets the amounts decay. Call it periodically.
+    pub fn tick(&mut self, now: Duration, account: &Account) {
+        self.note_use(account);
         if now < self.decayed_at + DECAY_INTERVAL {
             return;
         }
         self.decayed_at = now;
-        self.users.retain(|_, user| {
-            user.live_bytes = decayed(user.live_bytes);
-            user.stored_bytes = decayed(user.stored_bytes);
-            user.idle_intervals += 1;
-            user.idle_intervals <= MAX_IDLE_INTERVALS
-        });
+        self.users.retain(|_, user| user.intervals_left > 0);
+        for user in self.users.values_mut() {
+            user.added.decay();
+            user.added_while_scarce.decay();
+            user.intervals_left -= 1;
+        }
+    }
+
+    fn note_use(&mut self, account: &Account) {
+        if account.scarce_quota_bytes(0).is_none() {
+            self.users.values_mut().for_each(|user| user.added_while_scarce = Amount::default());
+        }
     }
 
     /// Whether anybody but this user has lately written.
@@ -97,13 +148,14 @@ impl QuotaUsers {
     /// Decides on a write. The caller must create an [`InFlight`] for an admitted one.
     /// Each of the cluster's `members` may have admitted as many writes as this one.
     pub fn admit(&mut self, account: &Account, members: u64, write: Write) -> Verdict {
+        self.note_use(account);
         if self.must_yield(account, 0, write, write.bytes) {
             // Without this, the decay would let a persistent user take the rest piece by piece.
             // A user whose only fault is the size of this write keeps its rank.
             if self.must_yield(account, 0, write, 0) {
                 let bytes = write.bytes as i64;
-                let attempt = Growth { live_bytes: bytes, stored_bytes: bytes };
-                self.note_growth(write.user.into(), attempt);
+                let growth = Growth { live_bytes: bytes, stored_bytes: bytes };
+                self.note(write.user.into(), Written { growth, needs_room: true });
             }
             return Verdict::Reject;
         }
@@ -126,21 +178,24 @@ impl QuotaUsers {
     /// Whether the write must give way, if each write in flight counts `copies` times, and its user
     /// is charged `charge_bytes` for it.
     fn must_yield(&self, account: &Account, copies: u64, write: Write, charge_bytes: u64) -> bool {
-        let in_flight_bytes = copies * self.in_flight.values().sum::<u64>();
-        let Some(room_bytes) = account.scarce_quota_bytes(in_flight_bytes + write.bytes) else {
-            return false;
-        };
-        let added = |it: &User| if account.fits_history { it.live_bytes } else { it.stored_bytes };
-        let own_bytes = self.users.get(write.user).map_or(0, added)
-            + copies * self.in_flight.get(write.user).unwrap_or(&0);
+        let own = self.users.get(write.user).copied().unwrap_or_default();
+        // Unless `fit` discards them, the tombstones that will end a leak need room too.
+        let tombstone_bytes = if account.fits_history { 0 } else { account.tombstone_quota_bytes };
+        let coming_bytes = write.bytes
+            + copies * self.in_flight.values().sum::<u64>()
+            + tombstone_bytes.min(own.added.live_bytes);
+        let Some(room_bytes) = account.scarce_quota_bytes(coming_bytes) else { return false };
+
+        let in_flight_bytes = copies * self.in_flight.get(write.user).unwrap_or(&0);
+        let own_bytes = own.added.lasting_bytes(account) + in_flight_bytes;
         let others = self.users.iter().filter(|(name, _)| *name != write.user);
-        let others = others.map(|(_, user)| added(user));
-        let top_bytes = others.clone().fold(own_bytes, u64::max);
-        let is_among_top = !write.is_root && !is_modest(own_bytes, top_bytes, u64::MAX);
-        // A second flood, which ranks far below the first, gets half of what the first has left.
-        let exceeds_room = own_bytes + charge_bytes > room_bytes;
-        let has_lighter = others.min().is_some_and(|bytes| bytes < own_bytes + charge_bytes);
-        (is_among_top || exceeds_room) && has_lighter
+        let others = others.map(|(_, user)| user.added.lasting_bytes(account));
+        let Some(lightest_bytes) = others.clone().min() else { return false };
+        let is_heavy = !write.is_root
+            && own_bytes > lightest_bytes
+            && !is_modest(own_bytes, others.fold(own_bytes, u64::max), u64::MAX);
+        let taken_bytes = own.added_while_scarce.lasting_bytes(account) + in_flight_bytes;
+        is_heavy || taken_bytes + charge_bytes > room_bytes
     }
 }
 

@@ -21,7 +21,8 @@ impl V3 {
         let mut holdings = state.holdings();
         // Add a quarter, because the metrics keep another copy of each lease's ID and last renewal.
         holdings.lease_bytes += self.leases().timers.memory_bytes() / 4 * 5;
-        lock(&self.member.feed.quota_users).decay(self.context().environment.now());
+        let now = self.context().environment.now();
+        lock(&self.member.feed.quota_users).tick(now, &self.quota_account());
         self.context().count_data(holdings, |account| {
             account.disk = disk;
             account.may_lag = true;
@@ -61,7 +62,12 @@ impl V3 {
 
     /// An account of the quota alone, which is more current than the node's account.
     pub(super) fn quota_account(&self) -> Account {
-        let (quota, fits_history) = (self.quota_usage(self.status()), self.fits_history());
-        Account { quota, fits_history, ..Account::default() }
+        let status = self.status();
+        Account {
+            quota: self.quota_usage(status),
+            tombstone_quota_bytes: status.tombstone_bytes,
+            fits_history: self.fits_history(),
+            ..Account::default()
+        }
     }
 }

@@ -107,8 +107,8 @@ impl Observer for V3Feed {
         if !changes.tags.is_empty() {
             self.contenders.applied(&changes.tags);
         }
-        for (user, growth) in std::mem::take(&mut changes.writers) {
-            lock(&self.quota_users).note_growth(user, growth);
+        for (user, written) in std::mem::take(&mut changes.writers) {
+            lock(&self.quota_users).note(user, written);
         }
         if !changes.leases.is_empty() {
             self.lease_counter.count(&changes.leases);

@@ -88,6 +88,6 @@ impl V3 {
         }
         let request = AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm };
         let proposal = self.as_member().signed(&Proposal::new(&Command::Alarm(request))?);
-        Ok(self.submit(proposal).await?.0.succeeded())
+        Ok(self.submit(proposal, None).await?.0.succeeded())
     }
 }

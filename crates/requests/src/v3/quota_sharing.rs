@@ -1,6 +1,7 @@
 //! Applies the verdicts of `limits/quota_users.rs` to the writes of this member's clients.
 
 use etcd_proto::Error;
+use etcd_proto::permission::Type;
 use mvcc::Proposal;
 use tokio::time::{Instant, sleep};
 use util::lock;
@@ -11,6 +12,23 @@ use crate::limits::clients;
 use crate::limits::quota_users::{InFlight, Verdict, Write};
 
 impl V3 {
+    /// Makes a member that starts with half of its quota used count on each user who may write.
+    pub(super) fn presume_writers(&self) {
+        let (status, auth) = (self.status(), self.auth());
+        let used_bytes = status.size_bytes + status.tombstone_bytes;
+        if self.quota_bytes().is_none_or(|quota_bytes| used_bytes < quota_bytes / 2) {
+            return;
+        }
+        let may_write = |name: &String| {
+            let roles = auth.account(name).into_iter().flat_map(|account| &account.user.roles);
+            let mut permissions =
+                roles.flat_map(|it| auth.role(it)).flat_map(|it| &it.key_permission);
+            permissions.any(|permission| permission.perm_type() != Type::Read)
+        };
+        lock(&self.member.feed.quota_users)
+            .presume(auth.user_names().into_iter().filter(may_write));
+    }
+
     /// Whether the caller is a user who shares the quota with others, and the proposal needs some.
     pub(super) fn shares_quota(&self, proposal: &Proposal) -> bool {
         let principal = self.principal();
@@ -28,7 +46,7 @@ impl V3 {
         let growth = self.replica().state().pin_v3().growth_of(&proposal.command()?);
         let bytes = if self.fits_history() { growth.live_bytes } else { growth.stored_bytes };
         let Ok(bytes @ 1..) = u64::try_from(bytes) else { return Ok(None) };
-        let is_root = self.rights(&self.auth()).is_ok_and(|rights| rights.check_root().is_ok());
+        let is_root = self.rights(&self.auth()).is_ok_and(|rights| rights.is_root());
         let write = Write { user: &self.principal().name, is_root, bytes };
         let members = self.replica().state().members().membership.nodes().count() as u64;
         let (users, deadline) = (&self.member.feed.quota_users, Instant::now() + QUOTA_TIMEOUT);

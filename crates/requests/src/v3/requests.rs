@@ -157,10 +157,10 @@ impl V3 {
         render: fn(&Reader, &Request, &Output) -> Result<Response, Error>,
     ) -> Result<Reserved<Response>, Error> {
         let proposal = self.prepare(&command(request.clone()))?;
-        let _in_flight = self.await_admission(&proposal).await?;
+        let in_flight = self.await_admission(&proposal).await?;
         // Keep compaction from freeing the history that the response is rendered from.
         let _history = self.replica().state().pin_v3();
-        let (output, permit) = self.propose_admitted(proposal).await?;
+        let (output, permit) = self.propose_admitted(proposal, in_flight).await?;
         let revision = output.revision;
         let render = move |_: &V3, reader: &Reader| render(reader, &request, &output);
         let response = self.read(permit, &self.context().memory().write_responses, render).await;

@@ -1,13 +1,15 @@
 //! Near the quota, the user who adds the most gives way to the others.
 
-use std::thread;
+use std::{fs, thread};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use etcd_proto::PutRequest;
+use prost::Message;
 use serde_json::{Value, json};
 
 use super::Site;
-use crate::support::{Process, request_with, wait_for_log, wait_until};
+use crate::support::{Process, freeze, request_with, wait_for_log, wait_until};
 
 const QUOTA_BYTES: usize = 8_000_000;
 const VALUE_BYTES: usize = 100_000;
@@ -16,6 +18,7 @@ const FIT: &str = "--auto-compaction-mode=fit";
 struct Cluster {
     members: [Process; 2],
     site: Site,
+    flags: String,
 }
 
 impl Cluster {
@@ -36,7 +39,7 @@ impl Cluster {
             site.call(1, "auth/user/grant", &json!({ "user": user, "role": role }));
         }
         site.call(1, "auth/enable", &json!({}));
-        Cluster { members, site }
+        Cluster { members, site, flags }
     }
 
     fn call(&self, member: u8, user: &str, path: &str, body: &Value) -> Value {
@@ -115,8 +118,48 @@ fn concurrent_puts_do_not_overshoot_the_share() {
 }
 
 #[test]
+fn abandoned_puts_count_until_they_are_applied() {
+    let cluster = Cluster::start("");
+    assert!(cluster.put(1, "shop", "price", 10));
+    let status = cluster.call(1, "root", "maintenance/status", &json!({}));
+    let (leader, follower) = match status["leader"] == status["header"]["member_id"] {
+        true => (1, &cluster.members[1]),
+        false => (2, &cluster.members[0]),
+    };
+    let login = json!({ "name": "agent", "password": "tulip" });
+    let token = &cluster.site.call(leader, "auth/authenticate", &login)["token"];
+    let put = PutRequest { key: "a".into(), value: vec![1; 1_000_000].into(), ..<_>::default() };
+    let frame = [&[0][..], &(put.encoded_len() as u32).to_be_bytes(), &put.encode_to_vec()];
+    fs::write(cluster.site.path("put"), frame.concat()).unwrap();
+
+    freeze(follower);
+    let calls = cluster.site.shell(&format!(
+        "for _ in {{1..9}}; do curl -sD - --http2-prior-knowledge -H content-type:application/grpc \
+         -H grpc-timeout:100m -H token:{token} --data-binary @put {}/etcdserverpb.KV/Put || true; done",
+        cluster.site.url(leader)
+    ));
+    follower.signal("CONT");
+    assert!(calls.unwrap().contains("grpc-status: 4"), "a call has passed its deadline");
+    assert!(cluster.put(leader, "shop", "price", 20) && !cluster.has_alarm());
+}
+
+#[test]
+fn a_restart_does_not_release_a_leak() {
+    let mut cluster = Cluster::start(FIT);
+    assert!(cluster.put(1, "shop", "price", 10));
+    cluster.leak(1, "a");
+    cluster.members[0].kill();
+    cluster.members[0] = cluster.site.start(1, &cluster.flags);
+    assert!(cluster.leak(1, "b") * VALUE_BYTES < QUOTA_BYTES / 20);
+    assert!(cluster.put(1, "shop", "price", 20) && !cluster.has_alarm());
+}
+
+#[test]
 fn a_sole_user_fills_the_whole_quota_and_raises_the_alarm() {
     let cluster = Cluster::start("");
+    assert!(cluster.put(1, "agent", "junk", 10));
+    let junk = json!({ "key": STANDARD.encode("junk") });
+    assert_eq!(cluster.call(1, "root", "kv/deleterange", &junk)["deleted"], "1");
     assert_eq!(cluster.leak(1, "a") * VALUE_BYTES, QUOTA_BYTES - VALUE_BYTES);
     assert!(cluster.has_alarm());
 }

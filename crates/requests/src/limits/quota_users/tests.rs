@@ -21,7 +21,8 @@ impl Member {
     }
 
     fn apply(&mut self, user: &str, live_bytes: i64, stored_bytes: i64) {
-        self.users.note_growth(user.into(), Growth { live_bytes, stored_bytes });
+        let (growth, needs_room) = (Growth { live_bytes, stored_bytes }, live_bytes >= 0);
+        self.users.note(user.into(), Written { growth, needs_room });
         let quota = &mut self.account.quota;
         quota.live_bytes = quota.live_bytes.strict_add_signed(live_bytes);
         quota.history_bytes = quota.history_bytes.strict_add_signed(stored_bytes - live_bytes);
@@ -44,7 +45,7 @@ impl Member {
     fn pass(&mut self, intervals: u32) {
         for _ in 0..intervals {
             self.now += DECAY_INTERVAL;
-            self.users.decay(self.now);
+            self.users.tick(self.now, &self.account);
         }
     }
 }
@@ -62,19 +63,58 @@ fn each_flood_leaves_room_for_a_lighter_user() {
 }
 
 #[test]
-fn a_sole_writer_and_the_lightest_one_may_use_the_whole_quota() {
+fn a_sole_writer_may_use_the_whole_quota() {
     assert_eq!(Member::new(false).fill("kubernetes"), 100);
 
-    let mut member = Member::new(false);
-    assert!(member.put("b", 40 * MB));
-    assert_eq!(["a", "b"].map(|user| member.fill(user)), [45, 15]);
+    let mut member = Member::new(true);
+    assert!(member.put("kubernetes", 95 * MB));
+    member.apply("root", -(MB as i64), 100);
+    assert_eq!(member.fill("kubernetes"), 6, "a user who only deletes does not count");
 
     let mut member = Member::new(false);
     assert!(member.put("shop", 100));
-    member.pass(MAX_IDLE_INTERVALS);
+    member.pass(REMEMBERED_INTERVALS);
     assert_eq!(member.fill("agent"), 84);
     member.pass(1);
     assert_eq!(member.fill("agent"), 16);
+}
+
+#[test]
+fn the_lighter_of_two_heavy_users_gets_half_of_the_rest() {
+    let mut member = Member::new(false);
+    assert!(member.put("b", 40 * MB));
+    assert_eq!(["a", "b"].map(|user| member.fill(user)), [45, 8]);
+    assert!(member.put("newcomer", 100));
+}
+
+#[test]
+fn what_a_user_added_earlier_does_not_use_up_its_part_of_the_rest() {
+    let mut member = Member::new(true);
+    assert!(member.put("shop", 12 * MB));
+    assert_eq!(["agent", "root"].map(|user| member.fill(user)), [73, 8]);
+    assert!(member.put("shop", 100));
+}
+
+#[test]
+fn a_restart_does_not_release_a_leak_for_ten_minutes() {
+    let mut member = Member::new(true);
+    member.account.quota.live_bytes = 85 * MB;
+    member.users.presume(["agent".into(), "shop".into()].into_iter());
+    member.pass(20);
+    assert_eq!(member.fill("agent"), 1);
+    member.pass(1);
+    assert_eq!(member.fill("agent"), 14);
+}
+
+#[test]
+fn a_leak_of_small_keys_leaves_room_for_their_tombstones_unless_fit_discards_those() {
+    for (fits_history, verdict) in [(true, Verdict::Admit), (false, Verdict::Reject)] {
+        let mut member = Member::new(fits_history);
+        assert!(member.put("shop", 100) && member.put("agent", 50 * MB));
+        member.account.tombstone_quota_bytes = 35 * MB;
+        assert_eq!(member.admit("agent", 100), verdict);
+        assert!(member.put("shop", 100));
+    }
 }
 
 #[test]
@@ -97,11 +137,17 @@ fn history_counts_only_if_no_compaction_will_discard_it() {
         member.apply("agent", MB as i64, 90 * MB as i64);
         assert_eq!(member.admit("agent", 100), verdict);
     }
-    let mut member = Member::new(true);
-    member.account.quota.live_bytes = 90 * MB;
-    member.apply("shop", 100, 100);
-    member.apply("busy", 1000, 5 * MB as i64);
-    assert!(member.put("busy", 100), "its overwrites do not rank it");
+    for fits_history in [false, true] {
+        let mut member = Member::new(fits_history);
+        member.account.quota.live_bytes = 90 * MB;
+        member.apply("shop", 100, 100);
+        member.apply("busy", 1000, 5 * MB as i64);
+        if !fits_history {
+            // An operator compacts.
+            member.account.quota.history_bytes = 0;
+        }
+        assert!(member.put("busy", 100), "its overwrites do not rank it");
+    }
 }
 
 #[test]
