@@ -44,8 +44,8 @@ use crate::tls::Caller;
 /// loop, so it is decoded on another thread.
 const SMALL_BYTES: usize = 64 << 10;
 
-const NOT_A_NODE: &str = "not a node certificate: it needs serverAuth in extendedKeyUsage and the node's name and \
-     host in subjectAltName, and must not name a current or removed user\n";
+const NOT_A_NODE: &str = "not a node certificate: it needs serverAuth in extendedKeyUsage and at least two entries in \
+     subjectAltName, such as the node's name and address, and must not name a current or removed user\n";
 
 static DECODER: Decoder = Decoder::new();
 

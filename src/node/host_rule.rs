@@ -86,7 +86,7 @@ impl HostRule {
         };
         match is_accepted {
             true => Ok(()),
-            false => Err(ApiError::Misdirected(host(head).unwrap_or_default().to_owned())),
+            false => Err(ApiError::Misdirected(name(host(head).unwrap_or_default()))),
         }
     }
 }
@@ -96,8 +96,13 @@ pub fn is_loopback(address: SocketAddr) -> bool {
 }
 
 fn is_listed(host: &str, names: &[String]) -> bool {
-    let Ok(authority) = host.parse::<Authority>() else { return false };
-    names.iter().any(|name| bare(name).eq_ignore_ascii_case(bare(authority.host())))
+    let own = name(host);
+    names.iter().any(|listed| bare(listed).eq_ignore_ascii_case(bare(&own)))
+}
+
+/// A value of `Host` without its port, as a whitelist must have it.
+fn name(host: &str) -> String {
+    host.parse::<Authority>().map_or_else(|_| host.to_owned(), |it| it.host().to_owned())
 }
 
 /// A host without the brackets of an IPv6 address, and without the final dot of an absolute name.

@@ -26,9 +26,9 @@ pub enum ApiError {
     Unauthorized(&'static str),
     /// The request's `Host` is not a trusted name for this node.
     #[error(
-        "untrusted Host {0:?} (DNS rebinding protection); to use this name, add it to \
-         --host-whitelist, or to GRYADKA_HOST_WHITELIST on gryadka and raftkvd. The entry `local` \
-         there stands for localhost, IP addresses and the node's own names"
+        "untrusted Host {0:?} (DNS rebinding protection); to use this name, set \
+         --host-whitelist=local,NAME, or GRYADKA_HOST_WHITELIST on gryadka and raftkvd. The entry \
+         `local` stands for localhost, IP addresses and the node's own names"
     )]
     Misdirected(String),
     /// The body's `Content-Type` is not the one that the resource accepts.

@@ -114,6 +114,11 @@ impl Users {
         Ok(users)
     }
 
+    /// Whether this is the name of the entry that records removed users.
+    pub fn is_reserved(name: &str) -> bool {
+        name == REMOVED
+    }
+
     /// The names of the current users.
     pub fn names(&self) -> Vec<String> {
         self.0.keys().filter(|name| *name != REMOVED).cloned().collect()

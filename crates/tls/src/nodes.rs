@@ -29,12 +29,14 @@ impl Names {
 
     /// Whether a caller's certificate is a node's, not a user's. This does not verify the chain.
     ///
-    /// An unknown node's certificate must name a host besides the node, unless this cluster's nodes
-    /// are named after their hosts. That excludes a user's even if nobody remembers the user.
+    /// In a cluster with users, an unknown node's certificate must name a host besides the node,
+    /// unless this cluster's nodes are named after their hosts. That excludes a user's certificate
+    /// even if nobody remembers the user.
     pub fn is_node(&self, leaf: &CertificateDer<'_>) -> bool {
         let own = AltNames::of(leaf);
         let is_known = self.nodes.iter().any(|name| own.has(name));
-        (is_known || own.count() > 1 || self.has_one_name) && self.may_serve(leaf)
+        let has_users = !self.users.is_empty() || !self.removed_users.is_empty();
+        (is_known || !has_users || own.count() > 1 || self.has_one_name) && self.may_serve(leaf)
     }
 
     /// Whether a node may serve with a certificate. This verifies neither the chain nor the host.

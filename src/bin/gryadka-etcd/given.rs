@@ -94,8 +94,12 @@ impl Given {
     /// Fails if an ignored source asks for a protection that no other source configures.
     pub fn check_protections(&self) -> Result<(), String> {
         let mut ignored = self.ignored_protections.iter();
-        let lost = ignored
-            .find(|(_, name, value)| self.value_if_on(name).is_none() && self.text(name) != value);
+        // A CA file makes its side require certificates too.
+        let is_on = |name: &str| {
+            let ca_file = name.replace("client-cert-auth", "trusted-ca-file");
+            self.value_if_on(name).is_some() || self.value_if_on(&ca_file).is_some()
+        };
+        let lost = ignored.find(|(_, name, value)| !is_on(name) && self.text(name) != value);
         let Some((source, name, _)) = lost else { return Ok(()) };
         Err(format!(
             "{source} has no effect, so the member would lack that protection; set it in the \

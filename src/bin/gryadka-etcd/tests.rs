@@ -304,6 +304,8 @@ fn a_protection_from_an_ignored_source_prevents_the_start() {
         "GRYADKA_CERT=c GRYADKA_KEY=k GRYADKA_CACERT=ca GRYADKA_CLIENT_CERT_FILE=c",
         "GRYADKA_TLS_MIN_VERSION=TLS1.3 ETCD_TLS_MIN_VERSION=TLS1.3",
         "--peer-cert-allowed-cn=a --config-file=f",
+        "GRYADKA_PEER_CLIENT_CERT_AUTH=true --peer-trusted-ca-file=ca \
+         --listen-peer-urls=http://localhost:1",
     ] {
         Plan::new(&given(harmless, file).unwrap()).expect(harmless);
     }

@@ -50,6 +50,9 @@ pub struct Arguments {
 
 /// Changes the file, and exits.
 pub fn run(Arguments { name, file, role, keys, keep_token, remove }: Arguments) -> ! {
+    if Users::is_reserved(&name) {
+        fail(EXIT_BAD_CONFIG, format!("{name:?} is the record of removed users; use another name"));
+    }
     let _lock = files::lock(&file).unwrap_or_else(|error| {
         fail(1, format!("{}: cannot be written: {error}; check its directory", file.display()))
     });
