@@ -113,7 +113,7 @@ async fn read_all(
         }
         // Reserve as early as possible, so that a body that must wait holds little.
         if transfer.is_none() && length.max(announced.unwrap_or(0)) > SMALL_BYTES {
-            memory = reserve(budget, OVERHEAD_BYTES + announced.unwrap_or(limit)).await?;
+            memory = reserve(budget, announced.unwrap_or(limit)).await?;
             transfer = Some(Transfer::begin());
         }
         transfer.iter().for_each(|transfer| transfer.advance(chunk.len()));
@@ -125,14 +125,15 @@ async fn read_all(
     Ok((body.join(), memory))
 }
 
-/// Waits for the memory of a large body. Meanwhile a client's buffers, here and in the kernel, are
-/// charged to the share `backlog`, as those of a gRPC call are.
-async fn reserve(budget: &Arc<Budget>, bytes: usize) -> Result<Reservation, Refusal> {
+/// Waits for the memory of a large body. Meanwhile the part of it that a client's buffers can hold
+/// is charged to the share `backlog`, as for a gRPC call.
+async fn reserve(budget: &Arc<Budget>, body_bytes: usize) -> Result<Reservation, Refusal> {
+    let (bytes, buffered_bytes) = (OVERHEAD_BYTES + body_bytes, body_bytes.min(OVERHEAD_BYTES));
     let (mut memory, mut waiting) = (budget.nothing(), context().memory().backlog.nothing());
     if memory.try_resize_or_borrow(bytes) {
         return Ok(memory);
     }
-    if clients::current_session().is_some() && !waiting.try_resize_or_borrow(OVERHEAD_BYTES) {
+    if clients::current_session().is_some() && !waiting.try_resize_or_borrow(buffered_bytes) {
         return Err(waiting.budget().reject());
     }
     budget.reserve(bytes, Instant::now() + MEMORY_TIMEOUT).await
@@ -283,16 +284,16 @@ mod tests {
     async fn a_clients_body_waits_only_while_the_backlog_has_room_for_its_buffers() {
         let node = context();
         let backlog = &node.memory_within(Some(config::MemoryBudget::MIN)).backlog;
-        let budget = &Arc::new(Budget::new("test", 4 << 10, Arc::default()));
+        let budget = &Arc::new(Budget::new("test", 120 << 10, Arc::default()));
         let session = clients::Session::open(&node.clients, ([10, 0, 0, 1], 1).into());
-        let ask = |session| Box::pin(clients::scope(session, reserve(budget, 3 << 10)));
+        let ask = |session| Box::pin(clients::scope(session, reserve(budget, 20 << 10)));
         let held = ask(Some(session.clone())).await.unwrap();
         let mut waiting = vec![ask(Some(session.clone()))];
         while futures::poll!(waiting.last_mut().unwrap()).is_pending() {
-            assert!(waiting.len() * OVERHEAD_BYTES <= backlog.limit_bytes());
+            assert!(waiting.len() * (20 << 10) <= backlog.limit_bytes());
             waiting.push(ask(Some(session.clone())));
         }
-        assert!(waiting.len() > 400, "{}", waiting.len());
+        assert!(waiting.len() > 1200, "{}", waiting.len());
         assert!(futures::poll!(ask(None)).is_pending(), "another node's batch may always wait");
         drop((waiting, held));
         assert_eq!(backlog.used_bytes(), 0);
