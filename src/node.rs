@@ -117,9 +117,10 @@ pub(crate) fn start_and_run(
     actix::System::with_tokio_rt(|| runtime).block_on(async {
         let mut node = Node::start(&deployment, options, front, &mut threads).await?;
         if let Some(v3) = node.services.iter().find_map(Service::v3) {
+            // This task comes first, because the quota's depends on its compaction mode.
+            spawn_background(v3.clone().compact_automatically(options.auto_compaction));
             spawn_background(v3.clone().watch_quota());
-            spawn_background(v3.clone().watch_untimed_revisions());
-            spawn_background(v3.compact_automatically(options.auto_compaction));
+            spawn_background(v3.watch_untimed_revisions());
         }
         match node.health.take() {
             Some(health) => drop(spawn_background(health.run())),

@@ -174,9 +174,7 @@ impl V3 {
             etcd,
         };
         let member = Arc::new(member);
-        let v3 = V3 { member, caller: Caller::Member, encoding: Encoding::Protobuf };
-        v3.presume_writers();
-        (v3, inbox)
+        (V3 { member, caller: Caller::Member, encoding: Encoding::Protobuf }, inbox)
     }
 
     /// Opens a watch stream for the caller.

@@ -15,7 +15,10 @@ impl V3 {
     /// Makes a member that starts with half of its quota used count on each user who may write.
     pub(super) fn presume_writers(&self) {
         let (status, auth) = (self.status(), self.auth());
-        let used_bytes = status.size_bytes + status.tombstone_bytes;
+        let used_bytes = match self.fits_history() {
+            true => status.size_bytes - status.history_bytes,
+            false => status.size_bytes + status.tombstone_bytes,
+        };
         if self.quota_bytes().is_none_or(|quota_bytes| used_bytes < quota_bytes / 2) {
             return;
         }
