@@ -30,6 +30,8 @@ impl Members {
         let mut file = file_at(&address, Protocol::Caspaxos, 3);
         file["self_repair"] = self_repair.into();
         file["proposers"]["p2"]["shards"] = 3.into();
+        // A collection raises the first index of new keys, which the checker expects to be 1.
+        file["collection"] = json!({ "retain_ms": 86_400_000 });
         for i in 4..=6 {
             let node = format!("p{i}");
             file["nodes"][&node] = json!({ "listen": { "peer": format!("{address}:810{i}") } });
