@@ -211,18 +211,20 @@ impl Memory {
     }
 
     /// How many bytes of connections and streams the member must close to avoid running out of
-    /// memory. It is 0 until the process nears its threshold for the `Full` stage.
+    /// memory. It is 0 until the process nears its threshold for the `Full` stage. A member that
+    /// `is_full` goes on until that stage ends, because connections may free less than estimated.
     ///
     /// Clients may always keep `UNCOUNTED_PERCENT` of the limit, so that a member full of data
     /// stays usable. Nothing is closed if the process would exceed its limit even after closing.
-    pub fn excess_open_bytes(&self) -> u64 {
+    pub fn excess_open_bytes(&self, is_full: bool) -> u64 {
         let percent = Stage::Full.percent();
         let kept_bytes = self.backstop_bytes(percent) - self.bytes_at(percent);
         let closable_bytes = self.traffic.connection_bytes.saturating_sub(kept_bytes);
         let is_hopeless = self.unpooled_bytes() - closable_bytes > self.bytes_at(100);
         // Count socket buffers twice: one event for many watchers can double them at once.
         let expected_bytes = self.unpooled_bytes() + self.measurement.socket_bytes;
-        if expected_bytes < self.backstop_bytes(percent) || is_hopeless {
+        let margin = if is_full { HYSTERESIS_PERCENT } else { 0 };
+        if expected_bytes < self.backstop_bytes(percent - margin) || is_hopeless {
             return 0;
         }
         let target_bytes = self.backstop_bytes(percent - 2 * HYSTERESIS_PERCENT);

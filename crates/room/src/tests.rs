@@ -329,7 +329,7 @@ fn socket_buffers_must_have_room_to_double() {
             it.memory.measurement.socket_bytes = sockets * UNIT;
             it.memory.traffic.connection_bytes = sockets * UNIT;
         });
-        (account.stage, account.memory.excess_open_bytes().div_ceil(UNIT))
+        (account.stage, account.memory.excess_open_bytes(false).div_ceil(UNIT))
     };
     assert_eq!([320, 330].map(excess), [(Ample, 0), (Ample, 50)]);
 }
@@ -339,12 +339,19 @@ fn connections_are_closed_only_if_they_make_the_member_full() {
     let excess = |keys, open: u64| {
         let account =
             changed(holding(keys, 0, 0), |it| it.memory.traffic.connection_bytes = open * UNIT);
-        account.memory.excess_open_bytes().div_ceil(UNIT)
+        account.memory.excess_open_bytes(false).div_ceil(UNIT)
     };
     assert_eq!(excess(100, 840), 0, "it is not full");
     assert_eq!(excess(100, 850), 40);
     assert_eq!(excess(900, 70), 0, "the data is the cause");
     assert_eq!(excess(900, 80), 10);
     assert_eq!(excess(2000, 500), 0, "it would not help");
-    assert_eq!(Account::default().memory.excess_open_bytes(), 0);
+    assert_eq!(Account::default().memory.excess_open_bytes(false), 0);
+
+    let still_full = |open: u64| {
+        let account =
+            changed(holding(100, 0, 0), |it| it.memory.traffic.connection_bytes = open * UNIT);
+        account.memory.excess_open_bytes(true).div_ceil(UNIT)
+    };
+    assert_eq!([820, 840].map(still_full), [0, 30], "it goes on until the stage ends");
 }

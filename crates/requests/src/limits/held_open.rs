@@ -62,15 +62,16 @@ impl Context {
     }
 
     /// Fits the limit on waiters to the free memory, and closes connections if they hold too much.
-    pub(super) fn limit_open(&self, memory: &room::Memory) {
+    pub(super) fn limit_open(&self, account: &room::Account) {
+        let (memory, is_full) = (&account.memory, account.stage >= room::Stage::Full);
         self.waiters.set_capacity(waiter_capacity(self.waiters.used() as u64, memory));
         // Test first, since reading the socket queues is costly and can only lower the excess.
-        if excess_bytes(memory) > 0 {
-            self.close_heaviest(memory);
+        if excess_bytes(memory, is_full) > 0 {
+            self.close_heaviest(memory, is_full);
         }
     }
 
-    fn close_heaviest(&self, memory: &room::Memory) {
+    fn close_heaviest(&self, memory: &room::Memory, is_full: bool) {
         let counts_sockets = memory.measurement.socket_bytes > 0;
         let queues = if counts_sockets { socket_queues() } else { HashMap::new() };
         let mut open = Vec::new();
@@ -88,8 +89,8 @@ impl Context {
         }
         let are_queues_unknown = counts_sockets && queues.is_empty();
         let excess_bytes = match are_queues_unknown {
-            true => excess_bytes(memory),
-            false => excess_bytes(&attribute(*memory, total_bytes, unsent_bytes)),
+            true => excess_bytes(memory, is_full),
+            false => excess_bytes(&attribute(*memory, total_bytes, unsent_bytes), is_full),
         };
         if excess_bytes == 0 {
             return;
@@ -118,9 +119,9 @@ fn charged_bytes(queued_bytes: u64) -> u64 {
 }
 
 /// How many bytes to free by closing connections. Room for `MIN_CALLS` waiters is always left.
-fn excess_bytes(memory: &room::Memory) -> u64 {
+fn excess_bytes(memory: &room::Memory, is_full: bool) -> u64 {
     let closable_bytes = memory.traffic.connection_bytes.saturating_sub(MIN_CALLS * WAITER_BYTES);
-    memory.excess_open_bytes().min(closable_bytes)
+    memory.excess_open_bytes(is_full).min(closable_bytes)
 }
 
 /// Caps the measured usage at what client connections hold, since closing those frees no peer
@@ -256,7 +257,7 @@ mod tests {
             memory.measurement.used_bytes = (data_mib + socket_mib) << 20;
             memory.measurement.socket_bytes = socket_mib << 20;
             memory.traffic.connection_bytes = socket_mib << 20;
-            excess_bytes(&attribute(memory, clients_mib << 20, unsent_mib << 20)) > 0
+            excess_bytes(&attribute(memory, clients_mib << 20, unsent_mib << 20), false) > 0
         };
         assert!(closes(10, 30, 30, 15), "watchers that do not read");
         assert!(!closes(10, 36, 36, 0), "a burst of requests that wait for their turn");

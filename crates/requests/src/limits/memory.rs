@@ -164,8 +164,10 @@ impl Memory {
         self.shares().iter().for_each(|share| share.fit_to_total());
         let pool_bytes = to_usize(memory.pool_bytes());
         self.pool.resize(pool_bytes, large_part(pool_bytes));
-        // A burst of pages can take twice what it has reserved, and reads need the pool too.
-        self.small_pages.resize(pool_bytes / 2, pool_bytes / 2);
+        // Reads need the pool too. A burst of pages also leaves freed ones with the allocator, for
+        // which a small member has no room unless pages get a smaller part.
+        let page_bytes = (pool_bytes / 8).max((pool_bytes / 2).saturating_sub(24 << 20));
+        self.small_pages.resize(page_bytes, page_bytes);
         self.requests.throttle(to_usize(memory.request_bytes()));
         self.largest_bytes.store(large_part(to_usize(memory.idle_pool_bytes())), Relaxed);
         self.sure_bytes.store(memory.sure_response_bytes() as usize, Relaxed);

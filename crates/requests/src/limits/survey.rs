@@ -29,7 +29,7 @@ impl Context {
             traffic.connection_bytes = plausible_bytes(connection_bytes, &account.memory);
             account.memory.traffic = traffic;
         });
-        self.limit_open(&account.memory);
+        self.limit_open(&account);
         account
     }
 

@@ -154,7 +154,7 @@ async fn watchers_that_stall_leave_room_for_reads() {
     client.put("large", vec![b'v'; 300_000]).await.unwrap();
     let stalled = join_all((0..300).map(|_| stalled_watch(&cluster))).await;
     wait_until("their pages are reserved", || {
-        metric(&cluster, r#"gryadka_memory_peak_bytes{share="pool"}"#) > f64::from(16 << 20)
+        metric(&cluster, r#"gryadka_memory_peak_bytes{share="pool"}"#) > f64::from(7 << 20)
     });
     assert_eq!(client.get("large").await.unwrap().unwrap().value.len(), 300_000);
     assert!(client.call(LeaseLeasesRequest {}).await.unwrap().leases.is_empty());
@@ -166,7 +166,7 @@ async fn watchers_that_stall_leave_room_for_reads() {
 async fn stalled_watchers_that_fit_the_memory_keep_nobody_waiting() {
     const LIMIT_KIB: u64 = 256 << 10;
     crate::support::deadlines::lengthen();
-    for (watchers, value_bytes) in [(200, 400_000), (80, 1_000_000)] {
+    for (watchers, value_bytes) in [(150, 400_000), (60, 1_000_000)] {
         let mut cluster = start(Protocol::Raft, 1, LIMIT_KIB, None);
         let client = connect(&cluster).await;
         client.put("k/1", vec![b'v'; value_bytes]).await.unwrap();
