@@ -58,15 +58,14 @@
 //! `crates/system` (all unsafe code), `crates/address` (server addresses), `crates/node-status`
 //! (a node's status), `crates/etcd-proto` (etcd v3's messages) and `crates/util` (helpers for
 //! mutexes, logs and tasks). `crates/migrate` is a separate tool.
-//!
-//! Deprecated names of earlier releases are all defined in `src/aliases.rs`.
 
-pub use ::{backup, chaos, config, ctl, identity, linearizability, tls};
+pub use ::{
+    backup, caspaxos, chaos, client, config, ctl, identity, kv, linearizability, perseus, raft,
+    store, tls,
+};
 pub use ::identity::generation;
-pub use aliases::{bench, caspaxos, client, control, kv, perseus, raft, store, transport};
 
 pub mod actors;
-mod aliases;
 pub mod demo;
 pub mod grpc;
 pub mod http;

@@ -44,4 +44,3 @@ pub use requests::{
 };
 pub(crate) use store_problems::StoreProblems;
 
-pub use crate::aliases::actors::*;

@@ -48,9 +48,7 @@ fn read(directory: &Path, module: &ItemPath, modules: &mut Modules) {
 fn note_uses(text: &str, module: &ItemPath, read: &mut Module) {
     let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
     let lines = text.lines().map(|line| line.split("//").next().unwrap_or_default());
-    // A module exports its own deprecated names; the compiler warns if anything uses them.
-    let own_aliases = format!("pub use crate::aliases::{}::*;", module[1..].join("::"));
-    let code = lines.filter(|line| *line != own_aliases).collect::<Vec<_>>().join(" ");
+    let code = lines.collect::<Vec<_>>().join(" ");
     for (at, _) in code.match_indices("use ") {
         let (before, rest) = code.split_at(at);
         if before.ends_with(|c: char| c.is_alphanumeric() || c == '_') {
@@ -123,7 +121,7 @@ fn absolute(path: &str, module: &ItemPath, code: &str) -> ItemPath {
 /// The module that has an item, whoever else shows it; `None` when it is of no crate
 /// here.
 fn home<'a>(path: &[String], modules: &'a Modules) -> Option<&'a ItemPath> {
-    // `gryadka::kv` is the crate `kv`, even where `aliases` wraps it in a module.
+    // `gryadka::kv` is the crate `kv`.
     let is_crate = path.len() > 1 && path[0] == "gryadka" && modules.contains_key(&path[1..2]);
     let path = if is_crate { &path[1..] } else { path };
     let lengths = (1..=path.len()).rev();
@@ -157,7 +155,6 @@ fn modules_import_from_below_and_never_in_a_circle() {
         names.map(|name| (name.trim_start_matches("mod@").to_owned(), rank)).collect()
     };
     let mut ranks: BTreeMap<String, usize> = rows.enumerate().flat_map(names).collect();
-    ranks.insert("aliases".into(), usize::MAX);
     for entry in fs::read_dir(root.join("src/bin")).expect("programs").flatten() {
         if entry.path().is_dir() {
             // The prefix tells a program from the library of the same name.

@@ -14,7 +14,6 @@ mod parsers;
 mod redis_server;
 #[path = "../it/support/requirements.rs"]
 mod requirements;
-mod rust_api;
 mod shared_build;
 mod snapshot_files;
 mod snapshot_streams;
