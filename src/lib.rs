@@ -64,6 +64,7 @@ pub use ::{
     store, tls,
 };
 pub use ::identity::generation;
+pub use operations::Location;
 
 pub mod actors;
 pub mod demo;

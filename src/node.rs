@@ -41,21 +41,15 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 use util::spawn_background;
 
-#[doc(hidden)]
 pub use self::peer_survey::probe_peer;
-#[doc(hidden)]
 pub use data_directory::read_facts;
-#[doc(hidden)]
 pub use directories::{check_directories, is_volume, snapshot_dir};
 pub use error::StartError;
-#[doc(hidden)]
 pub use front::{Endpoint, EtcdFront, Listeners, Serves};
 pub use host_rule::HostNames;
 pub use listeners::try_addresses;
-#[doc(hidden)]
 pub use listeners::{listen_for_bootstrap, try_endpoints};
 pub use security::{check_security, secure_connections, tls_files};
-#[doc(hidden)]
 pub use systemd::{SystemdReports, notify_systemd, systemd_listens};
 
 use self::assembly::Assembly;
@@ -139,7 +133,6 @@ pub(crate) fn start_and_run(
 }
 
 /// Checks that a node is stopped and could start, before recovery changes its data.
-#[doc(hidden)]
 pub fn preflight(
     deployment: &Deployment,
     options: NodeOptions,

@@ -20,12 +20,9 @@ use structopt::StructOpt;
 use structopt::clap::{App, ArgMatches, ErrorKind};
 use tokio::signal::unix::{SignalKind, signal};
 
-#[doc(hidden)]
 pub use self::logging::{LIBRARY_LOG_FILTER, LogWriter, log_target, lost, start_audit_log};
 pub use self::logging::{LogFormat, start_log};
-#[doc(hidden)]
 pub use self::panics::end_on_panic;
-#[doc(hidden)]
 pub use self::tracing_events::log_tracing_events;
 use crate::config::{
     Deployment, EXIT_BAD_CONFIG, NodeOptions, RedisOrder, ReportedVersion, Threads,
@@ -33,7 +30,6 @@ use crate::config::{
 use crate::http::admin::page::ACCEPTS_V3_WRITES;
 use crate::http::request::form::parse_flag;
 use crate::node::variables::variable;
-#[doc(hidden)]
 pub use crate::node::variables::{is_on, replace_variables};
 use crate::rpc::WIRE_VERSION;
 use crate::store::STORE_FORMAT;
@@ -48,7 +44,6 @@ pub fn arguments<Arguments: StructOpt>() -> Arguments {
 
 /// Like [`arguments`], for a binary that rewrites its command line first. `binary_argument`
 /// selects the one argument that need not be UTF-8.
-#[doc(hidden)]
 pub fn arguments_from<Arguments: StructOpt>(
     words: Vec<OsString>,
     binary_argument: for<'a> fn(&'a ArgMatches<'a>) -> Option<&'a str>,
@@ -98,7 +93,6 @@ fn matches<'a>(
 ///
 /// The commit is known only to builds that set `GRYADKA_COMMIT`, as `bin/package` does. Asking git
 /// in every build would recompile this crate after each commit.
-#[doc(hidden)]
 pub fn version() -> String {
     let release = env!("CARGO_PKG_VERSION");
     let commit = option_env!("GRYADKA_COMMIT").filter(|it| !it.is_empty()).unwrap_or("unknown");
@@ -106,13 +100,11 @@ pub fn version() -> String {
 }
 
 /// The path from which to read a file argument; `-` is standard input.
-#[doc(hidden)]
 pub fn input_path(argument: &std::ffi::OsStr) -> std::path::PathBuf {
     if argument == "-" { "/dev/stdin".into() } else { argument.into() }
 }
 
 /// Parses a path that cannot be a standard stream, such as a directory.
-#[doc(hidden)]
 pub fn named_path(argument: &str) -> Result<std::path::PathBuf, String> {
     match argument {
         "-" => Err("this cannot be a standard stream; write ./- for that name".into()),
@@ -122,7 +114,6 @@ pub fn named_path(argument: &str) -> Result<std::path::PathBuf, String> {
 
 /// The `threads` setting: from the flag, else the environment, else the file. Exits if the
 /// variable applies and is invalid.
-#[doc(hidden)]
 pub fn threads(flag: Option<Threads>, file: Option<Threads>) -> Option<Threads> {
     let variable = || {
         Threads::from_variable(env::var_os(Threads::VARIABLE).as_deref())
@@ -133,7 +124,6 @@ pub fn threads(flag: Option<Threads>, file: Option<Threads>) -> Option<Threads> 
 
 /// Whether self-repair is on: by the flag, else by `GRYADKA_SELF_REPAIR`, else by the file. The
 /// flag means `true` if it has no value.
-#[doc(hidden)]
 pub fn self_repair(flag: Option<Option<bool>>, file: bool) -> bool {
     const VARIABLE: &str = "GRYADKA_SELF_REPAIR";
     if let Some(value) = flag {
@@ -148,7 +138,6 @@ pub fn self_repair(flag: Option<Option<bool>>, file: bool) -> bool {
 }
 
 /// The order of Redis commands: by `GRYADKA_REDIS_ORDER`, else by the file.
-#[doc(hidden)]
 pub fn redis_order(file: RedisOrder) -> RedisOrder {
     const VARIABLE: &str = "GRYADKA_REDIS_ORDER";
     match &*env::var_os(VARIABLE).unwrap_or_default().to_string_lossy() {
@@ -173,7 +162,6 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 }
 
 /// Prints a text on standard output and exits.
-#[doc(hidden)]
 pub fn show(text: &str) -> ! {
     let mut output = stdout();
     match writeln!(output, "{text}").and_then(|()| output.flush()) {
@@ -236,7 +224,6 @@ pub fn run_node_with(
 }
 
 /// Runs a node as a drop-in replacement for etcd, until `stop` resolves.
-#[doc(hidden)]
 pub fn run_as_etcd(
     deployment: Deployment,
     options: NodeOptions,
@@ -255,7 +242,6 @@ pub fn run_as_etcd(
 
 /// Like [`told_to_stop`], but catches signals even before the returned future is first polled.
 /// Until that poll the process has nothing to finish, so a signal makes it exit immediately.
-#[doc(hidden)]
 pub fn stop_signal() -> LocalBoxFuture<'static, &'static str> {
     static IS_AWAITED: AtomicBool = AtomicBool::new(false);
     let (sender, receiver) = tokio::sync::oneshot::channel();

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, RwLock};
@@ -114,10 +113,6 @@ pub struct ProposerView {
     addresses: RwLock<Vec<AcceptorAddress>>,
     pub(crate) store_problems: Arc<StoreProblems>,
 }
-
-// The public API promises unwind safety. `Disk` lacks it, but the view only reads its status.
-impl UnwindSafe for ProposerView {}
-impl RefUnwindSafe for ProposerView {}
 
 impl ProposerView {
     /// Creates a starting proposer's shared state. `cluster` is `None` if it has not joined one.

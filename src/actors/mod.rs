@@ -43,4 +43,3 @@ pub use requests::{
     ChangeMembers, List, LocalView, MemberView, Permit, Service, Submit, V3, shard_of, v3_error,
 };
 pub(crate) use store_problems::StoreProblems;
-

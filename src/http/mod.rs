@@ -24,7 +24,6 @@ pub(crate) use peer::{connections::CallingReplica, inquiries};
 pub(crate) use request::authorization::Authorization;
 pub use routes::{ADMIN_ROUTES, CLIENT_ROUTES, Route, add_all as add_routes, peer_routes};
 
-#[doc(hidden)]
 pub use crate::serving::backup::provenance;
 pub use crate::serving::{
     Activity, ApiError, ClientState, Configurations, Connections, Guard, Metrics, Portions,

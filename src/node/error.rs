@@ -98,7 +98,6 @@ pub enum StartError {
 
 impl StartError {
     /// Describes a corrupt store. Omits the remedy, which depends on the server binary.
-    #[doc(hidden)]
     pub fn damage(&self) -> Option<String> {
         match self {
             StartError::Store { error: OpenError::Failed { directory, why }, .. }
@@ -112,7 +111,6 @@ impl StartError {
 
     /// Returns exit code 74 if the store failed because of an I/O error. For corrupt data it
     /// returns `None`, because scripts rely on the exit code that earlier releases used for that.
-    #[doc(hidden)]
     pub fn disk_status(&self) -> Option<i32> {
         // `OpenError` and `StoreError` are public and carry only text. So an I/O error is detected
         // by searching that text for the message of each error number.

@@ -11,7 +11,6 @@ use crate::tls::Tls;
 
 /// Replaces the listeners, certificates and users of a deployment.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct EtcdFront {
     /// How the v3 API behaves.
     pub options: Arc<EtcdOptions>,
@@ -35,7 +34,6 @@ pub struct EtcdFront {
 
 /// The addresses of a node, and the rules for requests there.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Listeners {
     /// The addresses to listen on, without duplicates.
     pub endpoints: Vec<Endpoint>,

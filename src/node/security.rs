@@ -69,7 +69,6 @@ pub fn secure_connections(deployment: &Deployment) -> Result<Option<Tls>, StartE
 }
 
 /// Validates a deployment's users and certificates for a node called `name`. Returns warnings.
-#[doc(hidden)]
 pub fn check_security(deployment: &Deployment, name: &str) -> Result<Vec<String>, StartError> {
     let tls = tls_files(deployment).map(Tls::load).transpose().map_err(unusable)?;
     let users = read_users(deployment)?;

@@ -20,8 +20,8 @@ mod replica_view;
 mod standby;
 mod upgrade;
 
-pub use acceptor_admin::{AcceptorAdmin, AcceptorPage, RescanError, Rescanned, WipeError};
-pub use collector::{Collector, CollectorStatus, CollectorView};
+pub use acceptor_admin::{AcceptorAdmin, RescanError, WipeError};
+pub use collector::{Collector, CollectorView};
 pub(crate) use keyspace::ProposerKeyspace;
 pub use location::Location;
 pub(crate) use standby::track_learner;

@@ -50,7 +50,6 @@ pub trait Destination: 'static {
     }
 
     /// Whether to avoid new connections, because their handshakes would worsen an overload.
-    #[doc(hidden)]
     fn spares_handshakes(&self) -> bool {
         false
     }

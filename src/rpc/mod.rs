@@ -50,7 +50,6 @@ pub use batch::{
     WIRE_VERSION, WireError, decode, decode_batch, encode, encode_in, encode_replies,
 };
 pub use client::PeerClient;
-#[doc(hidden)]
 pub use discovery::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, discover};
 pub(crate) use inquiries::{
     COUNTDOWNS_PATH, CountdownPage, InquiryClient, MEMORY_PATH, REACH_PATH, ROOM_PATH,
@@ -60,11 +59,9 @@ pub use link::{Link, LinkLoad};
 pub use replica::{OtherReplicas, ReplicaLinks, ServeReplica};
 pub use requests::RepeatedWarning;
 pub(crate) use responder::{CHECK_DEPLOYMENTS, TOO_SLOW, WRONG_NODE_HEADER};
-#[doc(hidden)]
 pub use schemes::prefer_tls;
 pub(crate) use session::{Arrival, SESSION_HEADER, Sessions, Ticket};
 pub(crate) use timeouts::raised;
-#[doc(hidden)]
 pub use timeouts::wait_at_least;
 pub(crate) use traffic::TRAFFIC;
 

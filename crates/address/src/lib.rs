@@ -11,7 +11,6 @@ const OPAQUE: &str = "x-";
 
 /// The parts of an address, as they were written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Address {
     /// The scheme, in lowercase.
     pub scheme: String,

@@ -6,7 +6,6 @@ use super::entry::Entry;
 
 /// A group of backup entries that is small enough for one Raft log entry.
 #[derive(Default)]
-#[doc(hidden)]
 pub struct Batch {
     entries: Vec<Entry>,
     bytes: usize,
@@ -53,7 +52,6 @@ impl Batch {
 /// The result of loading a batch. Keys that are neither written nor skipped already existed and
 /// were kept, or their lease has expired.
 #[derive(Default, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Loaded {
     pub written: u64,
     /// The keys that the cluster cannot store, each with the reason.

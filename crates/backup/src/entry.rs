@@ -15,7 +15,6 @@ use kv::{Key, MAX_VALUE_BYTES};
 
 /// A data line of a backup: any line except the header and the checksum lines.
 #[derive(Clone, PartialEq, Debug, derive_more::Display)]
-#[doc(hidden)]
 pub enum Entry {
     #[display("{:?}", _0.key)]
     Node(Item),

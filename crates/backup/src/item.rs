@@ -15,7 +15,6 @@ use kv::v2::Node;
 
 /// The version of the format.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[doc(hidden)]
 pub enum Format {
     /// Permanent keys only.
     Plain = 1,
@@ -27,7 +26,6 @@ pub enum Format {
 
 /// A key or a directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Item {
     /// The name of the key or directory.
     pub key: Key,
@@ -45,13 +43,11 @@ pub struct Item {
 
 impl Item {
     /// A key or a directory without indices.
-    #[doc(hidden)]
     pub fn new(key: Key, value: Option<Bytes>, ttl: Option<Duration>) -> Item {
         Item { key, value, ttl, is_lossy: false, created_index: 0, modified_index: 0 }
     }
 
     /// Converts a stored node. Returns `None` for a deleted key.
-    #[doc(hidden)]
     pub fn from_node(node: Node) -> Option<Item> {
         let Node { key, value, dir, created_index, modified_index, ttl, .. } = node;
         let ttl = ttl.map(|ttl| Duration::from_secs(ttl.seconds().max(1)));
@@ -60,7 +56,6 @@ impl Item {
     }
 
     /// Returns the oldest format that can express this item.
-    #[doc(hidden)]
     pub fn format(&self) -> Format {
         let is_plain = self.value.is_some() && self.ttl.is_none() && !self.is_lossy;
         if is_plain { Format::Plain } else { Format::Extended }

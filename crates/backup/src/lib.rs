@@ -48,19 +48,13 @@ mod writer;
 
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
 pub use self::batch::{Batch, Loaded};
-#[doc(hidden)]
 pub use self::entry::Entry;
-#[doc(hidden)]
 pub use self::etcd_heading::EtcdHeading;
-#[doc(hidden)]
 pub use self::item::Format;
 pub use self::item::Item;
 pub use self::reader::{BackupError, Origin, Reader};
-#[doc(hidden)]
 pub use self::segment::{ARCHIVE_FORMAT, Segment};
-#[doc(hidden)]
 pub use self::trailer::Trailer;
 pub use self::writer::Writer;
 

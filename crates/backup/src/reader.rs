@@ -68,7 +68,6 @@ pub struct Reader<R> {
 
 /// Information about the cluster that a backup was taken from.
 #[derive(Default)]
-#[doc(hidden)]
 pub struct Origin {
     /// The source cluster's ID. `None` for input that has only key lines and no header.
     pub cluster_id: Option<String>,
@@ -161,7 +160,6 @@ impl<R: BufRead> Reader<R> {
         Ok(None)
     }
 
-    #[doc(hidden)]
     pub fn next_entry(&mut self) -> Result<Option<Entry>, BackupError> {
         if self.seen.is_some() {
             return self.next_line();
@@ -191,7 +189,6 @@ impl<R: BufRead> Reader<R> {
     }
 
     /// Returns the origin, based on the lines that have been read so far.
-    #[doc(hidden)]
     pub fn into_origin(self) -> Origin {
         Origin { digest: self.checksum.digest(), ..self.origin }
     }

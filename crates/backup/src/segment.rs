@@ -21,7 +21,6 @@ const MAX_PART_BYTES: u32 = 1 << 30;
 const HEADING: &[u8] = b"gryadka-changes 1\n";
 
 #[derive(Clone, PartialEq, Message)]
-#[doc(hidden)]
 pub struct Segment {
     #[prost(uint64, tag = "1")]
     pub cluster_id: u64,

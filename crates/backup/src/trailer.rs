@@ -31,7 +31,6 @@ impl Check {
 
 /// A sink that verifies a backup against its last checksum line, without parsing other lines.
 #[derive(Default)]
-#[doc(hidden)]
 pub struct Trailer {
     /// The checksum of everything before `tail`.
     checksum: Xxh3,

@@ -23,7 +23,6 @@ impl Writer {
         Writer::begin_at(cluster, cluster_id, protocol, None, Format::Plain)
     }
 
-    #[doc(hidden)]
     pub fn begin_at(
         cluster: &str,
         cluster_id: String,
@@ -35,7 +34,6 @@ impl Writer {
     }
 
     /// Starts a backup that says whether its source requires logins of users that it lacks.
-    #[doc(hidden)]
     pub fn begin_protected(
         cluster: &str,
         cluster_id: String,
@@ -51,7 +49,6 @@ impl Writer {
         (writer, line)
     }
 
-    #[doc(hidden)]
     pub fn format(&self) -> Format {
         self.format
     }
@@ -63,7 +60,6 @@ impl Writer {
     }
 
     /// Encodes the next nodes. Fails if the format cannot express one of them.
-    #[doc(hidden)]
     pub fn nodes(&mut self, nodes: Vec<Node>) -> Result<Vec<u8>, &'static str> {
         let items: Vec<Item> = nodes.into_iter().filter_map(Item::from_node).collect();
         if items.iter().any(|item| item.format() > self.format) {
@@ -73,13 +69,11 @@ impl Writer {
     }
 
     /// Encodes the next items, which must fit the format.
-    #[doc(hidden)]
     pub fn items(&mut self, items: Vec<Item>) -> Vec<u8> {
         self.entries(items.into_iter().map(Entry::Node))
     }
 
     /// Encodes the next entries, which must fit the format, followed by a checksum line.
-    #[doc(hidden)]
     pub fn entries(&mut self, entries: impl IntoIterator<Item = Entry>) -> Vec<u8> {
         let mut lines = Vec::new();
         for entry in entries {

@@ -61,7 +61,6 @@ impl Lease {
     }
 
     /// The index of the change that started the countdown.
-    #[doc(hidden)]
     pub fn start_index(&self) -> u64 {
         self.index
     }
@@ -79,7 +78,6 @@ impl Lease {
 
 /// Metadata that is stored with a key's record: the kind of its last change, and its TTL.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Annotation {
     /// The kind of the last change, such as a set or an expiry. TTL refreshes do not count.
     pub action: Action,
@@ -89,7 +87,6 @@ pub struct Annotation {
 
 /// The effect of a command on its key's TTL.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Lifetime {
     /// A write removes the TTL.
     Permanent,
@@ -102,16 +99,13 @@ pub enum Lifetime {
     Keep,
     /// Like `Ttl` or `Refresh`, but the key also expires once a majority's clocks have passed a
     /// deadline. It needs feature level 6, because older nodes cannot read such a lease.
-    #[doc(hidden)]
     Deadline { ttl: Duration, unix_ms: u64, is_refresh: bool },
     /// The write creates an absent key and deletes it again, which leaves a new tombstone.
-    #[doc(hidden)]
     Transient,
 }
 
 /// The leases of a key before and after a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct Leases {
     /// The key's lease before the command, if it had a TTL.
     pub before: Option<Lease>,
@@ -125,7 +119,6 @@ pub struct Leases {
 
 /// A record with its annotation.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct Version {
     /// The key's value, with its created and modified indices.
     pub record: Record,
@@ -237,7 +230,6 @@ fn action_of(command: &Command) -> Action {
 
 impl Lifetime {
     /// Whether the write only renews the TTL, and keeps the value.
-    #[doc(hidden)]
     pub fn is_refresh(self) -> bool {
         matches!(self, Lifetime::Refresh(_) | Lifetime::Deadline { is_refresh: true, .. })
     }

@@ -1,7 +1,6 @@
 //! Change functions (§2.2): commands that are computed from the value that a round finds.
 
 use std::fmt;
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
 use super::{Lifetime, Version};
@@ -15,12 +14,7 @@ type Function = dyn Fn(&Version) -> Option<(Command, Lifetime)> + Send + Sync;
 /// compare-and-swap it cannot lose a race. It must be pure: it is called again whenever an attempt
 /// provably took no effect. Acceptors see only the result.
 #[derive(Clone)]
-#[doc(hidden)]
 pub struct ChangeFunction(Arc<Function>);
-
-// `Proposer` must stay unwind-safe, and a pure function has no state that a panic could corrupt.
-impl UnwindSafe for ChangeFunction {}
-impl RefUnwindSafe for ChangeFunction {}
 
 impl ChangeFunction {
     pub fn new(

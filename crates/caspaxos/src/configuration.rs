@@ -148,7 +148,6 @@ impl Configuration {
     }
 
     /// Whether these acceptors are enough for both phases.
-    #[doc(hidden)]
     pub fn is_quorum<'a>(&self, acceptors: impl IntoIterator<Item = &'a AcceptorId>) -> bool {
         let acceptors = Vec::from_iter(acceptors.into_iter().cloned());
         self.prepare.is_met_by(&acceptors) && self.accept.is_met_by(&acceptors)

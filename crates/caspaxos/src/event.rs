@@ -100,7 +100,6 @@ pub enum Event {
 
 impl Event {
     /// Returns a `TurnedAway` event if the proposer must act on a reply to a call made for it.
-    #[doc(hidden)]
     pub fn lesson_of(by: &AcceptorId, reply: &Reply) -> Option<Event> {
         let is_refusal = match reply {
             Reply::Fenced(_) | Reply::Behind | Reply::Unconfirmed(_) => true,

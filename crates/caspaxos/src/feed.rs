@@ -22,7 +22,6 @@ pub enum Coverage {
 
 /// A notice that one acceptor accepted a value for a key. The value may never be chosen.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Hint {
     /// The key that was written.
     pub key: Key,
@@ -43,7 +42,6 @@ impl Hint {
 
 /// A position in a feed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct FeedPosition {
     /// Identifies the feed; it changes when the store restarts.
     pub feed: u64,

@@ -113,7 +113,6 @@ impl CollectedKeys {
 
     /// Returns `None` unless this is a watermark (a collection that names no keys). Otherwise it
     /// returns the last age whose collection may have named keys.
-    #[doc(hidden)]
     pub fn watermark_since(&self) -> Option<Age> {
         match self.0[..] {
             [_, WATERMARK, since] => Some(Age(since)),

@@ -55,7 +55,6 @@
 pub mod acceptor;
 mod annotation;
 mod ballot;
-#[doc(hidden)]
 pub mod bootstrap_guard;
 mod change_function;
 mod configuration;
@@ -68,18 +67,14 @@ mod listing;
 mod membership;
 mod message;
 mod page;
-#[doc(hidden)]
 pub mod plan;
 mod planted;
 mod proposer;
-#[doc(hidden)]
 pub mod readiness;
 mod register;
 mod registers;
-#[doc(hidden)]
 pub mod repair;
 mod resumption;
-#[doc(hidden)]
 pub mod safety_copy;
 mod store_version;
 mod torn_tail;
@@ -89,7 +84,6 @@ pub use {identity, kv};
 pub use acceptor::MemoryAcceptor;
 pub use annotation::{Annotation, Lease, Leases, Lifetime, Version};
 pub use ballot::{BadProposerId, Ballot, Incarnation, ProposerId};
-#[doc(hidden)]
 pub use change_function::ChangeFunction;
 pub use configuration::{
     AcceptorAddress, AcceptorId, Configuration, ConfigurationStep, Epoch, MAX_ACCEPTORS, Quorum,
@@ -107,11 +101,8 @@ pub use message::{
 };
 pub use page::{KeyRange, ListEntry, ListKind, ListPage, ListRequest, PageBuilder};
 pub use planted::Bug;
-#[doc(hidden)]
 pub use planted::Planted;
-#[doc(hidden)]
 pub use proposer::Countdown;
-#[doc(hidden)]
 pub use proposer::skipping::WATERMARK_LEAP;
 pub use proposer::{Counts, Load, Notice, ObserverSettings, Proposer, Settings, WatcherId};
 pub use register::RegisterValue;

@@ -97,7 +97,6 @@ impl Listing {
     }
 
     /// Replaces the usual limit on its size.
-    #[doc(hidden)]
     pub fn with_limit(self, limit_bytes: usize) -> Self {
         Listing { limit_bytes, ..self }
     }

@@ -218,7 +218,6 @@ pub fn listed(acceptors: &[AcceptorId]) -> String {
 
 impl Operation {
     /// The acceptor that the operation adds, if any.
-    #[doc(hidden)]
     pub fn newcomer(&self) -> Option<&AcceptorId> {
         match self {
             Operation::Grow(new) | Operation::Replace { new, .. } => Some(new),

@@ -183,7 +183,6 @@ impl Proposer {
     }
 
     /// Halts or resumes the proposer. While halted, it begins no round, so commands time out.
-    #[doc(hidden)]
     pub fn set_halted(&mut self, is_halted: bool) {
         self.context.is_halted = is_halted;
     }
@@ -248,13 +247,11 @@ impl Proposer {
 
     /// The acceptors that have rejected a write for lack of space, and have not advanced their
     /// store's generation since.
-    #[doc(hidden)]
     pub fn full_acceptors(&self) -> &[AcceptorId] {
         &self.context.full
     }
 
     /// Whether new data is rejected because every quorum includes a full acceptor.
-    #[doc(hidden)]
     pub fn is_quorum_full(&self) -> bool {
         self.context.full_quorum().is_some()
     }

@@ -330,7 +330,6 @@ fn with(quorum: &Quorum, id: &AcceptorId, position: Option<usize>) -> Quorum {
 
 impl Configuration {
     /// The acceptor that is being repaired.
-    #[doc(hidden)]
     pub fn repairing(&self) -> Option<RepairTarget> {
         serde_json::from_str(&self.addresses.get(&ENTRY.into())?.0).ok()
     }

@@ -73,7 +73,6 @@ impl Configuration {
         self.addresses.extend(entry.map(|(name, it)| (name.clone(), it.clone())));
     }
 
-    #[doc(hidden)]
     pub fn resumption(&self) -> Option<Resumption> {
         serde_json::from_str(&self.addresses.get(&ENTRY.into())?.0).ok()
     }

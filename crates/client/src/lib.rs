@@ -17,6 +17,8 @@
 //!
 //! [`v3`] is a separate client for the gRPC API.
 
+#![warn(missing_docs)]
+
 mod answer;
 mod cluster;
 mod connection;

@@ -168,7 +168,6 @@ impl HttpUrl {
     }
 
     /// From now on, this process also accepts etcd's schemes `unix` and `unixs`.
-    #[doc(hidden)]
     pub fn allow_unix() {
         ALLOWS_UNIX.store(true, Ordering::Relaxed);
     }
@@ -179,7 +178,6 @@ impl HttpUrl {
     }
 
     /// Whether its scheme is https.
-    #[doc(hidden)]
     pub fn is_tls(&self) -> bool {
         self.is_tls
     }
@@ -195,7 +193,6 @@ impl HttpUrl {
     }
 
     /// Its port, never 0.
-    #[doc(hidden)]
     pub fn port(&self) -> u16 {
         self.port
     }

@@ -8,7 +8,6 @@ use serde_json::Value;
 /// How much v3 history automatic compaction keeps.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Fields", into = "Fields")]
-#[non_exhaustive]
 pub enum AutoCompaction {
     /// All history, until a client compacts.
     #[default]

@@ -118,7 +118,6 @@ impl Deployment {
     }
 
     /// The listeners that other machines may use without authentication, including Redis's.
-    #[doc(hidden)]
     pub fn open_listeners_with(&self, options: NodeOptions) -> Vec<SocketAddr> {
         let is_open = |(name, address): &(&str, SocketAddr)| {
             let is_guarded = self.tls.is_some() && (self.users.is_some() || *name == "peer");

@@ -85,7 +85,6 @@ pub struct TlsFiles {
 
 impl Deployment {
     /// Whether the cluster has a default name, which other clusters are then likely to share.
-    #[doc(hidden)]
     pub fn has_default_name(&self) -> bool {
         [ORIGINAL_CLUSTER, RAFTKV_CLUSTER].contains(&self.cluster.as_str())
     }

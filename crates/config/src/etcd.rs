@@ -7,7 +7,6 @@ use crate::ReportedVersion;
 
 /// How a node serves etcd's API. `gryadka` and `raftkvd` use the defaults.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct EtcdOptions {
     /// Whether the node runs as a drop-in replacement for etcd.
     pub is_etcd: bool,
@@ -20,10 +19,8 @@ pub struct EtcdOptions {
     /// Lowers the number of calls that a connection may have in flight. Clients queue the rest.
     pub max_streams: Option<u32>,
     /// How long a gRPC connection may be quiet before the client is pinged. Zero turns that off.
-    #[doc(hidden)]
     pub keepalive_interval: Duration,
     /// How long the client may take to respond to a ping. Zero turns the pings off.
-    #[doc(hidden)]
     pub keepalive_timeout: Duration,
     /// The advertised client URLs. If empty, the deployment's client URL is advertised.
     pub client_urls: Vec<String>,
@@ -45,10 +42,8 @@ pub struct EtcdOptions {
     /// Whether a node that replaces etcd also serves the v2 API.
     pub serves_v2: bool,
     /// The file with root's initial password. If set, only root is served until auth is enabled.
-    #[doc(hidden)]
     pub root_password_file: Option<PathBuf>,
     /// Replaces the etcd version that the node reports to clients.
-    #[doc(hidden)]
     pub reported_version: Option<ReportedVersion>,
 }
 

@@ -14,7 +14,6 @@ use super::error::{ConfigError, Problem};
 
 /// Data of release 900dea8 or of etcd that prevents a node from starting.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum OldData {
     /// The data directory has not been migrated.
     #[error(

@@ -72,7 +72,6 @@ pub use deployment::{
     LoadFormat, LocalStorage, ProposerActor, QuorumSizes, Serving, TlsFiles,
 };
 pub use error::{ConfigError, EXIT_BAD_CONFIG};
-#[doc(hidden)]
 pub use etcd::EtcdOptions;
 pub use json::wrong_beginning;
 pub use legacy::OldData;
@@ -83,9 +82,7 @@ pub use names::parse_acceptor_id;
 pub use options::NodeOptions;
 pub use raft::{ElectionTimes, RaftActor, RaftSettings, ReadDefault};
 pub use redis_order::RedisOrder;
-#[doc(hidden)]
 pub use reported_version::ReportedVersion;
-#[doc(hidden)]
 pub use secret::secret_text;
 pub use threads::Threads;
 pub use users::{Role, Token, User, Users};

@@ -13,7 +13,6 @@ use super::threads::Threads;
 
 /// The settings of a deployment file that are not in its [`Deployment`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct NodeOptions {
     /// How much v3 history the replica keeps while it leads.
     pub auto_compaction: AutoCompaction,

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 /// The setting `redis_order`. Replies are always in order.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum RedisOrder {
     /// A connection commits one key at a time, in order. Only the renewal of a TTL may pass.
     #[default]

@@ -28,7 +28,6 @@ pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The code of [`OperatorError::Refused`] for a node of another cluster.
 const OTHER_CLUSTER: &str = "OtherCluster";
 
-#[doc(hidden)]
 #[derive(Clone, Copy)]
 pub struct Timeouts {
     /// How long the initial check of the cluster ID waits for a node.
@@ -51,7 +50,6 @@ impl Timeouts {
 }
 
 /// The nodes to which one command sends requests. Clones share what is known about them.
-#[doc(hidden)]
 #[derive(Clone)]
 pub struct ClusterHandle {
     nodes: Rc<[Node]>,

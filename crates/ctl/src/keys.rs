@@ -133,7 +133,6 @@ impl Keys {
     }
 
     /// Creates a client that uses the nodes and the request timeout of `cluster`.
-    #[doc(hidden)]
     pub fn of(cluster: &ClusterHandle, format: KeyFormat) -> Keys {
         let deadline = Instant::now() + cluster.timeouts().request;
         let connection = connect(cluster, deadline);

@@ -20,7 +20,6 @@
 //! the cluster's configuration, where the next run finds it.
 
 mod backup;
-#[doc(hidden)]
 pub mod boxed;
 mod certificates;
 mod chaos;
@@ -33,7 +32,6 @@ mod error;
 mod floor;
 mod handle;
 mod import;
-#[doc(hidden)]
 pub mod journal;
 mod keys;
 mod layout;
@@ -47,7 +45,6 @@ pub mod plan;
 mod rebuild;
 mod recover;
 mod rescan;
-#[doc(hidden)]
 pub mod rollout;
 mod room;
 mod scrub;
@@ -61,25 +58,19 @@ mod v3_data;
 mod v3_keys;
 mod watch;
 
-#[doc(hidden)]
 pub use backup::commit_backup;
-#[doc(hidden)]
 pub use backup::{ArchiveHealth, RestoreOptions, Retention, verify_archive};
 pub use backup::{
     EtcdSource, Merge, abort_restore, back_up, back_up_listed, how_to_go_on, restore,
     restore_with_bump, verify as verify_backup,
 };
-#[doc(hidden)]
 pub use certificates::reload_certificates;
 pub use chaos::ChaosControl;
-#[doc(hidden)]
 pub use clients::{CLIENTS_PATH, merge_clients, sort_clients};
-#[doc(hidden)]
 pub use destination::{FileKind, is_stream};
 pub use dump::{Format, UnknownFormat};
 pub use error::ControlError;
 pub use handle::require_one_cluster;
-#[doc(hidden)]
 pub use handle::{ClusterHandle, Timeouts};
 pub use import::Import;
 pub use keys::{KeyCommand, KeyError, Keys};
@@ -88,21 +79,16 @@ pub use listing::KeyFormat;
 pub use lock::{hold_lock, pass_on_ctrl_c, run_if_lock_guard};
 pub use operate::{AcceptorControl, At, Pace};
 pub use output::{output_failure, say};
-#[doc(hidden)]
 pub use output::{report_error, warn};
 pub use rebuild::{RebuildError, RebuildPlan, replace_member, write_members};
-#[doc(hidden)]
 pub use recover::describe_loss;
 pub use recover::{WHAT_MAY_BE_LOST, found_anew, lock_own_store, parse_index_bump, recover};
 pub use status::show_status;
-#[doc(hidden)]
 pub use status::{StatusOptions, show_status_at, show_status_of};
 pub use stored::show_store;
 pub use top::show_top;
 pub use upgrade::{finish_upgrade, show_upgrade};
-#[doc(hidden)]
 pub use v3_data::{selection::Selection, when::When};
 pub use v3_keys::V3Keys;
-#[doc(hidden)]
 pub use v3_keys::{HistoryQuery, Revert, V3Contender, passing_write};
 pub use watch::{show_changes, show_leaders};

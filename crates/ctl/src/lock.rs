@@ -38,7 +38,6 @@ const EXIT_NOT_FOUND: i32 = 127;
 
 /// If this process was started as a helper of [`hold_lock`] or [`pass_on_ctrl_c`], does that job
 /// and exits. A binary that uses them must call this first.
-#[doc(hidden)]
 pub fn run_if_lock_guard() {
     let words: Vec<OsString> = std::env::args_os().collect();
     let Some((name, arguments)) = words.split_first() else { return };
@@ -63,7 +62,6 @@ pub fn run_if_lock_guard() {
 ///
 /// Only `gryadkactl` should call this: it takes over the signals and children of the process, which
 /// must have no other thread.
-#[doc(hidden)]
 pub fn hold_lock(
     lock: LocalBoxFuture<'_, Result<Lock, KeyError>>,
     key: &str,

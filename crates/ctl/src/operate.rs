@@ -62,7 +62,6 @@ impl Pace {
 pub struct AcceptorControl {
     pub(super) layout: Layout,
     /// The admin listeners of the proposers, in the layout's order.
-    #[doc(hidden)]
     pub cluster: ClusterHandle,
     /// How long temporary failures are retried.
     timeout: Duration,

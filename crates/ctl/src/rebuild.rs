@@ -72,7 +72,6 @@ pub async fn replace_member(
 }
 
 /// The two phases of [`replace_member`], so that a caller can check the new member in between.
-#[doc(hidden)]
 pub struct RebuildPlan {
     old_id: ReplicaId,
     url: String,

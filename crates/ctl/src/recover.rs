@@ -28,7 +28,6 @@ are rejected permanently: remove their data and add them as new members. If a ma
 them can come back, start them instead";
 
 /// For a stopped Raft learner that recorded how current it was, describes which writes may be lost.
-#[doc(hidden)]
 pub fn describe_loss(deployment: &Deployment) -> Option<String> {
     deployment.actors.raft.as_ref()?;
     let CompleteUntil(time) = CompleteUntil::find(&lock_own_store(deployment).ok()??).ok()??;
@@ -134,7 +133,6 @@ fn verify(deployment: &Deployment, directory: &Path) -> Result<(), Box<dyn Error
 }
 
 /// Opens and locks a node's store, if any. Accepts a corrupt store, but not another node's.
-#[doc(hidden)]
 pub fn lock_own_store(deployment: &Deployment) -> Result<Option<StoppedStore>, Box<dyn Error>> {
     let directory = deployment.data_dir.join("store");
     if !directory.try_exists()? {

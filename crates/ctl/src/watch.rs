@@ -9,7 +9,6 @@ use client::{Change, ChangeKind, ClientError, Entry, Leader, Watcher};
 
 /// Prints `count` changes, or all until the output closes. With `initial`, the existing keys
 /// come first, as if they had just been set.
-#[doc(hidden)]
 pub async fn show_changes(
     mut watcher: Watcher,
     initial: bool,
@@ -30,7 +29,6 @@ pub async fn show_changes(
 }
 
 /// Prints the token and value of the current leader and of each later one, or `none`.
-#[doc(hidden)]
 pub async fn show_leaders(mut watcher: Watcher) -> Result<(), KeyError> {
     let mut shown = String::new();
     loop {

@@ -12,7 +12,6 @@ use super::writes::{STATES, Space};
 /// The bytes copied per commit. A commit must fit in a segment, even in a simulation's small ones.
 const PAGE_BYTES: usize = 4 << 10;
 
-#[doc(hidden)]
 impl Disk {
     /// Creates a store in an empty directory, with the present contents of this one. Fails early if
     /// the copy would use up this store's reserved disk space.

@@ -175,7 +175,6 @@ impl Disk {
     }
 
     /// Attaches the node's shared record of memory and disk usage, which sizes the buffers.
-    #[doc(hidden)]
     pub fn with_ledger(self, ledger: Arc<Ledger>) -> Disk {
         ledger.follow(self.0.displacement().clone());
         Disk(self.0, ledger)
@@ -188,13 +187,11 @@ impl Disk {
     }
 
     /// The node's shared record of memory and disk usage.
-    #[doc(hidden)]
     pub fn ledger(&self) -> &Ledger {
         &self.1
     }
 
     /// The underlying storage engine, for maintenance that does not change the contents.
-    #[doc(hidden)]
     pub fn log(&self) -> &Log {
         &self.0
     }
@@ -299,7 +296,6 @@ impl DiskView {
     }
 
     /// Reads several keys with fewer disk reads than `get` would need. The values may share memory.
-    #[doc(hidden)]
     pub fn get_many(&self, space: Space, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, StoreError> {
         self.check_state(space);
         self.0.get_many(space.number(), keys).map_err(broken)
@@ -328,7 +324,6 @@ impl DiskView {
     }
 
     /// Calls `visit` with each key from `from` on and its value's length, without reading values.
-    #[doc(hidden)]
     pub fn sizes(&self, space: Space, from: &[u8], visit: impl FnMut(&[u8], usize)) {
         self.0.sizes(space.number(), from, visit);
     }

@@ -45,9 +45,7 @@ pub use snapshot_file::{
 pub use snapshot_receiver::{Received, SnapshotReceiver};
 pub use stopped::StoppedStore;
 pub use writes::{Space, Writes};
-#[doc(hidden)]
 pub use {durable_log::IndexMemory, ledger::Ledger};
-#[doc(hidden)]
 pub use {
     durable_log::without_waiting, snapshot_sink::SnapshotSink, snapshot_source::SnapshotSource,
     staged::Staged,

@@ -6,7 +6,6 @@ use room::{Account, Shortage};
 use super::disk::Disk;
 use super::writes::Space;
 
-#[doc(hidden)]
 impl Disk {
     /// The node's memory and disk usage, updated with whether the disk is full now.
     pub fn account(&self) -> Account {

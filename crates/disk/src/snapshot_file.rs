@@ -206,7 +206,6 @@ impl SnapshotFile {
     }
 
     /// The new copy of the data in the store, if the snapshot was received there and is not a file.
-    #[doc(hidden)]
     pub fn staged(&self) -> Option<&Staged> {
         if let Content::Staged(staged) = &*self.content { Some(staged) } else { None }
     }

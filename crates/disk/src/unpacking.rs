@@ -12,7 +12,6 @@ const MAX_UNSYNCED_BYTES: usize = 4 << 20;
 impl Disk {
     /// Moves the rows of a packed state into the `target` state. Each block is removed in the
     /// commit that adds its rows, so a second call can continue after a crash.
-    #[doc(hidden)]
     pub fn unpack(&self, packed: u32, target: u32) -> Result<(), StoreError> {
         let packed = Space::State(packed);
         let damaged = |why| StoreError::Broken { path: "snapshot".into(), why };

@@ -7,15 +7,9 @@
 //! `directory` decides what a start does with the files that it finds, and `forced_recovery` whether
 //! it obeys `--force-new-cluster`.
 
-#[doc(hidden)]
 pub mod agreement;
-#[doc(hidden)]
 pub mod cluster_match;
-#[doc(hidden)]
 pub mod directory;
-#[doc(hidden)]
 pub mod forced_recovery;
-#[doc(hidden)]
 pub mod lookout;
-#[doc(hidden)]
 pub mod origin;

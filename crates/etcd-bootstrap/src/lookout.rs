@@ -52,7 +52,6 @@ pub struct Lookout {
     /// The flags of an empty member. Without them, every cluster that calls counts as its own.
     pub initial: Option<InitialCluster>,
     /// Whether a new cluster would reject clients until an operator has restored it.
-    #[doc(hidden)]
     pub awaits_restore: bool,
     signs: Signs<Peer>,
     /// The cluster to which each caller claims to belong.
@@ -161,7 +160,6 @@ impl Lookout {
 
     /// Returns the URLs of an existing cluster that `me` must persist, so that they still stop it
     /// from bootstrapping after a restart.
-    #[doc(hidden)]
     pub fn urls_to_remember(&self, me: &Candidate, flags: Flags) -> Vec<HttpUrl> {
         let is_blocked = !flags.replaces_cluster || self.awaits_restore && flags.self_repair;
         if me.origin.data.is_none() && is_blocked { self.member_urls() } else { Vec::new() }

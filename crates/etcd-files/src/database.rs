@@ -207,13 +207,11 @@ impl<'a> Database<'a> {
     }
 
     /// The active alarms.
-    #[doc(hidden)]
     pub fn alarms(&self) -> io::Result<Vec<AlarmMember>> {
         self.small_bucket(ALARM)?.into_keys().map(|key| decode(key, "alarm")).collect()
     }
 
     /// The gryadka cluster that wrote this snapshot. `None` if etcd wrote it or has run on it.
-    #[doc(hidden)]
     pub fn provenance(&self) -> io::Result<Option<Provenance>> {
         let json = self.meta.get(PROVENANCE.as_bytes());
         let json = json.filter(|_| !self.meta.contains_key(APPLIED_INDEX.as_bytes()));

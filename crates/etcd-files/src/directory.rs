@@ -45,7 +45,6 @@ impl DataDirectory {
     }
 
     /// Opens a data directory even while etcd runs. Returns `None` if there are no etcd files.
-    #[doc(hidden)]
     pub fn open_live(data_dir: &Path, wal_dir: Option<&Path>) -> io::Result<Option<Self>> {
         let snap = data_dir.join("member/snap");
         let wal = wal_dir.map_or_else(|| data_dir.join("member/wal"), Path::to_owned);
@@ -69,7 +68,6 @@ impl DataDirectory {
     }
 
     /// Whether etcd was running when the directory was opened.
-    #[doc(hidden)]
     pub fn is_live(&self) -> bool {
         self.is_live
     }
@@ -95,7 +93,6 @@ impl DataDirectory {
 
     /// Reads from the database, and retries if a running etcd commits meanwhile: its next
     /// transaction may overwrite the pages that were read.
-    #[doc(hidden)]
     pub fn inspect<T>(&self, read: impl Fn(&Database) -> io::Result<T>) -> io::Result<T> {
         for _ in 0..MAX_ATTEMPTS {
             let before = last_transaction(&self.database).ok();
@@ -109,7 +106,6 @@ impl DataDirectory {
     }
 
     /// Visits the history in order. While etcd runs, a compaction may remove records meanwhile.
-    #[doc(hidden)]
     pub fn records(&self, mut visit: impl FnMut(Record) -> io::Result<()>) -> io::Result<()> {
         let mut after = None;
         loop {
@@ -133,7 +129,6 @@ impl DataDirectory {
 
     /// Reads the Raft log. If etcd stopped while installing a snapshot from its leader, this also
     /// switches `self` to that snapshot's database for all further reads.
-    #[doc(hidden)]
     pub fn history(&mut self) -> io::Result<History> {
         let snapshots = self.snapshots()?;
         let newest = snapshots.last().copied().unwrap_or(0);

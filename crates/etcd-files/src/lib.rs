@@ -30,15 +30,11 @@ mod wal;
 
 pub use database::Database;
 pub use directory::DataDirectory;
-#[doc(hidden)]
 pub use entry::Change;
-#[doc(hidden)]
 pub use history::History;
 pub use history::RaftState;
 pub use members::{Member, Members};
-#[doc(hidden)]
 pub use provenance::{Listed, Provenance};
-#[doc(hidden)]
 pub use restore::NewMember;
 pub use snapshot::{Snapshot, is_snapshot, verify_hash};
 pub use source::Source;

@@ -54,7 +54,6 @@ impl<'a> Snapshot<'a> {
     }
 
     /// Prepares a snapshot, as [`Snapshot::new`] does, that also records its source cluster.
-    #[doc(hidden)]
     pub fn with_provenance(reader: &'a Reader, provenance: Option<Provenance>) -> io::Result<Self> {
         let timeline = reader.timeline().map_err(io::Error::other)?;
         let auth = reader.export_auth().map_err(io::Error::other)?;

@@ -4,6 +4,8 @@
 //! of etcd's gateway (bytes as base64, 64-bit integers as strings, defaults omitted), and does not
 //! suit binary formats.
 
+#![warn(missing_docs)]
+
 mod error;
 #[doc(hidden)]
 pub mod times;

@@ -5,8 +5,6 @@
 //! member's trouble counts only as far as it stops requests through this one. How many members may
 //! still fail is a separate value, `node_status::Redundancy`. Read `facts.rs` first.
 
-#![doc(hidden)]
-
 mod cause;
 mod facts;
 mod start;

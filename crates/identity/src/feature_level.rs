@@ -26,7 +26,6 @@ pub struct FeatureLevel(u8);
      then run `gryadkactl upgrade finish`",
     start = crate::reasons::NEEDS_LEVEL
 )]
-#[non_exhaustive]
 pub struct LevelTooLow {
     /// The level of the feature.
     pub needed: FeatureLevel,
@@ -48,7 +47,6 @@ impl FeatureLevel {
     }
 
     /// The newest level of a release that speaks this wire version. See the table above.
-    #[doc(hidden)]
     pub const fn of_wire_version(version: u8) -> FeatureLevel {
         FeatureLevel(version.saturating_sub(9))
     }

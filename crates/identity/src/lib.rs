@@ -8,13 +8,10 @@ mod cluster;
 mod feature_level;
 pub mod generation;
 mod raise;
-#[doc(hidden)]
 pub mod reasons;
 mod restore_mark;
 mod restore_step;
-#[doc(hidden)]
 pub mod signs;
-#[doc(hidden)]
 pub mod start;
 
 pub use cluster::{BadClusterId, ClusterId, Founding, Nonce, OwnCluster};

@@ -8,7 +8,6 @@ use super::{FeatureLevel, RestoreMark};
 /// Raises a cluster-wide number. A value that is not higher changes nothing, so it is safe to
 /// repeat.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Display, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Raise {
     /// The feature level. Every member must support it.
     #[display("feature level {_0}")]

@@ -14,7 +14,6 @@ use super::RestoreMark;
 /// A change of the restore mark. It is safe to repeat.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[non_exhaustive]
 pub enum RestoreStep {
     /// Starts a run (one execution of a restore, merge or import), and ends all earlier ones.
     Start {

@@ -87,7 +87,6 @@ impl<V: Weighed> Cache<V> {
 
     /// Evicts entries, least recently used first, and stops at the first that has not expired. This
     /// lets the allocator return memory pages that a few old entries would otherwise pin.
-    #[doc(hidden)]
     pub fn evict_expired(&mut self, is_expired: impl Fn(&V) -> bool) {
         while self.by_key.peek_lru().is_some_and(|(_, value)| is_expired(value)) {
             self.evict_oldest();

@@ -41,7 +41,6 @@ impl Command {
     }
 
     /// Estimates the memory and quota that the command needs, for a key of `name_bytes` bytes.
-    #[doc(hidden)]
     pub fn cost(&self, name_bytes: usize) -> Cost {
         match self {
             Command::Get => Cost::of(Effect::Frees),

@@ -27,7 +27,6 @@ pub trait Directory: Send + Sync + 'static {
     fn open(&self, name: &str) -> io::Result<Arc<dyn File>>;
 
     /// Opens a file for reads that bypass the page cache, if that is possible.
-    #[doc(hidden)]
     fn open_uncached(&self, name: &str) -> io::Result<Arc<dyn File>> {
         self.open(name)
     }
@@ -45,7 +44,6 @@ pub trait Directory: Send + Sync + 'static {
     fn free_bytes(&self) -> io::Result<u64>;
 
     /// The size of its file system, if that reports one.
-    #[doc(hidden)]
     fn capacity_bytes(&self) -> Option<u64> {
         None
     }
@@ -97,7 +95,6 @@ pub trait File: Send + Sync + 'static {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
 
     /// Like `read_at`, but returns false instead if the bytes are known not to be in the cache.
-    #[doc(hidden)]
     fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<bool> {
         self.read_at(buffer, offset).map(|()| true)
     }

@@ -86,14 +86,11 @@ mod throttle;
 mod view;
 mod worker;
 
-#[doc(hidden)]
 pub use cold::without_waiting;
 pub use displacement::Displacement;
 pub use error::{Damage, Error};
 pub use files::{Directory, File, FileId};
-#[doc(hidden)]
 pub use index::IndexMemory;
-#[doc(hidden)]
 pub use log::loader::Loader;
 pub use log::{Log, Usage};
 pub use maintenance::RESERVE_BYTES;

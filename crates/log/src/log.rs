@@ -353,7 +353,6 @@ impl Log {
     }
 }
 
-#[doc(hidden)]
 impl Log {
     /// Clears the on-disk flag behind [`Log::was_torn`], and prepares the flag's file. A later
     /// `open` that removes an incomplete last write sets the flag, which survives restarts until

@@ -24,7 +24,6 @@ impl View {
     }
 
     /// Roughly the memory that the view takes for the keys that have changed since it began.
-    #[doc(hidden)]
     pub fn noted_bytes(&self) -> usize {
         self.shared.readable().index.noted_bytes(*self.id)
     }
@@ -41,7 +40,6 @@ impl View {
 
     /// Reads the values of `keys`, which is fastest if the keys ascend. Values that are adjacent on
     /// disk are read together, and small values may share one allocation.
-    #[doc(hidden)]
     pub fn get_many(&self, space: u32, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, Error> {
         self.shared.get_many(*self.id, space, keys)
     }
@@ -71,7 +69,6 @@ impl View {
 
     /// Calls `visit` with each key from `from` on, in order, and the length of its value. Reads
     /// nothing from the disk.
-    #[doc(hidden)]
     pub fn sizes(&self, space: u32, from: &[u8], mut visit: impl FnMut(&[u8], usize)) {
         /// How many keys are visited under one lock, for which a commit may have to wait.
         const LOCKED_KEYS: usize = 1024;

@@ -24,7 +24,6 @@ impl Alarms {
     }
 
     /// Whether any member has raised the corruption alarm.
-    #[doc(hidden)]
     pub fn is_corrupt(&self) -> bool {
         self.has(AlarmType::Corrupt)
     }

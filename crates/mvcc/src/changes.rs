@@ -9,7 +9,6 @@ use crate::growth::Written;
 
 /// The changes made by one batch of commands.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Changes {
     /// The revision after the batch.
     pub revision: i64,
@@ -39,7 +38,6 @@ pub trait Observer: Send + Sync {
     fn reset(&mut self, revision: i64, compacted: i64, leases: Vec<Lease>);
 
     /// Like `reset`, but avoids copying all leases, which a member short of memory cannot afford.
-    #[doc(hidden)]
     fn reset_from(
         &mut self,
         revision: i64,

@@ -45,7 +45,6 @@ const FLOOR_KEY: [u8; 2] = [0x88, 1];
 
 /// A change to the keyspace. The Raft log stores it as protobuf.
 #[derive(Clone, PartialEq, Oneof)]
-#[non_exhaustive]
 pub enum Command {
     /// Runs a transaction.
     #[prost(message, tag = "1")]
@@ -84,12 +83,10 @@ pub enum Command {
     #[prost(message, tag = "12")]
     Alarm(AlarmRequest),
     /// Records this as the wall-clock time of the next revisions, in Unix milliseconds.
-    #[doc(hidden)]
     #[prost(int64, tag = "16")]
     Time(i64),
     /// Makes the next write get a revision above this one. Unlike [`Command::Skip`], it compacts
     /// nothing and keeps the current revision, so watchers can still read that revision's events.
-    #[doc(hidden)]
     #[prost(int64, tag = "17")]
     Floor(i64),
 }
@@ -198,7 +195,6 @@ impl Command {
     }
 
     /// Estimates the command's memory cost, which is lower if `lease_of` finds that its keys exist.
-    #[doc(hidden)]
     pub fn cost(&self, lease_of: LeaseOf) -> Cost {
         match self {
             Command::Put(put) => cost::of_put(put, lease_of),
@@ -261,7 +257,6 @@ impl Proposal {
     }
 
     /// Like [`Proposal::new`], but checks `limits`, which must not exceed `RequestLimits::HIGHEST`.
-    #[doc(hidden)]
     pub fn within(command: &Command, limits: RequestLimits) -> Result<Self, Error> {
         let size_bytes = command.encoded_len();
         command.check(size_bytes, limits)?;
@@ -311,7 +306,6 @@ impl Proposal {
         signed.unwrap_or((&[], &self.encoded))
     }
 
-    #[doc(hidden)]
     pub fn principal(&self) -> Result<Principal, Error> {
         Principal::decode(self.split().0).map_err(|_| Error::InvalidAuthToken)
     }
@@ -327,7 +321,6 @@ impl Proposal {
     }
 
     /// Whether it exceeds the default limits, so that older releases would reject it.
-    #[doc(hidden)]
     pub fn is_oversized(&self) -> bool {
         self.untagged().starts_with(&OVERSIZED)
     }
@@ -337,13 +330,11 @@ impl Proposal {
     }
 
     /// Whether the command stores the time of the following revisions ([`Command::Time`]).
-    #[doc(hidden)]
     pub fn is_time(&self) -> bool {
         self.encoded.starts_with(&TIME_KEY)
     }
 
     /// Whether the command makes the next write skip revisions ([`Command::Floor`]).
-    #[doc(hidden)]
     pub fn is_floor(&self) -> bool {
         self.encoded.starts_with(&FLOOR_KEY)
     }
@@ -365,7 +356,6 @@ impl Proposal {
     }
 
     /// Whether the proposal adds data, and the quota that it needs. Auth changes need no quota.
-    #[doc(hidden)]
     pub fn cost(&self) -> Cost {
         match self.may_grow {
             true if self.needs_access_control() => Cost::of(Effect::Adds),
@@ -394,7 +384,6 @@ impl Proposal {
 
 /// The result of a command. A [`Reader`](crate::Reader) renders the full response from it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Output {
     /// The revision after the command.
     pub revision: i64,
@@ -417,7 +406,6 @@ impl Output {
     }
 
     /// How many nested transactions found their comparisons true.
-    #[doc(hidden)]
     pub fn nested_successes(&self) -> u64 {
         self.branches.iter().skip(1).filter(|it| **it).count() as u64
     }

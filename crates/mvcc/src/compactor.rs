@@ -35,7 +35,6 @@ impl Compactor {
     }
 
     /// The time between compactions.
-    #[doc(hidden)]
     pub fn period(&self) -> Duration {
         self.period
     }

@@ -28,7 +28,6 @@ impl Reader {
     }
 
     /// Like `hash_history`, but fails with [`Error::Stopped`] once `is_wanted` returns false.
-    #[doc(hidden)]
     pub fn hash_history_while(
         &self,
         is_wanted: &dyn Fn() -> bool,

@@ -25,7 +25,6 @@ const TURN_BYTES: usize = 8 * CHUNK_KEYS;
 
 /// A page of events.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct History {
     /// All matching events before `next_revision`, in order. A page may be empty.
     pub events: Vec<Event>,

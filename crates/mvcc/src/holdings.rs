@@ -27,7 +27,6 @@ fn share(bytes: u64, part: u64, whole: u64) -> u64 {
     (u128::from(bytes) * u128::from(part.min(whole)) / u128::from(whole.max(1))) as u64
 }
 
-#[doc(hidden)]
 impl Moment {
     /// The current memory use of the index, together with the store's index of its rows.
     ///

@@ -4,7 +4,6 @@ use bytes::Bytes;
 
 /// One key, or a half-open range of keys.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[non_exhaustive]
 pub struct KeyRange {
     /// The first key.
     pub key: Bytes,

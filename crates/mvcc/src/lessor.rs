@@ -105,7 +105,6 @@ impl Lessor {
     }
 
     /// Like `reset`, but takes an iterator, so that the leases need not all be copied.
-    #[doc(hidden)]
     pub fn reset_from(&mut self, leases: impl Iterator<Item = Lease>, now: Duration) {
         let mut previous = std::mem::take(&mut self.timers);
         for lease in leases {
@@ -159,7 +158,6 @@ impl Lessor {
     /// How long to sleep after an empty round: until a lease is due, but at most `longest`. A
     /// follower sleeps until the time at which it could expire that lease if newly elected. If it
     /// slept longer, it could sleep through a short term as leader, and never expire the lease.
-    #[doc(hidden)]
     pub fn pause(&self, longest: Duration, now: Duration) -> Duration {
         let delay = if self.leads_since.is_some() { Duration::ZERO } else { self.grace };
         let next = self.timers.next_due().map(|due| due + delay);
@@ -168,7 +166,6 @@ impl Lessor {
     }
 
     /// The memory allocated for the lease timers.
-    #[doc(hidden)]
     pub fn memory_bytes(&self) -> u64 {
         self.timers.memory_bytes() as u64
     }

@@ -61,10 +61,8 @@ mod work;
 pub use alarms::Alarms;
 pub use auth::{Account, Auth, AuthChange, AuthCommand, AuthData, Principal, Rights};
 pub use batch::Batch;
-#[doc(hidden)]
 pub use batch::{Logged, Replay};
 pub use changes::{Changes, Observer};
-#[doc(hidden)]
 pub use command::MAX_IMPORT_BYTES;
 pub use command::{Command, CountDown, Import, Lease, Output, Proposal};
 pub use compactor::Compactor;
@@ -73,7 +71,6 @@ pub use etcd_proto::Error;
 pub use export::Export;
 pub use growth::{Growth, Written};
 pub use history::History;
-#[doc(hidden)]
 pub use holdings::IndexSizes;
 pub use key_range::KeyRange;
 pub use lessor::Lessor;
@@ -81,16 +78,11 @@ pub use machine::{Machine, Moment, Status};
 pub use planted::{Bug, is_planted};
 pub use query::over_budget;
 pub use reader::Reader;
-#[doc(hidden)]
 pub use recent::{RecentCursor, RecentQuery, RevisionSummary};
 pub use rows::{HISTORY_ROWS, RowWrite, Rows, storage_error};
-#[doc(hidden)]
 pub use seed::{Digests, Seed, check_size};
-#[doc(hidden)]
 pub use timeline::{Record, Timeline};
-#[doc(hidden)]
 pub use validation::RequestLimits;
-#[doc(hidden)]
 pub use validation::highest_revision;
 pub use validation::{MAX_REQUEST_BYTES, check_range, check_txn, is_read_only, is_serializable};
 pub use validation::{TxnLists, check_compare, check_operation};

@@ -20,7 +20,6 @@ use crate::times::Times;
 
 /// Revisions and counts. Operations are counted since the replica started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Status {
     /// The current revision.
     pub revision: i64,
@@ -35,10 +34,8 @@ pub struct Status {
     /// The approximate size of those versions and the leases. A quota limits this.
     pub size_bytes: u64,
     /// The part of `size_bytes` that compaction can free.
-    #[doc(hidden)]
     pub history_bytes: u64,
     /// How much deleting all live keys would add to `size_bytes`.
-    #[doc(hidden)]
     pub tombstone_bytes: u64,
     /// The number of leases that currently exist.
     pub leases: u64,
@@ -58,7 +55,6 @@ impl Status {
     /// Adjusts a compaction target, `revision`, computed as the current revision minus the number
     /// to keep. Revisions that `Command::Floor` skipped were never used, so the target is lowered
     /// by their number. While the kept range includes such a gap, more may be kept than requested.
-    #[doc(hidden)]
     pub fn discount_skipped(&self, revision: i64) -> i64 {
         let pending = (self.floor - self.revision).max(0);
         match revision <= self.floor {
@@ -229,7 +225,6 @@ impl Machine {
 
     /// Like `reclaim`, but if `has_memory` is false, it skips the rewrites that strip the values of
     /// keys deleted exactly at the compacted revision. The next compaction removes those values.
-    #[doc(hidden)]
     pub fn reclaim_within(
         &mut self,
         rows: &dyn Rows,

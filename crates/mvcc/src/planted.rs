@@ -3,7 +3,6 @@
 
 /// A way to break the guarantees of watches and leases.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Bug {
     /// Installing a snapshot rewinds a watcher that was ahead of its member (etcd issue 15271).
     SnapshotRewindsWatchers,
@@ -31,7 +30,6 @@ pub enum Bug {
     RetriesRenewalLocally,
 }
 
-#[doc(hidden)]
 pub fn is_planted(planted: Option<Bug>, bug: Bug) -> bool {
     cfg!(feature = "planted-bugs") && planted == Some(bug)
 }

@@ -31,13 +31,11 @@ impl Reader {
     }
 
     /// Gives scanning a separate 2 GiB allowance, so that the budget limits only a read's memory.
-    #[doc(hidden)]
     pub fn allow_long_scans(&mut self) {
         self.spare_work_bytes = MAX_BUDGET_BYTES;
     }
 
     /// Fails with `over_budget` if `bytes` exceeds the budget.
-    #[doc(hidden)]
     pub fn check_budget(&self, bytes: usize) -> Result<(), Error> {
         self.query().charge(bytes)
     }
@@ -63,7 +61,6 @@ impl Reader {
     }
 
     /// Iterates over all leases, without copying them all.
-    #[doc(hidden)]
     pub fn each_lease(&self) -> impl Iterator<Item = Lease> {
         let after = move |id| self.moment.index().read().leases.after(id);
         std::iter::successors(after(None), move |lease| after(Some(lease.id)))
@@ -75,13 +72,11 @@ impl Reader {
     }
 
     /// Iterates over the keys of a lease, without copying them all.
-    #[doc(hidden)]
     pub fn iter_lease_keys(&self, id: i64) -> impl Iterator<Item = Vec<u8>> {
         self.moment.index().attached(id)
     }
 
     /// Returns the stored times of revisions. A later compaction may have removed the oldest ones.
-    #[doc(hidden)]
     pub fn times(&self, request: TimesRequest) -> TimesResponse {
         self.moment.index().read().times.find(request, self.compacted(), self.revision())
     }

@@ -102,7 +102,6 @@ pub struct RevisionSummary {
 
 impl Reader {
     /// Returns a page of changes, possibly empty, and the next page's cursor unless it is the last.
-    #[doc(hidden)]
     pub fn recent(
         &self,
         query: &RecentQuery,

@@ -29,7 +29,6 @@ struct Freed {
 impl Reader {
     /// The lowest revision at which a compaction frees `excess.bytes`, or the current revision if
     /// none does. Returns `None` if the current revision is already compacted.
-    #[doc(hidden)]
     pub fn revision_freeing(&self, excess: Excess) -> Result<Option<i64>, Error> {
         let (query, compacted) = (self.query(), self.compacted());
         if self.revision() <= compacted {

@@ -52,7 +52,6 @@ pub trait Rows {
     fn keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>>;
 
     /// Runs `read` in a mode where reads fail instead of waiting for disk. False if any failed so.
-    #[doc(hidden)]
     fn without_waiting(&self, read: &mut dyn FnMut()) -> bool {
         read();
         true

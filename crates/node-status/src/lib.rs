@@ -6,8 +6,6 @@
 //! Release 0.7.0 let programs build these structs with literals, so they cannot gain fields.
 //! A new field goes into [`NodeStatus::other`], with hidden functions to read and write it.
 
-#![allow(missing_docs)]
-
 mod room;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,12 +74,10 @@ pub struct NodeStatus {
 
 impl NodeStatus {
     /// The node's health, or `None` if its release does not report it.
-    #[doc(hidden)]
     pub fn health(&self) -> Option<Health> {
         Health::deserialize(self.other.get(HEALTH)?).ok()
     }
 
-    #[doc(hidden)]
     pub fn set_health(&mut self, health: Health) {
         self.other.insert(HEALTH.into(), json!(health));
     }
@@ -170,7 +166,6 @@ pub struct Redundancy {
 
 impl Redundancy {
     /// Whether too few members serve reads. A member that is out of space still serves them.
-    #[doc(hidden)]
     pub fn lacks_quorum(&self) -> bool {
         let full = self.members.values().filter(|member| member.is_full).count() as i64;
         self.fault_tolerance.is_some_and(|spare| spare + full < 0)

@@ -31,16 +31,12 @@ pub struct MemoryUse {
 
 impl MemoryUse {
     /// Old versions and deleted keys.
-    #[doc(hidden)]
     pub const HISTORY: &str = "history";
     /// Connections, and their requests and responses.
-    #[doc(hidden)]
     pub const CLIENTS: &str = "clients";
     /// Other processes under the same limit.
-    #[doc(hidden)]
     pub const OTHER_PROCESSES: &str = "other processes";
     /// Memory that the process holds, but that none of its counters accounts for.
-    #[doc(hidden)]
     pub const UNCOUNTED: &str = "uncounted";
 
     /// Returns a warning for the logs and `gryadkactl status`, if memory is low. `keeps_history`

@@ -24,7 +24,6 @@ mod table_leaf;
 mod tests;
 mod varint;
 
-#[doc(hidden)]
 pub use {
     arrays::{block_bytes, tree_entry_bytes},
     interner::Interner,

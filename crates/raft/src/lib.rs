@@ -126,7 +126,6 @@ mod support;
 mod transport;
 mod types;
 
-#[doc(hidden)]
 pub use machine::command::{ClientWrite, LeadershipCall, UnsignedWrite};
 pub use machine::command::{
     Command as MachineCommand, Observer, Output as MachineOutput, RestoreBatch,
@@ -144,9 +143,7 @@ pub use message::{
 pub use planted::Bug;
 #[cfg(feature = "planted-bugs")]
 pub use planted::ReplyBug;
-#[doc(hidden)]
 pub use planted::ShortcutBug;
-#[doc(hidden)]
 pub use repair::{
     cause::Cause,
     condition::Remedy,
@@ -155,15 +152,11 @@ pub use repair::{
 pub use replica::Replica;
 pub use run::StartError;
 pub use serving::gathering::gather;
-#[doc(hidden)]
 pub use serving::leases::LeaseTimers;
 pub use serving::progress::Lag;
 pub use serving::raising::MAX_INDEX_FLOOR;
-#[doc(hidden)]
 pub use serving::writes::MAX_ENTRY_BYTES;
-#[doc(hidden)]
 pub use serving::{batches::CommandBatch, clients::to_event, serve::to_answer, v3::to_v3_output};
-#[doc(hidden)]
 pub use settings::Options;
 pub use settings::Settings;
 pub use storage::job::{Job, Jobs};
@@ -171,27 +164,21 @@ pub use storage::log::{Belonging, SharedLog};
 pub use storage::log_store::LogStore;
 pub use storage::snapshot::{Blocking, Snapshots};
 pub use storage::store::Store;
-#[doc(hidden)]
 pub use storage::store::{Remains, Seeding, Syncer};
 pub use support::clock::Clock;
 pub use support::levels::{AUTH_LEVEL, LEARNER_LEVEL};
-#[doc(hidden)]
 pub use support::levels::{LEVEL_6, OVERSIZE_LEVEL};
 pub use support::runtime::Runtime;
-#[doc(hidden)]
 pub use transport::connections::Connection;
-#[doc(hidden)]
 pub use transport::lag::{ReplicationLag, STALL_TIME};
 pub use transport::peers::{End, OwnPeers, Peers, RpcError};
 pub use transport::reachability::Contact;
-#[doc(hidden)]
 pub use transport::reachability::DISTANT;
 pub use types::{
     Entry, LogId, Member, Profile, Publication, Published, Request, Response, SnapshotMeta,
     StoredMembership, Types, Vote,
 };
 
-#[doc(hidden)]
 pub use {
     envelope::Envelope,
     format::decode_entry,

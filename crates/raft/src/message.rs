@@ -24,7 +24,6 @@ use identity::{ClusterId, FeatureLevel, Nonce, Raise, ReplicaId};
 use kv::v2::Indexed;
 use kv::{Answer, Key, LogPosition, Refusal, Submission};
 
-#[doc(hidden)]
 pub use raft_rpcs::{AppendResponse, VoteRequest};
 
 /// A request from one replica to another.
@@ -307,7 +306,6 @@ pub enum Lane {
 impl Lane {
     /// Whether this lane's calls are safe to serve twice, so that a link may resend them and the
     /// simulator may duplicate them.
-    #[doc(hidden)]
     pub fn may_repeat(self) -> bool {
         matches!(self, Lane::Log | Lane::Control | Lane::Read)
     }

@@ -67,7 +67,6 @@ pub enum ReplyBug {
 /// Further planted bugs, mostly in repair, failover and the departures from openraft. [`Bug`]
 /// cannot be extended, so these are planted in all replicas of a thread.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum ShortcutBug {
     /// A follower reports a snapshot as installed without checking that its log covers it.
     SkipsSnapshot,

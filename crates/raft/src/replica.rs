@@ -106,13 +106,11 @@ impl Replica {
     }
 
     /// Whether the Raft log names other members. The applied state may lag after a restart.
-    #[doc(hidden)]
     pub async fn has_other_members(&self) -> bool {
         self.consensus.effective_membership().await.is_ok_and(|it| it.nodes().count() > 1)
     }
 
     /// Records an incoming connection until the result is dropped, to detect a dead leader early.
-    #[doc(hidden)]
     pub fn note_connection(&self, from: ReplicaId) -> Connection {
         self.failover.note_connection(from)
     }
@@ -126,7 +124,6 @@ impl Replica {
     }
 
     /// The received and the total bytes of the snapshot that is being received, if there is one.
-    #[doc(hidden)]
     pub fn snapshot_progress(&self) -> Option<(u64, u64)> {
         Some(self.incoming.progress()).filter(|(_, total_bytes)| *total_bytes > 0)
     }

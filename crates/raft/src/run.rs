@@ -89,7 +89,6 @@ impl Replica {
     }
 
     /// As [`Replica::start`], with options.
-    #[doc(hidden)]
     pub fn start_with(
         settings: Settings,
         cluster: OwnCluster,

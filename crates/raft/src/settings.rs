@@ -41,7 +41,6 @@ pub struct Settings {
 
 /// Further settings, kept apart because a new field in [`Settings`] would break the public API.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct Options {
     /// Skips the check that the configured peer URL matches the membership. As in etcd, a member's
     /// URL can then be changed while it is down. All members must agree on this setting.
@@ -53,7 +52,6 @@ pub struct Options {
     /// Whether the replica has a peer listener, on which an existing cluster could call it.
     pub can_be_called: bool,
     /// Whether the cluster has a distinctive name, so that any caller must belong to it.
-    #[doc(hidden)]
     pub trusts_callers: bool,
     /// Whether the replica bootstraps a cluster into which a backup will be restored.
     pub awaits_restore: bool,
@@ -65,10 +63,8 @@ pub struct Options {
     /// a voter with 0 leads only if no other can.
     pub priority: Option<u32>,
     /// Makes openraft assert that no follower's log shrinks, for simulations in which none can.
-    #[doc(hidden)]
     pub asserts_log_growth: bool,
     /// A fixed timestamp for revisions, for simulations, whose logs must be reproducible.
-    #[doc(hidden)]
     pub fixed_time: Option<std::time::SystemTime>,
 }
 

@@ -9,8 +9,6 @@
 //! | `local_view` | reads the local replica without a message |
 
 pub(crate) mod failed_proposals;
-#[doc(hidden)]
 pub mod handoff;
 pub(crate) mod local_view;
-#[doc(hidden)]
 pub mod raft_loop;

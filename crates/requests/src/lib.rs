@@ -19,12 +19,9 @@
 mod consensus;
 mod limits;
 mod node;
-#[doc(hidden)]
 pub mod redis;
-#[doc(hidden)]
 pub mod service;
 mod v2;
-#[doc(hidden)]
 pub mod v3;
 
 pub use consensus::local_view::{LocalView, MemberView};
@@ -33,7 +30,6 @@ pub use node::warning::RepeatedWarning;
 pub use service::{ChangeMembers, List, Service, Submit, shard_of};
 pub use v3::{V3, v3_error};
 
-#[doc(hidden)]
 pub use {
     consensus::{handoff, raft_loop},
     limits::{accountant, admission, clients, held_open, memory},

@@ -10,16 +10,11 @@
 //! | `accountant` | checks each command against that account, and ranks clients by added data |
 //! | `quota_users` | ranks etcd's users by added data, and decides who gives way near the quota |
 
-#[doc(hidden)]
 pub mod accountant;
-#[doc(hidden)]
 pub mod admission;
 mod admission_limit;
-#[doc(hidden)]
 pub mod clients;
-#[doc(hidden)]
 pub mod held_open;
-#[doc(hidden)]
 pub mod memory;
 pub(crate) mod permit;
 pub(crate) mod quota_users;

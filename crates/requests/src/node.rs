@@ -8,17 +8,11 @@
 //! | `clocks`, `distances`, `pauses` | peers' clocks, round-trip times and process pauses |
 //! | `warning` | reports an unreachable peer at a limited rate |
 
-#[doc(hidden)]
 pub mod clocks;
-#[doc(hidden)]
 pub mod context;
-#[doc(hidden)]
 pub mod distances;
-#[doc(hidden)]
 pub mod environment;
 mod health_facts;
-#[doc(hidden)]
 pub mod pauses;
-#[doc(hidden)]
 pub mod quorum_monitor;
 pub(crate) mod warning;

@@ -9,7 +9,6 @@ mod register;
 pub mod registers;
 mod scripts;
 
-use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -83,7 +82,7 @@ impl Waiter {
     }
 }
 
-struct NodeClock(AssertUnwindSafe<Arc<Context>>);
+struct NodeClock(Arc<Context>);
 
 impl Clock for NodeClock {
     fn now(&self) -> Duration {
@@ -120,7 +119,7 @@ impl RedisQueues {
 
     /// Creates the state shared by the pipelines of the node's connections.
     pub fn pipelines(&self, is_key_order: bool) -> Arc<Node> {
-        Node::new(NodeClock(AssertUnwindSafe(self.context().clone())), is_key_order, MAX_COMMANDS)
+        Node::new(NodeClock(self.context().clone()), is_key_order, MAX_COMMANDS)
     }
 
     fn context(&self) -> &Arc<Context> {

@@ -94,19 +94,14 @@ pub struct Service {
     replica: Option<Local>,
     keyspace: Option<Arc<dyn Keyspace>>,
     v3: Option<V3>,
-    #[doc(hidden)]
     pub etcd: Arc<EtcdOptions>,
     subscriptions: Arc<Subscriptions>,
-    #[doc(hidden)]
     pub quorum: Arc<QuorumMonitor>,
-    #[doc(hidden)]
     pub admitter: Arc<Admitter>,
     proposers: Option<Arc<dyn Proposers>>,
     /// Whether the client APIs reject requests until the cluster has been restored.
-    #[doc(hidden)]
     pub awaits_restore: bool,
     /// Where this node listens for Redis clients, which it reports to other nodes that ask.
-    #[doc(hidden)]
     pub redis_address: Option<SocketAddr>,
     before_adding: Option<Arc<Precondition>>,
 }
@@ -324,7 +319,6 @@ impl Service {
     }
 }
 
-#[doc(hidden)]
 impl Service {
     /// Serves a replica in a simulator. Listings of raw keys fail, because they need an actor.
     pub fn without_actors(keys: ReplicaKeyspace, admitter: Arc<Admitter>, v3: Option<V3>) -> Self {

@@ -6,10 +6,7 @@
 //! | `raft_keyspace`, `watch_hub` | Raft's implementation; CASPaxos's is in the server crate |
 //! | `subscription` | the bounded queue of each watcher |
 
-#[doc(hidden)]
 pub mod keyspace;
-#[doc(hidden)]
 pub mod raft_keyspace;
-#[doc(hidden)]
 pub mod subscription;
 mod watch_hub;

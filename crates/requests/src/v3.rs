@@ -146,7 +146,6 @@ impl V3 {
     }
 }
 
-#[doc(hidden)]
 impl V3 {
     /// Returns a handle and an inbox for the replica actor, which must run on the current thread.
     pub fn new(

@@ -12,8 +12,6 @@
 //! - `table.rs` holds the names of the process, and runs the lookups.
 //! - `connect.rs` tries the addresses of a name.
 
-#![doc(hidden)]
-
 mod connect;
 mod name;
 mod table;

@@ -44,7 +44,6 @@ struct Observed {
 }
 
 /// The reply to a *withdrawn* request: one that was canceled without taking effect.
-#[doc(hidden)]
 pub const WITHDRAWN: Reply = Reply::Error(Bytes::from_static(
     b"TRYAGAIN the command was not applied, because it waited too long or its client had gone",
 ));
@@ -93,7 +92,6 @@ impl Batch {
     }
 
     /// The size of the largest value on which the batch has been evaluated.
-    #[doc(hidden)]
     pub fn found_bytes(&self) -> usize {
         self.0.found_bytes.load(Relaxed)
     }
@@ -109,7 +107,6 @@ impl Batch {
     ///
     /// Cancellations and scripts depend on time, yet a proposer may try one state twice and later
     /// find either attempt chosen. So each state is evaluated only once, and the result is cached.
-    #[doc(hidden)]
     pub fn change_at(
         &self,
         mut state: State,

@@ -53,13 +53,11 @@ pub trait Register {
     fn is_overdue(&self) -> bool;
 
     /// Whether [`Register::change`] applies [`Batch::change_at`] instead, and so accepts scripts.
-    #[doc(hidden)]
     fn changes_with_scripts(&self) -> bool {
         false
     }
 
     /// A lower bound on indices: every write to the key gets a higher one.
-    #[doc(hidden)]
     fn index_floor(&self) -> u64 {
         0
     }

@@ -49,7 +49,6 @@ const DEADLINE: u64 = 1 << 63;
 
 /// Decodes the milliseconds of a [`Write`] as a Unix time, or returns `None` if they are a TTL.
 /// Only a session that was [given the time](crate::Session::set_time) writes deadlines.
-#[doc(hidden)]
 pub fn deadline_of(ms: u64) -> Option<u64> {
     (ms & DEADLINE != 0).then_some(ms & !DEADLINE)
 }
@@ -107,7 +106,6 @@ pub enum Write {
 }
 
 /// The effect of a request on the current state of its key.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Effect {
     /// No existing key is deleted, gets its first TTL, or has its TTL shortened.

@@ -79,7 +79,6 @@ pub fn unescape_key(name: &str) -> Option<Vec<u8>> {
 }
 
 /// The database and the key that a register holds, or `None` if no key has this name.
-#[doc(hidden)]
 pub fn locate_key(name: &str) -> Option<(u8, Vec<u8>)> {
     let Some((number, escaped)) = name.strip_prefix(KEY_PREFIX)?.split_once('/') else {
         return Some((0, unescape_key(name)?));

@@ -13,7 +13,6 @@ mod batch;
 mod command;
 mod commit;
 mod draft;
-#[doc(hidden)]
 pub mod glob;
 mod handshake;
 mod inspection;
@@ -22,7 +21,6 @@ mod limits;
 mod observer;
 mod origin;
 mod parser;
-#[doc(hidden)]
 pub mod pipeline;
 mod planted;
 mod queues;
@@ -40,11 +38,9 @@ pub use batch::{Batch, Evaluation, TooLong, WITHDRAWN};
 pub use commit::{Committed, Failed, Register, Swap, commit};
 pub use draft::{Effect, Lifetime, State, Write, deadline_of};
 pub use handshake::{Login, REDIS_VERSION, Sentinel};
-#[doc(hidden)]
 pub use inspection::{ClientFilter, Inspection};
 pub use key::{KEY_PREFIX, escape_key, locate_key, unescape_key};
 pub use limits::{Budget, MAX_REPLY_BYTES, MAX_REQUEST_BYTES};
-#[doc(hidden)]
 pub use observer::{KeyChange, Observer};
 pub use parser::{Parser, ProtocolError};
 pub use planted::Bug;

@@ -3,7 +3,6 @@
 use std::sync::{Arc, Mutex};
 
 /// The effect of a request on its key.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum KeyChange {
     Unchanged,
@@ -26,7 +25,6 @@ impl KeyChange {
 }
 
 /// Receives the [`KeyChange`] of one request. Clones share it.
-#[doc(hidden)]
 #[derive(Clone, Default, Debug)]
 pub struct Observer(Arc<Mutex<Option<KeyChange>>>);
 

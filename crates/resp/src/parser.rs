@@ -15,7 +15,6 @@ const MAX_HEADER_BYTES: usize = 23;
 
 /// Why a connection must close.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ProtocolError {
     /// The input is HTTP. A web page can make a browser send it, with commands in the body.
     #[error("this port serves Redis's protocol, not HTTP")]

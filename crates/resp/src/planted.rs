@@ -4,7 +4,6 @@
 use std::cell::Cell;
 
 /// A way to break the guarantees of the Redis API.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Bug {
     /// A script's new TTL applies even if the key has changed since the script compared its token.

@@ -110,7 +110,6 @@ impl Reply {
     }
 
     /// Appends an array that belongs to a subscription, which RESP3 marks as a push.
-    #[doc(hidden)]
     pub fn encode_push(&self, protocol: Protocol, out: &mut BytesMut) {
         let start = out.len();
         self.encode(protocol, out);

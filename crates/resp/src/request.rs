@@ -1,7 +1,6 @@
 //! The unit of atomic execution: a command, a script, a transaction, or a group of them on one key.
 
 use std::fmt;
-use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -49,7 +48,6 @@ pub(crate) struct Eval {
 }
 
 /// The decision on a request, once its effect on the key is known (see `pipeline/rules.rs`).
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Verdict {
     Run,
@@ -60,7 +58,7 @@ pub enum Verdict {
 }
 
 #[derive(Clone)]
-struct Condition(Arc<dyn Fn(Effect) -> Verdict + Send + Sync + RefUnwindSafe>);
+struct Condition(Arc<dyn Fn(Effect) -> Verdict + Send + Sync>);
 
 impl fmt::Debug for Condition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -120,16 +118,11 @@ impl Request {
 
     /// Sets a callback that sees the request's effect in each evaluation, and decides whether it
     /// runs. If it cancels a group, it may be called again for the part that sets the first TTL.
-    #[doc(hidden)]
-    pub fn decide_with(
-        &mut self,
-        condition: impl Fn(Effect) -> Verdict + Send + Sync + RefUnwindSafe + 'static,
-    ) {
+    pub fn decide_with(&mut self, condition: impl Fn(Effect) -> Verdict + Send + Sync + 'static) {
         self.condition = Some(Condition(Arc::new(condition)));
     }
 
     /// Returns an observer that receives the request's effect on its key.
-    #[doc(hidden)]
     pub fn observe(&mut self) -> Observer {
         self.observer.get_or_insert_default().clone()
     }
@@ -151,7 +144,6 @@ impl Request {
     /// Makes the next request on the same key a part of this one, so that both or neither commit.
     /// Each keeps its own reply and errors, and the group's reply is an array of those. Returns
     /// `next` if it has another key or does not fit.
-    #[doc(hidden)]
     pub fn join(&mut self, next: Request) -> Option<Request> {
         if !self.can_join(&next) {
             return Some(next);
@@ -200,7 +192,6 @@ impl Request {
         self.key.is_some() && !is_plain_set && !matches!(first, Command::Add(_))
     }
 
-    #[doc(hidden)]
     pub fn is_group(&self) -> bool {
         !self.followers.is_empty()
     }
@@ -218,20 +209,17 @@ impl Request {
     }
 
     /// Whether the last write deletes the key. False for a script, whose effect is not known yet.
-    #[doc(hidden)]
     pub fn is_deletion(&self) -> bool {
         let last = self.all_steps().filter(|step| step.may_write()).last();
         matches!(last, Some(Step::Command(command)) if command.is_deletion())
     }
 
     /// Whether the reply may be as large as a value.
-    #[doc(hidden)]
     pub fn may_return_value(&self) -> bool {
         self.all_steps().any(|step| !matches!(step, Step::Command(it) if !it.returns_value()))
     }
 
     /// Whether running the request adds a script to the cache.
-    #[doc(hidden)]
     pub fn loads_script(&self) -> bool {
         self.all_steps().any(|step| match step {
             Step::Command(_) => false,

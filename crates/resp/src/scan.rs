@@ -8,7 +8,6 @@ use crate::limits::MAX_PATTERN_BYTES;
 use crate::syntax::{Rejection, integer, is, syntax_error};
 
 /// A parsed `SCAN`, which selects keys of a database.
-#[doc(hidden)]
 #[derive(Clone)]
 pub struct Scan {
     /// The cursor from the previous reply, or 0 to start a scan.

@@ -43,7 +43,6 @@ pub enum Action {
 }
 
 /// The action that a server takes for a command. It extends [`Action`], whose variants are frozen.
-#[doc(hidden)]
 pub enum Task {
     Action(Action),
     /// Sends this reply if the node can serve requests.
@@ -129,7 +128,6 @@ impl Session {
 
     /// Sets the current time for the following commands, in milliseconds since 1970. Writes then
     /// store absolute deadlines instead of TTLs; see [`deadline_of`](crate::deadline_of).
-    #[doc(hidden)]
     pub fn set_time(&mut self, unix_ms: i64) {
         self.time_ms = Some(unix_ms);
     }
@@ -179,7 +177,6 @@ impl Session {
     }
 
     /// Handles one command, including those that [`Session::handle`] rejects, such as `WATCH`.
-    #[doc(hidden)]
     pub fn task(&mut self, words: Vec<Bytes>, is_authenticated: bool) -> Task {
         self.dispatch(&words, is_authenticated)
             .unwrap_or_else(|rejection| self.reject(&words, rejection.into_reply()))
@@ -191,7 +188,6 @@ impl Session {
     }
 
     /// Completes a `WATCH` by recording the version of its key from `state`. Returns the reply.
-    #[doc(hidden)]
     pub fn watched(&mut self, state: &State) -> Reply {
         if let Watch::Reading(key) = &self.watch {
             self.watch = Watch::At(key.clone(), state.version());
@@ -201,24 +197,20 @@ impl Session {
 
     /// Whether the client treats this node as a Sentinel. It does if `SENTINEL` was its first
     /// command other than `AUTH`, `HELLO`, `PING` and `INFO`.
-    #[doc(hidden)]
     pub fn is_sentinel(&self) -> bool {
         self.is_sentinel
     }
 
     /// The connection name that the client has set.
-    #[doc(hidden)]
     pub fn name(&self) -> &[u8] {
         &self.client.name
     }
 
-    #[doc(hidden)]
     pub fn is_subscribed(&self) -> bool {
         self.subscriptions.count() > 0
     }
 
     /// The push messages that this connection receives for a Sentinel announcement.
-    #[doc(hidden)]
     pub fn messages(&self, channel: &'static str, text: &Bytes) -> Vec<Reply> {
         self.subscriptions.messages(channel, text)
     }

@@ -30,7 +30,6 @@ mod stage;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
 pub use {
     account::{Account, Usage},
     admission::{Role, Shortage, Source},

@@ -105,7 +105,6 @@ impl EmbeddedStore {
 
     /// Plants a bug in the stores that this thread opens: they do not check whose data they hold.
     #[cfg(feature = "planted-bugs")]
-    #[doc(hidden)]
     pub fn plant_trust_in_directories(is_planted: bool) {
         TRUSTS_DIRECTORIES.set(is_planted);
     }
@@ -116,7 +115,6 @@ impl EmbeddedStore {
     }
 
     /// The disk, which durably holds every change that the acceptor has acknowledged.
-    #[doc(hidden)]
     pub fn disk(&self) -> &Disk {
         &self.acceptor.registers().disk
     }

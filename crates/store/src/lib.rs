@@ -28,7 +28,6 @@ use disk::encoding;
 pub use self::redis::{OriginalAcceptor, OriginalBallot, OriginalRegister, RedisError, RedisStore};
 pub use acceptor_identity::AcceptorIdentity;
 pub use acceptor_store::{AcceptorStore, StoreError};
-#[doc(hidden)]
 pub use complete_until::CompleteUntil;
 pub use configuration_file::{
     ConfigurationFileError, StoredConfiguration, read_configuration, write_configuration,
@@ -41,5 +40,4 @@ pub use disk::{
     prepare_snapshots, remove_snapshot, sync_directory,
 };
 pub use embedded::EmbeddedStore;
-#[doc(hidden)]
 pub use protected::{Protected, SaveCopy};

@@ -107,13 +107,11 @@ impl RedisStore {
     }
 
     /// Reports the server's clock about once a second, for as long as calls are served.
-    #[doc(hidden)]
     pub fn report_clock(&mut self, on_reading: OnReading) {
         self.clock.on_reading = Some(on_reading);
     }
 
     /// Sets how long later connections wait for the server, for tests on a loaded machine.
-    #[doc(hidden)]
     pub fn set_timeout(&mut self, timeout: Duration) {
         self.timeout = timeout;
     }
@@ -134,7 +132,6 @@ impl RedisStore {
     }
 
     /// A connection with the node's credentials and no checks, for `gryadka-migrate`.
-    #[doc(hidden)]
     pub fn raw_connection(&self) -> Result<Connection, RedisError> {
         connect(&self.address, self.timeout)
     }

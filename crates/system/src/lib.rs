@@ -4,14 +4,12 @@
 use std::io;
 use std::os::fd::BorrowedFd;
 
-#[doc(hidden)]
 pub use mimalloc::MiMalloc as Allocator;
 
 /// Makes mimalloc return this thread's empty pages, and those that no thread owns, to the system.
 ///
 /// Left alone, mimalloc does that only while a thread keeps allocating, so a node that rejects
 /// writes would stay full.
-#[doc(hidden)]
 pub fn release_freed_memory() {
     // SAFETY: any thread may call it at any time, and it frees no block that is in use.
     unsafe { libmimalloc_sys::mi_collect(true) }
@@ -19,7 +17,6 @@ pub fn release_freed_memory() {
 
 /// Turns transparent huge pages off for this process and its children. Where they are `always` on,
 /// each touched byte would keep 2 MiB, which doubles a node's memory.
-#[doc(hidden)]
 pub fn disable_huge_pages() -> io::Result<()> {
     #[cfg(target_os = "linux")]
     {
@@ -41,7 +38,6 @@ pub fn physical_memory_bytes() -> Option<u64> {
 
 /// The first words of a socket's `struct tcp_info`; see tcp(7). `None` if the system has fewer, as
 /// emulators and old kernels do.
-#[doc(hidden)]
 pub fn tcp_info<const WORDS: usize>(socket: BorrowedFd<'_>) -> Option<[u32; WORDS]> {
     #[cfg(target_os = "linux")]
     {

@@ -9,6 +9,8 @@
 //!
 //! Certificates from other tools are accepted or rejected as by Go, and so by etcd: see `trust`.
 
+#![warn(missing_docs)]
+
 mod algorithms;
 mod authority;
 mod caller;

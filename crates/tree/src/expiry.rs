@@ -10,7 +10,6 @@ use kv::v2::{Action, Ttl};
 
 /// A replica's report that a node's TTL (its `Lease`) has at most `remaining_ms` left.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Countdown {
     /// The kind of the node.
     pub kind: Kind,

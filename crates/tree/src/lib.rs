@@ -35,10 +35,8 @@ mod write;
 
 pub use expiry::{Countdown, count_down};
 pub use nodes::{Directory, Kind, Lease, Nodes, NodesMut};
-#[doc(hidden)]
 pub use once::write_with;
 pub use once::{is_blind, submit, write};
 pub use read::{directory, get, not_found};
 pub use timers::Timers;
-#[doc(hidden)]
 pub use write::Parents;

@@ -16,7 +16,6 @@ pub enum Kind {
 
 /// A stored directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Directory {
     /// The index at which the directory was created. As in etcd, it is also the modified index.
     pub index: u64,
@@ -26,7 +25,6 @@ pub struct Directory {
 
 /// The stored TTL of a node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Lease {
     /// The index of the write that set it.
     pub index: u64,

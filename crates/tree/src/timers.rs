@@ -62,14 +62,12 @@ impl Timers {
     }
 
     /// Stops the timers of the nodes for which `is_kept` is false.
-    #[doc(hidden)]
     pub fn retain(&mut self, is_kept: impl Fn(&(Kind, Key)) -> bool) {
         self.by_node.retain(|node, _| is_kept(node));
         self.queue.retain(|_, node| is_kept(node));
     }
 
     /// Restarts each timer from its stored time, after a period in which nobody could renew leases.
-    #[doc(hidden)]
     pub fn restart(&mut self, now: Duration) {
         for ((kind, key), timer) in std::mem::take(self).by_node {
             self.set(kind, key, Some(timer.lease), now);

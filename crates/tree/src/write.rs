@@ -17,7 +17,6 @@ type Written<E> = Result<Result<Event, Error>, E>;
 
 /// What a write does to the parents of its node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Parents {
     /// The write stores them as automatic directories, as etcd does.
     Stored,

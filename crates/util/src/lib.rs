@@ -5,5 +5,4 @@ mod background;
 mod lock;
 mod throttle;
 
-#[doc(hidden)]
 pub use {background::spawn_background, lock::lock, throttle::Throttle};

@@ -2,7 +2,6 @@
 //! [`Portions`](super::portions::Portions) uses it to decide when to read from the socket.
 
 use std::cell::{Cell, LazyCell, RefCell};
-use std::panic::UnwindSafe;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -48,9 +47,8 @@ pub struct Activity {
     registered: RefCell<Option<Waker>>,
 }
 
-/// Whether a write could delete a key or shorten a TTL, computed only if its client has gone. `Send
-/// + UnwindSafe` keep the auto traits of the public `Activity` unchanged.
-type Harm = LazyCell<bool, Box<dyn FnOnce() -> bool + Send + UnwindSafe>>;
+/// Whether a write could delete a key or shorten a TTL, computed only if its client has gone.
+type Harm = LazyCell<bool, Box<dyn FnOnce() -> bool>>;
 
 pub(crate) const ABANDONED: &str = "the client closed its connection before the write was done";
 
@@ -58,7 +56,7 @@ pub(crate) const ABANDONED: &str = "the client closed its connection before the 
 /// or short TTL could free the next holder's lock. Fails if the write is to be cancelled right now.
 pub(crate) fn withdraw_if_abandoned(
     request: &HttpRequest,
-    is_harmful: impl FnOnce() -> bool + Send + UnwindSafe + 'static,
+    is_harmful: impl FnOnce() -> bool + 'static,
 ) -> Result<(), Refusal> {
     let Some(activity) = request.conn_data::<Rc<Activity>>() else { return Ok(()) };
     activity.is_harmful.replace(Some(LazyCell::new(Box::new(is_harmful))));

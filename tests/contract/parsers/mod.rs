@@ -5,7 +5,7 @@ mod targets;
 
 use std::cell::{Cell, RefCell};
 
-use gryadka::actors::Location;
+use gryadka::Location;
 use gryadka::client::Endpoint;
 use gryadka::config::HttpUrl;
 use proptest::collection::vec;

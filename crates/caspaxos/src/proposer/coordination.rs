@@ -151,7 +151,6 @@ impl Proposer {
     }
 }
 
-#[doc(hidden)]
 impl Proposer {
     /// Submits a command that `function` computes from the key's value. The caller must collect its
     /// leases afterwards, as for [`Proposer::handle_with`].

@@ -23,7 +23,6 @@ impl Proposer {
     /// Reports that a round's timer is about to fire while large transfers to or from these
     /// acceptors are advancing. If the round would time out waiting for one of them, the round and
     /// its commands get more time.
-    #[doc(hidden)]
     pub fn prolong(&mut self, now: Instant, token: &Token, transferring: &[AcceptorId]) {
         self.context.now = self.context.now.max(now);
         self.in_round(token, |round| round.prolong(transferring));

@@ -23,7 +23,6 @@ const SKIPPED_BALLOTS: u64 = 4 * WATERMARK_LEAP;
 
 impl Proposer {
     /// Makes the proposer jump its ballot counter far ahead once it knows its cluster.
-    #[doc(hidden)]
     pub fn skip_ballots(&mut self) {
         self.context.skips_ballots = true;
     }

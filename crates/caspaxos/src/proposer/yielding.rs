@@ -26,7 +26,6 @@ const RIVAL_PHASES: u32 = 3;
 /// Each lost round adds one phase to `RIVAL_PHASES`, up to this many.
 const MAX_ADDED_PHASES: u32 = 3;
 
-#[doc(hidden)]
 impl Proposer {
     /// Whether the key is known to have a large value.
     pub fn is_large(&self, key: &Key) -> bool {

@@ -64,7 +64,6 @@ const MIN_FAILURES: u32 = 3;
 const DISK_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Copy)]
-#[doc(hidden)]
 pub struct Retention {
     /// How far back a restore must be possible.
     pub keep: Duration,

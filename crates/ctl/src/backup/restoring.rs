@@ -31,7 +31,6 @@ use client::Endpoint;
 use kv::DEFAULT_INDEX_BUMP;
 
 /// What a restore writes, and how.
-#[doc(hidden)]
 #[derive(Default)]
 pub struct RestoreOptions {
     pub merge: Option<Merge>,

@@ -121,7 +121,6 @@ pub fn die_of(signal: Signal) -> ! {
 
 /// Re-raises a SIGINT that a handler has caught, if it may have come from the keyboard.
 /// A shell continues its script after Ctrl-C unless the command dies of the signal.
-#[doc(hidden)]
 pub fn pass_on_ctrl_c() {
     if is_in_foreground() {
         // Re-execute this binary to drop the handler, which safe Rust cannot otherwise remove.

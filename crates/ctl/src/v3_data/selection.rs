@@ -6,7 +6,6 @@ use client::v3::prefix_range;
 
 /// The keys that start with one of the prefixes, or match one of the patterns.
 #[derive(Clone)]
-#[doc(hidden)]
 pub struct Selection {
     pub prefixes: Vec<Bytes>,
     /// Glob patterns, as in Redis: `*` stands for any bytes, including slashes.

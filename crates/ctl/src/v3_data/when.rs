@@ -16,7 +16,6 @@ use crate::output::warn;
 pub const CLOCK_SKEW: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-#[doc(hidden)]
 pub enum When {
     Current,
     Revision(i64),
@@ -25,7 +24,6 @@ pub enum When {
 
 /// Milliseconds since the Unix epoch. It is shown in the local time zone, in a form that parses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[doc(hidden)]
 pub struct Time(pub i64);
 
 impl Time {

@@ -26,7 +26,6 @@ const KEYS_PER_PAGE: u64 = 10_000;
 const VALUES_PER_PAGE: u64 = 200;
 
 /// The v3 keys of a cluster. Each command prints its result.
-#[doc(hidden)]
 pub struct V3Keys {
     nodes: Nodes,
     format: KeyFormat,

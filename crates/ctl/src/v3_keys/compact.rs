@@ -69,7 +69,6 @@ pub async fn all(nodes: &mut Nodes) -> Result<(i64, CompactionResponse), KeyErro
 
 /// Builds a write that adds a revision but leaves no key: it puts a random key and deletes it. Each
 /// half is a nested transaction, because a plain one may not do both to the same key.
-#[doc(hidden)]
 pub fn passing_write() -> TxnRequest {
     let key = Bytes::from(format!("gryadkactl-compact-{:016x}", rand::random::<u64>()));
     let put = Request::RequestPut(PutRequest { key: key.clone(), ..PutRequest::default() });

@@ -32,7 +32,6 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 /// An old etcd reports progress while still catching up, so it gets time to send its events first.
 const ETCD_PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-#[doc(hidden)]
 pub struct HistoryQuery {
     pub key: Bytes,
     pub is_prefix: bool,

@@ -31,7 +31,6 @@ const OBSERVER_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 /// One contender for a v3 lock or election.
-#[doc(hidden)]
 pub struct V3Contender {
     /// The name of the lock.
     pub name: String,

@@ -27,7 +27,6 @@ use crate::v3_data::spool::explain;
 use crate::v3_data::times::describe_start;
 use crate::v3_data::when::When;
 
-#[doc(hidden)]
 pub struct Revert {
     /// The key to revert, if the command names a single key.
     pub key: Option<Bytes>,

@@ -6,7 +6,6 @@ use crate::{Answer, Compare, LogPosition, Record, Refusal, Verdict};
 
 /// etcd's error codes. Variants are stored by position: add new ones at the end.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum ErrorCode {
     /// The node does not exist.
     KeyNotFound = 100,
@@ -30,7 +29,6 @@ pub enum ErrorCode {
 
 /// A definite rejection: nothing was changed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Error {
     /// The kind of error.
     pub code: ErrorCode,

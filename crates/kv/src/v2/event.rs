@@ -7,7 +7,6 @@ use crate::{Key, LogPosition, Outcome, Record};
 
 /// The remaining time to live of a key or directory.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Ttl {
     /// Milliseconds from the moment the node was read or written.
     pub remaining_ms: u64,
@@ -32,7 +31,6 @@ impl Ttl {
 
 /// A key or a directory, without its children.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Node {
     /// The node's name.
     pub key: Key,
@@ -100,7 +98,6 @@ impl Action {
 
 /// A change, as its writer and its watchers see it. Its index is `node.modified_index`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Event {
     /// The kind of change, such as a set, a delete or an expiry.
     pub action: Action,
@@ -138,7 +135,6 @@ impl Event {
 
 /// The contents of a directory.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct Listing {
     /// The directory itself, if it is stored and not only implied by its keys.
     pub directory: Option<Node>,
@@ -177,7 +173,6 @@ impl Cursor {
 
 /// A result and its position in the order of changes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Indexed<T> {
     /// What the request returned, such as an event or a listing.
     pub value: T,

@@ -35,7 +35,6 @@ impl History {
     }
 
     /// Records that the index jumps to `floor` without any events. The earlier events are kept.
-    #[doc(hidden)]
     pub fn skip_to(&mut self, floor: u64) {
         self.gaps.push_back(self.index() + 1..=floor);
         if self.gaps.len() > Self::MAX_EVENTS {

@@ -9,7 +9,6 @@ use crate::Key;
 
 /// A request for one page of a directory listing.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct PageRequest {
     /// The directory; empty for the root.
     pub name: String,
@@ -65,7 +64,6 @@ impl PageRequest {
 
 /// Part of a directory.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct Page {
     /// The directory itself, if it is stored or this page found anything in it.
     pub directory: Option<Node>,

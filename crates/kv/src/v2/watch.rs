@@ -15,7 +15,6 @@ pub enum Since {
 
 /// A validated watch.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Watch {
     /// The key or directory; empty for the root.
     pub name: String,

@@ -67,7 +67,6 @@ impl Operation {
 
 /// A validated write.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Write {
     /// The name to write, which is a valid [`Key`](crate::Key). Only [`Operation::CreateInOrder`]
     /// may name the root.
@@ -119,7 +118,6 @@ impl Write {
     }
 
     /// Estimates the memory and quota that the write needs.
-    #[doc(hidden)]
     pub fn cost(&self) -> Cost {
         if self.only_refreshes() {
             return Cost::of(Effect::Rewrites);

@@ -13,7 +13,6 @@ use crate::validation::require;
 
 /// A change of users or roles. No variant carries a plaintext password.
 #[derive(Clone, PartialEq, Oneof)]
-#[non_exhaustive]
 pub enum AuthChange {
     /// Enables or disables authentication.
     #[prost(bool, tag = "1")]

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use super::{Machine, Moment, Published};
 use crate::index::SharedIndex;
 
-#[doc(hidden)]
 impl Machine {
     /// Whether any reader still holds a `Moment` (a point-in-time view), keeping the index alive.
     pub fn has_readers(&self) -> bool {
@@ -18,7 +17,6 @@ impl Machine {
     }
 }
 
-#[doc(hidden)]
 impl Moment {
     /// A copy with only the status, users and alarms. It has no keys, so no reader may use it.
     pub fn without_index(&self) -> Moment {

@@ -53,7 +53,6 @@ pub(super) enum Contents {
 
 impl Page {
     /// Creates the result for a page that is too large to read. The hub then cancels the watcher.
-    #[doc(hidden)]
     pub fn refused(reason: String) -> Page {
         Page(Contents::Refused(reason))
     }
@@ -91,7 +90,6 @@ impl<Guard> AsRef<[u8]> for Guarded<Guard> {
 
 impl Fetch {
     /// Makes this read use the least memory. It may then take longer or return a smaller page.
-    #[doc(hidden)]
     pub fn in_parts(mut self) -> Fetch {
         let position = Position::start_of(self.revisions.start);
         self.part.get_or_insert(PartStart { position, key: Key::new() });

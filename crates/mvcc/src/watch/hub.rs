@@ -24,7 +24,6 @@ pub struct Hub {
 
 /// The metrics of a hub.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Counts {
     /// Open streams.
     pub streams: usize,
@@ -68,7 +67,6 @@ impl Hub {
         Hub { shared, streams: Streams::default() }
     }
 
-    #[doc(hidden)]
     pub fn planting(mut self, bug: Option<Bug>) -> Self {
         self.shared.bug = bug;
         self

@@ -2,7 +2,6 @@
 
 /// The limits that all of a replica's watch hubs share. Tests lower them to reach rare paths.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Limits {
     /// The number of watchers on all streams.
     pub watchers: usize,

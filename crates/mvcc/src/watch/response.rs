@@ -14,7 +14,6 @@ pub(super) type Encoded = (i64, Bytes);
 
 /// A `WatchResponse`. Its wire format is `head` followed by `events`.
 #[derive(Clone, PartialEq, Debug)]
-#[non_exhaustive]
 pub struct Response {
     /// All fields but the events. The header has only the revision.
     pub head: WatchResponse,

@@ -20,7 +20,6 @@ const WATCHER_BYTES: usize = 64;
 
 /// The responses to send and the read to start for one stream.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Delivery {
     /// The stream to which the responses and the read belong.
     pub stream: StreamId,

@@ -5,7 +5,6 @@
 //! Start with `table`, which measures each `Subject` on a `RunningCluster` and returns a `Table`.
 //! `rows` has the selectable workloads, `growth` the scaling curves, and `soak` the long runs.
 
-#[doc(hidden)]
 pub mod boxed;
 mod cluster;
 mod compaction;

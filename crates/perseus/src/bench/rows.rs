@@ -24,7 +24,6 @@ const IDLE_FACTOR: u32 = 6;
 /// A workload, which produces a group of rows in the [`Table`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Workload {
     /// gRPC puts: rate, p99 latency and server CPU.
     Put,
@@ -142,7 +141,6 @@ impl Scale {
     }
 
     /// Adds `sync_delay` to every sync of every server. This needs strace.
-    #[doc(hidden)]
     pub fn with_sync_delay(self, sync_delay: Duration) -> Scale {
         Scale { sync_delay, ..self }
     }

@@ -139,7 +139,6 @@ impl Results {
     }
 
     /// [`Results::markdown`], followed by the failed requests that were counted in `directory`.
-    #[doc(hidden)]
     pub fn report(&self, directory: &Path) -> Result<String, LabError> {
         let failures = Failures::read(directory)?;
         let table = self.table(&|target, fault| {

@@ -40,7 +40,6 @@ const LOADED_BYTES: usize = 32;
 
 /// A change to the replicated state. Variants are stored by position: add new ones at the end.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Command {
     /// A command on one key.
     Submit(Key, Submission),
@@ -62,25 +61,19 @@ pub enum Command {
     /// A write of the v2 API that does not store the parent directories of its key.
     ImplicitWrite(Write),
     /// A step of a member's repair, or a comparison of states. It has an entry of its own.
-    #[doc(hidden)]
     Repair(RepairCall),
     /// A forwarded write with its ID. The leader appends the write, and lists the ID in `Receipts`.
-    #[doc(hidden)]
     Tracked(WriteId, Box<ClientWrite>),
     /// Ends an entry that has forwarded writes, and lists their IDs. It changes nothing.
-    #[doc(hidden)]
     Receipts(Receipts),
     /// A message about who should lead, which predates `Envelope`. It never enters the Raft log.
-    #[doc(hidden)]
     Leadership(LeadershipCall),
     /// A request to another replica. It never enters the Raft log.
-    #[doc(hidden)]
     Envelope(Envelope),
 }
 
 /// A client's write inside `Command::Tracked`. Nesting a [`Command`] would make decoding recurse.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum ClientWrite {
     /// A [`Command::Submit`], [`Command::Write`] or [`Command::ImplicitWrite`], without a login.
     Unsigned(UnsignedWrite),
@@ -92,7 +85,6 @@ pub enum ClientWrite {
 
 /// A message between voters about which of them should lead.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum LeadershipCall {
     /// For the leader: the sender has this priority.
     Priority(u32),
@@ -111,7 +103,6 @@ impl From<LeadershipCall> for PeerRequest {
 
 /// A client's write that names no user. It cannot hold a [`Command`], whose decoding would recurse.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum UnsignedWrite {
     /// A command on one key, as in [`Command::Submit`].
     Submit(Key, Submission),
@@ -139,7 +130,6 @@ impl From<UnsignedWrite> for Command {
 
 /// The data that one command of a restore writes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum RestoreBatch {
     /// Writes that each store one v2 key or directory, as in [`Command::Load`].
     Nodes(Vec<Write>),
@@ -328,7 +318,6 @@ impl Command {
 
 /// The result of a [`Command`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Output {
     /// The result of [`Command::Submit`].
     Submitted(Outcome),
@@ -343,13 +332,10 @@ pub enum Output {
     /// The command had no effect, because of this restore status. The leader reports an error.
     NotAdmitted(RestoreMark),
     /// The result of [`Command::Repair`].
-    #[doc(hidden)]
     Repair(RepairReply),
     /// The empty result of [`Command::Receipts`], which changes nothing.
-    #[doc(hidden)]
     Nothing,
     /// The encoded response to the request in a [`Command::Envelope`].
-    #[doc(hidden)]
     Envelope(Envelope),
 }
 
@@ -362,7 +348,6 @@ pub trait Observer: Send + Sync {
     fn skipped_to(&mut self, index: u64);
 
     /// The v2 index has jumped to `index`, as after a recovery. No change has the skipped indices.
-    #[doc(hidden)]
     fn raised_to(&mut self, index: u64) {
         self.skipped_to(index);
     }

@@ -124,7 +124,6 @@ impl State {
         State { clock, ..self }
     }
 
-    #[doc(hidden)]
     pub fn disk(&self) -> &Disk {
         &self.disk
     }

@@ -14,7 +14,6 @@ const LEARNER: Nonce = Nonce(u64::from_be_bytes(*b"\0learner"));
 
 /// When a new member becomes a voter. Every new member first has to catch up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Admission {
     /// The member votes once it has caught up. Until then it is listed as a learner.
     Automatic,
@@ -45,7 +44,6 @@ impl Admission {
 
 /// A membership change. Variants are sent by position: add new ones at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum MemberRequest {
     /// Adds a member, without waiting for it to start.
     Add {

@@ -7,7 +7,6 @@ pub mod admission;
 pub mod alone;
 pub mod announcing;
 pub mod belonging;
-#[doc(hidden)]
 pub mod cluster_match;
 pub mod discovery;
 pub mod generations;

@@ -5,8 +5,6 @@ use identity::{ClusterId, ReplicaId};
 
 /// Why a replica cannot participate with its store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-#[allow(missing_docs, reason = "the messages describe the variants")]
 pub enum Cause {
     #[error(
         "it was a member before, according to member {witness}, but its data is gone; rejoining \

@@ -26,7 +26,6 @@ use identity::start::Response;
 
 /// The action that the process must take for a replica that has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Remedy {
     /// Stop using the store, and restart on an in-memory placeholder, as with a corrupt store.
     Distrust,

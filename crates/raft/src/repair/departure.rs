@@ -14,7 +14,6 @@ use super::reports::{RepairCall, Reports, Roster};
 use crate::replica::Replica;
 use identity::ReplicaId;
 
-#[doc(hidden)]
 impl Replica {
     /// Records the status of the store's scrub, which is reported to the other members.
     pub fn note_scrub(&self, is_running: bool, has_found_damage: bool) {

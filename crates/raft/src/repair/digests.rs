@@ -26,7 +26,6 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(1800);
 /// Hashing pauses for a millisecond after this many bytes, which leaves the disk to clients.
 const BYTES_PER_MS: usize = 128 << 10;
 
-#[doc(hidden)]
 impl Replica {
     /// Makes all members compare their states. Returns the log index at which they compare.
     pub fn start_comparison(&self, deadline: Instant) -> LocalBoxFuture<'_, Result<u64, Refusal>> {

@@ -45,7 +45,6 @@ const ACCEPT_TORN_TAIL: &str = ". If that cannot be mended, restart this member 
                                 acknowledged. With the package, set ETCD_SELF_REPAIR=false instead \
                                 (docs/run/disasters.md#after-a-power-cut)";
 
-#[doc(hidden)]
 impl Replica {
     /// Returns why this replica's store is distrusted, if it is. While the replica is fenced, the
     /// string says what it is waiting for.

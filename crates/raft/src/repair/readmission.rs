@@ -20,7 +20,6 @@ use util::lock;
 
 type Served = Result<(RepairReply, Option<LogPosition>), Refusal>;
 
-#[doc(hidden)]
 impl Replica {
     /// Whether the cluster has reached the feature level that repairs and state comparisons need.
     pub fn has_repair_level(&self) -> bool {

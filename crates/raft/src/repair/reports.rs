@@ -18,7 +18,6 @@ pub type Position = (u64, u64);
 
 /// The policy for a store that may have lost data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum SelfRepair {
     /// The replica stops.
     #[default]
@@ -31,7 +30,6 @@ pub enum SelfRepair {
 
 /// Why a member's store cannot be trusted. Variants are stored by position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Doubt {
     /// The store may lack its last writes, for example because the end of its log was truncated.
     Torn,
@@ -66,7 +64,6 @@ impl Doubt {
 
 /// A call about a repair. Variants are stored by position.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum RepairCall {
     /// For any member: requests its `Report`.
     Report,
@@ -91,7 +88,6 @@ pub enum RepairCall {
 
 /// The response to a [`RepairCall`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum RepairReply {
     /// The receiver's description of its store and log, in response to [`RepairCall::Report`].
     Report(Box<Report>),
@@ -246,7 +242,6 @@ pub fn would_overwrite(me: ReplicaId, count: u64, reports: &Reports) -> bool {
 
 /// How a member's digest compares with the voters' digests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Comparison {
     /// A majority has the same digest.
     Agrees,

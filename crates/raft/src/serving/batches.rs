@@ -30,7 +30,6 @@ const KEEP_ALIVE_PAUSE: Duration = Duration::from_millis(250);
 const WITHDRAWN: &str = "the client had gone, or this member was paused, before a leader was found";
 
 /// Commands for [`Replica::execute_all`], each with the caller's own data.
-#[non_exhaustive]
 pub struct CommandBatch<T> {
     /// The commands to run together, in order of arrival.
     pub commands: Vec<Command>,
@@ -88,7 +87,6 @@ impl Replica {
     /// Runs the commands of a [`CommandBatch`], and waits until this replica can render their
     /// responses or the deadline passes. `is_withdrawn(i)` says that the client of command `i` has
     /// gone. That command is not sent again, since a late delete could free someone else's lock.
-    #[doc(hidden)]
     pub fn execute_all<'a>(
         &'a self,
         commands: Vec<Command>,

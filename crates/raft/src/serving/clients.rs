@@ -51,7 +51,6 @@ impl Replica {
     }
 
     /// Builds the command for a v2 write that stores no parent directories, if the cluster can.
-    #[doc(hidden)]
     pub fn implicit_write(&self, write: Write) -> Command {
         static WARNING: Once = Once::new();
         if let Err(too_low) = self.state.feature_level().require(LEVEL_3) {
@@ -131,7 +130,6 @@ impl Replica {
     }
 
     /// Why this member, although caught up, cannot yet help the quorum survive another's failure.
-    #[doc(hidden)]
     pub fn why_not_ready(&self) -> Option<&'static str> {
         let (id, members) = (self.settings.id, self.state.members());
         let membership = members.membership.membership();

@@ -15,7 +15,6 @@ use crate::types::Metrics;
 const TRIM_TIME: Duration = Duration::from_millis(400);
 const POLL: Duration = Duration::from_millis(20);
 
-#[doc(hidden)]
 impl Replica {
     /// Makes a snapshot when one is due, and purges the entries that need not be kept.
     pub(crate) async fn compact(&self, metrics: &Metrics) {

@@ -24,7 +24,6 @@ impl Replica {
     }
 
     /// As [`Replica::serve`] for each message, concurrently.
-    #[doc(hidden)]
     pub fn serve_all(
         &self,
         from: ReplicaId,

@@ -15,7 +15,6 @@ use crate::types::{AppendRequest, LogId, Member};
 use kv::LogPosition;
 use util::lock;
 
-#[doc(hidden)]
 impl Replica {
     /// Asks the leader to delay no entries for this replica, because watchers wait for them.
     /// The request expires, so this resolves when it is time to repeat it.

@@ -20,14 +20,12 @@ impl Replica {
 
     /// The peer URL of each other voter, and its round-trip time if probes have measured that.
     /// Until there are voters, the configured members are listed.
-    #[doc(hidden)]
     pub fn other_voters(&self) -> Vec<(String, Duration)> {
         let others = self.other_voter_urls().into_iter();
         others.map(|(id, url)| (url, self.quorum.reachability.distance(id))).collect()
     }
 
     /// Asks the other voters which cluster they belong to. Returns each URL with its response.
-    #[doc(hidden)]
     pub async fn identify_voters(&self) -> Vec<(String, Option<Identity>)> {
         let urls = self.other_voter_urls();
         let responses = self.identify(&urls).await.into_iter();

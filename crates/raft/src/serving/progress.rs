@@ -24,7 +24,6 @@ const MAX_LAG: Duration = Duration::from_secs(30);
 
 /// Why a replica cannot show that it is current.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum Lag {
     /// No leader confirmed what is committed, and nothing was applied meanwhile.
     Unconfirmed(Refusal),

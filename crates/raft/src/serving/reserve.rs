@@ -106,7 +106,6 @@ impl LeaderRoom {
     }
 }
 
-#[doc(hidden)]
 impl Replica {
     /// Returns the resource state and the shortage, if this replica leads and rejects new data.
     pub(super) fn shortage_as_leader(&self) -> Option<(LeaderRoom, Shortage)> {

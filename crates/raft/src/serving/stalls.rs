@@ -12,7 +12,6 @@ use util::lock;
 
 impl Replica {
     /// Each member's lag, including that of this leader's disk. Empty unless this replica leads.
-    #[doc(hidden)]
     pub fn replication_lags(&self) -> BTreeMap<ReplicaId, ReplicationLag> {
         self.lags(Instant::now(), &self.metrics())
     }

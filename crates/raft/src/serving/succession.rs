@@ -24,7 +24,6 @@ impl Replica {
     }
 
     /// How long to wait for a transfer of leadership to a member that keeps up.
-    #[doc(hidden)]
     pub fn transfer_time(&self) -> Duration {
         /// The round trips for catching up, draining entries, the request, votes and a heartbeat.
         const ROUND_TRIPS: u32 = 6;

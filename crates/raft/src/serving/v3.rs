@@ -59,7 +59,6 @@ impl Replica {
     }
 
     /// Calls a function on the storage thread, unless that has stopped.
-    #[doc(hidden)]
     pub async fn run_on_storage_thread(&self, work: fn()) {
         let _ = self.jobs.send(Job::Look(Box::new(work))).await;
     }

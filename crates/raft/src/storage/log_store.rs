@@ -27,11 +27,6 @@ pub struct LogStore {
     pub(crate) appended: watch::Sender<Option<u64>>,
 }
 
-// Implemented by hand because 0.2.0 had these traits. They are safe to claim, since a panic cannot
-// leave the watch channel's single number half updated.
-impl std::panic::UnwindSafe for LogStore {}
-impl std::panic::RefUnwindSafe for LogStore {}
-
 impl LogStore {
     /// Creates the adapter for a log and its storage thread.
     pub fn new(log: SharedLog, jobs: Jobs) -> Self {

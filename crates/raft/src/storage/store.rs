@@ -169,13 +169,11 @@ impl Store {
     }
 
     /// The syncer, which may be used on another thread.
-    #[doc(hidden)]
     pub fn syncer(&self) -> Arc<Syncer> {
         self.syncer.clone()
     }
 
     /// Whether the staged writes are better synced on another thread.
-    #[doc(hidden)]
     pub fn should_overlap_sync(&self) -> bool {
         self.syncer.should_overlap(self.state.summary().applied.index())
     }
@@ -183,7 +181,6 @@ impl Store {
     /// As [`Store::run`], but leaves the last sync to the caller. Returns whether one is needed.
     /// Jobs that write add to a `Group`, and get their responses after its sync. `Read` and
     /// `Install` sync the group first, whereas `Apply` only passes its writes to the disk.
-    #[doc(hidden)]
     pub fn stage_jobs(&mut self, jobs: Vec<Job>) -> Result<bool, StoreError> {
         let mut group = Group::default();
         for job in jobs {

@@ -16,7 +16,6 @@ pub struct AppendTimes(VecDeque<(u64, Instant)>);
 
 /// How far a member is behind its leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct ReplicationLag {
     /// The age of the oldest entry that the member lacks.
     pub time: Duration,

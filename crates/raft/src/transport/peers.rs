@@ -47,7 +47,6 @@ pub trait Peers: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<Reply, RpcError>>;
 
     /// Sends each message as [`Peers::call`] does. An implementation may batch them.
-    #[doc(hidden)]
     fn call_all(
         &self,
         to: ReplicaId,

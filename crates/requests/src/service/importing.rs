@@ -30,7 +30,6 @@ impl Service {
     /// Imports keys, and returns how many were written. If the restore `run` locks clients out,
     /// keys retain their revisions, which compacts the history. Otherwise, or with `keeps_history`,
     /// they are ordinary puts. The caller has checked that the feature level supports v3.
-    #[doc(hidden)]
     pub async fn import(
         &self,
         run: RestoreMark,

@@ -17,7 +17,6 @@ use crate::limits::admission::Admission;
 use crate::v2::keyspace::{Keyspace, TtlCounts};
 use crate::v2::subscription::{Subscription, WatchCounts};
 
-#[doc(hidden)]
 impl Service {
     /// Whether TTLs, directories and watches are known to be available.
     pub fn has_keyspace(&self) -> bool {

@@ -16,7 +16,6 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_millis(250);
 /// A probe waits this much longer than its read's timeout, so that it gets the read's own error.
 const PROBE_MARGIN: Duration = Duration::from_millis(250);
 
-#[doc(hidden)]
 impl Service {
     /// Starts the monitor on the caller's event loop, which must be the replica's.
     pub fn start_monitor(&self) {

@@ -12,7 +12,6 @@ const MAX_LOOKUPS: usize = 256;
 
 impl V3 {
     /// Records the data's current size in the node's account.
-    #[doc(hidden)]
     pub fn count_data(&self) -> Account {
         let state = self.replica().state();
         let status = self.status();

@@ -21,7 +21,6 @@ const NO_PASSWORD: &str = "auth: authentication failed, password was given for n
 
 static MEMBER: Principal = Principal { name: String::new(), epoch: 0, is_member: true };
 
-#[doc(hidden)]
 impl V3 {
     /// A handle whose requests have the permissions of a client.
     pub fn acting_for(&self, login: Login) -> V3 {

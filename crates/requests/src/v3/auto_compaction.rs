@@ -14,7 +14,6 @@ use super::retention::{believed_start_ms, revision_at};
 /// How often `resume_schedule` looks for expired history from before this member's start.
 const RESUME_INTERVAL: Duration = Duration::from_millis(500);
 
-#[doc(hidden)]
 impl V3 {
     /// Runs automatic compaction in the mode that `setting` selects.
     pub async fn compact_automatically(self, setting: AutoCompaction) {

@@ -28,7 +28,6 @@ impl Drop for Awaited<'_> {
 
 impl V3 {
     /// Whether this member discards the oldest history when room is short.
-    #[doc(hidden)]
     pub fn fits_history(&self) -> bool {
         self.member.fits_history.load(Relaxed)
     }

@@ -8,7 +8,6 @@ use identity::reasons::WRONGLY_ALONE;
 
 use super::V3;
 
-#[doc(hidden)]
 impl V3 {
     /// The health facts that are known locally. A caller that has tried a read replaces
     /// [`Facts::read_error`] with its result.

@@ -12,7 +12,6 @@ use super::V3;
 /// How often the member checks whether writes through other members have exceeded its quota.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-#[doc(hidden)]
 impl V3 {
     /// The replicated alarms that this replica has applied. A full disk is not among them.
     pub fn alarms(&self) -> Vec<AlarmMember> {

@@ -8,7 +8,6 @@ use crate::limits::memory::Reserved;
 
 impl V3 {
     /// Returns the next part of a range, and a cursor for the rest unless this is the last part.
-    #[doc(hidden)]
     pub async fn range_part(
         &self,
         cursor: RangeCursor,

@@ -43,7 +43,6 @@ impl Renew {
 
 impl V3 {
     /// Renews leases concurrently. Once they are admitted, dropping the future cancels nothing.
-    #[doc(hidden)]
     pub async fn renew(&self, ids: Vec<i64>) -> Renewed {
         if ids.is_empty() {
             return (Vec::new(), None);
@@ -59,7 +58,6 @@ impl V3 {
 
     /// Like [`V3::catch_up`], but for authorizing renewals, so it needs no permit. It is canceled
     /// with its caller, because nothing else limits the number of these calls.
-    #[doc(hidden)]
     pub async fn catch_up_to_renew(&self) -> Result<(), Error> {
         let caught_up =
             self.raft().ask(TIMEOUT, Task::CatchUp).await.map_err(|_| Error::Stopped)?;

@@ -8,7 +8,6 @@ use super::V3;
 impl V3 {
     /// Returns etcd's `dbSize` and `dbSizeInUse`. Only the first includes garbage, and only up to a
     /// total of half the quota.
-    #[doc(hidden)]
     pub fn reported_sizes(&self) -> (u64, u64) {
         let (allocated_bytes, used_bytes) = self.sizes();
         (total_bytes(allocated_bytes, used_bytes, self.quota_bytes()), used_bytes)

@@ -43,7 +43,6 @@ impl V3 {
         Ok(self.txn_reserved(txn).await?.value)
     }
 
-    #[doc(hidden)]
     pub async fn range_reserved(
         &self,
         range: RangeRequest,
@@ -60,7 +59,6 @@ impl V3 {
         Ok(read)
     }
 
-    #[doc(hidden)]
     pub async fn put_reserved(&self, put: PutRequest) -> Result<Reserved<PutResponse>, Error> {
         if !put.prev_kv {
             let revision = self.execute(Command::Put(put)).await?.revision;
@@ -73,7 +71,6 @@ impl V3 {
         Ok(response)
     }
 
-    #[doc(hidden)]
     pub async fn delete_range_reserved(
         &self,
         delete: DeleteRangeRequest,
@@ -84,7 +81,6 @@ impl V3 {
         Ok(response)
     }
 
-    #[doc(hidden)]
     pub async fn txn_reserved(&self, txn: TxnRequest) -> Result<Reserved<TxnResponse>, Error> {
         let mut response = if mvcc::is_read_only(&txn) {
             self.request_limits().check_txn(&txn)?;
@@ -113,7 +109,6 @@ impl V3 {
     }
 
     /// Waits until this replica has removed the history before a compacted revision.
-    #[doc(hidden)]
     pub async fn reclaimed(&self, revision: i64) -> Result<(), Error> {
         let reclaimed = async {
             while self.status().reclaimed < revision {

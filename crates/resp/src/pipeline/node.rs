@@ -1,6 +1,5 @@
 //! A pipeline's inputs from its node: the time, the load, and the results of requests.
 
-use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Duration;
@@ -11,7 +10,7 @@ use crate::Reply;
 use crate::origin::Origins;
 
 /// The clock by which a pipeline detects late writes. Threads that evaluate requests call it too.
-pub trait Clock: Send + Sync + RefUnwindSafe {
+pub trait Clock: Send + Sync {
     /// The time since any fixed moment. It also passes while the process is paused.
     fn now(&self) -> Duration;
 

@@ -15,19 +15,16 @@ use crate::syntax::{self, Rejection, is};
 impl Session {
     /// Takes the latest error of a script that failed because it needs a feature that this server
     /// lacks. The text is printable and of bounded length, so it is safe to log.
-    #[doc(hidden)]
     pub fn take_unmet_need(&self) -> Option<String> {
         self.unmet_need.take()
     }
 
     /// Sets the clock that limits the trial run of a script that declares several keys.
-    #[doc(hidden)]
     pub fn set_script_clock(&mut self, clock: fn() -> Instant) {
         self.script_clock = clock;
     }
 
     /// Whether the command's result may depend on scripts that earlier commands have yet to cache.
-    #[doc(hidden)]
     pub fn may_need_loaded_scripts(&self, words: &[Bytes]) -> bool {
         match words {
             [name, digest, ..] if is(name, "evalsha") => self.find_script(digest).is_none(),

@@ -22,7 +22,6 @@ impl Session {
     }
 
     /// Returns the reply to a `WAIT` with this result. Inside `MULTI`, it queues the result.
-    #[doc(hidden)]
     pub fn waited(&mut self, result: Reply) -> Reply {
         if self.transaction.is_none() {
             return result;

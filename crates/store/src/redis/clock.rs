@@ -7,8 +7,7 @@ use redis::{Connection, RedisResult};
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// A callback for the server's Unix time in milliseconds, and the moment it was requested.
-pub type OnReading =
-    Box<dyn Fn(i64, Instant) + Send + Sync + std::panic::RefUnwindSafe + std::panic::UnwindSafe>;
+pub type OnReading = Box<dyn Fn(i64, Instant) + Send + Sync>;
 
 #[derive(Default)]
 pub struct ServerClock {

@@ -15,7 +15,6 @@ type Arguments = Vec<Vec<u8>>;
 impl RedisStore {
     /// Writes all of the acceptor's data to `output`. Each register is as it was at some moment of
     /// the export. Fails if another node raises the epoch meanwhile, since a repair may have begun.
-    #[doc(hidden)]
     pub fn export(&self, output: &mut dyn Write) -> Result<(), Box<dyn Error>> {
         let _signals = BlockedSignals::new();
         let mut connection = connect(&self.address, self.timeout)?;

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 /// The timing of expiry and watches.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ObserverSettings {
     /// How much faster than real time the clock may run, in parts per million.
     pub drift_ppm: u32,

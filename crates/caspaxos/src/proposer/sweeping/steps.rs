@@ -15,7 +15,6 @@ use kv::Key;
 /// A sweep rewrites no key on which acceptors disagree while this many keys have pending commands.
 const MAX_WORKS: usize = 4096;
 
-#[doc(hidden)]
 impl Proposer {
     /// Makes all acceptors raise a watermark (a lower bound on ballots) to at least `floor`. An
     /// earlier watermark that is at least `retain` old may then allow removing the tombstones below

@@ -10,7 +10,6 @@ use crate::v3_data::when::Time;
 /// The lag of an archive and of its next full backup. Clones share the values. Times are stored as
 /// milliseconds since `origin`, so that jumps of the wall clock do not move them.
 #[derive(Clone)]
-#[doc(hidden)]
 pub struct ArchiveHealth {
     origin: Instant,
     /// The archive has all changes up to this time.

@@ -26,7 +26,6 @@ const VERSIONED_KEYS: usize = 4;
 /// A workload that piles up one kind of v3 state, to check that its cost grows only linearly.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 #[display(rename_all = "lowercase")]
 pub enum Accumulation {
     /// Revokes many leases whose keys are interleaved.

@@ -11,7 +11,6 @@ const TTL_BYTES: u64 = 350;
 
 impl State {
     /// The current memory usage of all keyspaces and of the store's index.
-    #[doc(hidden)]
     pub fn holdings(&self) -> Holdings {
         let summary = self.summary();
         let index = self.disk.index_memory(Space::State(summary.state_number));

@@ -19,7 +19,6 @@ const MAX_KEPT_TIMERS: usize = 10_000;
 
 impl State {
     /// Bounds the memory for catching up, given the node's budget for requests.
-    #[doc(hidden)]
     pub fn set_memory_budget(&self, budget_bytes: u64) {
         self.write().catch_up_limits = CatchUpLimits { budget_bytes };
     }
@@ -52,7 +51,6 @@ impl State {
     }
 
     /// Whether the old rows have been dropped for a snapshot that is not yet installed.
-    #[doc(hidden)]
     pub fn is_being_replaced(&self) -> bool {
         self.read().is_being_replaced
     }
@@ -76,7 +74,6 @@ impl State {
     }
 
     /// As [`State::v3`], but fails instead of blocking. Event loops use this.
-    #[doc(hidden)]
     pub fn try_v3(&self) -> Result<mvcc::Reader, Refusal> {
         let visible = self.read_rows()?;
         let rows = Viewed(self.rows_of(&visible), visible.summary.state_number);

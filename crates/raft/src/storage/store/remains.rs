@@ -29,7 +29,6 @@ pub struct Remains {
 
 impl Store {
     /// Reads the state and the log. Fails while a restore is unfinished.
-    #[doc(hidden)]
     pub fn into_remains(mut self) -> Result<Remains, String> {
         if !self.state.restore_mark().admits(None) {
             return Err("a restore with gryadkactl is unfinished".into());
