@@ -61,6 +61,7 @@ use crate::actors::{end_with_broken_disk, start_load};
 use crate::config::{Deployment, NodeOptions};
 use crate::identity::ClusterId;
 use crate::raft::{self, Replica};
+use crate::store::Disk;
 
 /// How much longer than the request timeout a stopping node waits for requests in flight.
 const DRAIN_MARGIN: Duration = Duration::from_secs(1);
@@ -108,7 +109,7 @@ pub(crate) fn start_and_run(
     context().memory().announce(node, context().accountant.account().memory.measurement);
     let runtime = threads::new_runtime()
         .map_err(|error| StartError::Thread { of: "the event loop".into(), error })?;
-    actix::System::with_tokio_rt(|| runtime).block_on(async {
+    let disk = actix::System::with_tokio_rt(|| runtime).block_on(async {
         let mut node = Node::start(&deployment, options, front, &mut threads).await?;
         if let Some(v3) = node.services.iter().find_map(Service::v3) {
             // This task comes first, because the quota's depends on its compaction mode.
@@ -120,13 +121,18 @@ pub(crate) fn start_and_run(
             Some(health) => drop(spawn_background(health.run())),
             None => notify_systemd("READY=1"),
         }
-        node.run_until(stop).await
+        let disk = node.disk.take();
+        node.run_until(stop).await.map(|()| disk)
     })?;
     // The actors have stopped, so the storage threads exit after the connection threads exit.
     for thread in threads {
         if thread.join().is_err() {
             log::error!("a thread panicked");
         }
+    }
+    // Dropping the last handle would do this too, but a handle may outlive the threads.
+    if let Some(Err(error)) = disk.map(|disk| disk.mark()) {
+        log::warn!("{node}: cannot record where its log ends: {error}");
     }
     log::info!("{}: stopped", deployment.node);
     Ok(())
@@ -147,6 +153,7 @@ pub fn preflight(
 
 struct Node {
     name: String,
+    disk: Option<Disk>,
     services: Vec<Service>,
     /// The replica, and the message to log if it is removed from the cluster.
     replica: Option<(Replica, String)>,
@@ -189,12 +196,14 @@ impl Node {
         let health = assembly.health_watch();
         let listeners = assembly.listen(&pool)?;
 
+        let disk = assembly.disk.opened();
         let Assembly { security, services, replica, repair, arbiters, .. } = assembly;
         spawn_background(security.reload_at(hangup));
         let load = deployment.actors.load.as_ref().map(start_load);
         let name = deployment.node.clone();
         Ok(Node {
             name,
+            disk,
             services,
             replica,
             repair,

@@ -46,7 +46,7 @@ pub struct Assembly<'a> {
     acceptors: Option<AcceptorAdmin>,
     peer_state: PeerState,
     chaos: Chaos,
-    disk: NodeDisk,
+    pub disk: NodeDisk,
 }
 
 impl<'a> Assembly<'a> {

@@ -99,6 +99,12 @@ impl Disk {
         opened.and_then(|(log, _)| Disk::of(log)).unwrap_or_else(|error| panic!("{error}"))
     }
 
+    /// Records how far the store is durable. The next start then takes damage to the last write for
+    /// corruption, and not for a write that a power cut has interrupted.
+    pub fn mark(&self) -> Result<(), StoreError> {
+        self.0.mark().map_err(broken)
+    }
+
     /// Runs the background maintenance that a real disk runs on its own thread.
     pub fn tidy(&self) -> Result<(), StoreError> {
         let tidy = || {

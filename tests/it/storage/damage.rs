@@ -19,6 +19,7 @@ use rand::{Rng, SeedableRng};
 on_both_protocols! {
     damage_is_told_or_changes_nothing
     a_checksum_mismatch_on_read_ends_the_node
+    after_a_clean_stop_the_last_write_is_never_taken_for_a_torn_one
 }
 
 const KINDS: [&str; 6] =
@@ -189,6 +190,31 @@ fn damage_is_told_or_changes_nothing(protocol: Protocol) {
     }
     judge(&format!("{protocol:?}, damages lost in silence"), lost, 0);
     assert_eq!(lost, 0);
+}
+
+fn after_a_clean_stop_the_last_write_is_never_taken_for_a_torn_one(protocol: Protocol) {
+    let mut cluster = Cluster::start(protocol, 3);
+    for round in 0..3 {
+        for index in 0..3 {
+            write(&format!("{}/key", cluster.url(index)), b"value");
+            cluster.stop(index);
+            let store = cluster.dir.path().join(format!("data/p{}/store", index + 1));
+            let file = File::options().read(true).write(true).open(store.join("0000000001.log"));
+            let (file, mut head) = (file.unwrap(), vec![0; 1 << 20]);
+            file.read_exact_at(&mut head, 0).unwrap();
+            let last_frame =
+                head.chunks(512).rposition(|it| it.starts_with(b"GLF1")).unwrap() * 512;
+            file.write_all_at(&vec![0; head.len() - last_frame], last_frame as u64).unwrap();
+
+            let directory = RealDirectory::new(&store, File::open(&store).unwrap());
+            let found = durable_log::verify(&directory);
+            assert!(matches!(found, Err(Error::Damaged(_))), "round {round}, {store:?}: {found:?}");
+
+            file.write_all_at(&head, 0).unwrap();
+            cluster.launch(index);
+            cluster.wait_ready(index);
+        }
+    }
 }
 
 fn a_checksum_mismatch_on_read_ends_the_node(protocol: Protocol) {
