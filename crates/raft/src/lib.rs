@@ -181,7 +181,7 @@ pub use types::{
 
 pub use {
     envelope::Envelope,
-    format::decode_entry,
+    format::{Formatted, decode_entry},
     membership::cluster_match,
     message::{AppendResponse, VoteRequest},
     types::{AppendRequest, Membership, Payload, TransferRequest, VoteResponse},

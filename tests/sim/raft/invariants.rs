@@ -63,7 +63,7 @@ pub struct EntriesNeverChange(BTreeMap<u64, Vec<u8>>);
 impl EntriesNeverChange {
     pub fn applies(&mut self, id: ReplicaId, entry: &Entry) -> Result<(), String> {
         let index = entry.log_id.index;
-        let known = agree(&mut self.0, index, &encode(entry));
+        let known = agree(&mut self.0, index, &encode(&raft::Formatted(entry)));
         known.map(drop).map_err(|_| {
             format!("replica {id} applies {entry} though entry {index} was another one before")
         })

@@ -131,7 +131,7 @@ fn earlier_files(world: &World) -> SimulatedDirectory {
             _ => (EARLIER_TERM, Payload::Normal(set(index))),
         };
         let entry = Entry { log_id: LogId::new_term_index(term, index), payload };
-        writes.put(Space::Log, index.to_be_bytes(), encode(&entry));
+        writes.put(Space::Log, index.to_be_bytes(), encode(&raft::Formatted(&entry)));
     }
     disk.commit(writes, Durability::Now).expect("there is room");
     let cluster = ClusterId::new(world.random().random_range(1..=u64::MAX));
