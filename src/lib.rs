@@ -25,7 +25,7 @@
 //! | [`linearizability`] | client histories and the linearizability checker | the system under test |
 //! | [`charts`] | drawing charts | the meaning of the data |
 //! | [`load`] | workloads and the load generator | starting clusters |
-//! | [`disk`] | a node's ordered maps on disk, their encoding, snapshot files | consensus protocols |
+//! | [`disk`] | a node's ordered maps on disk, their encoding, snapshot streams | consensus protocols |
 //! | [`store`] | acceptor storage: embedded, in Redis or in memory | its callers |
 //! | [`raft`] | the Raft replica: log, state machine and request handling | sockets, actors |
 //! | [`chaos`] | fault injection: dropping and delaying messages | message contents |

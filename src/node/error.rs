@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use crate::caspaxos::AcceptorId;
 use crate::config::OldData;
 use crate::raft::{self, ReplicaId};
-use crate::store::{ConfigurationFileError, OpenError, RedisError, SnapshotError, StoreError};
+use crate::store::{ConfigurationFileError, OpenError, RedisError, StoreError};
 
 /// The exit code for a disk that has failed (`EX_IOERR` of sysexits).
 pub(super) const DISK_STATUS: i32 = 74;
@@ -77,9 +77,6 @@ pub enum StartError {
         /// The error from reading the replica's store.
         error: StoreError,
     },
-    /// A replica's snapshot directory cannot be used.
-    #[error("actors.raft.snapshot_dir: {0}")]
-    Snapshots(SnapshotError),
     /// A replica can neither join nor bootstrap a cluster.
     #[error("the replica cannot join or bootstrap a cluster: {0}")]
     Stranger(String),

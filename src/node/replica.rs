@@ -99,9 +99,7 @@ pub async fn start_replica(
     }
     let cluster =
         OwnCluster::new(store.cluster().or(record.cluster.filter(|_| extra.doubt.is_some())));
-    let snapshots =
-        Snapshots::open(&snapshot_dir(deployment, actor), cluster.clone(), Blocking::OnThreads);
-    let snapshots = snapshots.map_err(StartError::Snapshots)?;
+    let snapshots = Snapshots::new(cluster.clone(), Blocking::OnThreads);
     let store_cluster = store.cluster();
     let (state, log) = (store.state().clone(), store.log().clone());
     let feed = Feed::attach(context(), &mut store);
@@ -116,7 +114,7 @@ pub async fn start_replica(
     let links = ReplicaLinks::new(&deployment.cluster, &deployment.node, id, chaos.clone());
     let others = Arc::new(OtherReplicas(links.start()));
     let own = cluster.clone();
-    let started = Replica::start_with(settings, own, (state, log), jobs, snapshots, others, extra);
+    let started = Replica::start(settings, own, (state, log), jobs, snapshots, others, extra);
     let replica = started.await.map_err(|error| StartError::Replica { id, error })?;
     if let Some(repair) = repair.clone() {
         spawn_background(repair.follow(id, replica.clone(), cluster.clone()));

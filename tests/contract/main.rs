@@ -15,7 +15,6 @@ mod redis_server;
 #[path = "../it/support/requirements.rs"]
 mod requirements;
 mod shared_build;
-mod snapshot_files;
 mod snapshot_streams;
 mod stores;
 

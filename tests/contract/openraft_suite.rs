@@ -26,9 +26,7 @@ impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
     async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError<Types>> {
         let directory = crate::directory();
         let store = Store::open((self.0)(&directory.path().join("disk")), Nonce(1), None).unwrap();
-        let (path, cluster) = (directory.path().join("snapshots"), ClusterId::new(7));
-        let snapshots =
-            Snapshots::open(&path, OwnCluster::new(cluster), Blocking::OnThreads).unwrap();
+        let snapshots = Snapshots::new(OwnCluster::new(ClusterId::new(7)), Blocking::OnThreads);
         let (jobs, queue) = Jobs::queue();
         let log = LogStore::new(store.log().clone(), jobs.clone());
         let machine = StateMachine::new(store.state().clone(), jobs, snapshots);

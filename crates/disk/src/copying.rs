@@ -2,11 +2,10 @@
 
 use std::ops::Bound;
 
-use durable_log::{Change, Error, Loader, Log, RealDirectory};
+use durable_log::{Change, Directory, Error, Loader, Log, RESERVE_BYTES, RealDirectory};
 
 use super::disk::{Disk, SEGMENT_BYTES, behind, broken, lock_directory};
 use super::error::StoreError;
-use super::snapshot_file::check_space;
 use super::writes::{STATES, Space};
 
 /// The bytes copied per commit. A commit must fit in a segment, even in a simulation's small ones.
@@ -20,7 +19,14 @@ impl Disk {
         directory: &RealDirectory,
     ) -> Result<(), Box<dyn std::error::Error>> {
         let copy_bytes = self.size_bytes().next_multiple_of(SEGMENT_BYTES.into());
-        check_space(directory, copy_bytes + self.cleaning_bytes())?;
+        let needed_bytes = copy_bytes + self.cleaning_bytes() + RESERVE_BYTES;
+        let free_bytes = directory.free_bytes()?;
+        if free_bytes < needed_bytes {
+            let (needed, free) = (needed_bytes >> 20, free_bytes >> 20);
+            return Err(
+                format!("the copy needs up to {needed} MiB, and {free} MiB are free").into()
+            );
+        }
         let (target, _) = Log::open(lock_directory(directory)?, SEGMENT_BYTES, rand::random())?;
         Ok(self.copy_to_log(target)?)
     }

@@ -1,15 +1,11 @@
 //! Writes the rows of an arriving snapshot into a new *state*: a second copy of the state machine's
 //! data in the store. The current copy stays in use meanwhile.
 
-use std::io;
-use std::path::Path;
-
 use bytes::BytesMut;
 
 use super::disk::{Disk, Durability, SEGMENT_BYTES};
 use super::error::StoreError;
-use super::snapshot_content::{Chain, HEAD_BYTES, check_magic, content_bytes, read_block};
-use super::snapshot_file::{MAGIC, SnapshotError, SnapshotFile, failed};
+use super::snapshot_format::{Chain, HEAD_BYTES, MAGIC, check_magic, content_bytes, read_block};
 use super::staged::Staged;
 use super::writes::{Space, Writes};
 
@@ -17,6 +13,25 @@ use super::writes::{Space, Writes};
 const ROW_BYTES: u64 = 15;
 /// The bytes per sync. Few, because votes and Raft entries on the same disk wait for each sync.
 const SYNC_BYTES: u64 = 4 << 20;
+
+/// Why a snapshot was not received.
+#[derive(Debug, thiserror::Error)]
+pub enum SnapshotError {
+    /// The bytes from the leader are not a valid snapshot.
+    #[error("the snapshot is invalid: {0}")]
+    Invalid(String),
+    /// The rest of the snapshot does not fit on the disk.
+    #[error("the snapshot needs {needed_mib} MiB besides the reserve, and {free_mib} MiB are free")]
+    NoSpace {
+        /// The space that is still needed.
+        needed_mib: u64,
+        /// The space that the disk has left.
+        free_mib: u64,
+    },
+    /// The store has failed.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
 
 /// Takes the bytes of one snapshot, in order. After an error it must be dropped.
 pub struct SnapshotSink {
@@ -38,7 +53,7 @@ impl SnapshotSink {
     pub fn new(disk: &Disk, total_bytes: u64) -> Result<Self, SnapshotError> {
         check_space(disk, total_bytes)?;
         Ok(SnapshotSink {
-            staged: Staged::create(disk).map_err(write_failed)?,
+            staged: Staged::create(disk)?,
             total_bytes,
             received_bytes: 0,
             stored_bytes: 0,
@@ -66,14 +81,15 @@ impl SnapshotSink {
     pub fn write(&mut self, chunk: &[u8]) -> Result<(), SnapshotError> {
         let left_bytes = self.total_bytes - self.received_bytes;
         if chunk.len() as u64 > left_bytes {
-            return Err(refused(format!("more than its {} bytes were sent", self.total_bytes)));
+            let why = format!("more than its {} bytes were sent", self.total_bytes);
+            return Err(SnapshotError::Invalid(why));
         }
         // Scale the remaining bytes by the growth so far: small rows take more space in the store.
         let growth = (self.stored_bytes as f64 / (self.received_bytes + 1) as f64).max(1.0);
         let needed_bytes = (left_bytes as f64 * growth) as u64;
         check_space(&self.staged.disk, needed_bytes.saturating_add(self.unpacking_bytes()))?;
         self.rest.extend_from_slice(chunk);
-        while let Some(writes) = self.take_frame().map_err(refused)? {
+        while let Some(writes) = self.take_frame().map_err(SnapshotError::Invalid)? {
             self.commit(writes, Durability::Later)?;
         }
         assert!(!self.has_ended || self.rest.is_empty(), "nothing is kept after the last frame");
@@ -85,10 +101,10 @@ impl SnapshotSink {
     }
 
     /// Returns the new state, if the snapshot is complete.
-    pub fn finish(self) -> Result<SnapshotFile, SnapshotError> {
+    pub fn finish(self) -> Result<Staged, SnapshotError> {
         match self.has_ended && self.received_bytes == self.total_bytes {
-            true => Ok(SnapshotFile::of_staged(self.staged)),
-            false => Err(refused("it ends too early".into())),
+            true => Ok(self.staged),
+            false => Err(SnapshotError::Invalid("it ends too early".into())),
         }
     }
 
@@ -106,7 +122,7 @@ impl SnapshotSink {
             return Err("unexpected data follows the end of the snapshot".into());
         }
         if !self.has_magic && self.rest.len() >= MAGIC.len() {
-            check_magic(&self.rest.split_to(MAGIC.len())).map_err(|(_, why)| why)?;
+            check_magic(&self.rest.split_to(MAGIC.len()))?;
             self.has_magic = true;
         }
         let Some(head) = self.rest.get(..HEAD_BYTES) else { return Ok(None) };
@@ -137,7 +153,7 @@ impl SnapshotSink {
     }
 
     fn commit(&self, writes: Writes, durability: Durability) -> Result<(), SnapshotError> {
-        self.staged.disk.commit(writes, durability).map_err(write_failed)
+        Ok(self.staged.disk.commit(writes, durability)?)
     }
 }
 
@@ -145,16 +161,6 @@ fn check_space(disk: &Disk, bytes: u64) -> Result<(), SnapshotError> {
     if disk.has_space_for(bytes) {
         return Ok(());
     }
-    let (needed, free) = (bytes.div_ceil(1 << 20), disk.log().free_bytes() >> 20);
-    let why = format!("it needs {needed} MiB besides the reserve, and {free} MiB are free");
-    let error = io::Error::new(io::ErrorKind::StorageFull, why);
-    Err(failed(Path::new("the store"), "making room for a snapshot")(error))
-}
-
-fn refused(why: String) -> SnapshotError {
-    SnapshotError::Refused { name: "from the leader".into(), why }
-}
-
-fn write_failed(error: StoreError) -> SnapshotError {
-    failed(Path::new("the store"), "writing a snapshot")(io::Error::other(error))
+    let (needed_mib, free_mib) = (bytes.div_ceil(1 << 20), disk.log().free_bytes() >> 20);
+    Err(SnapshotError::NoSpace { needed_mib, free_mib })
 }

@@ -1,12 +1,10 @@
-//! Streams a snapshot from a view of the store, in the [file format](super::snapshot_content),
-//! without writing a file.
+//! Streams a snapshot from a view of the store, in the [format](super::snapshot_format) for members.
 
 use bytes::Bytes;
 
 use super::disk::{DiskView, Pair, behind};
 use super::error::StoreError;
-use super::snapshot_content::{BLOCK_BYTES, Chain, HEAD_BYTES, write_block};
-use super::snapshot_file::MAGIC;
+use super::snapshot_format::{BLOCK_BYTES, Chain, HEAD_BYTES, MAGIC, write_block};
 use super::writes::Space;
 
 /// How much is read from the view at once.

@@ -2,7 +2,7 @@
 
 use super::disk::{Disk, Durability, broken};
 use super::error::StoreError;
-use super::snapshot_content::read_block;
+use super::snapshot_format::read_block;
 use super::writes::{Space, Writes};
 
 /// Unpacking syncs after this many bytes. That bounds the memory of unwritten rows, which matters

@@ -133,7 +133,7 @@ pub use machine::command::{
 pub use machine::hashing::StateHash;
 pub use machine::rows::TREE_LEVEL;
 pub use machine::state::{Applied, Members, State};
-pub use machine::state_machine::{SnapshotBuilder, StateMachine};
+pub use machine::state_machine::StateMachine;
 pub use membership::admission::{Admission, MAX_LEARNERS, MemberRequest};
 pub use membership::generations::{KnownGenerations, ReplicaGenerations};
 pub use message::{

@@ -121,7 +121,7 @@ pub struct Identity {
     pub nonces: BTreeMap<ReplicaId, Nonce>,
 }
 
-/// A chunk of a snapshot, in the format of a snapshot file. The last chunk installs the snapshot.
+/// A chunk of the bytes of a [`disk::SnapshotSource`]. The last chunk installs the snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotChunk {
     /// The term and ID of the leader that sends the snapshot.

@@ -83,19 +83,6 @@ impl Replica {
         jobs: Jobs,
         snapshots: Snapshots,
         peers: Arc<dyn Peers>,
-    ) -> LocalBoxFuture<'static, Result<Self, StartError>> {
-        let options = Options::default();
-        Self::start_with(settings, cluster, (state, log), jobs, snapshots, peers, options)
-    }
-
-    /// As [`Replica::start`], with options.
-    pub fn start_with(
-        settings: Settings,
-        cluster: OwnCluster,
-        (state, log): (State, SharedLog),
-        jobs: Jobs,
-        snapshots: Snapshots,
-        peers: Arc<dyn Peers>,
         options: Options,
     ) -> LocalBoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {

@@ -33,11 +33,9 @@ pub use configuration_file::{
     ConfigurationFileError, StoredConfiguration, read_configuration, write_configuration,
 };
 pub use disk::{
-    Contents, Disk, DiskView, Durability, OpenError, Pair, Pairs, RESERVE_BYTES, Received,
-    ReplicaIdentity, STORE_FORMAT, SimulatedDirectory, SnapshotError, SnapshotFile, SnapshotLock,
-    SnapshotReader, SnapshotReceiver, SnapshotWriter, Space, StoppedStore, TornTail, Usage, Work,
-    Writes, check_space, claim, decode, encode, encode_at, encode_behind, encoded_level,
-    prepare_snapshots, remove_snapshot, sync_directory,
+    Contents, Disk, DiskView, Durability, OpenError, Pair, Pairs, RESERVE_BYTES, ReplicaIdentity,
+    STORE_FORMAT, SimulatedDirectory, Space, StoppedStore, TornTail, Usage, Work, Writes, claim,
+    decode, encode, encode_at, encode_behind, encoded_level, sync_directory,
 };
 pub use embedded::EmbeddedStore;
 pub use protected::{Protected, SaveCopy};

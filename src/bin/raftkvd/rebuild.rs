@@ -8,11 +8,10 @@ use gryadka::client::Operator;
 use gryadka::config::raftkv::{self, CommandLine};
 use gryadka::config::{Deployment, HttpUrl};
 use gryadka::ctl::{RebuildPlan, lock_own_store, write_members};
-use gryadka::identity::{OwnCluster, ReplicaId};
+use gryadka::identity::ReplicaId;
 use gryadka::node::{
-    check_directories, check_security, is_volume, secure_connections, snapshot_dir, try_addresses,
+    check_directories, check_security, is_volume, secure_connections, try_addresses,
 };
-use gryadka::raft::{Blocking, Snapshots};
 use gryadka::store::StoppedStore;
 use gryadka::tls::Tls;
 
@@ -48,9 +47,6 @@ pub async fn run(
         lock_own_store(&expected)?;
     }
     let store = if plan.added().is_some() { None } else { lock_own_store(old)? };
-    // Takes the directory's lock and drops unfinished transfers, as any start does.
-    let _snapshots =
-        Snapshots::open(&snapshot_dir(old, raft), OwnCluster::new(None), Blocking::OnThreads)?;
 
     let remove_data = || store.map_or(Ok(()), StoppedStore::remove).map_err(io::Error::other);
     let (id, members) = plan.execute(&cluster, remove_data).await?;

@@ -88,6 +88,7 @@ fn a_member_on_a_volume_is_rebuilt_with_its_certificate() {
     write_secure(directory, &url(3), "v");
     members[2].kill();
     assert!(!directory.join("raftkvd-3-snap").exists());
+    fs::create_dir(volume.path().join("snapshots")).unwrap();
     let foreign = ["store/notes", "snapshots/backup.snap", "snapshots/notes.tmp"]
         .map(|name| volume.path().join(name));
     foreign.iter().for_each(|path| fs::write(path, "the operator's").unwrap());

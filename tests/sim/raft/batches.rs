@@ -91,8 +91,8 @@ async fn check(world: &Rc<World>) {
 #[test]
 fn each_command_of_a_batch_is_applied_as_its_outcome_says() {
     for seed in 0..2 {
-        let run = run_script(seed, None, false, async |world, directory| {
-            world.start_without_faults(directory, MEMBERS).await.expect("it starts");
+        let run = run_script(seed, None, false, async |world| {
+            world.start_without_faults(MEMBERS).await.expect("it starts");
             check(world).await;
         });
         assert_eq!(run.result, Ok(()), "seed {seed}");

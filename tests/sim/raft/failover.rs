@@ -27,9 +27,9 @@ const SECOND: Duration = Duration::from_secs(1);
 /// Runs a script on an idle cluster whose members have these priorities. It gets the leader.
 fn with_priorities(priorities: &[u32], script: impl AsyncFn(&Rc<World>, ReplicaId) + Sync) {
     let (_, failure) = seeds::run_many(0..SEEDS, |seed| {
-        let run = run_script(seed, None, false, async |world, directory| {
+        let run = run_script(seed, None, false, async |world| {
             world.priorities.replace((1..).zip(priorities.iter().copied()).collect());
-            if world.start_without_faults(directory, priorities.len() as u64).await.is_some() {
+            if world.start_without_faults(priorities.len() as u64).await.is_some() {
                 let level = |id| replica(world, id).state().feature_level();
                 let is_raised =
                     || members(world).into_iter().all(|id| level(id) == FeatureLevel::NEWEST);

@@ -1,6 +1,5 @@
 //! What goes wrong, and what operators do meanwhile.
 
-use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -152,7 +151,7 @@ async fn cut_off(world: Rc<World>, id: ReplicaId, outage: Duration) {
 }
 
 /// Members come, go, and hand leadership over until the time is over.
-pub async fn change_members(world: Rc<World>, directory: PathBuf) {
+pub async fn change_members(world: Rc<World>) {
     let mut next = world.machines.borrow().len() as ReplicaId + 1;
     loop {
         let pause = world.parameters.change.draw(&mut world.random());
@@ -176,11 +175,11 @@ pub async fn change_members(world: Rc<World>, directory: PathBuf) {
         if kind == 0 && members.len() < MAX_MEMBERS && next <= LAST_ID {
             // It may be started before or after it is added, or not at all yet.
             if world.random().random_bool(0.7) {
-                world.add_machine(next, &directory, None);
+                world.add_machine(next, None);
                 add(&world, asked, next).await;
             } else {
                 add(&world, asked, next).await;
-                world.add_machine(next, &directory, None);
+                world.add_machine(next, None);
             }
             next += 1;
         } else if kind == 1 && members.len() > 1 {

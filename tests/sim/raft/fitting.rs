@@ -3,7 +3,6 @@
 //! After each round of writes, no member may keep more history than its limits allow, and some
 //! member must keep nearly that much.
 
-use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -61,9 +60,9 @@ fn kept_percent(account: &Account) -> u64 {
     percents.into_iter().flatten().max().unwrap_or(0)
 }
 
-async fn script(world: &Rc<World>, directory: &Path) -> Result<(), String> {
+async fn script(world: &Rc<World>) -> Result<(), String> {
     let quota_bytes = *seeds::pick(&mut world.random(), &[None, Some(300 << 10), Some(2 << 20)]);
-    hosting::bootstrap(world, directory, Settings { fits_history: true, quota_bytes }).await;
+    hosting::bootstrap(world, Settings { fits_history: true, quota_bytes }).await;
     let key_count = world.random().random_range(BATCH_KEYS..10 * BATCH_KEYS);
     let mut revision = 0;
     // The shortages concern the history. The live data exists before them, and always fits.

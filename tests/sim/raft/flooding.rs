@@ -4,7 +4,6 @@
 //! writes and holds a lock. No member may pass its limit at any time.
 
 use std::convert::Infallible;
-use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -204,8 +203,8 @@ async fn disturb(world: &Rc<World>) -> Result<Infallible, String> {
     }
 }
 
-async fn script(world: &Rc<World>, directory: &Path) -> Result<(), String> {
-    hosting::bootstrap(world, directory, Settings::default()).await;
+async fn script(world: &Rc<World>) -> Result<(), String> {
+    hosting::bootstrap(world, Settings::default()).await;
     for id in [MODEST_LEASE, FLOOD_LEASE] {
         insist(world, Client::Modest, Command::Grant(LeaseGrantRequest { id, ttl: 600 })).await?;
     }

@@ -1,7 +1,6 @@
 //! Puts replicas on [hosts](crate::hosts) with little memory, and runs the server's tasks that keep
 //! their accounts of room.
 
-use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,24 +49,24 @@ pub fn is_hosted(world: &World) -> bool {
 pub fn run(
     seed: u64,
     bug: Option<ShortcutBug>,
-    script: impl AsyncFnOnce(&Rc<World>, &Path) -> Result<(), String>,
+    script: impl AsyncFnOnce(&Rc<World>) -> Result<(), String>,
 ) -> seeds::Run<Statistics> {
     ShortcutBug::plant(bug);
     let is_printed = seeds::number_from_environment("SIM_SEED").is_some();
-    let run = run_script(seed, None, is_printed, async |world, directory| {
-        script(world, directory).await.unwrap_or_else(|why| world.fail(why));
+    let run = run_script(seed, None, is_printed, async |world| {
+        script(world).await.unwrap_or_else(|why| world.fail(why));
     });
     ShortcutBug::plant(None);
     (run.statistics, run.result)
 }
 
 /// Starts three members on unequal hosts.
-pub async fn bootstrap(world: &Rc<World>, directory: &Path, settings: Settings) {
+pub async fn bootstrap(world: &Rc<World>, settings: Settings) {
     let hosts = MEMBERS.map(|id| (id, Host::draw(&mut world.random(), LEAST_BYTES)));
     world.hosts.borrow_mut().extend(hosts);
     world.settings.set(settings);
     world.segment_bytes.set(256 << 10);
-    world.start_without_faults(directory, MEMBERS.len() as u64).await;
+    world.start_without_faults(MEMBERS.len() as u64).await;
 }
 
 pub fn host(world: &World, id: ReplicaId) -> Rc<Host> {

@@ -74,8 +74,7 @@ fn a_wiped_member_returns_after_all_its_peers_were_replaced() {
 
 /// Starts a new machine, and has a member add it.
 async fn add(world: &Rc<World>, through: ReplicaId, id: ReplicaId) {
-    let directory = world.machines.borrow()[&through].directory.with_file_name("");
-    world.add_machine(id, &directory, None);
+    world.add_machine(id, None);
     let add = MemberChange::Add { id, peer_url: url(id) };
     replica(world, through).change(add, Instant::now() + LONG).await.expect("it is added");
 }
@@ -83,13 +82,12 @@ async fn add(world: &Rc<World>, through: ReplicaId, id: ReplicaId) {
 #[test]
 fn a_new_member_that_is_ready_makes_up_for_the_loss_of_another() {
     let script = async |world: &Rc<World>, [leader, other]: [ReplicaId; 2]| {
-        let directory = world.machines.borrow()[&leader].directory.with_file_name("");
         let add = MemberRequest::Add { id: 3, peer_url: url(3), admission: Admission::Voter };
         replica(world, leader)
             .request_change(add, Instant::now() + LONG)
             .await
             .expect("it is added");
-        world.add_machine(3, &directory, None);
+        world.add_machine(3, None);
         start(world, 3);
         let is_ready = |it: &raft::Replica| {
             it.state().members().url(3).is_some() && it.why_not_ready().is_none()
@@ -114,9 +112,7 @@ fn a_copy_of_a_neighbours_directory_does_not_displace_the_neighbour() {
             let mut machines = world.machines.borrow_mut();
             let machine = machines.get_mut(&lost).expect("it is a member");
             machine.runs_as = other;
-            machine.newest = files.map(|files| {
-                (std::mem::replace(&mut machine.files, files), machine.directory.clone())
-            });
+            machine.newest = files.map(|files| std::mem::replace(&mut machine.files, files));
         };
         run_as(Some(donor));
         start(world, lost);
@@ -202,10 +198,10 @@ fn replay() {
 }
 
 fn run_restore(seed: u64, is_printed: bool) -> super::world::Run {
-    run_script(seed, None, is_printed, async |world, directory| {
+    run_script(seed, None, is_printed, async |world| {
         world.repairs.set(true);
         let count = if seed.is_multiple_of(3) { 5 } else { 3 };
-        let mut ids = world.start_without_faults(directory, count).await.expect("it starts");
+        let mut ids = world.start_without_faults(count).await.expect("it starts");
         sleep(LONG).await;
         ids.shuffle(&mut *world.random());
         let members =

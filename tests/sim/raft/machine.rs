@@ -1,9 +1,8 @@
-//! A machine: a disk, a directory, and the replica that runs on them between
+//! A machine: a disk, and the replica that runs on them between
 //! one crash and the next.
 
 use std::cell::{Cell, OnceCell};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,7 +37,6 @@ pub type Replica = raft::Replica;
 pub struct Machine {
     /// The files of its disk.
     pub files: SimulatedDirectory,
-    pub directory: PathBuf,
     /// The first members, if it is one of them.
     pub founders: Option<BTreeMap<ReplicaId, String>>,
     pub life: Option<Rc<Life>>,
@@ -46,8 +44,8 @@ pub struct Machine {
     crashed_at: Option<Instant>,
     /// What its store knew of generations when it wrote last.
     pub generations: ReplicaGenerations,
-    /// The files and the directory that others were put in place of.
-    pub newest: Option<(SimulatedDirectory, PathBuf)>,
+    /// Its own files, while it runs on others.
+    pub newest: Option<SimulatedDirectory>,
     /// The generations under which those others have started.
     pub other_generations: Vec<Generation>,
     /// The stores that repairs have set aside, by the names of their directories.
@@ -97,10 +95,9 @@ impl Life {
 }
 
 impl Machine {
-    pub fn new(directory: PathBuf, founders: Option<BTreeMap<ReplicaId, String>>) -> Self {
+    pub fn new(founders: Option<BTreeMap<ReplicaId, String>>) -> Self {
         Machine {
             files: SimulatedDirectory::default(),
-            directory,
             founders,
             life: None,
             lives: 0,
@@ -214,9 +211,7 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     });
     machine.generations = store.log().lock().expect("no panic").generations.clone();
     machine.other_generations.extend(machine.newest.as_ref().map(|_| machine.generations.own));
-    let directory = &machine.directory;
-    let snapshots = Snapshots::open(directory, cluster.clone(), Blocking::AtOnce);
-    let snapshots = snapshots.expect("the directory can be used");
+    let snapshots = Snapshots::new(cluster.clone(), Blocking::AtOnce);
     let (jobs, queue) = Jobs::queue();
     let shared = (store.state().clone(), store.log().clone());
     let caller = Caller { id, life: life.number };
@@ -229,7 +224,7 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
         // What it does must not keep it: a life is over when its machine drops it.
         let (world, life) = (world.clone(), Rc::downgrade(&life));
         async move {
-            match Replica::start_with(
+            match Replica::start(
                 settings,
                 cluster,
                 shared,
@@ -485,7 +480,7 @@ pub fn take_newest(world: &World, id: ReplicaId) {
     let mut machines = world.machines.borrow_mut();
     let machine = machines.get_mut(&id).expect("the machine is there");
     if let Some(newest) = machine.newest.take() {
-        (machine.files, machine.directory) = newest;
+        machine.files = newest;
     }
 }
 

@@ -6,7 +6,6 @@
 //! recover every acknowledged change from a store that is in use or was set aside.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::rc::Rc;
 
 use identity::{ClusterId, Nonce};
@@ -88,10 +87,10 @@ async fn change_keys(world: &Rc<World>, mut ids: Vec<ReplicaId>) {
     assert_eq!(send(world, current[0], "deleted", Command::Delete).await, Some(false));
 }
 
-async fn mix_up_disks(world: &Rc<World>, snapshots: &Path) {
+async fn mix_up_disks(world: &Rc<World>) {
     world.repairs.set(true);
     let count = *pick(&mut world.random(), &[3, 3, 5]);
-    let mut ids = world.start_without_faults(snapshots, count).await.expect("it starts");
+    let mut ids = world.start_without_faults(count).await.expect("it starts");
     assert_eq!(send(world, 1, "deleted", Command::Add(1)).await, Some(true));
     sleep(LONG).await;
     ids.shuffle(&mut *world.random());
@@ -160,7 +159,6 @@ async fn recovers_changes(world: &Rc<World>, id: ReplicaId, files: SimulatedDire
     world.machines.borrow_mut().entry(id).and_modify(|machine| {
         machine.files = files.kill();
         machine.volume = Volume::default();
-        machine.directory.set_extension(world.tick().to_string());
     });
     start(world, id);
     until("the recovered member leads", || world.leads(id)).await;

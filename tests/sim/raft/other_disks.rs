@@ -157,12 +157,7 @@ async fn give(world: &Rc<World>, id: ReplicaId, kind: OtherDisk, files: Simulate
     {
         let mut machines = world.machines.borrow_mut();
         let machine = machines.get_mut(&id).expect("the machine is there");
-        // Snapshots are made anew from what the disk holds.
-        let directory = machine.directory.with_extension(world.now().to_string());
-        machine.newest = Some((
-            std::mem::replace(&mut machine.files, files),
-            std::mem::replace(&mut machine.directory, directory),
-        ));
+        machine.newest = Some(std::mem::replace(&mut machine.files, files));
     }
     let starts = world.random().random_range(1..=MAX_STARTS);
     for _ in 0..starts {

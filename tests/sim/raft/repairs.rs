@@ -140,11 +140,11 @@ async fn accept_torn_tails(world: Rc<World>) {
 }
 
 fn run(seed: u64, is_printed: bool) -> Run {
-    run_script(seed, None, is_printed, async |world, directory| {
+    run_script(seed, None, is_printed, async |world| {
         world.repairs.set(true);
         let damaging = spawn_local(damage_in_turn(world.clone()));
         let operating = spawn_local(accept_torn_tails(world.clone()));
-        world.live(directory).await;
+        world.live().await;
         damaging.abort();
         operating.abort();
     })
@@ -268,9 +268,9 @@ fn damaged_stores_are_kept_while_no_majority_is_intact() {
 #[test]
 fn a_crash_while_a_store_is_set_aside_never_brings_that_store_back() {
     for is_planted in [false, true] {
-        let run = run_script(0, None, false, async |world, directory| {
+        let run = run_script(0, None, false, async |world| {
             world.repairs.set(true);
-            world.start_without_faults(directory, 3).await.expect("it starts");
+            world.start_without_faults(3).await.expect("it starts");
             sleep(LONG).await;
             world
                 .machines
@@ -317,9 +317,9 @@ fn a_member_with_a_torn_tail_does_not_elect_one_that_lags() {
 /// Runs a script on three members that must come together again afterwards.
 fn passes(script: impl AsyncFn(&Rc<World>) + Sync) {
     let run = |seed| {
-        let run = run_script(seed, None, false, async |world, directory| {
+        let run = run_script(seed, None, false, async |world| {
             world.repairs.set(true);
-            world.start_without_faults(directory, 3).await.expect("it starts");
+            world.start_without_faults(3).await.expect("it starts");
             script(world).await;
             heal(world).await;
         });

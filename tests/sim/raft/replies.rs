@@ -92,9 +92,9 @@ fn run<const MEMBERS: usize>(
     bug: Option<Bug>,
     script: &impl AsyncFn(&Rc<World>, [ReplicaId; MEMBERS]),
 ) -> seeds::Run<Statistics> {
-    let run = run_script(seed, bug, false, async |world, directory| {
+    let run = run_script(seed, bug, false, async |world| {
         prepare(world);
-        let members = world.start_without_faults(directory, MEMBERS as u64).await;
+        let members = world.start_without_faults(MEMBERS as u64).await;
         let mut members = members.expect("it starts");
         sleep(LONG).await;
         members.sort_by_key(|id| !world.leads(*id));

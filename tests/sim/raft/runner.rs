@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 use std::panic::{self, AssertUnwindSafe, catch_unwind};
-use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Once;
 
@@ -13,9 +12,6 @@ use tokio::task::LocalSet;
 use super::focus::Focus;
 use super::statistics::Statistics;
 use super::world::{self, Run, World};
-
-/// Snapshots are files that are synced; here that costs nothing.
-const MEMORY: &str = "/dev/shm";
 
 const PANIC: &str = "a panic; see above";
 
@@ -39,32 +35,29 @@ fn record_panics() {
 
 /// Runs one seed.
 pub fn run(seed: u64, focus: Focus, bug: Option<Bug>, is_printed: bool) -> Run {
-    let script = boxed(async |world, directory| world.live(directory).await);
+    let script = boxed(async |world| world.live().await);
     run_in(seed, focus, bug, is_printed, script)
 }
 
-/// Runs a script, with a directory for snapshots. It fails if any task panics.
+/// Runs a script. It fails if any task panics.
 pub fn run_script(
     seed: u64,
     bug: Option<Bug>,
     is_printed: bool,
-    script: impl AsyncFnOnce(&Rc<World>, &Path),
+    script: impl AsyncFnOnce(&Rc<World>),
 ) -> Run {
     run_in(seed, Focus::Anything, bug, is_printed, boxed(script))
 }
 
 /// Scripts are boxed, so that the runtime and the world are compiled once for all of them.
-type Script<'a> = Box<dyn FnOnce(Rc<World>, PathBuf) -> LocalBoxFuture<'a, ()> + 'a>;
+type Script<'a> = Box<dyn FnOnce(Rc<World>) -> LocalBoxFuture<'a, ()> + 'a>;
 
-fn boxed<'a>(script: impl AsyncFnOnce(&Rc<World>, &Path) + 'a) -> Script<'a> {
-    Box::new(|world, directory| async move { script(&world, &directory).await }.boxed_local())
+fn boxed<'a>(script: impl AsyncFnOnce(&Rc<World>) + 'a) -> Script<'a> {
+    Box::new(|world| async move { script(&world).await }.boxed_local())
 }
 
 fn run_in(seed: u64, focus: Focus, bug: Option<Bug>, is_printed: bool, script: Script) -> Run {
     record_panics();
-    let in_memory = Path::new(MEMORY).is_dir();
-    let directory = if in_memory { tempfile::tempdir_in(MEMORY) } else { tempfile::tempdir() };
-    let directory = directory.expect("there is room for snapshots");
     let ran = catch_unwind(AssertUnwindSafe(|| {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_time()
@@ -72,7 +65,7 @@ fn run_in(seed: u64, focus: Focus, bug: Option<Bug>, is_printed: bool, script: S
             .build()
             .expect("a runtime without sockets");
         let tasks = LocalSet::new();
-        let script = async |world: &Rc<World>| script(world.clone(), directory.path().into()).await;
+        let script = async |world: &Rc<World>| script(world.clone()).await;
         tasks.block_on(&runtime, world::run(seed, focus, bug, is_printed, script))
     }));
     let mut run = ran.unwrap_or_else(|_| Run {

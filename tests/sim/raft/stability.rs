@@ -35,8 +35,8 @@ fn require_terms(world: &World, expected: &[u64]) {
 
 fn for_each_seed(script: impl AsyncFn(&Rc<World>) + Sync) {
     let (_, failure) = seeds::run_many(0..SEEDS, |seed| {
-        let run = run_script(seed, None, false, async |world, directory| {
-            if world.start_without_faults(directory, MEMBERS).await.is_some() {
+        let run = run_script(seed, None, false, async |world| {
+            if world.start_without_faults(MEMBERS).await.is_some() {
                 script(world).await;
             }
         });

@@ -1,6 +1,5 @@
 //! A member starts from an older copy of its disk while most others are down or cut off.
 
-use std::path::Path;
 use std::rc::Rc;
 
 use kv::Command;
@@ -43,9 +42,9 @@ fn a_learner_that_has_no_quorum_yet_refuses_an_older_copy() {
 #[test]
 fn a_member_is_repaired_if_a_new_learner_has_recorded_an_older_copy_of_it() {
     for seed in 0..3 {
-        let run = run_script(seed, None, false, async |world, directory| {
+        let run = run_script(seed, None, false, async |world| {
             world.repairs.set(true);
-            mislead_new_learner(world, directory).await;
+            mislead_new_learner(world).await;
             heal(world).await;
         });
         assert_eq!((run.result, run.statistics.stores_set_aside), (Ok(()), 1), "seed {seed}");
@@ -59,8 +58,8 @@ fn without_self_repair_the_checker_names_that_limit() {
 }
 
 /// Lets a new learner record a copy of a member, and then starts that member on its newest store.
-async fn mislead_new_learner(world: &Rc<World>, directory: &Path) {
-    let mut members = world.start_without_faults(directory, 3).await.expect("it starts");
+async fn mislead_new_learner(world: &Rc<World>) {
+    let mut members = world.start_without_faults(3).await.expect("it starts");
     sleep(LONG).await;
     members.sort_by_key(|id| !world.leads(*id));
     let [leader, other, copied] = members.try_into().expect("all are members");
@@ -122,8 +121,7 @@ async fn add_learner(world: &World, leader: ReplicaId) {
 }
 
 fn start_learner(world: &Rc<World>) {
-    let directory = world.machines.borrow()[&1].directory.with_file_name("");
-    world.add_machine(LEARNER, &directory, None);
+    world.add_machine(LEARNER, None);
 }
 
 /// Restarts a member with other files, and keeps its own for [`take_newest`].
@@ -132,8 +130,7 @@ fn start_from_copy(world: &Rc<World>, id: ReplicaId, files: SimulatedDirectory) 
     {
         let mut machines = world.machines.borrow_mut();
         let machine = machines.get_mut(&id).expect("it is a member");
-        let newest = std::mem::replace(&mut machine.files, files);
-        machine.newest = Some((newest, machine.directory.clone()));
+        machine.newest = Some(std::mem::replace(&mut machine.files, files));
     }
     start(world, id);
 }

@@ -41,12 +41,12 @@ async fn median(world: &Rc<World>, member: ReplicaId, clients: u64, command: Com
 fn far_apart(jitter_ms: u64, script: impl AsyncFn(&Rc<World>, ReplicaId, ReplicaId)) {
     let mut runs = 0;
     for seed in 0..64 {
-        let run = run_script(seed, None, false, async |world, directory| {
+        let run = run_script(seed, None, false, async |world| {
             if runs == 2 || world.parameters.storage.1 > 1 {
                 return;
             }
             runs += 1;
-            let members = world.start_without_faults(directory, 3).await.expect("it starts");
+            let members = world.start_without_faults(3).await.expect("it starts");
             let one_way = ROUND_TRIP.as_millis() as u64 / 2;
             world.network.parameters.borrow_mut().delay = Span(one_way - jitter_ms, one_way);
             // Until the probes have shown the distance.

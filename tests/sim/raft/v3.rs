@@ -12,7 +12,6 @@ mod outage;
 mod watchers;
 
 use std::cell::OnceCell;
-use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -32,7 +31,7 @@ const CATCH_UP_DEADLINE: Duration = Duration::from_secs(30);
 
 /// A period of faults. Afterwards all leases must expire and all watchers catch up. Returns the
 /// members, unless the seed has failed.
-pub async fn exercise(world: &Rc<World>, directory: &Path) -> Option<Vec<ReplicaId>> {
+pub async fn exercise(world: &Rc<World>) -> Option<Vec<ReplicaId>> {
     let healed = Rc::new(OnceCell::new());
     let watchers = [(); 3].map(|()| spawn_local(watchers::follow(world.clone(), healed.clone())));
     let has_operator = world.parameters.has_operator;
@@ -45,7 +44,7 @@ pub async fn exercise(world: &Rc<World>, directory: &Path) -> Option<Vec<Replica
         spawn_local(clients::hold_lease(world.clone(), 2)),
         spawn_local(disturb(world.clone())),
         spawn_local(pause_replicas(world.clone())),
-        spawn_local(change_members(world.clone(), directory.into())),
+        spawn_local(change_members(world.clone())),
     ];
     let contenders = spawn_local(locks::contend(world.clone()));
     let members = world.heal_after(works).await?;

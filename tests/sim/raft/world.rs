@@ -3,7 +3,6 @@
 use std::cell::{Cell, RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::path::Path;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -157,26 +156,22 @@ pub async fn run(
 }
 
 impl World {
-    fn bootstrap(self: &Rc<Self>, directory: &Path, count: u64) {
+    fn bootstrap(self: &Rc<Self>, count: u64) {
         let founders: BTreeMap<ReplicaId, String> = (1..=count).map(|id| (id, url(id))).collect();
         for id in founders.keys() {
-            self.add_machine(*id, directory, Some(founders.clone()));
+            self.add_machine(*id, Some(founders.clone()));
         }
     }
 
     /// Starts a healthy cluster. Returns its members, unless the seed has failed.
-    pub async fn start_without_faults(
-        self: &Rc<Self>,
-        directory: &Path,
-        count: u64,
-    ) -> Option<Vec<ReplicaId>> {
+    pub async fn start_without_faults(self: &Rc<Self>, count: u64) -> Option<Vec<ReplicaId>> {
         self.ends.set(Instant::now());
-        self.bootstrap(directory, count);
+        self.bootstrap(count);
         heal(self).await
     }
 
-    /// A period of faults, and then one to recover. Snapshots go into the directory.
-    pub async fn live(self: &Rc<Self>, directory: &Path) {
+    /// A period of faults, and then one to recover.
+    pub async fn live(self: &Rc<Self>) {
         if self.parameters.focus == Focus::LateSnapshots {
             // A transfer has several pieces, and random delays hardly ever hold all of them back.
             self.network.snapshot_echo.set(Some(Duration::from_millis(300)));
@@ -189,19 +184,19 @@ impl World {
                 self.sync_times.borrow_mut().insert(id, Span(1, self.random().random_range(5..80)));
             }
         }
-        self.bootstrap(directory, self.parameters.founders.max(3 * u64::from(self.repairs.get())));
+        self.bootstrap(self.parameters.founders.max(3 * u64::from(self.repairs.get())));
         let mut works: Vec<JoinHandle<()>> = (0..self.parameters.clients)
             .map(|client| spawn_local(ask(self.clone(), client)))
             .collect();
         works.push(spawn_local(disturb(self.clone())));
         works.push(spawn_local(give_other_disks(self.clone())));
-        works.push(spawn_local(change_members(self.clone(), directory.into())));
+        works.push(spawn_local(change_members(self.clone())));
         let mut healed = self.heal_after(works).await;
         if healed.is_some() && self.parameters.uses_v3 {
             self.ends.set(Instant::now() + COORDINATION);
-            healed = v3::exercise(self, directory).await;
+            healed = v3::exercise(self).await;
         } else if healed.is_some() && self.parameters.coordinates {
-            healed = self.coordinate(directory).await;
+            healed = self.coordinate().await;
         } else if healed.is_some() && self.parameters.restores {
             self.ends.set(Instant::now() + RESTORES);
             healed = restoring::exercise(self).await;
@@ -222,14 +217,14 @@ impl World {
 
     /// Crashes, partitions and membership changes while clients use locks and directories. It
     /// starts from a healed cluster, so that there are TTLs for the faults to hit.
-    async fn coordinate(self: &Rc<Self>, directory: &Path) -> Option<Vec<ReplicaId>> {
+    async fn coordinate(self: &Rc<Self>) -> Option<Vec<ReplicaId>> {
         self.ends.set(Instant::now() + COORDINATION);
         let works = vec![
             spawn_local(contend(self.clone())),
             spawn_local(contend(self.clone())),
             spawn_local(change_directories(self.clone())),
             spawn_local(disturb(self.clone())),
-            spawn_local(change_members(self.clone(), directory.into())),
+            spawn_local(change_members(self.clone())),
         ];
         self.heal_after(works).await
     }
@@ -274,10 +269,9 @@ impl World {
     pub fn add_machine(
         self: &Rc<Self>,
         id: ReplicaId,
-        directory: &Path,
         founders: Option<BTreeMap<ReplicaId, String>>,
     ) {
-        let machine = Machine::new(directory.join(id.to_string()), founders);
+        let machine = Machine::new(founders);
         let replaced = self.machines.borrow_mut().insert(id, machine);
         assert!(replaced.is_none(), "machine {id} is there already");
         start(self, id);

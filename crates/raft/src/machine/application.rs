@@ -278,7 +278,7 @@ impl<'a> Application<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::state::{State, records, rows};
+    use crate::machine::state::{State, records};
     use crate::types::LogId;
     use disk::{Disk, Durability, SimulatedDirectory};
     use identity::{FeatureLevel, Raise, RestoreMark, RestoreStep};
@@ -470,7 +470,7 @@ mod tests {
         assert_eq!(records(&view, 0, "").count(), 0);
         // Three rows remain, and all go into snapshots: the request table, its slot in the ring,
         // and the slot counter.
-        assert_eq!(rows(&view, 0).count(), 3);
+        assert_eq!(state.row_count(), 3);
         let before = state.hash().unwrap();
         assert_eq!(before.keys, 0);
         replica.ask("c", Command::Delete);
@@ -482,6 +482,6 @@ mod tests {
         let mut replica = Replica::new();
         replica.ask("", Command::Add(1));
         replica.ask("", Command::Delete);
-        assert_eq!(rows(&replica.state().view().0, 0).count(), 0);
+        assert_eq!(replica.state().row_count(), 0);
     }
 }

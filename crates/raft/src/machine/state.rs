@@ -161,11 +161,6 @@ impl State {
         self.disk.shares_disk_with(other)
     }
 
-    /// The bytes that the store keeps free for compaction, in addition to its reserve.
-    pub fn cleaning_bytes(&self) -> u64 {
-        self.disk.cleaning_bytes()
-    }
-
     /// The metadata of the applied state, such as the last applied entry and the membership.
     pub fn summary(&self) -> Summary {
         self.read().summary.clone()
@@ -428,11 +423,6 @@ impl State {
             let _ = index.changed().await;
         }
     }
-}
-
-/// All rows in key order, including the request tables.
-pub fn rows(view: &DiskView, state_number: u32) -> Pairs<'_> {
-    Pairs::new(view, Space::State(state_number), Vec::new(), None)
 }
 
 /// The records whose keys begin with a prefix, in key order.

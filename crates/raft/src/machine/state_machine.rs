@@ -1,6 +1,7 @@
 //! The adapter through which openraft applies entries and handles snapshots.
 
 use std::io;
+use std::sync::Arc;
 
 use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
@@ -12,9 +13,9 @@ use super::state::{State, Summary};
 use crate::message::entry_bytes;
 use crate::storage::job::{Job, Jobs};
 use crate::storage::log::CHUNK_BYTES;
-use crate::storage::snapshot::Snapshots;
+use crate::storage::snapshot::{Snapshots, stage};
 use crate::types::{LogId, SnapshotMeta, StoredMembership, Types};
-use disk::{DiskView, SnapshotFile};
+use disk::{DiskView, Staged};
 
 /// Applies entries, builds snapshots and installs them.
 pub struct StateMachine {
@@ -73,11 +74,16 @@ impl RaftStateMachine<Types> for StateMachine {
         meta: &SnapshotMeta,
         snapshot: SnapshotRows,
     ) -> io::Result<()> {
-        let (meta, file) = match snapshot {
-            SnapshotRows::File(file) => (meta.clone(), file),
-            SnapshotRows::State(builder) => builder.file(meta.last_log_id).await?,
+        let (meta, staged) = match snapshot {
+            SnapshotRows::Received(staged) => (meta.clone(), staged),
+            // Only openraft's test suite hands a replica the state of another one.
+            SnapshotRows::State(builder) => {
+                let (view, summary) = builder.moment().await?;
+                let staged = stage(builder.snapshots.source(view, &summary)?, &self.state);
+                (summary.snapshot_meta(), Arc::new(staged.map_err(io::Error::other)?))
+            }
         };
-        self.jobs.run(|done| Job::Install(meta.clone(), file, done)).await?;
+        self.jobs.run(|done| Job::Install(meta.clone(), staged, done)).await?;
         self.snapshots.note(meta);
         Ok(())
     }
@@ -95,8 +101,8 @@ impl RaftStateMachine<Types> for StateMachine {
 pub enum SnapshotRows {
     /// In a replica's live state, so the receiver also gets the changes applied since the snapshot.
     State(SnapshotBuilder),
-    /// In a file, or in a new state that was received from another replica.
-    File(SnapshotFile),
+    /// In a new state that was received from another replica.
+    Received(Arc<Staged>),
 }
 
 /// Makes snapshots of a replica's state.
@@ -108,15 +114,6 @@ pub struct SnapshotBuilder {
 }
 
 impl SnapshotBuilder {
-    /// Returns a snapshot file that covers at least the entry `upto`, and its metadata.
-    pub async fn file(&self, upto: Option<LogId>) -> io::Result<(SnapshotMeta, SnapshotFile)> {
-        let moment = async {
-            self.snapshots.check_space(self.state.disk_bytes() + self.state.cleaning_bytes())?;
-            self.moment().await
-        };
-        self.snapshots.file(upto, moment).await
-    }
-
     /// Returns a view of the applied state, and the summary that matches it exactly.
     pub(crate) async fn moment(&self) -> io::Result<(DiskView, Summary)> {
         let (moment, is_there) = oneshot::channel();

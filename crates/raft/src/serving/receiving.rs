@@ -4,9 +4,9 @@ use crate::machine::state_machine::SnapshotRows;
 use crate::message::{AppendResponse, SnapshotChunk, SnapshotReply};
 use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
+use crate::storage::incoming::Received;
 use crate::storage::job::Job;
 use crate::types::{AppendRequest, SnapshotMeta, Vote};
-use disk::Received;
 use util::lock;
 
 impl Replica {
@@ -54,7 +54,8 @@ impl Replica {
         if let Some(reply) = self.commit_upto(vote, &meta).await? {
             return Ok(reply);
         }
-        let installed = self.consensus.install_snapshot(vote, meta, SnapshotRows::File(snapshot));
+        let installed =
+            self.consensus.install_snapshot(vote, meta, SnapshotRows::Received(snapshot));
         let vote = installed.await.map_err(|error| error.to_string())?;
         Ok(SnapshotReply::Installed { vote })
     }

@@ -191,9 +191,7 @@ mod tests {
     /// The policy for a log with entries 1 to 10 of 1,000 bytes each, a snapshot up to entry 8, and
     /// a state of `state_bytes`.
     fn retention(keep_entries: u64, keep_bytes: u64, state_bytes: usize) -> Retention {
-        let directory = tempfile::tempdir().unwrap();
-        let snapshots =
-            Snapshots::open(directory.path(), OwnCluster::default(), Blocking::AtOnce).unwrap();
+        let snapshots = Snapshots::new(OwnCluster::default(), Blocking::AtOnce);
         let last_log_id = Some(LogId::new_term_index(1, 8));
         snapshots.note(SnapshotMeta { last_log_id, ..SnapshotMeta::default() });
         let log = SharedLog::default();

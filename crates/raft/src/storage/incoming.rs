@@ -15,12 +15,21 @@ use crate::machine::state::State;
 use crate::message::SnapshotChunk;
 use crate::support::watch;
 use crate::types::{SnapshotMeta, Vote};
-use disk::{Received, SnapshotSink};
+use disk::{SnapshotSink, Staged};
 
 /// How long a chunk waits for those before it.
 const TURN_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a partial snapshot is kept after its latest chunk: longer than a leader retries.
 const KEPT_FOR: Duration = Duration::from_secs(60);
+
+/// The result of receiving a chunk.
+#[derive(Debug)]
+pub enum Received {
+    /// The snapshot is incomplete. The next chunk must start at this byte offset.
+    Next(u64),
+    /// The snapshot is complete and verified.
+    Whole(Arc<Staged>),
+}
 
 /// Receives the chunks of one snapshot at a time. A first chunk replaces the previous snapshot.
 pub struct Incoming {
@@ -113,7 +122,83 @@ fn take(
     };
     let whole = whole.sink.finish().map_err(io::Error::other)?;
     // Check the header here, because the storage thread would exit on one that it cannot decode.
-    let header = whole.staged().map_or(&[][..], |staged| staged.header());
-    SnapshotHeader::decode(header).map_err(io::Error::other)?;
-    Ok(Received::Whole(whole))
+    SnapshotHeader::decode(whole.header()).map_err(io::Error::other)?;
+    Ok(Received::Whole(Arc::new(whole)))
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::machine::state::Summary;
+    use crate::storage::snapshot::Snapshots;
+    use disk::{Disk, SimulatedDirectory};
+    use identity::{ClusterId, OwnCluster};
+
+    /// A replica, and the snapshot of an empty state that it is sent.
+    struct Receiver {
+        state: State,
+        transfer: Option<Transfer>,
+        snapshot: Bytes,
+        term: u64,
+    }
+
+    impl Receiver {
+        fn new() -> Self {
+            let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
+            disk.create_state(0).unwrap();
+            let snapshots = Snapshots::new(OwnCluster::new(ClusterId::new(1)), Blocking::AtOnce);
+            let mut source = snapshots.source(disk.view(), &Summary::default()).unwrap();
+            let snapshot = source.read_at(0, 1 << 20).unwrap();
+            let state = State::new(disk, Summary::default());
+            Receiver { state, transfer: None, snapshot, term: 1 }
+        }
+
+        /// Returns the offset of the next chunk, or `None` once the snapshot is whole.
+        fn send(&mut self, from: usize, to: usize) -> io::Result<Option<u64>> {
+            let chunk = SnapshotChunk {
+                vote: Vote::new_committed(self.term, 1),
+                meta: SnapshotMeta::default(),
+                offset: from as u64,
+                data: self.snapshot.slice(from..to),
+                total_bytes: self.snapshot.len() as u64,
+            };
+            Ok(match take(&mut self.transfer, &self.state, chunk, Instant::now())? {
+                Received::Next(offset) => Some(offset),
+                Received::Whole(_) => None,
+            })
+        }
+    }
+
+    #[test]
+    fn chunks_out_of_order_are_ignored() {
+        let mut receiver = Receiver::new();
+        let end = receiver.snapshot.len();
+        for (from, to, next) in [
+            (10, 20, Some(0)),
+            (0, 20, Some(20)),
+            (30, end, Some(20)),
+            (19, 30, Some(20)),
+            (20, 30, Some(30)),
+            (20, 30, Some(30)),
+            (30, 30, Some(30)),
+            (0, 5, Some(5)),
+            (30, end, Some(5)),
+            (5, end, None),
+            (5, end, Some(0)),
+        ] {
+            assert_eq!(receiver.send(from, to).unwrap(), next, "{from}..{to}");
+        }
+    }
+
+    #[test]
+    fn only_a_first_chunk_replaces_the_snapshot_in_progress() {
+        let mut receiver = Receiver::new();
+        for (term, from, next) in [(1, 0, 10), (2, 10, 0), (1, 10, 20), (2, 0, 10), (1, 20, 0)] {
+            receiver.term = term;
+            assert_eq!(receiver.send(from, from + 10).unwrap(), Some(next), "{term}: {from}");
+            assert_eq!(receiver.state.disk().states(), [0, 1]);
+        }
+    }
 }

@@ -2,13 +2,14 @@
 
 use std::io;
 use std::ops::Range;
+use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot};
 
 use super::log::Belonging;
 use crate::membership::generations::KnownGenerations;
 use crate::types::{Entry, Flushed, LogId, Responder, SnapshotMeta, Vote};
-use disk::SnapshotFile;
+use disk::Staged;
 use identity::ReplicaId;
 use identity::generation::Generation;
 
@@ -37,7 +38,7 @@ pub enum Job {
     /// Run a function between two batches of applied entries, when the state is consistent.
     Look(Box<dyn FnOnce() + Send>),
     /// Replace all records with a snapshot's records.
-    Install(SnapshotMeta, SnapshotFile, oneshot::Sender<()>),
+    Install(SnapshotMeta, Arc<Staged>, oneshot::Sender<()>),
     /// Remove some compacted v3 versions; responds whether there was anything to do.
     Reclaim(oneshot::Sender<bool>),
 }

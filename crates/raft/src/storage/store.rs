@@ -236,9 +236,9 @@ impl Store {
                 }
                 Job::Look(look) => look(),
                 Job::Reclaim(done) => self.reclaim(done, &mut group)?,
-                Job::Install(meta, file, done) => {
+                Job::Install(meta, snapshot, done) => {
                     self.finish(&mut group)?;
-                    self.install(meta, &file)?;
+                    self.install(meta, &snapshot)?;
                     tell(done, ());
                 }
             }

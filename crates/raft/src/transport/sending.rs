@@ -25,7 +25,7 @@ use crate::storage::snapshot::Snapshots;
 use crate::storage::worker::Worker;
 use crate::support::levels::LEVEL_4;
 use crate::types::{LogId, SendError, SnapshotMeta, Vote, unreachable};
-use disk::{SnapshotSource, Space};
+use disk::SnapshotSource;
 use identity::ReplicaId;
 use util::{Throttle, lock};
 
@@ -153,10 +153,10 @@ async fn open(
         return Err(io::Error::other("only the state can be sent"));
     };
     let (view, summary) = builder.moment().await?;
-    let (header, space) = (sender.snapshots.header(&summary)?, Space::State(summary.state_number));
-    let worker = Worker::start("snapshot", sender.snapshots.blocking)?;
-    let source = worker.run(move || Ok(SnapshotSource::new(view, space, &header))).await?;
-    Ok((summary.snapshot_meta(), source, worker))
+    let (meta, snapshots) = (summary.snapshot_meta(), sender.snapshots.clone());
+    let worker = Worker::start("snapshot", snapshots.blocking)?;
+    let source = worker.run(move || snapshots.source(view, &summary)).await?;
+    Ok((meta, source, worker))
 }
 
 impl<'a> Transfer<'a> {
@@ -236,7 +236,7 @@ impl<'a> Transfer<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use disk::{Disk, Durability, SimulatedDirectory, Writes};
+    use disk::{Disk, Durability, SimulatedDirectory, Space, Writes};
 
     #[tokio::test(start_paused = true)]
     async fn the_view_ends_once_too_many_different_keys_have_changed() {

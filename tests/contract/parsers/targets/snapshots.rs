@@ -1,68 +1,59 @@
-//! Snapshot files: the receiver publishes exactly the files that the reader accepts, whatever
-//! the chunk size, and their records survive being written again.
+//! Snapshots: the receiver accepts the same streams whatever the chunk size, and their rows survive
+//! being sent again.
 
-use std::fs;
-use std::path::Path;
-
-use bytes::Bytes;
 use disk::{
-    Pair, RealDirectory, Received, SnapshotError, SnapshotReader, SnapshotReceiver, SnapshotWriter,
+    Disk, Durability, Pair, Pairs, SimulatedDirectory, SnapshotError, SnapshotSink, SnapshotSource,
+    Space, Writes,
 };
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::Target;
 
-type Content = (Bytes, Vec<Pair>);
+/// A snapshot's header and rows.
+type Content = (Vec<u8>, Vec<Pair>);
 
 pub fn target() -> Target {
-    let directory = tempfile::tempdir().unwrap();
     let pairs = [("a", "first value"), ("b", ""), ("directory/c", "last value")];
     let content = ("header".into(), pairs.map(|(key, value)| (key.into(), value.into())).into());
-    let seeds = vec![write_and_check(directory.path(), &content)];
-    Target { seeds, run: Box::new(move |input| run(directory.path(), input)) }
+    Target { seeds: vec![send_and_check(&content)], run: Box::new(run) }
 }
 
-fn run(directory: &Path, input: &[u8]) -> bool {
-    let (mut file, path) = (input.to_vec(), directory.join("input"));
-    seal(&mut file);
-    fs::write(&path, &file).unwrap();
-    let content = read(&path).ok();
-    assert_eq!(receive(directory, &file), content);
-    content.map(|content| write_and_check(directory, &content)).is_some()
+fn run(input: &[u8]) -> bool {
+    let mut stream = input.to_vec();
+    seal(&mut stream);
+    let content = receive(&stream, usize::MAX).ok();
+    let chunk_bytes = 1 + xxh3_64(&stream) as usize % stream.len().max(1);
+    assert_eq!(receive(&stream, chunk_bytes).ok(), content);
+    content.as_ref().map(send_and_check).is_some()
 }
 
-fn read(path: &Path) -> Result<Content, SnapshotError> {
-    let (mut reader, mut pairs) = (SnapshotReader::open(path)?, Vec::new());
-    while let Some(block) = reader.next_block()? {
-        pairs.extend(block);
-    }
-    Ok((reader.header().clone(), pairs))
+fn empty_disk() -> Disk {
+    Disk::simulated(&SimulatedDirectory::default(), 1 << 20)
 }
 
-fn receive(directory: &Path, file: &[u8]) -> Option<Content> {
-    let directory = RealDirectory::at(directory).unwrap();
-    let (mut receiver, mut offset) = (SnapshotReceiver::new(&directory), 0);
-    for chunk in file.chunks(1 + xxh3_64(file) as usize % file.len().max(1)) {
-        match receiver.take("received", offset, chunk, file.len() as u64).ok()? {
-            Received::Next(next) => offset = next,
-            Received::Whole(file) => return Some(read(&file.path).unwrap()),
-        }
-    }
-    None
+fn receive(stream: &[u8], chunk_bytes: usize) -> Result<Content, SnapshotError> {
+    let disk = empty_disk();
+    let mut sink = SnapshotSink::new(&disk, stream.len() as u64)?;
+    stream.chunks(chunk_bytes).try_for_each(|chunk| sink.write(chunk))?;
+    let (staged, view) = (sink.finish()?, disk.view());
+    let rows = Pairs::new(&view, Space::State(staged.number()), Vec::new(), None);
+    Ok((staged.header().into(), rows.map(Result::unwrap).collect()))
 }
 
-fn write_and_check(directory: &Path, content @ (header, pairs): &Content) -> Vec<u8> {
-    let directory = RealDirectory::at(directory).unwrap();
-    let mut writer = SnapshotWriter::create(&directory, "written", header).unwrap();
-    pairs.iter().cloned().for_each(|(key, value)| writer.push(key, value).unwrap());
-    let path = writer.finish().unwrap().path;
-    assert_eq!(&read(&path).unwrap(), content);
-    fs::read(path).unwrap()
+fn send_and_check(content @ (header, pairs): &Content) -> Vec<u8> {
+    let (disk, mut writes) = (empty_disk(), Writes::default());
+    disk.create_state(0).unwrap();
+    pairs.iter().cloned().for_each(|(key, value)| writes.put(Space::State(0), key, value));
+    disk.commit(writes, Durability::Later).unwrap();
+    let stream = SnapshotSource::new(disk.view(), Space::State(0), header).read_at(0, usize::MAX);
+    let stream = stream.unwrap();
+    assert_eq!(&receive(&stream, usize::MAX).unwrap(), content);
+    stream.into()
 }
 
 /// Repairs the checksum of each frame, up to the first incomplete one.
-fn seal(file: &mut [u8]) {
-    let (mut rest, mut checksum) = (file.get_mut(8..).unwrap_or_default(), 0);
+fn seal(stream: &mut [u8]) {
+    let (mut rest, mut checksum) = (stream.get_mut(8..).unwrap_or_default(), 0);
     while let Some((length, tail)) = rest.split_first_chunk_mut()
         && let Some((stored, tail)) = tail.split_first_chunk_mut()
         && let Some((content, tail)) =

@@ -66,7 +66,7 @@ pub fn a_node_that_comes_back_with_other_data(protocol: Protocol) {
         }
     }
     a_wrong_directory(&mut world, of([Fate::Serves, Fate::Ends]));
-    two_in_one_directory(&mut world, protocol);
+    two_in_one_directory(&mut world);
     // With its own data it comes back in, as if nothing had been.
     world.give(2, &world.path("own"));
     world.start_all();
@@ -118,17 +118,11 @@ fn a_wrong_directory(world: &mut World, fate: Fate) {
     stray.kill();
 }
 
-/// The third node is told to use the directories of the second one.
-fn two_in_one_directory(world: &mut World, protocol: Protocol) {
+/// The third node is told to use the directory of the second one.
+fn two_in_one_directory(world: &mut World) {
     world.edit(2, |node| node["data_dir"] = json!("data/p2"));
     world.expect(2, Fate::Ends, &["data/p2", "in use"]);
     world.edit(2, |node| node["data_dir"] = json!("data/p3"));
-    if protocol == Protocol::Raft {
-        let own = json!("data/p3-snap");
-        world.edit(2, |node| node["actors"]["raft"]["snapshot_dir"] = json!("data/p2-snap"));
-        world.expect(2, Fate::Ends, &["data/p2-snap", "in use by another replica"]);
-        world.edit(2, |node| node["actors"]["raft"]["snapshot_dir"] = own);
-    }
 }
 
 /// Nothing is lost as long as a quorum of the others holds all that was

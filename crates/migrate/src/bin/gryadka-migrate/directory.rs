@@ -130,8 +130,8 @@ fn build(old: &Path, work: &Path, cluster: &KnownCluster) -> Result<String> {
     Ok(roles.join(" and "))
 }
 
-/// Hard-links each `*.snap` file as `*.snap.900dea8`, because a starting node deletes `*.snap`. The
-/// files need no conversion, since the store has all their data.
+/// Hard-links each `*.snap` file as `*.snap.900dea8`, because releases up to 0.9.0 delete `*.snap`
+/// at startup. The files need no conversion, since the store has all their data.
 fn keep_snapshots(directory: &Path) -> Result<()> {
     for snapshot in files_with_extension(directory, "snap")? {
         let kept = snapshot.with_extension("snap.900dea8");

@@ -8,10 +8,9 @@ use crate::machine::rows::restore_mark;
 use crate::machine::state::{Applied, Summary};
 use crate::machine::v3_rows::{Current, broken};
 use crate::planted::{Bug, is_planted};
-use crate::storage::log::CHUNK_BYTES;
 use crate::storage::snapshot::SnapshotHeader;
 use crate::types::{SnapshotMeta, position_of};
-use disk::{SnapshotError, SnapshotFile, StoreError, Writes};
+use disk::{Staged, StoreError, Writes};
 
 impl Store {
     /// Replaces all records with a snapshot's records. This is atomic, because they are written
@@ -19,7 +18,7 @@ impl Store {
     pub(super) fn install(
         &mut self,
         meta: SnapshotMeta,
-        file: &SnapshotFile,
+        staged: &Staged,
     ) -> Result<(), StoreError> {
         // Leave out `v3`, or this copy would keep the old v3 index in memory.
         let before = Summary { v3: mvcc::Moment::default(), ..self.state.summary() };
@@ -34,8 +33,6 @@ impl Store {
         }
         let upto = meta.last_log_id.map_or(0, |id| id.index);
         log::info!("installing the snapshot of the state up to entry {upto}");
-        let snapshot = self.stage(file).map_err(damaged_snapshot)?;
-        let staged = snapshot.staged().expect("it is in a state now");
         let (header, level) = SnapshotHeader::decode(staged.header()).map_err(damaged_snapshot)?;
         let mut writes = Writes::default();
         self.disk.stamp(level, &mut writes)?;
@@ -85,20 +82,8 @@ impl Store {
         self.resident = Resident::load(&self.disk, state_number)?;
         self.v3.load(&Current(&self.disk, state_number)).map_err(broken)
     }
-
-    /// Copies the snapshot's rows into a new state on disk, unless they were staged on arrival.
-    fn stage(&self, file: &SnapshotFile) -> Result<SnapshotFile, SnapshotError> {
-        if file.staged().is_some() {
-            return Ok(file.clone());
-        }
-        let mut sink = self.state.snapshot_sink(file.size_bytes)?;
-        while sink.received_bytes() < file.size_bytes {
-            sink.write(&file.read_at(sink.received_bytes(), CHUNK_BYTES)?)?;
-        }
-        sink.finish()
-    }
 }
 
-fn damaged_snapshot(why: impl ToString) -> StoreError {
-    StoreError::Broken { path: "snapshot".into(), why: why.to_string() }
+fn damaged_snapshot(why: String) -> StoreError {
+    StoreError::Broken { path: "snapshot".into(), why }
 }

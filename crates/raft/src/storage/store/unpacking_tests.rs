@@ -2,12 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::v3_tests::{apply, open, put, read_all};
+use super::v3_tests::{apply, install, open, put, read_all};
 use super::*;
-use crate::storage::snapshot::{Blocking, Snapshots};
-use crate::types::SnapshotMeta;
-use disk::{SimulatedDirectory, SnapshotFile};
-use identity::OwnCluster;
+use disk::SimulatedDirectory;
 
 const OLD_KEYS: usize = 100;
 const NEW_KEYS: usize = 800;
@@ -19,17 +16,9 @@ fn filled(files: &SimulatedDirectory, keys: Range<usize>) -> Store {
     store
 }
 
-async fn snapshot_of(leader: &Store) -> (SnapshotMeta, SnapshotFile) {
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = OwnCluster::new(ClusterId::new(1));
-    let snapshots = Snapshots::open(directory.path(), cluster, Blocking::AtOnce).unwrap();
-    snapshots.file(None, async { Ok(leader.state.view()) }).await.unwrap()
-}
-
-#[tokio::test]
-async fn a_power_cut_anywhere_leaves_one_whole_state_and_never_the_rows_of_both() {
+#[test]
+fn a_power_cut_anywhere_leaves_one_whole_state_and_never_the_rows_of_both() {
     let leader = filled(&Default::default(), OLD_KEYS..OLD_KEYS + NEW_KEYS);
-    let (meta, file) = snapshot_of(&leader).await;
     let old = filled(&Default::default(), 0..OLD_KEYS).state.hash().unwrap();
     let new = leader.state.hash().unwrap();
     let mut interrupted_at = BTreeSet::new();
@@ -37,7 +26,7 @@ async fn a_power_cut_anywhere_leaves_one_whole_state_and_never_the_rows_of_both(
         let files = SimulatedDirectory::default();
         let mut follower = filled(&files, 0..OLD_KEYS);
         files.fail_after(calls, false);
-        let is_done = follower.install(meta.clone(), &file).is_ok();
+        let is_done = install(&leader, &mut follower).is_ok();
         let files = files.cut_power(&mut |below| if calls % 2 == 0 { below - 1 } else { 0 });
         let disk = Disk::simulated(&files, 64 << 10);
         let rows = |state| disk.key_count(Space::State(state));
@@ -56,9 +45,9 @@ async fn a_power_cut_anywhere_leaves_one_whole_state_and_never_the_rows_of_both(
     assert!(interrupted_at.range(1..NEW_KEYS).next().is_some(), "{interrupted_at:?}");
 }
 
-#[tokio::test]
-async fn readers_get_the_old_state_or_the_new_one_but_never_an_empty_one() {
-    let (meta, file) = snapshot_of(&filled(&Default::default(), 0..NEW_KEYS)).await;
+#[test]
+fn readers_get_the_old_state_or_the_new_one_but_never_an_empty_one() {
+    let leader = filled(&Default::default(), 0..NEW_KEYS);
     let mut follower = filled(&Default::default(), 0..OLD_KEYS);
     let state = follower.state.clone();
     let earlier = state.v3();
@@ -71,7 +60,7 @@ async fn readers_get_the_old_state_or_the_new_one_but_never_an_empty_one() {
     drop(earlier);
     assert!(!follower.v3.has_readers());
     let later = std::thread::spawn(move || read_all(&state.v3()));
-    follower.install(meta, &file).unwrap();
+    install(&leader, &mut follower).unwrap();
     assert_eq!(later.join().unwrap(), NEW_KEYS);
 }
 

@@ -3,9 +3,9 @@
 use etcd_proto::{DeleteRangeRequest, PutRequest, RangeRequest};
 
 use super::*;
-use crate::storage::snapshot::{Blocking, Snapshots};
+use crate::storage::snapshot::{Blocking, Snapshots, stage};
 use crate::types::{Payload, Request};
-use disk::SimulatedDirectory;
+use disk::{SimulatedDirectory, SnapshotError};
 use identity::OwnCluster;
 use mvcc::{Command, KeyRange, Proposal};
 
@@ -29,6 +29,13 @@ pub(super) fn apply(store: &mut Store, commands: &[Command]) {
             .unwrap();
     }
     store.disk.commit(Writes::default(), Durability::Now).unwrap();
+}
+
+pub(super) fn install(leader: &Store, follower: &mut Store) -> Result<(), SnapshotError> {
+    let snapshots = Snapshots::new(OwnCluster::new(ClusterId::new(1)), Blocking::AtOnce);
+    let (view, summary) = leader.state.view();
+    let staged = stage(snapshots.source(view, &summary).unwrap(), &follower.state)?;
+    Ok(follower.install(summary.snapshot_meta(), &staged)?)
 }
 
 pub(super) fn put(number: usize) -> Command {
@@ -92,18 +99,15 @@ fn a_hash_that_is_no_longer_wanted_stops_reading() {
     assert!(partial_bytes < read_bytes.get() / 4, "{partial_bytes} bytes were read");
 }
 
-#[tokio::test]
-async fn a_snapshot_amid_compaction_carries_the_history_and_spares_older_readers() {
+#[test]
+fn a_snapshot_amid_compaction_carries_the_history_and_spares_older_readers() {
     let (mut leader, mut follower) = (filled(&Default::default()), open(&Default::default()));
     apply(&mut follower, &[put(0)]);
     let older = follower.state.v3();
     apply(&mut leader, &[delete_all(), Command::Compact(DELETED_AT)]);
     assert!(reclaim_step(&mut leader));
 
-    let (directory, cluster) = (tempfile::tempdir().unwrap(), OwnCluster::new(ClusterId::new(1)));
-    let snapshots = Snapshots::open(directory.path(), cluster, Blocking::AtOnce).unwrap();
-    let (meta, file) = snapshots.file(None, async { Ok(leader.state.view()) }).await.unwrap();
-    follower.install(meta, &file).unwrap();
+    install(&leader, &mut follower).unwrap();
     while reclaim_step(&mut follower) {}
 
     assert!(follower.disk.size_bytes() < leader.disk.size_bytes());
