@@ -2,6 +2,7 @@
 
 import argparse
 import random
+import shutil
 import signal
 import subprocess
 import sys
@@ -193,6 +194,9 @@ def run(system: str, name: str, directory: Path, options: argparse.Namespace) ->
         (exercise_watchers if name == "v3-watchers" else exercise)(store, name, options)
     figure(f"{system}, {name}: locks lost", modest.has_lost_lock, 0)
     figure(f"{system}, {name}: longest pause of modest writes, s", modest.longest_gap, 10)
+    # A flood can write 20 GB, so only the logs stay until the campaign ends.
+    for data in filter(Path.is_dir, store.directory.iterdir()):
+        shutil.rmtree(data)
 
 
 def main() -> None:
