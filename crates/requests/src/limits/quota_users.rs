@@ -96,9 +96,15 @@ impl Drop for InFlight {
 }
 
 impl QuotaUsers {
-    /// Assumes for ten minutes that these users have lately written. A member that has just started
-    /// does not know, and a leak that it had stopped before is still trying.
-    pub fn presume(&mut self, names: impl Iterator<Item = String>) {
+    /// Assumes for ten minutes that these users have lately written, if half of the quota is used.
+    /// A member that has just started does not know, and a leak that it had stopped is still trying.
+    pub fn presume(&mut self, account: &Account, names: impl Iterator<Item = String>) {
+        let history_bytes = account.quota.history_bytes + account.tombstone_quota_bytes;
+        let used_bytes =
+            account.quota.live_bytes + if account.fits_history { 0 } else { history_bytes };
+        if account.quota.limit_bytes.is_none_or(|limit_bytes| used_bytes < limit_bytes / 2) {
+            return;
+        }
         for name in names {
             let user = User { intervals_left: REMEMBERED_INTERVALS / 6, ..User::default() };
             self.users.entry(name).or_insert(user);

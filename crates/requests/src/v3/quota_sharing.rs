@@ -12,16 +12,9 @@ use crate::limits::clients;
 use crate::limits::quota_users::{InFlight, Verdict, Write};
 
 impl V3 {
-    /// Makes a member that starts with half of its quota used count on each user who may write.
+    /// Tells the ranking of a member that has just started which users may write.
     pub(super) fn presume_writers(&self) {
-        let (status, auth) = (self.status(), self.auth());
-        let used_bytes = match self.fits_history() {
-            true => status.size_bytes - status.history_bytes,
-            false => status.size_bytes + status.tombstone_bytes,
-        };
-        if self.quota_bytes().is_none_or(|quota_bytes| used_bytes < quota_bytes / 2) {
-            return;
-        }
+        let auth = self.auth();
         let may_write = |name: &String| {
             let roles = auth.account(name).into_iter().flat_map(|account| &account.user.roles);
             let mut permissions =
@@ -29,7 +22,7 @@ impl V3 {
             permissions.any(|permission| permission.perm_type() != Type::Read)
         };
         lock(&self.member.feed.quota_users)
-            .presume(auth.user_names().into_iter().filter(may_write));
+            .presume(&self.quota_account(), auth.user_names().into_iter().filter(may_write));
     }
 
     /// Whether the caller is a user who shares the quota with others, and the proposal needs some.

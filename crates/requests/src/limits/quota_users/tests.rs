@@ -99,11 +99,24 @@ fn what_a_user_added_earlier_does_not_use_up_its_part_of_the_rest() {
 fn a_restart_does_not_release_a_leak_for_ten_minutes() {
     let mut member = Member::new(true);
     member.account.quota.live_bytes = 85 * MB;
-    member.users.presume(["agent".into(), "shop".into()].into_iter());
+    member.users.presume(&member.account, ["agent".into(), "shop".into()].into_iter());
     member.pass(20);
     assert_eq!(member.fill("agent"), 1);
     member.pass(1);
     assert_eq!(member.fill("agent"), 14);
+}
+
+#[test]
+fn a_restart_presumes_nobody_below_half_of_the_quota() {
+    for (fits_history, history_bytes, is_shared) in
+        [(true, MB, false), (false, 0, false), (false, MB, true)]
+    {
+        let mut member = Member::new(fits_history);
+        member.account.quota.live_bytes = 49 * MB;
+        member.account.quota.history_bytes = history_bytes;
+        member.users.presume(&member.account, ["agent".into(), "shop".into()].into_iter());
+        assert_eq!(member.users.has_others("agent"), is_shared);
+    }
 }
 
 #[test]
