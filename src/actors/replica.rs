@@ -11,7 +11,7 @@ use requests::context::context;
 use requests::handoff::{self, Inbox};
 use requests::raft_loop::{self, Request, name_silent};
 use requests::v3::Renew;
-use requests::{ChangeMembers, List, Service, Submit};
+use requests::{ChangeMembers, List, Service};
 use tokio::time::Instant;
 
 use crate::raft::{self, Reply};
@@ -65,21 +65,6 @@ impl StreamHandler<Vec<Request>> for Replica {
 impl StreamHandler<Vec<Renew>> for Replica {
     fn handle(&mut self, renewals: Vec<Renew>, _: &mut Context<Self>) {
         renewals.into_iter().for_each(|renew| _ = actix::spawn(renew.run()));
-    }
-}
-
-/// Serves a single command, for a [`Service`] that a library user has built from the public API.
-impl Handler<Submit> for Replica {
-    type Result = ();
-
-    fn handle(&mut self, message: Submit, _: &mut Context<Self>) {
-        let (actor, Submit { key, submission, timeout, answer, permit }) = (self.clone(), message);
-        actix::spawn(async move {
-            let (request, answered) = Request::submit(&actor.0, key, submission, timeout, permit);
-            raft_loop::serve(&actor.0, &context(), vec![request]);
-            // Ignore the error if the client has gone.
-            let _ = answer.send(answered.await);
-        });
     }
 }
 

@@ -135,7 +135,6 @@ pub async fn start_replica(
     let mailbox = actix::Context::new();
     let address = mailbox.address();
     let (raft, requests) = RaftLoop::new(replica.clone());
-    let submit = vec![address.clone().recipient()];
     spawn_background(feed.clone().keep_prompt(replica.clone()));
     spawn_background(v3_feed.leases.timers.clone().expire(replica.clone()));
     let keyspace = ReplicaKeyspace {
@@ -144,7 +143,7 @@ pub async fn start_replica(
         feed,
         implicit_directories: options.implicit_directories,
     };
-    let service = Service::new(submit, address.clone().recipient())
+    let service = Service::for_replica(raft.clone(), address.clone().recipient())
         .with_replica(Arc::new(view.clone()), address.clone().recipient());
     let (v3, renewals) =
         V3::new(raft, cluster.clone(), v3_feed, etcd.clone(), service.admitter.clone());

@@ -11,7 +11,7 @@ use super::{election_timeout, standby};
 use crate::actors::Replica;
 use crate::identity::FeatureLevel;
 use crate::kv::v2::Node;
-use crate::kv::{Answer, Key, Listed, Record, Refusal, Scope};
+use crate::kv::{Answer, Key, Listed, Refusal, Scope};
 
 impl LocalView for Replica {
     fn get(&self, key: &Key) -> Result<Answer, Refusal> {
@@ -20,10 +20,6 @@ impl LocalView for Replica {
 
     fn list(&self, prefix: &str, scope: Scope) -> Result<Listed, Refusal> {
         self.0.state().list(prefix, scope)
-    }
-
-    fn export(&self, take: &mut dyn FnMut(Vec<(Key, Record)>) -> bool) -> Result<u64, Refusal> {
-        self.0.state().export(take)
     }
 
     fn export_nodes(&self, take: &mut dyn FnMut(Vec<Node>) -> bool) -> Result<u64, Refusal> {

@@ -180,7 +180,7 @@ pub(crate) async fn stream(
         _ if is_raised => Format::Extended,
         _ => Format::Plain,
     };
-    let (writer, heading) = Writer::begin_protected(
+    let (writer, heading) = Writer::begin(
         &state.cluster,
         cluster_id.to_string(),
         protocol,
@@ -235,7 +235,7 @@ async fn of_acceptors(
 async fn of_replica(state: &ClientState, writer: Writer, lines: Lines) -> Result<(), String> {
     let stored = state.service.v3().map(|v3| v3.replica().state().clone());
     let export = move |view: &dyn LocalView| Export { writer, lines }.run(view, stored);
-    let exported = state.service.export_with(export).await.expect("it has a replica");
+    let exported = state.service.export(export).await.expect("it has a replica");
     exported.map(drop).map_err(|why| why.to_string())
 }
 

@@ -12,7 +12,8 @@ fn backup() -> Vec<u8> {
         modified_index: 2,
     };
     let key = |name: &str| Key::try_from(name).unwrap();
-    let (mut writer, mut bytes) = Writer::begin("demo", "1f".into(), "raft");
+    let (mut writer, mut bytes) =
+        Writer::begin("demo", "1f".into(), "raft", None, Format::Plain, false);
     let gone = (key("c"), Record::default());
     bytes.extend(writer.part(vec![(key("a"), record(b"1\n2")), (key("b"), record(b"\xff\0"))]));
     bytes.extend(writer.part(vec![gone, (key("_hidden/d"), record(b""))]));

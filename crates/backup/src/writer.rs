@@ -18,23 +18,9 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Starts a backup of the given cluster. Returns the writer and the header line.
-    pub fn begin(cluster: &str, cluster_id: String, protocol: &str) -> (Writer, Vec<u8>) {
-        Writer::begin_at(cluster, cluster_id, protocol, None, Format::Plain)
-    }
-
-    pub fn begin_at(
-        cluster: &str,
-        cluster_id: String,
-        protocol: &str,
-        index: Option<u64>,
-        format: Format,
-    ) -> (Writer, Vec<u8>) {
-        Writer::begin_protected(cluster, cluster_id, protocol, index, format, false)
-    }
-
-    /// Starts a backup that says whether its source requires logins of users that it lacks.
-    pub fn begin_protected(
+    /// Starts a backup of the given cluster. Returns the writer and the header line. `protected`
+    /// says whether the source requires logins of users that the backup lacks.
+    pub fn begin(
         cluster: &str,
         cluster_id: String,
         protocol: &str,

@@ -11,7 +11,7 @@ use super::{
     Reply, Request,
 };
 use identity::{ClusterId, Nonce};
-use kv::{Command, DEFAULT_INDEX_BUMP, Key, apply};
+use kv::{Command, Key, apply};
 
 pub use super::register::Register;
 
@@ -63,19 +63,6 @@ impl<R: Registers> Acceptor<R> {
         &mut self.registers
     }
 
-    /// Makes this acceptor the only member of a new cluster, and keeps its accepted values. Returns
-    /// the new configuration, and also writes it to the reserved configuration key, as every
-    /// [configuration step](super::ReconfigurationError) does.
-    pub fn found_anew(
-        &mut self,
-        cluster: ClusterId,
-        own: &AcceptorId,
-        address: AcceptorAddress,
-    ) -> Result<Configuration, R::Error> {
-        let index_floor = self.highest_index()?.saturating_add(DEFAULT_INDEX_BUMP);
-        self.recover(cluster, own, address, index_floor.min(Configuration::MAX_INDEX_FLOOR))
-    }
-
     /// The highest modified index that the acceptor knows of, on any key. Reads every register.
     pub fn highest_index(&mut self) -> Result<u64, R::Error> {
         let fence = &self.membership.fence;
@@ -92,9 +79,10 @@ impl<R: Registers> Acceptor<R> {
         }
     }
 
-    /// Like [`Acceptor::found_anew`], makes this acceptor the only member of a new cluster. Later
-    /// changes get indices above `index_floor`, which is at most
-    /// [`Configuration::MAX_INDEX_FLOOR`].
+    /// Makes this acceptor the only member of a new cluster, and keeps its accepted values. Returns
+    /// the new configuration, and also writes it to the reserved configuration key, as every
+    /// [configuration step](super::ReconfigurationError) does. Later changes get indices above
+    /// `index_floor`, which is at most [`Configuration::MAX_INDEX_FLOOR`].
     pub fn recover(
         &mut self,
         cluster: ClusterId,

@@ -69,14 +69,6 @@ struct Identity {
     is_checked: Cell<bool>,
 }
 
-/// Fails if the nodes that respond report different cluster IDs. Returns the expected ID (a *pin*).
-/// Give it to every client, so that nodes that respond only later are checked too.
-pub async fn require_one_cluster(
-    urls: impl IntoIterator<Item = impl AsRef<str>>,
-) -> Result<ClusterPin, ControlError> {
-    Ok(ClusterHandle::at(urls).checked().await?.identity.pin.clone())
-}
-
 impl ClusterHandle {
     /// Creates a handle without sending a request.
     pub fn new(endpoints: &[Endpoint], timeouts: Timeouts) -> ClusterHandle {

@@ -11,8 +11,8 @@
 //! - [`Keys`] runs the v2 key commands.
 //! - [`back_up`] saves all keys to a file, and [`restore`] writes them back.
 //! - [`show_store`] shows what a stopped node has on its disk.
-//! - [`found_anew`] bootstraps a new cluster from one node's data, after a majority is lost.
-//! - [`replace_member`] replaces a member of a Raft cluster with an empty one.
+//! - [`recover()`] bootstraps a new cluster from one node's data, after a majority is lost.
+//! - [`RebuildPlan`] replaces a member of a Raft cluster with an empty one.
 //! - [`Import`] copies the keys of Gryadka JS, the upstream JavaScript project.
 //! - [`AcceptorControl`] surveys the proposers, and runs configuration steps and rescans.
 //!
@@ -70,7 +70,6 @@ pub use clients::{CLIENTS_PATH, merge_clients, sort_clients};
 pub use destination::{FileKind, is_stream};
 pub use dump::{Format, UnknownFormat};
 pub use error::ControlError;
-pub use handle::require_one_cluster;
 pub use handle::{ClusterHandle, Timeouts};
 pub use import::Import;
 pub use keys::{KeyCommand, KeyError, Keys};
@@ -80,14 +79,11 @@ pub use lock::{hold_lock, pass_on_ctrl_c, run_if_lock_guard};
 pub use operate::{AcceptorControl, At, Pace};
 pub use output::{output_failure, say};
 pub use output::{report_error, warn};
-pub use rebuild::{RebuildError, RebuildPlan, replace_member, write_members};
+pub use rebuild::{RebuildError, RebuildPlan, write_members};
 pub use recover::describe_loss;
-pub use recover::{WHAT_MAY_BE_LOST, found_anew, lock_own_store, parse_index_bump, recover};
-pub use status::show_status;
+pub use recover::{WHAT_MAY_BE_LOST, lock_own_store, parse_index_bump, recover};
 pub use status::{StatusOptions, show_status_at, show_status_of};
 pub use stored::show_store;
-pub use top::show_top;
-pub use upgrade::{finish_upgrade, show_upgrade};
 pub use v3_data::{selection::Selection, when::When};
 pub use v3_keys::V3Keys;
 pub use v3_keys::{HistoryQuery, Revert, V3Contender, passing_write};

@@ -58,20 +58,8 @@ pub enum RebuildError {
 type Members = BTreeMap<ReplicaId, String>;
 
 /// Replaces a member with an empty one: removes the member, deletes its data, and adds a member
-/// with an unused ID at the same URL. `known` has the members from the old member's command line,
-/// and `cluster` is a client for any other member.
-///
-/// Returns the new member's ID and all members. Calling it again resumes an interrupted run.
-pub async fn replace_member(
-    cluster: &Operator,
-    old_id: ReplicaId,
-    known: &BTreeMap<ReplicaId, HttpUrl>,
-    remove_data: impl FnOnce() -> io::Result<()>,
-) -> Result<(ReplicaId, Members), RebuildError> {
-    RebuildPlan::new(cluster, old_id, known).await?.execute(cluster, remove_data).await
-}
-
-/// The two phases of [`replace_member`], so that a caller can check the new member in between.
+/// with an unused ID at the same URL. A caller can check the new member before it executes the plan,
+/// and a new plan resumes an interrupted one.
 pub struct RebuildPlan {
     old_id: ReplicaId,
     url: String,

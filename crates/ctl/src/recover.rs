@@ -40,13 +40,8 @@ pub fn describe_loss(deployment: &Deployment) -> Option<String> {
 }
 
 /// Makes a stopped node the only member of a new cluster. Returns the new cluster ID, and the
-/// previous members that are left out.
-pub fn found_anew(deployment: &Deployment) -> Result<(ClusterId, Vec<String>), Box<dyn Error>> {
-    recover(deployment, DEFAULT_INDEX_BUMP)
-}
-
-/// Bootstraps a new cluster from a stopped node, as [`found_anew`] does. The cluster's indices
-/// continue above any that were issued before, and `bump` is the value of `--bump-index`.
+/// previous members that are left out. The cluster's indices continue above any that were issued
+/// before, and `bump` is the value of `--bump-index`.
 pub fn recover(
     deployment: &Deployment,
     bump: u64,
@@ -82,7 +77,7 @@ pub fn recover(
         Raise::IndexFloor(floor).check(raft::MAX_INDEX_FLOOR)?;
         let revision = revision_floor(store.state().v3_status().revision, bump, now)?;
         let (url, revision) = (actor.peer_url().to_string(), (bump > 0).then_some(revision));
-        let others = store.recover_at(id, Some(url), cluster, floor, revision)?;
+        let others = store.recover(id, Some(url), cluster, floor, revision)?;
         let others =
             others.ok_or_else(|| format!("replica {id} is not a member of its cluster"))?;
         left_behind.extend(others.iter().map(|other| format!("member {other}")));

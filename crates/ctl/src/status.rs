@@ -7,7 +7,6 @@ mod report;
 pub(crate) mod summary;
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
@@ -19,7 +18,7 @@ pub(crate) use self::report::Report;
 use super::ControlError;
 use super::denial::explain;
 use super::dump::{Format, aligned, row};
-use super::handle::{Timeouts, etcd_id};
+use super::handle::etcd_id;
 use super::output::{is_output_closed, redraw, say};
 use client::{Endpoint, Operator, OperatorError};
 use config::{Cluster, Deployment};
@@ -30,22 +29,7 @@ const SETTLING_POLLS: u32 = 10;
 /// How long the members may take to notice that one of them has crashed.
 const DETECTION_TIME: Duration = Duration::from_millis(2500);
 
-/// Prints the status of each node in a cluster file, once all are ready or `within` has passed.
-/// With `watch`, it repeats at that interval. Must be called within an actix system.
-///
-/// Fails if a node is not ready or rejects writes, or if the nodes belong to different clusters.
-pub async fn show_status(
-    file: &Path,
-    within: Duration,
-    watch: Option<Duration>,
-    format: Format,
-) -> Result<(), ControlError> {
-    let timeout = Timeouts::default().dial;
-    let options = StatusOptions { within, watch, format, has_summary: true, timeout };
-    show_status_of(&Cluster::load(file)?, options).await
-}
-
-/// The arguments of [`show_status`].
+/// How to show the status.
 #[derive(Clone, Copy)]
 pub struct StatusOptions {
     /// How long to wait until all nodes are ready.
@@ -60,7 +44,8 @@ pub struct StatusOptions {
     pub timeout: Duration,
 }
 
-/// Prints the status of each node in a loaded cluster file, as [`show_status`] describes.
+/// Prints the status of each node in a cluster file. Fails if a node is not ready or rejects writes,
+/// or if the nodes belong to different clusters.
 pub async fn show_status_of(cluster: &Cluster, options: StatusOptions) -> Result<(), ControlError> {
     let nodes: Vec<&Deployment> = cluster.in_order().collect();
     let survey = async || {
@@ -72,7 +57,7 @@ pub async fn show_status_of(cluster: &Cluster, options: StatusOptions) -> Result
     show(survey, options).await
 }
 
-/// Prints the status of the nodes at these client addresses, as [`show_status`] describes.
+/// Prints the status of the nodes at these client addresses, as [`show_status_of`] does.
 pub async fn show_status_at(
     endpoints: &[Endpoint],
     options: StatusOptions,
@@ -271,7 +256,7 @@ async fn complete(
         Some(Err(OperatorError::Silent { .. })) | None => (Value::Null, None),
     };
     let status: NodeStatus = read(&body);
-    let own_health = status.health();
+    let own_health = status.health.clone();
     let has_responded = !matches!(health, Err(OperatorError::Silent { .. }));
     let alarms = match body.is_null() && has_responded {
         true => alarm_of_probe(client, timeout).await,

@@ -1,7 +1,6 @@
 //! `gryadkactl top`: a live view of each node's request rates, outcomes and latencies.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use super::ControlError;
@@ -9,7 +8,6 @@ use super::dump::{aligned, row};
 use super::handle::{ClusterHandle, Node};
 use super::metrics::Metrics;
 use super::output::{is_output_closed, redraw};
-use config::Cluster;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -29,19 +27,8 @@ struct Figures {
     connections: f64,
 }
 
-/// Prints a line for each node at the interval `every`, `count` times or forever. Must be called
-/// within an actix system.
-pub async fn show_top(
-    file: &Path,
-    every: Duration,
-    count: Option<u64>,
-) -> Result<(), ControlError> {
-    let cluster = Cluster::load(file)?;
-    let urls = cluster.in_order().filter_map(|node| Some(node.admin_url()?.to_string()));
-    show_top_of(&ClusterHandle::at(urls).checked().await?, every, count).await
-}
-
-/// Prints the lines of [`show_top`], with all nodes' metrics from one of these admin listeners.
+/// Prints a line for each node at the interval `every`, `count` times or forever. All nodes' metrics
+/// come from one of these admin listeners.
 pub async fn show_top_of(
     admins: &ClusterHandle,
     every: Duration,
@@ -55,7 +42,7 @@ pub async fn show_top_of(
     show(async || ask(admins).await, every, count).await
 }
 
-/// Prints the lines of [`show_top`], with the metrics from each of these client listeners.
+/// Prints the lines of [`show_top_of`], with the metrics from each of these client listeners.
 pub async fn show_top_at(
     cluster: &ClusterHandle,
     every: Duration,

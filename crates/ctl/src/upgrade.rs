@@ -6,7 +6,7 @@ use serde_json::json;
 use super::ControlError;
 use super::handle::{ClusterHandle, Node, REQUEST_TIMEOUT};
 use super::output::say;
-use client::{Endpoint, Operator, OperatorError};
+use client::{Operator, OperatorError};
 use identity::FeatureLevel;
 
 const UPGRADE: &str = "/v2/admin/upgrade";
@@ -32,10 +32,6 @@ async fn releases(cluster: &ClusterHandle) -> Vec<Result<Release, String>> {
 }
 
 /// Prints the release of each node and the feature level of the cluster.
-pub async fn show_upgrade(endpoints: &[Endpoint]) -> Result<(), ControlError> {
-    show(&ClusterHandle::open(endpoints).await?).await
-}
-
 pub(super) async fn show(cluster: &ClusterHandle) -> Result<(), ControlError> {
     let releases = releases(cluster).await;
     let mut upgraded = Vec::new();
@@ -61,10 +57,6 @@ pub(super) async fn show(cluster: &ClusterHandle) -> Result<(), ControlError> {
 
 /// Raises the feature level to the newest of this release, if every node supports it. The
 /// cluster checks its members too, but it does not know the nodes that only run a proposer.
-pub async fn finish_upgrade(endpoints: &[Endpoint]) -> Result<(), ControlError> {
-    finish(&ClusterHandle::open(endpoints).await?).await
-}
-
 pub(super) async fn finish(cluster: &ClusterHandle) -> Result<(), ControlError> {
     let level = FeatureLevel::NEWEST;
     for (name, release) in cluster.nodes().iter().map(Node::name).zip(releases(cluster).await) {

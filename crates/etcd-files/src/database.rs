@@ -201,11 +201,6 @@ impl<'a> Database<'a> {
         })
     }
 
-    /// How many alarms are active.
-    pub fn alarm_count(&self) -> io::Result<usize> {
-        Ok(self.small_bucket(ALARM)?.len())
-    }
-
     /// The active alarms.
     pub fn alarms(&self) -> io::Result<Vec<AlarmMember>> {
         self.small_bucket(ALARM)?.into_keys().map(|key| decode(key, "alarm")).collect()

@@ -23,12 +23,8 @@ impl Reader {
     }
 
     /// Feeds the readable contents of the [history rows](crate::HISTORY_ROWS) to `update`.
-    pub fn hash_history(&self, update: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
-        self.hash_history_while(&|| true, update)
-    }
-
-    /// Like `hash_history`, but fails with [`Error::Stopped`] once `is_wanted` returns false.
-    pub fn hash_history_while(
+    /// Fails with [`Error::Stopped`] once `is_wanted` returns false.
+    pub fn hash_history(
         &self,
         is_wanted: &dyn Fn() -> bool,
         update: &mut dyn FnMut(&[u8]),

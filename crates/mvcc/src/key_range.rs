@@ -24,11 +24,6 @@ impl KeyRange {
         KeyRange::new(OPEN.into(), OPEN.into())
     }
 
-    /// Whether the range is a single key, that is, `end` is empty.
-    pub fn is_single(&self) -> bool {
-        self.end.is_empty()
-    }
-
     /// Whether `key` lies within the range.
     pub fn contains(&self, key: &[u8]) -> bool {
         self.span().contains(key)

@@ -84,5 +84,5 @@ pub use seed::{Digests, Seed, check_size};
 pub use timeline::{Record, Timeline};
 pub use validation::RequestLimits;
 pub use validation::highest_revision;
-pub use validation::{MAX_REQUEST_BYTES, check_range, check_txn, is_read_only, is_serializable};
+pub use validation::{MAX_REQUEST_BYTES, check_range, is_read_only, is_serializable};
 pub use validation::{TxnLists, check_compare, check_operation};

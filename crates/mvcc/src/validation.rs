@@ -96,11 +96,6 @@ pub fn check_put(put: &PutRequest) -> Result<(), Error> {
     require(!put.ignore_lease || put.lease == 0, Error::LeaseProvided)
 }
 
-/// Rejects a transaction that is malformed, is too long, or writes a key twice.
-pub fn check_txn(txn: &TxnRequest) -> Result<(), Error> {
-    RequestLimits::DEFAULT.check_txn(txn)
-}
-
 fn most_scans(txn: &TxnRequest) -> usize {
     let scans = |request: &Request| match request {
         Request::RequestDeleteRange(delete) => usize::from(!delete.range_end.is_empty()),

@@ -2,9 +2,6 @@
 //!
 //! Serialize these types by way of [`Value`], which sorts the keys as all releases do. Parts that
 //! the tools only display have no type of their own, and stay plain JSON.
-//!
-//! Release 0.7.0 let programs build these structs with literals, so they cannot gain fields.
-//! A new field goes into [`NodeStatus::other`], with hidden functions to read and write it.
 
 mod room;
 
@@ -16,8 +13,6 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value, json};
 
 pub use self::room::{MemoryUse, Room};
-
-const HEALTH: &str = "health";
 
 /// Parses a status from any release. A field that is absent or mistyped gets its default, and
 /// does not hide the others.
@@ -49,6 +44,8 @@ pub struct NodeStatus {
     pub configuration: Value,
     pub repair: Repair,
     pub redundancy: Option<Redundancy>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub health: Option<Health>,
     /// How long a response from each member, such as `replica 2`, has been outstanding.
     pub silent_seconds: BTreeMap<String, f64>,
     #[serde(skip_serializing_if = "is_default")]
@@ -67,21 +64,12 @@ pub struct NodeStatus {
     pub replica: ReplicaStatus,
     #[serde(flatten, skip_serializing_if = "is_default")]
     pub proposer: ProposerStatus,
-    /// Aliases, the collector, the fault matrix, and the fields that are newer than release 0.7.0.
+    /// The parts that have no type of their own, such as the collector and the fault matrix.
     #[serde(flatten)]
     pub other: Map<String, Value>,
 }
 
 impl NodeStatus {
-    /// The node's health, or `None` if its release does not report it.
-    pub fn health(&self) -> Option<Health> {
-        Health::deserialize(self.other.get(HEALTH)?).ok()
-    }
-
-    pub fn set_health(&mut self, health: Health) {
-        self.other.insert(HEALTH.into(), json!(health));
-    }
-
     pub fn member_name(&self, id: &str) -> Option<&str> {
         self.member_names.as_ref()?.get(id).map(String::as_str)
     }
@@ -329,11 +317,9 @@ mod tests {
     #[test]
     fn the_health_is_a_field_of_the_response() {
         let health = Health::from_iter([health::Cause::CorruptAlarm.into()]);
-        let mut status = NodeStatus::default();
-        assert_eq!(status.health(), None);
-        status.set_health(health.clone());
+        let status = NodeStatus { health: Some(health.clone()), ..NodeStatus::default() };
         assert_eq!(json!(status)["health"], json!(health));
-        assert_eq!(read::<NodeStatus>(&json!(status)).health(), Some(health));
+        assert_eq!(read::<NodeStatus>(&json!(status)).health, Some(health));
     }
 
     #[test]

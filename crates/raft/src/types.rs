@@ -51,7 +51,7 @@ pub type MembershipChange = alias::MembershipEditOf<Types>;
 pub type Metrics = openraft::RaftMetrics<Types>;
 /// Entries for a follower (§5.3). Without any, it is a heartbeat.
 pub type AppendRequest = openraft::raft::AppendEntriesRequest<Types>;
-/// The outcome of an [`AppendRequest`], in the type that earlier releases made part of the API.
+/// The outcome of an [`AppendRequest`].
 pub type StreamAppendResult = Result<Option<LogId>, StreamAppendError>;
 /// Why a follower has rejected an [`AppendRequest`].
 pub type StreamAppendError = openraft::raft::StreamAppendError<Types>;

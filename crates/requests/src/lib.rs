@@ -14,7 +14,7 @@
 //! | `node` | the `Context`, and what a node knows about itself and its peers |
 //!
 //! Other crates import these modules from the crate's root, such as `handoff` for
-//! `consensus::handoff`. Only the items that `gryadka` re-exports are a public API.
+//! `consensus::handoff`.
 
 mod consensus;
 mod limits;

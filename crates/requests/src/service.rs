@@ -18,8 +18,7 @@ use config::EtcdOptions;
 use identity::reasons::STOPPED_BEFORE_ANSWER as STOPPED;
 use identity::{FeatureLevel, Raise};
 use kv::{
-    Answer, Command, Consistency, Key, Listed, MAX_LISTING_BYTES, Record, Refusal, Scope,
-    Submission,
+    Answer, Command, Consistency, Key, Listed, MAX_LISTING_BYTES, Refusal, Scope, Submission,
 };
 use raft::{ChangeError, Changed, MemberChange};
 use tokio::sync::oneshot;
@@ -138,6 +137,11 @@ impl Service {
         Service::with_route(Route::Mailboxes(submit.into()), Some(list), admitter)
     }
 
+    /// Creates a service for a Raft replica, whose actor `list` lists the keys.
+    pub fn for_replica(raft: RaftLoop, list: Recipient<List>) -> Self {
+        Service::with_route(Route::Replica(raft), Some(list), Admitter::new(context::context()))
+    }
+
     fn with_route(route: Route, list: Option<Recipient<List>>, admitter: Arc<Admitter>) -> Self {
         Service {
             route,
@@ -229,15 +233,6 @@ impl Service {
                 self.context().blocking(permit, move || render(listed)).await
             }
         }
-    }
-
-    /// Passes a linearizable snapshot of all live records to `take` in chunks, until it returns
-    /// false. Returns the last applied Raft log index, or `None` if this node has no replica.
-    pub async fn export(
-        &self,
-        mut take: impl FnMut(Vec<(Key, Record)>) -> bool + Send + 'static,
-    ) -> Option<Result<u64, Refusal>> {
-        self.export_with(move |view| view.export(&mut take)).await
     }
 
     /// Whether a live record may exist under a prefix. Only `false` is certain.
@@ -343,8 +338,7 @@ impl Service {
 
     /// Serves Raft's keys.
     pub fn with_raft(self, keys: Arc<dyn Keyspace>, v3: V3) -> Self {
-        let route = Route::Replica(v3.raft().clone());
-        Service { route, keyspace: Some(keys), etcd: v3.options().clone(), v3: Some(v3), ..self }
+        Service { keyspace: Some(keys), etcd: v3.options().clone(), v3: Some(v3), ..self }
     }
 
     pub fn registers(&self) -> Registers {
@@ -372,7 +366,7 @@ impl Service {
     }
 
     /// Runs an export on a thread that may block, once the replica is up to date.
-    pub async fn export_with(
+    pub async fn export(
         &self,
         export: impl FnOnce(&dyn LocalView) -> Result<u64, Refusal> + Send + 'static,
     ) -> Option<Result<u64, Refusal>> {

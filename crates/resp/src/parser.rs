@@ -86,11 +86,6 @@ impl Parser {
         self.held_bytes
     }
 
-    /// The input length needed to complete the word whose header was read; 0 if there is none.
-    pub fn needed_bytes(&self) -> usize {
-        self.announced.map_or(0, |length| length + 2)
-    }
-
     fn request(
         &mut self,
         input: &mut BytesMut,

@@ -119,26 +119,13 @@ impl EmbeddedStore {
         &self.acceptor.registers().disk
     }
 
-    /// Durably makes this acceptor the only member of a new cluster, and returns the cluster's
-    /// configuration.
-    pub fn found_anew(
-        mut self,
-        cluster: ClusterId,
-        own: &AcceptorId,
-        address: AcceptorAddress,
-    ) -> Result<Configuration, StoreError> {
-        let configuration = self.acceptor.found_anew(cluster, own, address)?;
-        self.acceptor.registers_mut().commit(Durability::Now)?;
-        Ok(configuration)
-    }
-
     /// The highest modified index that the acceptor knows of, on any key.
     pub fn highest_index(&mut self) -> Result<u64, StoreError> {
         self.acceptor.highest_index()
     }
 
-    /// Makes this acceptor the only member of a new cluster, like [`EmbeddedStore::found_anew`].
-    /// Later changes get indices above `index_floor`.
+    /// Durably makes this acceptor the only member of a new cluster, and returns the cluster's
+    /// configuration. Later changes get indices above `index_floor`.
     pub fn recover(
         mut self,
         cluster: ClusterId,

@@ -44,7 +44,7 @@ pub(super) async fn with_redundancy(state: &ClientState) -> NodeStatus {
 /// `GET /debug/{variable}`: one top-level field of the node's status.
 pub async fn one(variable: web::Path<String>, state: State) -> ApiResult {
     if *variable == HEALTH {
-        return Ok(HttpResponse::Ok().json(with_redundancy(&state).await.health()));
+        return Ok(HttpResponse::Ok().json(with_redundancy(&state).await.health));
     }
     if *variable == REDUNDANCY {
         return Ok(HttpResponse::Ok().json(redundancy::measure(&state).await));
@@ -120,7 +120,7 @@ async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStat
         v3: state.service.v3().map(|v3| describe_v3(&v3, state)),
         ..NodeStatus::default()
     };
-    all.set_health(state.observe_health(all.redundancy.as_ref()).await);
+    all.health = Some(state.observe_health(all.redundancy.as_ref()).await);
     if let Ok(Some((matrix, _))) = state.chaos.matrix() {
         all.other.insert("conn_mat".into(), json!(matrix.drop));
         all.other.insert("delay_mat".into(), json!(matrix.delay));

@@ -71,7 +71,7 @@ fn complete(status: NodeStatus, (server, cluster): (&str, &str)) -> Value {
     if status.proposer != ProposerStatus::default() && status.proposer.shards.is_empty() {
         all["shards"] = json!([status.proposer]);
     }
-    if let Some(health) = status.health() {
+    if let Some(health) = &status.health {
         for (kind, causes) in [("fault", &Cause::FAULTS[..]), ("warning", &Cause::WARNINGS)] {
             let shown = causes.iter().map(|cause| (cause.name(), health.has(*cause)));
             all["health"][kind] = Value::from_iter(shown);

@@ -19,7 +19,7 @@ use gryadka::chaos::Chaos;
 use gryadka::http::{self, ClientState, Configurations, Protocol};
 use gryadka::identity::{ClusterId, OwnCluster};
 use gryadka::kv::{
-    self, Answer, Command, Consistency, Key, Listed, LogPosition, Record, Refusal, Scope,
+    self, Answer, Command, Consistency, Key, Listed, LogPosition, Record, Refusal, Scope, v2,
 };
 use gryadka::raft::{ChangeError, Changed, MemberChange};
 use serde_json::{Value, json};
@@ -117,8 +117,9 @@ impl LocalView for FakeView {
         Ok(listed("local", prefix, LOCAL))
     }
 
-    fn export(&self, take: &mut dyn FnMut(Vec<(Key, Record)>) -> bool) -> Result<u64, Refusal> {
-        take(listed("local", "", LOCAL).records);
+    fn export_nodes(&self, take: &mut dyn FnMut(Vec<v2::Node>) -> bool) -> Result<u64, Refusal> {
+        let records = listed("local", "", LOCAL).records.into_iter();
+        take(records.map(|(key, record)| v2::Node::from_record(key, record)).collect());
         Ok(LOCAL.index)
     }
 

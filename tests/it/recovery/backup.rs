@@ -8,7 +8,7 @@ use std::process::{Command, Output, Stdio};
 use std::time::Instant;
 
 use bytes::Bytes;
-use gryadka::backup::{Reader, Writer};
+use gryadka::backup::{Format, Reader, Writer};
 use gryadka::kv::{Key, Record};
 
 use crate::support::campaign::rounds;
@@ -155,7 +155,8 @@ fn backup_of(count: usize) -> Vec<u8> {
         modified_index: 1,
     };
     let key = |number: usize| Key::try_from(format!("many/{number:07}").as_str()).unwrap();
-    let (mut writer, mut bytes) = Writer::begin("none", String::new(), "none");
+    let (mut writer, mut bytes) =
+        Writer::begin("none", String::new(), "none", None, Format::Plain, false);
     for first in (0..count).step_by(1000) {
         let numbers = first..count.min(first + 1000);
         bytes.extend(writer.part(numbers.map(|number| (key(number), record(number))).collect()));

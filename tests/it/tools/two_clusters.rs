@@ -4,7 +4,7 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use gryadka::client::{ClusterPin, Connection, Retries};
-use gryadka::ctl::require_one_cluster;
+use gryadka::ctl::ClusterHandle;
 
 use crate::support::fake::Fake;
 use crate::support::{
@@ -88,8 +88,8 @@ fn failover_stays_on_one_etcd_cluster() {
 fn check_failover(mut ours: Cluster, other: &Cluster) {
     let (url, other) = (ours.url(0), other.url(0));
     actix::System::new().block_on(async {
-        require_one_cluster([&url, &url]).await.unwrap();
-        require_one_cluster([&url, &other]).await.unwrap_err();
+        ClusterHandle::at([&url, &url]).check().await.unwrap();
+        ClusterHandle::at([&url, &other]).check().await.unwrap_err();
         let pin = ClusterPin::default();
         Connection::new(&url, TIMEOUT).with_pin(&pin).get("k").await.unwrap();
         let mut sharing = Connection::new(&other, TIMEOUT).with_other(&url).with_pin(&pin);

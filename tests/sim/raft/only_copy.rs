@@ -152,7 +152,13 @@ async fn recovers_changes(world: &Rc<World>, id: ReplicaId, files: SimulatedDire
     let disk = Disk::simulated(&files, world.segment_bytes.get());
     let mut store = Store::open(disk, Nonce(world.tick()), None).expect("it can be read");
     let cluster = ClusterId::new(world.tick()).expect("it is not 0");
-    if store.found_anew(id, cluster).expect("there is space").is_none() {
+    let index_floor = store.highest_index().expect("it can be read") + kv::DEFAULT_INDEX_BUMP;
+    let revision_floor = store.state().v3_status().revision + kv::DEFAULT_INDEX_BUMP as i64;
+    if store
+        .recover(id, None, cluster, index_floor, Some(revision_floor))
+        .expect("there is space")
+        .is_none()
+    {
         return false;
     }
     world.repairs.set(false);

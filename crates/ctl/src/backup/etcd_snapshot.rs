@@ -27,7 +27,7 @@ pub fn to_backup(snapshot: &File, cluster_id: &str) -> io::Result<File> {
     let format = if auth.is_empty() { Format::Extended } else { Format::WithAuth };
     let is_protected = database.provenance()?.is_some_and(|it| it.protected);
     let (mut writer, heading) =
-        Writer::begin_protected("etcd", cluster_id.into(), "etcd", None, format, is_protected);
+        Writer::begin("etcd", cluster_id.into(), "etcd", None, format, is_protected);
     let spooled =
         |error: io::Error| io::Error::other(format!("writing to $TMPDIR failed: {error}"));
     let mut file = zstd::Encoder::new(tempfile::tempfile().map_err(spooled)?, COMPRESSION)?;

@@ -221,14 +221,8 @@ impl EtcdSource {
     ) -> Result<Copied, ControlError> {
         let is_protected = is_v3_protected(&self.client).await.map_err(failed(&self.name))?;
         let cluster_id = format!("{cluster_id:x}");
-        let (mut writer, heading) = Writer::begin_protected(
-            "etcd",
-            cluster_id,
-            "etcd",
-            None,
-            Format::Extended,
-            is_protected,
-        );
+        let (mut writer, heading) =
+            Writer::begin("etcd", cluster_id, "etcd", None, Format::Extended, is_protected);
         write(&[heading, writer.entries([Entry::Revision(revision)])].concat())?;
         let (directory, mut leases) = (std::env::temp_dir(), Leases::new());
         let mut keys = sorter.finish().map_err(unwritten(&directory))?.peekable();

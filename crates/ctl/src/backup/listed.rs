@@ -61,7 +61,7 @@ pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, Con
     let cluster_id = server.cluster_id(TIMEOUT).await?.unwrap_or_default();
     let index = reached_index(&server).await?;
     let (mut writer, heading) =
-        Writer::begin_protected(endpoint.name(), cluster_id, "etcd", index, format, is_protected);
+        Writer::begin(endpoint.name(), cluster_id, "etcd", index, format, is_protected);
     backup.write(&[heading, writer.items(first)].concat())?;
     while let Some(items) = listing.next().await? {
         backup.write(&writer.items(items))?;

@@ -49,7 +49,7 @@ impl Draft {
     pub fn new(cluster_id: String, revision: i64, reached: i64) -> io::Result<Draft> {
         let index = Some(reached.unsigned_abs());
         let (writer, heading) =
-            Writer::begin_at("revert", cluster_id, "raft", index, Format::Extended);
+            Writer::begin("revert", cluster_id, "raft", index, Format::Extended, false);
         let file = tempfile::tempfile().or_else(|error| {
             let directory = state_directory().filter(|it| create(it).is_ok());
             tempfile::tempfile_in(directory.ok_or(error)?)

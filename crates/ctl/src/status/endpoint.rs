@@ -101,7 +101,7 @@ fn from_metrics(metrics: &Metrics, role: Option<&str>) -> NodeStatus {
         let causes = causes.filter(|(kind, cause)| {
             is_set_for(&format!("gryadka_health_{kind}"), "cause", cause.name())
         });
-        status.set_health(causes.map(|(_, cause)| Finding::from(*cause)).collect());
+        status.health = Some(causes.map(|(_, cause)| Finding::from(*cause)).collect());
     }
     for sample in metrics.all("gryadka_memory_rejected_total") {
         let share = sample.only_label().unwrap_or_default();

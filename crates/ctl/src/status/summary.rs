@@ -103,10 +103,10 @@ pub fn why_writes_fail(statuses: &[Report], has_waited: bool) -> Option<String> 
     let no_memory = statuses.iter().find(|it| it.status.is_memory_full());
     let full = full.or(no_memory.map(|it| format!("the memory of {} is full", it.node)));
     let fault = statuses.iter().find_map(|it| {
-        Some(format!("{}: {}", it.node, it.status.health()?.lack_of_space()?.message))
+        Some(format!("{}: {}", it.node, it.status.health.as_ref()?.lack_of_space()?.message))
     });
     // When used as a health check of one node, the command must pass while that node serves.
-    let serves = matches!(statuses, [only] if only.status.health().is_some() && fault.is_none());
+    let serves = matches!(statuses, [only] if only.status.health.is_some() && fault.is_none());
     match has_waited {
         true => corruption(statuses),
         false => alarms(statuses).chain(full.filter(|_| !serves)).chain(fault).next(),
@@ -189,7 +189,7 @@ fn redundancy(statuses: &[Report]) -> Option<Vec<String>> {
 
 fn reports_no_quorum(statuses: &[Report], id: &str) -> bool {
     let own = statuses.iter().find(|it| it.status.member_name(id) == Some(&it.node));
-    own.and_then(|it| it.status.health()).is_some_and(|health| health.has(Cause::NoQuorum))
+    own.and_then(|it| it.status.health.as_ref()).is_some_and(|health| health.has(Cause::NoQuorum))
 }
 
 /// Returns the members' health as seen by the most pessimistic node that has a quorum. A

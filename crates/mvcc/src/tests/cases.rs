@@ -78,7 +78,7 @@ fn a_put_conflicts_with_exactly_the_keys_that_overlapping_deletions_cover() {
     let deletions = spans.map(|(key, end)| RequestDeleteRange(delete(key, end)));
     let conflicts = ('a'..='r').filter(|key| {
         let requests = deletions.iter().cloned().chain([RequestPut(put(key.to_string(), ""))]);
-        crate::check_txn(&txn(requests)).is_err()
+        RequestLimits::DEFAULT.check_txn(&txn(requests)).is_err()
     });
     assert_eq!(String::from_iter(conflicts), "bcdgjklm");
 }

@@ -17,7 +17,6 @@ mod rows;
 mod sample;
 
 use std::num::NonZeroUsize;
-use std::process::Command;
 use std::time::Duration;
 
 pub(super) use cells::{json, note};
@@ -25,7 +24,7 @@ pub(super) use report::markdown;
 pub(super) use rows::{ROWS, Row};
 pub(super) use sample::Sample;
 
-use super::cluster::{Place, Settings};
+use super::cluster::Settings;
 use super::fill::fill;
 use super::table::{KEYS, VALUE_BYTES, load};
 use super::{BenchError, ClusterSize, Options, RunningCluster, Subject};
@@ -47,10 +46,7 @@ pub(super) async fn measure(
         let on_both_disks = |server| [(server, false), (server, true)];
         for (server, is_slow) in servers(options, threads).into_iter().flat_map(on_both_disks) {
             let rows = rows.iter().copied().filter(|row| row.has_slow_disk() == is_slow);
-            let mut rows: Vec<_> = rows.filter(|row| row.runs_on(server)).collect();
-            if server == Server::of(Subject::CaspaxosBefore) {
-                rows.retain(|row| earlier_build_supports(row, &options.place));
-            }
+            let rows: Vec<_> = rows.filter(|row| row.runs_on(server)).collect();
             if rows.is_empty() {
                 continue;
             }
@@ -64,19 +60,6 @@ pub(super) async fn measure(
         }
     }
     Ok(())
-}
-
-/// Whether the earlier build can run the workload. Release 0.3.0 added the Redis API, and 0.5.0
-/// added `GRYADKA_REDIS_ORDER=key`, which the slow-disk workloads set.
-fn earlier_build_supports(row: &Row, place: &Place) -> bool {
-    let minor_version = || {
-        let program = place.before.as_ref()?.join("gryadka");
-        let output = Command::new(program).arg("--version").output().ok()?;
-        let text = String::from_utf8(output.stdout).ok()?;
-        text.strip_prefix("gryadka 0.")?.split('.').next()?.parse::<u32>().ok()
-    };
-    let needed = if row.has_slow_disk() { 5 } else { 3 };
-    row.reference() != Server::Redis || minor_version().is_none_or(|minor| minor >= needed)
 }
 
 fn servers(options: &Options, threads: &[NonZeroUsize]) -> Vec<Server> {

@@ -59,11 +59,6 @@ impl AppendResponse {
         *self == AppendResponse::Success
     }
 
-    /// Whether it is [`AppendResponse::Conflict`].
-    pub fn is_conflict(&self) -> bool {
-        *self == AppendResponse::Conflict
-    }
-
     /// The outcome of the request whose entries lie after `prev_log_id`, up to `last_log_id`.
     ///
     /// # Panics

@@ -2,7 +2,7 @@
 
 use identity::FeatureLevel;
 use kv::v2::Node;
-use kv::{Answer, Key, Listed, Record, Refusal, Scope};
+use kv::{Answer, Key, Listed, Refusal, Scope};
 use raft::ReplicaId;
 
 /// A view of the local replica. It contacts no other node, so its results may be stale.
@@ -15,15 +15,9 @@ pub trait LocalView: Send + Sync {
     /// that may block, [`Scope::Any`] on one that serves HTTP.
     fn list(&self, prefix: &str, scope: Scope) -> Result<Listed, Refusal>;
 
-    /// Passes a consistent snapshot of all live records to `take` in chunks, until it returns
-    /// false. Returns the last applied Raft log index. Runs on a thread that may block.
-    fn export(&self, take: &mut dyn FnMut(Vec<(Key, Record)>) -> bool) -> Result<u64, Refusal>;
-
-    /// Like [`LocalView::export`], with TTLs and stored directories.
-    fn export_nodes(&self, take: &mut dyn FnMut(Vec<Node>) -> bool) -> Result<u64, Refusal> {
-        let to_node = |(key, record)| Node::from_record(key, record);
-        self.export(&mut |records| take(records.into_iter().map(to_node).collect()))
-    }
+    /// Passes a consistent snapshot of all v2 nodes to `take` in chunks, until it returns false.
+    /// Returns the last applied Raft log index. Runs on a thread that may block.
+    fn export_nodes(&self, take: &mut dyn FnMut(Vec<Node>) -> bool) -> Result<u64, Refusal>;
 
     /// The members of the cluster, in the order of their ids.
     fn members(&self) -> Vec<MemberView>;

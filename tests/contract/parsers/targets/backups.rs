@@ -1,6 +1,6 @@
 //! Backups: what is accepted survives being written again, and is rejected when truncated.
 
-use gryadka::backup::{BackupError, Item, Reader, Writer};
+use gryadka::backup::{BackupError, Format, Item, Reader, Writer};
 use gryadka::kv::{Key, Record};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -52,7 +52,8 @@ fn records(items: Vec<Item>) -> Vec<(Key, Record)> {
 
 fn check_round_trip(items: Vec<Item>) {
     let expected = records(items);
-    let (mut writer, header) = Writer::begin("demo", "1f".into(), "raft");
+    let (mut writer, header) =
+        Writer::begin("demo", "1f".into(), "raft", None, Format::Plain, false);
     let backup = [header, writer.part(expected.clone()), writer.end(None)].concat();
     assert_eq!(records(Reader::begin(&backup[..]).and_then(read).unwrap()), expected);
 }

@@ -20,14 +20,8 @@ pub struct Output {
 
 impl Output {
     pub fn new(cluster_id: String, is_protected: bool) -> io::Result<Output> {
-        let (writer, heading) = Writer::begin_protected(
-            "archive",
-            cluster_id,
-            "raft",
-            None,
-            Format::WithAuth,
-            is_protected,
-        );
+        let (writer, heading) =
+            Writer::begin("archive", cluster_id, "raft", None, Format::WithAuth, is_protected);
         let mut file = zstd::Encoder::new(tempfile::tempfile()?, COMPRESSION)?;
         file.write_all(&heading).map(|()| Output { file, writer, part: Vec::new() })
     }

@@ -9,38 +9,17 @@ use crate::storage::log::{Belonging, CHUNK_BYTES};
 use crate::types::{Entry, LogId, Membership, Payload, Request};
 use disk::{Durability, StoreError, Writes};
 use identity::{ClusterId, FeatureLevel, Raise, ReplicaId};
-use kv::DEFAULT_INDEX_BUMP;
 use util::lock;
 
 impl Store {
     /// Durably makes replica `id` the only member of a new cluster. The cluster keeps the whole
     /// log, including entries that may never have been acknowledged. Returns the other members,
     /// whose IDs are never reused, or `None` if `id` is not a member.
-    pub fn found_anew(
-        &mut self,
-        id: ReplicaId,
-        cluster: ClusterId,
-    ) -> Result<Option<BTreeSet<ReplicaId>>, StoreError> {
-        self.recover(id, cluster, self.highest_index()?.saturating_add(DEFAULT_INDEX_BUMP))
-    }
-
-    /// Like [`Store::found_anew`], but later v2 changes get indices above `index_floor`, which must
-    /// not exceed [`MAX_INDEX_FLOOR`](crate::MAX_INDEX_FLOOR).
-    pub fn recover(
-        &mut self,
-        id: ReplicaId,
-        cluster: ClusterId,
-        index_floor: u64,
-    ) -> Result<Option<BTreeSet<ReplicaId>>, StoreError> {
-        // v3 revisions have a separate counter. Advance it by as much as the v2 index skips.
-        let bump = index_floor.saturating_sub(self.highest_index()?);
-        let revision = self.state.v3_status().revision.saturating_add_unsigned(bump);
-        self.recover_at(id, None, cluster, index_floor, (bump > 0).then_some(revision))
-    }
-
-    /// As [`Store::recover`], and moves the member to `peer_url` if one is given. With a
+    ///
+    /// The member moves to `peer_url` if one is given. Later v2 changes get indices above
+    /// `index_floor`, which must not exceed [`MAX_INDEX_FLOOR`](crate::MAX_INDEX_FLOOR). With a
     /// `revision_floor`, the v3 revision continues above it, and the history is compacted.
-    pub fn recover_at(
+    pub fn recover(
         &mut self,
         id: ReplicaId,
         peer_url: Option<String>,
