@@ -155,7 +155,7 @@ read_arguments() {
 wait_and_upload() {
   local control matrix=$2
   control=$(binary gryadkactl)
-  "$control" status --cluster "$1" --wait "${START_TIMEOUT:-${START_PATIENCE:-60s}}" || return 1
+  "$control" status --cluster "$1" --wait "${START_TIMEOUT:-60s}" || return 1
   if [[ -n ${3:-} ]] && ! are_own "$1" "$3"; then
     echo "the status above is not that of $1; is another cluster using its ports?" >&2
     return 1

@@ -121,12 +121,7 @@ pub struct Options {
     #[structopt(flatten)]
     cluster: ClusterFile,
     /// How long to retry an unresponsive node (default: 30s)
-    #[structopt(
-        long,
-        alias = "patience",
-        value_name = "TIME",
-        parse(try_from_str = gryadka::process::parse_duration)
-    )]
+    #[structopt(long, value_name = "TIME", parse(try_from_str = gryadka::process::parse_duration))]
     timeout: Option<Duration>,
 }
 

@@ -22,7 +22,7 @@ const GLOBAL_OPTIONS: [&str; 16] = [
     "-w",
 ];
 /// The global options that take a value only after `=`.
-pub const SWITCHES: [&str; 3] = ["--debug", "--insecure-skip-tls-verify", "--insecure-transport"];
+const SWITCHES: [&str; 3] = ["--debug", "--insecure-skip-tls-verify", "--insecure-transport"];
 /// The commands whose subcommands take the global options.
 const GROUPS: [&str; 4] = ["acceptors", "chaos", "upgrade", "v3"];
 

@@ -20,7 +20,6 @@ mod import;
 mod import_etcd;
 mod inspect;
 mod keys;
-mod legacy;
 mod log;
 mod nodes;
 mod recover;
@@ -277,7 +276,6 @@ fn main() {
     if let Some(error) = etcdctl::redirection(&words) {
         fail(EXIT_BAD_CONFIG, error);
     }
-    let words = legacy::translate(words);
     let words = coordination::with_lossy_command(words);
     let command: Command = process::arguments_from(words, v3::binary_key);
     if command.connects_without_nodes() {

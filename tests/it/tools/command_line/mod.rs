@@ -89,6 +89,8 @@ const GRYADKACTL: &[Wrong] = &[
     ("gryadkactl status --endpoints DEAD --user :x", 2, &["name is missing"]),
     ("gryadkactl stats", 2, &["'stats' wasn't recognized", "Did you mean 'status'?"]),
     ("gryadkactl abort-restore", 2, &["--cluster CLUSTER.json", "--endpoints"]),
+    ("gryadkactl status c.json", 2, &["'c.json' which wasn't expected"]),
+    ("gryadkactl get --endpoints DEAD DEAD k", 2, &["'k' which wasn't expected"]),
     ("gryadkactl status --cluster none.json", 2, &["none.json: cannot be read"]),
     ("gryadkactl status --cluster mark.json", 2, &["mark.json: begins with a byte order mark"]),
     ("gryadkactl status --cluster c.json -w", 2, &["'--write <FORMAT>' requires a value"]),

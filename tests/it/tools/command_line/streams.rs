@@ -40,6 +40,25 @@ fn a_dash_is_the_standard_stream_and_only_the_same_kind_is_replaced() {
 }
 
 #[test]
+fn a_value_comes_from_standard_input_or_from_a_file() {
+    let cluster = Cluster::start(Protocol::Caspaxos, 1);
+    let ok = |line: &str| run(&cluster, line, 0).0;
+    let client = concat!(env!("CARGO_MANIFEST_DIR"), "/bin/client.sh cluster.json");
+    ok(&format!("printf %s @literal | {client} put k -"));
+    assert_eq!(ok("gryadkactl get k"), "@literal\n");
+
+    ok("printf new | gryadkactl cas k @<(printf %s @literal) -");
+    ok("printf new | gryadkactl cas k - @<(printf newer)");
+    assert_eq!(ok("gryadkactl get k"), "newer\n");
+    assert!(run(&cluster, "gryadkactl cas k - -", 2).1.contains("only one of OLD and NEW"));
+
+    // For the script, any other word that starts with a dash is a key or a value.
+    ok(&format!("{client} put -k --value"));
+    assert_eq!(ok(&format!("{client} get -k")), "--value\n");
+    assert!(run(&cluster, &format!("{client} put k --"), 2).1.contains("Invalid operation"));
+}
+
+#[test]
 fn lines_are_read_as_people_save_them() {
     let cluster = Cluster::start(Protocol::Raft, 1);
     let clean = r#"{"key":"a","value":"я"}
