@@ -27,6 +27,7 @@ EXIT CODES:
     0   clean shutdown
     1   failed to run
     2   invalid arguments or files
+    69  self-repair has failed too often
     70  a consensus or storage invariant was violated
     74  disk failure"
 )]

@@ -29,9 +29,6 @@ const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(3), Duration::fr
 /// The exit code that keeps systemd from restarting the node (`EX_UNAVAILABLE` of sysexits). Other
 /// disk errors exit with `DISK_STATUS`, after which systemd does restart the node.
 const CONDEMNED_STATUS: i32 = 69;
-/// If this environment variable is on, a store that keeps failing exits with `CONDEMNED_STATUS`.
-/// Otherwise it exits with `DISK_STATUS`, which the units and scripts of earlier releases expect.
-const STAY_DOWN: &str = "GRYADKA_STAY_DOWN";
 
 /// Runs the startup and the self-repair of a node's store.
 #[derive(Clone)]
@@ -96,8 +93,7 @@ impl Repair {
                 Err(Error::Unusable) => return Err(store.err().expect("it has failed")),
                 Err(error @ Error::KeepsFailing) => {
                     log::error!("the store cannot be repaired: {error}");
-                    let stays_down = super::variables::is_on(STAY_DOWN);
-                    crate::output::exit(if stays_down { CONDEMNED_STATUS } else { DISK_STATUS });
+                    crate::output::exit(CONDEMNED_STATUS);
                 }
             };
             if result.is_err() {

@@ -43,6 +43,7 @@ EXIT CODES:
     0   clean shutdown, or removed from the cluster
     1   failed to run, or --check found a problem
     2   invalid or unsupported settings
+    69  self-repair has failed too often
     70  a consensus or storage invariant was violated
     74  disk failure";
 

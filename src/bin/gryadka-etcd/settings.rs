@@ -123,13 +123,12 @@ pub const NEEDLESS_GATES: [(Str, Str); 9] = [
 
 /// The extra settings that have only an environment variable, no flag. `node::variables` returns
 /// them. The node validates each `Text` itself. An invalid `Bool` is ignored with a warning.
-pub const WITHOUT_FLAG: [(Str, Kind); 6] = [
+pub const WITHOUT_FLAG: [(Str, Kind); 5] = [
     ("DASHBOARD_WRITES", Text),
     ("MEMORY_LIMIT_BYTES", Text),
     ("REQUEST_TIMEOUT", Text),
     ("RESTORE_NEEDS_ALL", Bool),
     ("SKIP_V2_KEYS", Bool),
-    ("STAY_DOWN", Bool),
 ];
 
 #[rustfmt::skip]

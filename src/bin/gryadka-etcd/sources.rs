@@ -16,8 +16,9 @@ use crate::settings::{Setting, WITHOUT_FLAG};
 use crate::values::{Kind, boolean};
 use crate::yaml;
 
-/// The `GRYADKA_` variables of the command-line tools. A member ignores them without a warning.
-const OF_TOOLS: [&str; 10] = [
+/// The `GRYADKA_` variables that a member ignores without a warning: those of the command-line
+/// tools, and `STAY_DOWN`, which installed systemd units may set.
+const IGNORED: [&str; 11] = [
     "BIN",
     "CACERT",
     "CERT",
@@ -26,6 +27,7 @@ const OF_TOOLS: [&str; 10] = [
     "KEY",
     "NO_SUMMARY",
     "PLAINTEXT_TOKEN",
+    "STAY_DOWN",
     "TIMEOUT",
     "TOKEN",
 ];
@@ -222,7 +224,7 @@ impl Variable {
                 given.note_ignored_protection(&name, setting, &self.value.to_string_lossy());
                 given.warn(format!("ignoring {name}; etcd's setting is ETCD_{suffix}"));
             }
-            None if !self.is_etcds() && OF_TOOLS.contains(&suffix) => {}
+            None if !self.is_etcds() && IGNORED.contains(&suffix) => {}
             None => given.warn(format!("ignoring the unknown variable {name:?}")),
         }
         given.note_ignored(&name, suffix);

@@ -203,15 +203,19 @@ fn an_empty_value_does_not_open_a_protected_member() {
 fn a_variable_without_effect_causes_a_warning_unless_it_is_for_the_tools() {
     for (variables, expected) in [
         ("GRYADKA_TOKEN=secret GRYADKA_ENDPOINTS=h:1 GRYADKA_TYPO=", ""),
+        ("GRYADKA_STAY_DOWN=1", ""),
         ("GRYADKA_ROOT_PASSWORD=secret", "ignoring the unknown variable \"GRYADKA_ROOT_PASSWORD\""),
         ("GRYADKA_PORT=tcp://h:1", "ignoring the unknown variable \"GRYADKA_PORT\""),
         ("ETCD_TOKEN=secret", "ignoring the unknown variable \"ETCD_TOKEN\""),
         ("GRYADKA_NAME=a", "ignoring GRYADKA_NAME; etcd's setting is ETCD_NAME"),
-        ("GRYADKA_STAY_DOWN=1 ETCD_STAY_DOWN=true", ""),
-        ("GRYADKA_STAY_DOWN=1 ETCD_STAY_DOWN=0", "GRYADKA_STAY_DOWN overrides ETCD_STAY_DOWN"),
+        ("GRYADKA_SKIP_V2_KEYS=1 ETCD_SKIP_V2_KEYS=true", ""),
         (
-            "GRYADKA_STAY_DOWN=no",
-            "ignoring GRYADKA_STAY_DOWN: invalid value \"no\"; expected true or false",
+            "GRYADKA_SKIP_V2_KEYS=1 ETCD_SKIP_V2_KEYS=0",
+            "GRYADKA_SKIP_V2_KEYS overrides ETCD_SKIP_V2_KEYS",
+        ),
+        (
+            "GRYADKA_SKIP_V2_KEYS=no",
+            "ignoring GRYADKA_SKIP_V2_KEYS: invalid value \"no\"; expected true or false",
         ),
     ] {
         for flags in ["", "--config-file=f"] {

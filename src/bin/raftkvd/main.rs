@@ -49,6 +49,7 @@ EXIT CODES:
     0   clean shutdown, or removed from the cluster
     1   failed to run
     2   invalid or unusable arguments
+    69  self-repair has failed too often
     70  a consensus or storage invariant was violated
     74  disk failure"
 )]

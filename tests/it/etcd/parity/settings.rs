@@ -222,7 +222,7 @@ fn a_stray_await_restore_does_not_hold_a_cluster_that_has_only_users_or_leases()
 }
 
 #[test]
-fn a_member_whose_repairs_keep_failing_exits_with_69_only_under_the_shipped_unit() {
+fn a_member_whose_repairs_keep_failing_exits_with_69() {
     let site = Site::new();
     let member = site.start(1, "--self-repair");
     let path = site.dir.path().join("m1/member/gryadka/repair.json");
@@ -234,11 +234,7 @@ fn a_member_whose_repairs_keep_failing_exits_with_69_only_under_the_shipped_unit
 
     let unit = include_str!("../../../../configs/gryadka@.service");
     assert!(unit.contains("\nRestartPreventExitStatus=69 "));
-    let variables = unit.lines().filter_map(|it| it.strip_prefix("Environment=")?.split_once('='));
-    for (variables, expected) in [(Vec::new(), 74), (Vec::from_iter(variables), 69)] {
-        let mut command = site.command(&program("gryadka-etcd"), 1, "--self-repair");
-        command.env("NOTIFY_SOCKET", format!("@gryadka-{}", site.host)).envs(variables);
-        let mut member = site.launch(1, command);
-        assert_eq!(wait_for_end(&mut member).code(), Some(expected), "{}", member.log());
-    }
+    let command = site.command(&program("gryadka-etcd"), 1, "--self-repair");
+    let mut member = site.launch(1, command);
+    assert_eq!(wait_for_end(&mut member).code(), Some(69), "{}", member.log());
 }
