@@ -7,7 +7,7 @@ mod migration;
 mod v3;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use gryadka::config::Cluster as ClusterFile;
@@ -90,16 +90,4 @@ fn shipped_cluster_files_load() {
             assert!(!ClusterFile::load(&file.unwrap().path()).unwrap().endpoints().is_empty());
         }
     }
-}
-
-#[test]
-fn the_demo_cluster_keeps_its_layout() {
-    let demo = |base_port, nodes| ClusterFile::demo(base_port, nodes, Path::new("root"));
-    let cluster = demo(8000, 10).unwrap();
-    let last = cluster.in_order().last().unwrap();
-    assert_eq!(last.data_dir, Path::new("root/p10"));
-    assert_eq!(last.peer_url(), last.listen.peer.map(Into::into));
-    assert_eq!(last.listen.peer.unwrap().port(), 8110);
-    assert_eq!(last.actors.proposer.as_ref().unwrap().quorum.write, 6);
-    assert!(demo(8000, 0).is_err() && demo(8000, 101).is_err() && demo(65_400, 3).is_err());
 }

@@ -1,16 +1,12 @@
 //! Detects the data directories of the first release (commit 900dea8) and of etcd, which a node
-//! must neither misread nor ignore. It also has `Cluster::demo`, from that release's public API.
+//! must neither misread nor ignore.
 
 use std::fs;
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::address::HttpUrl;
-use super::cluster::Cluster;
 use super::deployment::Deployment;
-use super::error::{ConfigError, Problem};
 
 /// Data of release 900dea8 or of etcd that prevents a node from starting.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -107,56 +103,4 @@ fn has_old_store(directory: &Path) -> bool {
 fn has_old_configuration(directory: &Path) -> bool {
     let text = fs::read(directory.join("configuration.json")).unwrap_or_default();
     serde_json::from_slice::<Value>(&text).is_ok_and(|file| file.get("places").is_some())
-}
-
-impl From<SocketAddr> for HttpUrl {
-    fn from(address: SocketAddr) -> Self {
-        HttpUrl::new(false, address.ip().to_string(), address.port())
-    }
-}
-
-impl Cluster {
-    /// The maximum number of nodes of [`Cluster::demo`].
-    pub const MAX_DEMO_NODES: usize = 100;
-
-    /// A CASPaxos cluster on loopback. Node `pN` stores its data in `data_root/pN` and listens
-    /// on `base_port + N` (clients), `+ 100 + N` (peers) and `+ 200 + N` (admin).
-    ///
-    /// Fails when the number of nodes or a port is out of range, or the path is not UTF-8.
-    pub fn demo(base_port: u16, nodes: usize, data_root: &Path) -> Result<Cluster, ConfigError> {
-        let read = demo_file(base_port.into(), nodes, data_root)
-            .and_then(|file| Cluster::read(file.as_bytes()));
-        read.map_err(|problem| problem.in_file(Path::new("demo")))
-    }
-}
-
-fn demo_file(base_port: usize, count: usize, data_root: &Path) -> Result<String, Problem> {
-    let most = Cluster::MAX_DEMO_NODES;
-    if !(1..=most).contains(&count) {
-        let message = format!("{count} is not a number of nodes; use 1 to {most}");
-        return Err(Problem::at("nodes", message));
-    }
-    let highest = usize::from(u16::MAX) - 200 - count;
-    if base_port > highest {
-        let message = format!("{base_port} leaves too few ports; use {highest} or less");
-        return Err(Problem::at("base_port", message));
-    }
-    data_root.to_str().ok_or_else(|| Problem::at("data_root", "is not UTF-8"))?;
-    let ids: Vec<String> = (1..=count).map(|number| format!("a{number}")).collect();
-    let quorum = json!({ "read": count / 2 + 1, "write": count / 2 + 1 });
-    let (mut nodes, mut acceptors, mut proposers) = (Vec::new(), json!({}), json!({}));
-    for (number, id) in (1..).zip(&ids) {
-        let name = format!("p{number}");
-        let at = |offset: usize| format!("127.0.0.1:{}", base_port + offset + number);
-        let listen = json!({ "client": at(0), "peer": at(100), "admin": at(200) });
-        let node = json!({ "listen": listen, "data_dir": data_root.join(&name) });
-        // Built as text to keep the nodes' order, because a JSON value would sort p10 before p2.
-        nodes.push(format!("{name:?}: {node}"));
-        acceptors[id] = json!({ "node": name, "storage": { "embedded": {} } });
-        proposers[&name] = json!({ "node": name, "acceptors": ids, "quorum": quorum });
-    }
-    let nodes = nodes.join(",");
-    Ok(format!(
-        r#"{{"cluster":"demo","nodes":{{{nodes}}},"acceptors":{acceptors},"proposers":{proposers}}}"#
-    ))
 }
