@@ -54,11 +54,11 @@ pub use systemd::{SystemdReports, notify_systemd, systemd_listens};
 
 use self::assembly::Assembly;
 use self::health::HealthWatch;
-use self::listeners::{Listener, try_addresses_with};
+use self::listeners::Listener;
 use self::repair::Repair;
 use self::threads::Pool;
 use crate::actors::{end_with_broken_disk, start_load};
-use crate::config::{Deployment, NodeOptions};
+use crate::config::Deployment;
 use crate::identity::ClusterId;
 use crate::raft::{self, Replica};
 use crate::store::Disk;
@@ -70,26 +70,8 @@ pub(crate) const BROKEN_STATUS: i32 = 70;
 
 /// Runs a node until `stop` resolves, then shuts it down cleanly: it stops accepting connections,
 /// finishes the requests in flight and closes its stores.
-pub fn run(
+pub(crate) fn run(
     deployment: Deployment,
-    stop: impl Future<Output = &'static str>,
-) -> Result<(), StartError> {
-    run_with(deployment, NodeOptions::default(), stop)
-}
-
-/// As [`run`], with options.
-pub fn run_with(
-    deployment: Deployment,
-    options: NodeOptions,
-    stop: impl Future<Output = &'static str>,
-) -> Result<(), StartError> {
-    start_and_run(deployment, options, None, stop.boxed_local())
-}
-
-/// The body of `run`. It is not generic, so that it is compiled once and not in each binary.
-pub(crate) fn start_and_run(
-    deployment: Deployment,
-    options: NodeOptions,
     front: Option<EtcdFront>,
     stop: LocalBoxFuture<'_, &'static str>,
 ) -> Result<(), StartError> {
@@ -100,7 +82,7 @@ pub(crate) fn start_and_run(
     log::info!(
         "{node}: starting in cluster {cluster}, release {release}, wire version {wire}, {build} build"
     );
-    context().memory_within(options.memory_budget);
+    context().memory_within(deployment.memory_budget);
     if let Err(error) = system::disable_huge_pages() {
         log::warn!("{node}: cannot turn huge pages off, so it may need more memory: {error}");
     }
@@ -110,10 +92,12 @@ pub(crate) fn start_and_run(
     let runtime = threads::new_runtime()
         .map_err(|error| StartError::Thread { of: "the event loop".into(), error })?;
     let disk = actix::System::with_tokio_rt(|| runtime).block_on(async {
-        let mut node = Node::start(&deployment, options, front, &mut threads).await?;
-        if let Some(v3) = node.services.iter().find_map(Service::v3) {
+        let mut node = Node::start(&deployment, front, &mut threads).await?;
+        if let Some(v3) = node.services.iter().find_map(Service::v3)
+            && let Some(raft) = &deployment.actors.raft
+        {
             // This task comes first, because the quota's depends on its compaction mode.
-            spawn_background(v3.clone().compact_automatically(options.auto_compaction));
+            spawn_background(v3.clone().compact_automatically(raft.settings.auto_compaction));
             spawn_background(v3.clone().watch_quota());
             spawn_background(v3.watch_untimed_revisions());
         }
@@ -139,14 +123,11 @@ pub(crate) fn start_and_run(
 }
 
 /// Checks that a node is stopped and could start, before recovery changes its data.
-pub fn preflight(
-    deployment: &Deployment,
-    options: NodeOptions,
-) -> Result<(), Box<dyn std::error::Error>> {
+pub fn preflight(deployment: &Deployment) -> Result<(), Box<dyn std::error::Error>> {
     if let Some(old) = deployment.old_data() {
         return Err(StartError::OldData(old).into());
     }
-    try_addresses_with(deployment, options)?;
+    try_addresses(deployment)?;
     check_security(deployment, &deployment.node)?;
     Ok(check_directories(deployment)?)
 }
@@ -173,7 +154,6 @@ impl Node {
     /// Opens the stores, starts the actors, and listens.
     async fn start(
         deployment: &Deployment,
-        options: NodeOptions,
         front: Option<EtcdFront>,
         threads: &mut Vec<JoinHandle<()>>,
     ) -> Result<Node, StartError> {
@@ -182,10 +162,10 @@ impl Node {
         if let Some(old) = deployment.old_data() {
             return Err(StartError::OldData(old));
         }
-        try_addresses_with(deployment, options)?;
+        try_addresses(deployment)?;
         let replacement = front.as_ref().map(|front| front.replacement.clone());
 
-        let mut assembly = Assembly::prepare(deployment, options, front)?;
+        let mut assembly = Assembly::prepare(deployment, front)?;
         assembly.start_acceptor()?;
         assembly.start_proposer(threads)?;
         assembly.start_replica(threads).await?;

@@ -24,9 +24,7 @@ pub use self::logging::{LIBRARY_LOG_FILTER, LogWriter, log_target, lost, start_a
 pub use self::logging::{LogFormat, start_log};
 pub use self::panics::end_on_panic;
 pub use self::tracing_events::log_tracing_events;
-use crate::config::{
-    Deployment, EXIT_BAD_CONFIG, NodeOptions, RedisOrder, ReportedVersion, Threads,
-};
+use crate::config::{Deployment, EXIT_BAD_CONFIG, RedisOrder, ReportedVersion, Threads};
 use crate::http::admin::page::ACCEPTS_V3_WRITES;
 use crate::http::request::form::parse_flag;
 use crate::node::variables::variable;
@@ -206,18 +204,8 @@ pub fn secure_connections() {
 /// Runs a node until the process gets a [stop signal](told_to_stop). If the node cannot start,
 /// exits with a message that begins with `source`, the origin of the deployment.
 pub fn run_node(source: impl Display, deployment: Deployment, exits_with_stdin: bool) {
-    run_node_with(source, deployment, NodeOptions::default(), exits_with_stdin);
-}
-
-/// As [`run_node`], with options.
-pub fn run_node_with(
-    source: impl Display,
-    deployment: Deployment,
-    options: NodeOptions,
-    exits_with_stdin: bool,
-) {
     prepare_for_node();
-    if let Err(error) = node::run_with(deployment, options, told_to_stop(exits_with_stdin)) {
+    if let Err(error) = node::run(deployment, None, Box::pin(told_to_stop(exits_with_stdin))) {
         fail(error.disk_status().unwrap_or(EXIT_BAD_CONFIG), format!("{source}: {error}"));
     }
     output::flush();
@@ -226,7 +214,6 @@ pub fn run_node_with(
 /// Runs a node as a drop-in replacement for etcd, until `stop` resolves.
 pub fn run_as_etcd(
     deployment: Deployment,
-    options: NodeOptions,
     front: node::EtcdFront,
     stop: LocalBoxFuture<'static, &'static str>,
 ) -> Result<(), node::StartError> {
@@ -235,7 +222,7 @@ pub fn run_as_etcd(
     let election_ms = deployment.actors.raft.as_ref().map_or(0, |it| it.settings.election_ms.max);
     let timeout = Duration::from_secs(5) + 2 * Duration::from_millis(election_ms);
     context().settings.request_timeout.get_or_init(|| timeout);
-    let result = node::start_and_run(deployment, options, Some(front), stop);
+    let result = node::run(deployment, Some(front), stop);
     output::flush();
     result
 }

@@ -100,15 +100,14 @@ fn main() {
 }
 
 fn run_node(file: PathBuf, arguments: &Arguments) {
-    let loaded = Deployment::load_with_options(&file);
-    let (deployment, mut options) =
-        loaded.unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
+    let mut node =
+        Deployment::load(&file).unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
     process::start_audit_log(arguments.audit_log.as_deref());
-    options.await_restore = arguments.await_restore;
-    options.threads = process::threads(arguments.threads, options.threads);
-    options.self_repair = process::self_repair(arguments.self_repair, options.self_repair);
-    options.redis_order = process::redis_order(options.redis_order);
-    process::run_node_with(file.display(), deployment, options, arguments.exit_with_stdin);
+    node.await_restore = arguments.await_restore;
+    node.threads = process::threads(arguments.threads, node.threads);
+    node.self_repair = process::self_repair(arguments.self_repair, node.self_repair);
+    node.redis_order = process::redis_order(node.redis_order);
+    process::run_node(file.display(), node, arguments.exit_with_stdin);
 }
 
 fn run_demo(arguments: Arguments) {

@@ -22,7 +22,7 @@ use super::security::{Security, reload_when_replaced};
 use super::threads::Pool;
 use super::voters::Voters;
 use crate::chaos::Chaos;
-use crate::config::{ChaosAccess, Deployment, EtcdOptions, NodeOptions, Serving};
+use crate::config::{ChaosAccess, Deployment, EtcdOptions, Serving};
 use crate::http::{ClientState, PeerState};
 use crate::identity::ClusterId;
 use crate::operations::{AcceptorAdmin, health_checks};
@@ -32,7 +32,6 @@ use crate::serving::credentials::BOTH_KINDS_OF_USERS;
 /// The parts of a node that have started so far.
 pub struct Assembly<'a> {
     deployment: &'a Deployment,
-    options: NodeOptions,
     front: Option<EtcdFront>,
     /// The event loops of acceptors and shards.
     pub arbiters: Vec<Arbiter>,
@@ -53,12 +52,11 @@ impl<'a> Assembly<'a> {
     /// Loads the certificates and users, and checks for safety copies in the data directory.
     pub fn prepare(
         deployment: &'a Deployment,
-        options: NodeOptions,
         front: Option<EtcdFront>,
     ) -> Result<Self, StartError> {
         let security = match front {
             Some(_) => Security::none(&deployment.node),
-            None => Security::load(deployment, options)?,
+            None => Security::load(deployment)?,
         };
         let disk = NodeDisk::new(&deployment.data_dir);
         safety_copies::review(&deployment.data_dir);
@@ -78,7 +76,6 @@ impl<'a> Assembly<'a> {
         };
         Ok(Assembly {
             deployment,
-            options,
             front,
             arbiters: Vec::new(),
             services: Vec::new(),
@@ -96,8 +93,7 @@ impl<'a> Assembly<'a> {
     /// Starts the acceptor, if the deployment has one.
     pub fn start_acceptor(&mut self) -> Result<(), StartError> {
         let Some(acceptor) = &self.deployment.actors.acceptor else { return Ok(()) };
-        let (address, arbiter) =
-            start_own_acceptor(self.deployment, &acceptor.id, self.options, &mut self.disk)?;
+        let (address, arbiter) = start_own_acceptor(self.deployment, &acceptor.id, &mut self.disk)?;
         self.peer_state.acceptor = Some((acceptor.id.clone(), address));
         self.arbiters.push(arbiter);
         Ok(())
@@ -110,7 +106,6 @@ impl<'a> Assembly<'a> {
             self.deployment,
             proposer,
             self.peer_state.acceptor.clone(),
-            self.options.self_repair,
             &self.disk,
             &self.chaos,
             threads,
@@ -132,7 +127,6 @@ impl<'a> Assembly<'a> {
         let mut running = start_replica(
             deployment,
             actor,
-            self.options,
             self.front.as_ref(),
             &mut self.disk,
             &self.chaos,
@@ -151,7 +145,7 @@ impl<'a> Assembly<'a> {
         self.repair = running.repair;
         self.add_service(Serving::Raft, running.clients);
         self.replica = Some((running.replica, farewell(deployment, actor)));
-        if self.options.self_repair && deployment.actors.acceptor.is_some() {
+        if deployment.self_repair && deployment.actors.acceptor.is_some() {
             log::warn!("self-repair does not cover a store that an acceptor and a replica share");
         }
         Ok(())
@@ -214,7 +208,7 @@ impl<'a> Assembly<'a> {
         threads: &mut Vec<JoinHandle<()>>,
     ) -> Result<Pool, StartError> {
         match self.clients {
-            Some(_) => Pool::start(&self.deployment.node, self.options.threads, threads),
+            Some(_) => Pool::start(&self.deployment.node, self.deployment.threads, threads),
             None => Ok(Pool::local()),
         }
     }
@@ -223,7 +217,7 @@ impl<'a> Assembly<'a> {
     /// `--root-password-file`, enables authentication. Call it before `ClientState` is cloned.
     pub fn restrict_clients(&mut self) {
         let Some(state) = &mut self.clients else { return };
-        if self.options.await_restore {
+        if self.deployment.await_restore {
             state.await_restore();
         }
         state.require_users();
@@ -248,12 +242,12 @@ impl<'a> Assembly<'a> {
         }
         let mut listeners = Vec::from_iter(self.listen_for_peers(pool)?);
         if let Some(mut state) = self.clients.take() {
-            let NodeOptions { redis, redis_order, .. } = self.options;
+            let redis = self.deployment.listen.redis;
             state.service.redis_address = redis;
             state.service.start_monitor();
             let clients = Clients::new(self.deployment, &self.security, pool, state);
             if let Some(address) = redis {
-                listeners.push(clients.listen_for_redis(address, redis_order)?);
+                listeners.push(clients.listen_for_redis(address)?);
             }
             listeners.extend(clients.listen()?);
         }

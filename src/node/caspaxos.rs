@@ -23,7 +23,7 @@ use crate::actors::{
 };
 use crate::caspaxos::{AcceptorAddress, AcceptorId, Configuration, Settings};
 use crate::chaos::Chaos;
-use crate::config::{AcceptorPlace, AcceptorRef, Deployment, NodeOptions, ProposerActor};
+use crate::config::{AcceptorPlace, AcceptorRef, Deployment, ProposerActor};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
 use crate::identity::Nonce;
 use crate::identity::start::Flags;
@@ -42,13 +42,12 @@ use crate::store::{
 pub fn start_own_acceptor(
     deployment: &Deployment,
     acceptor: &AcceptorId,
-    options: NodeOptions,
     disk: &mut NodeDisk,
 ) -> Result<(Recipient<ServeAcceptor>, Arbiter), StartError> {
     let identity =
         AcceptorIdentity { cluster: deployment.cluster.clone(), acceptor: acceptor.clone() };
     // Wiping a shared store would also destroy the replica's Raft log.
-    let self_repair = options.self_repair && deployment.actors.raft.is_none();
+    let self_repair = deployment.self_repair && deployment.actors.raft.is_none();
     let flags = Flags { self_repair, ..Flags::default() };
     let repair = Repair::new(format!("acceptor {acceptor}"), &disk.data, flags);
     let unopened = |error| StartError::Store { acceptor: acceptor.clone(), error };
@@ -59,7 +58,7 @@ pub fn start_own_acceptor(
             let directory = disk.directory().display().to_string();
             let failed =
                 |error: StoreError| OpenError::Failed { directory, why: error.to_string() };
-            store.note_tail(options.self_repair).map_err(failed).map(|()| store)
+            store.note_tail(deployment.self_repair).map_err(failed).map(|()| store)
         });
         let store = opened.map_err(unopened)?;
         if store.membership().is_torn() {
@@ -84,7 +83,7 @@ pub fn start_own_acceptor(
                 // Always allow the repair: this node has no proposer to ask the other acceptors.
                 spawn_background(repair_after_scrubs(async || true));
             }
-            let heeds_callers = deployment.listen.peer.is_some() && !options.await_restore;
+            let heeds_callers = deployment.listen.peer.is_some() && !deployment.await_restore;
             let guard = heeds_callers.then(Default::default);
             let copies = SafetyCopies::new(acceptor.clone(), &disk.data);
             // `Protected` saves safety copies, and `Followed` keeps the repair record current.
@@ -119,7 +118,6 @@ pub fn start_proposer(
     deployment: &Deployment,
     proposer: &ProposerActor,
     own: Option<(AcceptorId, Recipient<ServeAcceptor>)>,
-    self_repair: bool,
     disk: &NodeDisk,
     chaos: &Chaos,
     threads: &mut Vec<JoinHandle<()>>,
@@ -130,7 +128,7 @@ pub fn start_proposer(
         StartError::Configuration(ConfigurationFileError::Unreadable { path, error })
     })?;
     let kept = match read_configuration(&path) {
-        Err(ConfigurationFileError::Damaged { path, .. }) if self_repair => {
+        Err(ConfigurationFileError::Damaged { path, .. }) if deployment.self_repair => {
             log::warn!("{path} is damaged; fetching the configuration from the acceptors");
             None
         }
@@ -184,10 +182,12 @@ pub fn start_proposer(
     for url in deployment.peers.values() {
         spawn_background(resolver::keep_fresh(url.host().to_owned()));
     }
-    if self_repair {
+    if deployment.self_repair {
         spawn_background(acceptors.clone().repair());
     }
-    if let Some((id, _)) = links.own.filter(|_| self_repair && deployment.actors.raft.is_none()) {
+    if let Some((id, _)) =
+        links.own.filter(|_| deployment.self_repair && deployment.actors.raft.is_none())
+    {
         let acceptors = acceptors.clone();
         spawn_background(repair_after_scrubs(async move || acceptors.take_turn(&id).await));
     }

@@ -36,7 +36,7 @@ use super::error::StartError;
 use super::host_rule::{HostNames, is_loopback};
 use super::security::Security;
 use super::threads::{PerThread, Pool};
-use crate::config::{Deployment, Listen, NodeOptions, RedisOrder};
+use crate::config::{Deployment, Listen};
 use crate::http::{self, ClientState, PeerState};
 use crate::operations::AcceptorAdmin;
 use crate::store::Disk;
@@ -142,15 +142,11 @@ impl<'a> Clients<'a> {
     }
 
     /// Listens to Redis clients.
-    pub fn listen_for_redis(
-        &self,
-        address: SocketAddr,
-        order: RedisOrder,
-    ) -> Result<Listener, StartError> {
+    pub fn listen_for_redis(&self, address: SocketAddr) -> Result<Listener, StartError> {
         let Deployment { cluster, node, host, .. } = self.deployment.clone();
         let scheme = if self.tls.is_some() { "rediss" } else { "redis" };
         let identity = redis::Identity { cluster, node, host, address, tls: self.tls.clone() };
-        let api = redis::Api::start(&self.state, identity, order);
+        let api = redis::Api::start(&self.state, identity, self.deployment.redis_order);
         let shared = api.clone();
         let (socket, apis) = (bind_named("redis", address)?, self.apis.clone());
         let task = accept::start(socket, self.entrance("redis"), self.pool, move || {
@@ -237,15 +233,7 @@ fn bind_socket(socket: TcpSocket, address: SocketAddr) -> io::Result<TcpListener
 
 /// Checks that every listener's address can be bound. Call it before anything is written.
 pub fn try_addresses(deployment: &Deployment) -> Result<(), StartError> {
-    try_addresses_with(deployment, NodeOptions::default())
-}
-
-/// Checks that the deployment's addresses and the Redis address in `options` can be bound.
-pub fn try_addresses_with(deployment: &Deployment, options: NodeOptions) -> Result<(), StartError> {
-    let Listen { client, peer, admin } = deployment.listen;
-    let all = [("client", client), ("peer", peer), ("admin", admin), ("redis", options.redis)];
-    for (listener, address) in all {
-        let Some(address) = address else { continue };
+    for (listener, address) in deployment.listen.each() {
         bind_named(listener, address)?;
     }
     Ok(())

@@ -22,7 +22,7 @@ use super::initial_members::InitialMembers;
 use super::repair::Repair;
 use crate::actors::{self, start_replica_storage};
 use crate::chaos::Chaos;
-use crate::config::{Deployment, EtcdOptions, HttpUrl, NodeOptions, RaftActor, ReadDefault};
+use crate::config::{Deployment, EtcdOptions, HttpUrl, RaftActor, ReadDefault};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
 use crate::identity::start::Flags;
 use crate::identity::{ClusterId, Nonce, OwnCluster};
@@ -58,7 +58,6 @@ pub struct RunningReplica {
 pub async fn start_replica(
     deployment: &Deployment,
     actor: &RaftActor,
-    options: NodeOptions,
     front: Option<&EtcdFront>,
     disk: &mut NodeDisk,
     chaos: &Chaos,
@@ -66,7 +65,7 @@ pub async fn start_replica(
 ) -> Result<RunningReplica, StartError> {
     let (id, etcd) = (actor.id, &front.map(|front| front.options.clone()).unwrap_or_default());
     // Wiping a shared store would also destroy the acceptor's registers.
-    let self_repair = options.self_repair && deployment.actors.acceptor.is_none();
+    let self_repair = deployment.self_repair && deployment.actors.acceptor.is_none();
     let flags = Flags { self_repair, is_alone: actor.members.len() <= 1, ..Flags::default() };
     let repair = Repair::new(format!("replica {id}"), &disk.data, flags);
     let open = |disk: &mut NodeDisk| open_store(deployment, id, disk);
@@ -82,8 +81,8 @@ pub async fn start_replica(
     extra.ignores_address = etcd.is_etcd;
     extra.can_be_called = deployment.listen.peer.is_some();
     extra.trusts_callers = !deployment.has_default_name();
-    extra.priority = options.priority;
-    extra.awaits_restore = options.await_restore;
+    extra.priority = actor.settings.priority;
+    extra.awaits_restore = deployment.await_restore;
     extra.empty_cluster = front.and_then(|front| front.empty_cluster);
     extra.lists_others = front.map_or(actor.members.len(), |front| front.initial_urls.len()) > 1;
     extra.self_repair = match (&repair, etcd.is_etcd) {
@@ -141,7 +140,7 @@ pub async fn start_replica(
         context: context(),
         raft: raft.clone(),
         feed,
-        implicit_directories: options.implicit_directories,
+        implicit_directories: actor.settings.implicit_directories,
     };
     let service = Service::for_replica(raft.clone(), address.clone().recipient())
         .with_replica(Arc::new(view.clone()), address.clone().recipient());

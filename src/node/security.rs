@@ -16,7 +16,7 @@ use super::error::StartError;
 use super::front::EtcdFront;
 use super::users::SharedUsers;
 use crate::client::{self, TOKEN_VARIABLE};
-use crate::config::{Deployment, NodeOptions, TlsFiles, Users};
+use crate::config::{Deployment, TlsFiles, Users};
 use crate::raft::Replica;
 use crate::tls::{Files, Purpose, Tls};
 
@@ -158,7 +158,7 @@ impl Security {
     }
 
     /// Loads the certificates and users. The process's connections use them from then on.
-    pub fn load(deployment: &Deployment, options: NodeOptions) -> Result<Security, StartError> {
+    pub fn load(deployment: &Deployment) -> Result<Security, StartError> {
         let tls = secure_connections(deployment)?;
         let (node, users) = (&deployment.node, read_users(deployment)?);
         let users = deployment.users.clone().map(|path| (path, SharedUsers::new(users)));
@@ -175,7 +175,7 @@ impl Security {
             }
         }
         security.tell();
-        let open = deployment.open_listeners_with(options);
+        let open = deployment.open_listeners();
         OPEN_LISTENERS.set(open.len() as i64);
         for address in open {
             log::warn!(

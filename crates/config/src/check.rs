@@ -13,21 +13,15 @@ use super::deployment::{
 };
 use super::error::{Problem, listed};
 use super::names;
-use super::options::NodeOptions;
 
 impl Deployment {
     /// Checks that the fields are consistent, which is the third validation pass (see the crate's
     /// introduction). Errors use the JSON paths of a deployment file.
     pub(super) fn check(&self) -> Result<(), Problem> {
-        self.check_with(None)
-    }
-
-    /// Checks that the fields are consistent with each other and with the Redis listener, if any.
-    pub(super) fn check_with(&self, redis: Option<SocketAddr>) -> Result<(), Problem> {
         self.check_actors()?;
         self.check_serves()?;
-        self.check_listeners(redis)?;
-        self.check_exposed(redis)?;
+        self.check_listeners()?;
+        self.check_exposed()?;
         self.check_peers()?;
         if let Some(proposer) = &self.actors.proposer {
             check_acceptors("actors.proposer.acceptors", &proposer.acceptors)?;
@@ -82,8 +76,8 @@ impl Deployment {
         Err(Problem::at("serves", message))
     }
 
-    fn check_listeners(&self, redis: Option<SocketAddr>) -> Result<(), Problem> {
-        if redis.is_some() && self.serving() != Some(Serving::Proposer) {
+    fn check_listeners(&self) -> Result<(), Problem> {
+        if self.listen.redis.is_some() && self.serving() != Some(Serving::Proposer) {
             return Err(Problem::at(
                 "listen.redis",
                 "needs a CASPaxos proposer that serves the node's clients; Raft replicas and \
@@ -91,7 +85,7 @@ impl Deployment {
             ));
         }
         let mut taken = BTreeMap::new();
-        for (name, address) in self.listen.each_with(redis) {
+        for (name, address) in self.listen.each() {
             claim(&mut taken, &address, format!("listen.{name}"))?;
         }
         if let (Some(serving), None) = (self.serving(), self.listen.client) {
@@ -114,22 +108,17 @@ impl Deployment {
 
     /// The listeners that other machines may use without authentication, as `insecure` allows.
     pub fn open_listeners(&self) -> Vec<SocketAddr> {
-        self.open_listeners_with(NodeOptions::default())
-    }
-
-    /// The listeners that other machines may use without authentication, including Redis's.
-    pub fn open_listeners_with(&self, options: NodeOptions) -> Vec<SocketAddr> {
         let is_open = |(name, address): &(&str, SocketAddr)| {
             let is_guarded = self.tls.is_some() && (self.users.is_some() || *name == "peer");
             self.insecure && !address.ip().is_loopback() && !is_guarded
         };
-        self.listen.each_with(options.redis).filter(is_open).map(|(_, address)| address).collect()
+        self.listen.each().filter(is_open).map(|(_, address)| address).collect()
     }
 
     /// Requires authentication on listeners that other machines can reach, unless `insecure` is
     /// set.
-    fn check_exposed(&self, redis: Option<SocketAddr>) -> Result<(), Problem> {
-        for (name, address) in self.listen.each_with(redis) {
+    fn check_exposed(&self) -> Result<(), Problem> {
+        for (name, address) in self.listen.each() {
             let path = format!("listen.{name}");
             let missing = match (&self.tls, &self.users) {
                 _ if self.insecure || address.ip().is_loopback() => continue,

@@ -11,7 +11,6 @@ use super::deployment::{AcceptorPlace, Deployment};
 use super::error::{ConfigError, Problem};
 use super::expand::expand;
 use super::json;
-use super::options::NodeOptions;
 
 /// A validated cluster.
 #[derive(Debug, Clone, PartialEq)]
@@ -25,7 +24,6 @@ pub struct Cluster {
     acceptors: BTreeMap<AcceptorId, AcceptorPlace>,
     /// The node of each proposer, by the proposer's name.
     proposers: BTreeMap<String, String>,
-    options: BTreeMap<String, NodeOptions>,
 }
 
 impl Cluster {
@@ -49,26 +47,12 @@ impl Cluster {
             ProposerHome::Listener(_) => (name.clone(), name.clone()),
         };
         let proposers = file.proposers.iter().map(home).collect();
-        let document: serde_json::Value = json::parse(text)?;
-        let shared = NodeOptions::default().with(&document["raft"]);
-        let mut options = BTreeMap::from_iter(file.replicas.iter().map(|(name, replica)| {
-            (replica.node.clone(), shared.with(&document["replicas"][name]["settings"]))
-        }));
         let mut order: Vec<String> = file.nodes.keys().cloned().collect();
         let (deployments, redis) = expand(file)?;
-        for name in deployments.keys() {
-            let own = options.entry(name.clone()).or_default();
-            *own = own.with_node(&document).with_node(&document["nodes"][name]);
-        }
         // Append the nodes that `nodes` does not list, but that a proposer or a load implies.
         let implied: Vec<_> = deployments.keys().filter(|name| !order.contains(name)).collect();
         order.extend(implied.into_iter().cloned());
-        Ok(Cluster { name, order, deployments, redis, acceptors, proposers, options })
-    }
-
-    /// The settings of `node` that are kept outside its [`Deployment`].
-    pub fn options(&self, node: &str) -> NodeOptions {
-        self.options.get(node).copied().unwrap_or_default()
+        Ok(Cluster { name, order, deployments, redis, acceptors, proposers })
     }
 
     /// The cluster's name.

@@ -12,8 +12,8 @@ use serde::de::IgnoredAny;
 use super::address::{self, Port};
 use super::chaos::ChaosAccess;
 use super::collection::CollectionSettings;
-use super::deployment::{AcceptorPlace, LoadFormat, QuorumSizes, Serving, Storage, one};
-use super::listen::ListenFields;
+use super::deployment::{AcceptorPlace, LoadFormat, QuorumSizes, Serving, Storage, on, one};
+use super::listen::Listen;
 use super::memory_budget::MemoryBudget;
 use super::names::{self, GivenProposerId};
 use super::original;
@@ -50,18 +50,13 @@ pub(super) struct ClusterFile {
     pub collection: CollectionSettings,
     #[serde(default)]
     pub loads: BTreeMap<String, LoadFields>,
-    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
-    #[serde(default, rename = "memory_budget_mib")]
-    pub _memory_budget: Option<MemoryBudget>,
-    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
-    #[serde(default, rename = "threads")]
-    pub _threads: Option<Threads>,
-    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
-    #[serde(default, rename = "self_repair")]
-    pub _self_repair: bool,
-    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
-    #[serde(default, rename = "redis_order")]
-    pub _redis_order: RedisOrder,
+    /// Like the three settings after it, it applies to the nodes that do not have their own.
+    pub memory_budget_mib: Option<MemoryBudget>,
+    pub threads: Option<Threads>,
+    #[serde(default = "on")]
+    pub self_repair: bool,
+    #[serde(default)]
+    pub redis_order: RedisOrder,
 }
 
 /// Where the certificates of all nodes are.
@@ -78,25 +73,17 @@ fn unnamed() -> String {
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default, expecting = "an object with listen, data_dir and chaos")]
 pub(super) struct NodeFields {
-    pub listen: ListenFields,
+    pub listen: Listen,
     #[serde(deserialize_with = "address::optional_host")]
     pub host: Option<String>,
     pub data_dir: PathBuf,
     pub chaos: ChaosAccess,
     pub slow_ms: Option<NonZeroU64>,
     pub serves: Option<Serving>,
-    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
-    #[serde(rename = "memory_budget_mib")]
-    pub _memory_budget: Option<MemoryBudget>,
-    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
-    #[serde(rename = "threads")]
-    pub _threads: Option<Threads>,
-    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
-    #[serde(default, rename = "self_repair")]
-    pub _self_repair: bool,
-    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
-    #[serde(default, rename = "redis_order")]
-    pub _redis_order: RedisOrder,
+    pub memory_budget_mib: Option<MemoryBudget>,
+    pub threads: Option<Threads>,
+    pub self_repair: Option<bool>,
+    pub redis_order: Option<RedisOrder>,
 }
 
 #[derive(Deserialize)]

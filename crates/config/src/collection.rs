@@ -28,9 +28,3 @@ impl Default for CollectionSettings {
         CollectionSettings { interval_ms, retain_ms: 60_000, pause_ms: 50 }
     }
 }
-
-impl CollectionSettings {
-    pub(super) fn is_default(&self) -> bool {
-        *self == CollectionSettings::default()
-    }
-}

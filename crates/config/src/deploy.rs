@@ -45,7 +45,7 @@ pub fn write_deployment(
     let mut written = Vec::new();
     for node in nodes {
         let path = out.join(format!("{node}.json"));
-        let text = cluster.options(node).render(&cluster.deployments()[node]);
+        let text = serde_json::to_string_pretty(&cluster.deployments()[node]);
         let text =
             text.map_err(|it| DeployError::Write { path: path.clone(), error: it.into() })?;
         replace(&path, &format!("{text}\n"))?;

@@ -10,12 +10,15 @@ use std::time::Duration;
 use caspaxos::{AcceptorId, Configuration, Epoch, ProposerId};
 use serde::{Deserialize, Serialize};
 
-use super::address::{Host, HttpUrl, Port, RedisAddress};
+use super::address::{self, Host, HttpUrl, Port, RedisAddress};
 use super::chaos::ChaosAccess;
 use super::collection::CollectionSettings;
 use super::listen::Listen;
+use super::memory_budget::MemoryBudget;
 use super::names;
 use super::raft::RaftActor;
+use super::redis_order::RedisOrder;
+use super::threads::Threads;
 
 /// The cluster name for files that specify none.
 pub(super) const ORIGINAL_CLUSTER: &str = "gryadka";
@@ -23,20 +26,25 @@ pub(super) const ORIGINAL_CLUSTER: &str = "gryadka";
 pub(super) const RAFTKV_CLUSTER: &str = "raftkv";
 
 /// The configuration of one node: its name, listeners, peers and actors.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object that describes a node")]
 pub struct Deployment {
     /// The cluster's name. Nodes with a different cluster name are rejected.
+    #[serde(deserialize_with = "names::name")]
     pub cluster: String,
     /// This node's name.
+    #[serde(deserialize_with = "names::name")]
     pub node: String,
     /// The node's data directory (default: `data/<node>`). A relative path is resolved against the
     /// working directory.
+    #[serde(default)]
     pub data_dir: PathBuf,
     /// Where the node listens.
-    #[serde(skip_serializing_if = "Listen::is_nowhere")]
+    #[serde(default, skip_serializing_if = "Listen::is_nowhere")]
     pub listen: Listen,
     /// The host name or address at which others reach the listeners (default: each listener's
     /// address).
+    #[serde(default, deserialize_with = "address::optional_host")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
     /// The node's certificates. If they are set, its listeners accept only TLS.
@@ -46,20 +54,21 @@ pub struct Deployment {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub users: Option<PathBuf>,
     /// Whether listeners that other machines can reach may lack authentication.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub insecure: bool,
     /// The peer listeners of the other nodes, by node.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub peers: BTreeMap<String, HttpUrl>,
     /// The client URL of each proposer's node, including this one, by node name. Clients get this
     /// list when they ask for the cluster's machines.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub clients: BTreeMap<String, HttpUrl>,
     /// Which callers may drop the node's connections and kill it, through its admin listener.
+    #[serde(default)]
     pub chaos: ChaosAccess,
     /// The nodes into which the dashboard can inject network faults, in the order of the connection
     /// matrix. Empty if that is not allowed.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub chaos_nodes: Vec<ChaosNode>,
     /// Client requests that take longer than this are logged (default: 500 ms).
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -69,6 +78,34 @@ pub struct Deployment {
     pub serves: Option<Serving>,
     /// What the node runs; at least one actor.
     pub actors: Actors,
+    /// The memory for requests, responses and events (default: derived from the total memory).
+    #[serde(rename = "memory_budget_mib", skip_serializing_if = "Option::is_none")]
+    pub memory_budget: Option<MemoryBudget>,
+    /// How many threads serve clients (default: derived from the number of cores).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub threads: Option<Threads>,
+    /// Whether stores that are corrupt, missing or stale are replaced without an operator. The
+    /// process may then start itself again, with the same arguments.
+    #[serde(default = "on", skip_serializing_if = "is_on")]
+    pub self_repair: bool,
+    /// Which commands of a Redis connection keep their order.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub redis_order: RedisOrder,
+    /// Whether a new cluster rejects clients until it is restored. Only the command line sets it.
+    #[serde(skip)]
+    pub await_restore: bool,
+}
+
+pub(super) fn on() -> bool {
+    true
+}
+
+fn is_on(setting: &bool) -> bool {
+    *setting
+}
+
+pub(super) fn is_default<T: Default + PartialEq>(setting: &T) -> bool {
+    *setting == T::default()
 }
 
 /// The paths of a node's TLS files, in PEM format.
@@ -90,7 +127,7 @@ impl Deployment {
     }
 
     /// Creates a deployment without listeners or actors.
-    pub(super) fn new(cluster: &str, node: &str) -> Deployment {
+    pub fn new(cluster: &str, node: &str) -> Deployment {
         Deployment {
             cluster: cluster.to_owned(),
             node: node.to_owned(),
@@ -107,6 +144,11 @@ impl Deployment {
             slow_ms: None,
             serves: None,
             actors: Actors::default(),
+            memory_budget: None,
+            threads: None,
+            self_repair: true,
+            redis_order: RedisOrder::default(),
+            await_restore: false,
         }
     }
 
@@ -241,7 +283,7 @@ pub struct ProposerActor {
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub shards: NonZeroU32,
     /// How the proposer garbage-collects deleted keys.
-    #[serde(default, skip_serializing_if = "CollectionSettings::is_default")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub collection: CollectionSettings,
 }
 

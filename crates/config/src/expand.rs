@@ -4,8 +4,7 @@
 //! must also pass `check.rs`, whose error paths are translated back to the cluster file.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use caspaxos::{AcceptorId, ProposerId};
 
@@ -15,7 +14,7 @@ use super::check::{check_shards, claim};
 use super::check_cluster::{check_directories, check_proposers};
 use super::check_raft::check_settings;
 use super::cluster_file::{
-    AcceptorFields, ClusterFile, LoadFields, NodeFields, ProposerFields, ProposerHome,
+    AcceptorFields, ClusterFile, LoadFields, NodeFields, ProposerFields, ProposerHome, TlsDirectory,
 };
 use super::collection::CollectionSettings;
 use super::deployment::{
@@ -23,15 +22,13 @@ use super::deployment::{
     ProposerActor, TlsFiles,
 };
 use super::error::{Problem, listed};
-use super::listen::ListenFields;
+use super::listen::Listen;
 use super::names;
 use super::nodes::{Deployments, Paths, known_node};
 use super::original::DEFAULT_HOST;
 use super::replicas::place_replicas;
 
 type RedisAcceptors = BTreeMap<String, RedisAddress>;
-/// `listen.redis`, by node.
-type RedisListeners = BTreeMap<String, SocketAddr>;
 
 pub(super) fn expand(file: ClusterFile) -> Result<(Deployments, RedisAcceptors), Problem> {
     names::check_keys("nodes", file.nodes.keys())?;
@@ -40,19 +37,15 @@ pub(super) fn expand(file: ClusterFile) -> Result<(Deployments, RedisAcceptors),
     names::check_keys("replicas", file.replicas.keys())?;
     names::check_keys("loads", file.loads.keys())?;
     check_settings("raft", file.raft)?;
-    let ClusterFile { cluster, tls, users, insecure, nodes, .. } = file;
-    let common = Common { cluster, certificates: tls.map(|tls| tls.directory), users, insecure };
-    let ClusterFile { acceptors, proposers, replicas, raft, collection, loads, .. } = file;
     let mut paths = Paths::default();
-    let listeners = nodes.iter().filter_map(|(name, it)| Some((name.clone(), it.listen.redis?)));
-    let listeners: RedisListeners = listeners.collect();
-    let nodes = nodes.into_iter().map(|(name, fields)| (name.clone(), common.node(&name, fields)));
+    let nodes = file.nodes.iter().map(|(name, fields)| (name.clone(), file.node(name, fields)));
     let mut nodes: Deployments = nodes.collect();
-    imply_nodes(&common, &proposers, &loads, &mut nodes, &mut paths)?;
+    imply_nodes(&file, &mut nodes, &mut paths)?;
     if nodes.is_empty() {
         return Err(Problem::at("", "describes no node; add nodes or proposers"));
     }
-    check_addresses(&nodes, &listeners, &acceptors, &paths)?;
+    let ClusterFile { acceptors, proposers, replicas, raft, collection, loads, .. } = file;
+    check_addresses(&nodes, &acceptors, &paths)?;
     place_acceptors(&acceptors, &mut nodes)?;
     place_proposers(proposers, collection, &acceptors, &mut nodes, &mut paths)?;
     place_replicas(replicas, raft, &mut nodes, &mut paths)?;
@@ -61,8 +54,7 @@ pub(super) fn expand(file: ClusterFile) -> Result<(Deployments, RedisAcceptors),
     place_loads(loads, &mut nodes)?;
     for node in nodes.values_mut() {
         node.fill_in();
-        let checked = node.check_with(listeners.get(&node.node).copied());
-        checked.map_err(|problem| problem.map_path(|path| paths.in_cluster(node, path)))?;
+        node.check().map_err(|problem| problem.map_path(|path| paths.in_cluster(node, path)))?;
     }
     introduce_chaos(&mut nodes);
     check_proposers(&nodes, &paths)?;
@@ -70,37 +62,40 @@ pub(super) fn expand(file: ClusterFile) -> Result<(Deployments, RedisAcceptors),
     Ok((nodes, redis_acceptors(acceptors)))
 }
 
-struct Common {
-    cluster: String,
-    certificates: Option<PathBuf>,
-    users: Option<PathBuf>,
-    insecure: bool,
-}
-
-impl Common {
-    fn node(&self, name: &str, fields: NodeFields) -> Deployment {
-        let NodeFields { listen, host, data_dir, chaos, slow_ms, serves, .. } = fields;
-        let tls = self.certificates.as_ref().map(|directory| TlsFiles {
+impl ClusterFile {
+    /// A node without actors, which has its own settings or else the cluster's.
+    fn node(&self, name: &str, own: &NodeFields) -> Deployment {
+        let tls = self.tls.as_ref().map(|TlsDirectory { directory }| TlsFiles {
             cert: directory.join(format!("{name}.pem")),
             key: directory.join(format!("{name}.key")),
             ca: directory.join("ca.pem"),
         });
-        let (users, insecure) = (self.users.clone(), self.insecure);
-        let (bare, listen) = (Deployment::new(&self.cluster, name), listen.without_redis());
-        let node = Deployment { data_dir, listen, host, tls, users, insecure, ..bare };
-        Deployment { chaos, slow_ms, serves, ..node }
+        Deployment {
+            data_dir: own.data_dir.clone(),
+            listen: own.listen.clone(),
+            host: own.host.clone(),
+            tls,
+            users: self.users.clone(),
+            insecure: self.insecure,
+            chaos: own.chaos,
+            slow_ms: own.slow_ms,
+            serves: own.serves,
+            memory_budget: own.memory_budget_mib.or(self.memory_budget_mib),
+            threads: own.threads.or(self.threads),
+            self_repair: own.self_repair.unwrap_or(self.self_repair),
+            redis_order: own.redis_order.unwrap_or(self.redis_order),
+            ..Deployment::new(&self.cluster, name)
+        }
     }
 }
 
 /// Adds the nodes that are only implied, by a proposer with a port or by a load.
 fn imply_nodes(
-    common: &Common,
-    proposers: &BTreeMap<String, ProposerFields>,
-    loads: &BTreeMap<String, LoadFields>,
+    file: &ClusterFile,
     nodes: &mut Deployments,
     paths: &mut Paths,
 ) -> Result<(), Problem> {
-    for (name, proposer) in proposers {
+    for (name, proposer) in &file.proposers {
         let ProposerHome::Listener(address) = proposer.home else { continue };
         let path = format!("proposers.{name}.port");
         if nodes.contains_key(name) {
@@ -109,15 +104,15 @@ fn imply_nodes(
                 format!("nodes.{name} is there too; write \"node\": {name:?} instead of the port"),
             ));
         }
-        let listen = ListenFields { client: Some(address), ..ListenFields::default() };
+        let listen = Listen { client: Some(address), ..Listen::default() };
         // The path includes the cluster, because different clusters reuse proposer names.
-        let data_dir = Path::new("data").join(&common.cluster).join(name);
+        let data_dir = Path::new("data").join(&file.cluster).join(name);
         let fields = NodeFields { listen, data_dir, ..NodeFields::default() };
-        nodes.insert(name.clone(), common.node(name, fields));
+        nodes.insert(name.clone(), file.node(name, &fields));
         paths.listen.insert(name.clone(), path);
     }
-    for name in loads.keys() {
-        let client = || common.node(name, NodeFields::default());
+    for name in file.loads.keys() {
+        let client = || file.node(name, &NodeFields::default());
         nodes.entry(name.clone()).or_insert_with(client);
     }
     Ok(())
@@ -127,13 +122,12 @@ fn imply_nodes(
 /// interface are exempt, because they may be on different machines.
 fn check_addresses(
     nodes: &Deployments,
-    redis: &RedisListeners,
     acceptors: &BTreeMap<String, AcceptorFields>,
     paths: &Paths,
 ) -> Result<(), Problem> {
     let mut taken = BTreeMap::new();
     for (name, node) in nodes {
-        for (listener, address) in node.listen.each_with(redis.get(name).copied()) {
+        for (listener, address) in node.listen.each() {
             if address.ip().is_unspecified() {
                 continue;
             }

@@ -8,7 +8,7 @@ use super::address;
 
 /// The listeners of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default, expecting = "an object with client, peer and admin")]
+#[serde(deny_unknown_fields, default, expecting = "an object with client, peer, admin and redis")]
 pub struct Listen {
     /// The listener for the key-value APIs.
     #[serde(deserialize_with = "address::listener", skip_serializing_if = "Option::is_none")]
@@ -19,45 +19,20 @@ pub struct Listen {
     /// The listener for configuration, fault injection and debugging.
     #[serde(deserialize_with = "address::listener", skip_serializing_if = "Option::is_none")]
     pub admin: Option<SocketAddr>,
+    /// The listener at which the node's proposer serves Redis clients.
+    #[serde(deserialize_with = "address::listener", skip_serializing_if = "Option::is_none")]
+    pub redis: Option<SocketAddr>,
 }
 
 impl Listen {
     /// The configured listeners, with their names.
-    pub(super) fn each(&self) -> impl Iterator<Item = (&'static str, SocketAddr)> {
-        let all = [("client", self.client), ("peer", self.peer), ("admin", self.admin)];
+    pub fn each(&self) -> impl Iterator<Item = (&'static str, SocketAddr)> {
+        let Listen { client, peer, admin, redis } = *self;
+        let all = [("client", client), ("peer", peer), ("admin", admin), ("redis", redis)];
         all.into_iter().filter_map(|(name, address)| Some((name, address?)))
-    }
-
-    /// The configured listeners with their names, followed by the Redis listener.
-    pub(super) fn each_with(
-        &self,
-        redis: Option<SocketAddr>,
-    ) -> impl Iterator<Item = (&'static str, SocketAddr)> {
-        self.each().chain(redis.map(|address| ("redis", address)))
     }
 
     pub(super) fn is_nowhere(&self) -> bool {
         self.each().next().is_none()
-    }
-}
-
-/// The `listen` field of a file: the listeners of [`Listen`], plus `redis`.
-#[derive(Default, Deserialize)]
-#[serde(deny_unknown_fields, default, expecting = "an object with client, peer, admin and redis")]
-pub(super) struct ListenFields {
-    #[serde(deserialize_with = "address::listener")]
-    pub client: Option<SocketAddr>,
-    #[serde(deserialize_with = "address::listener")]
-    pub peer: Option<SocketAddr>,
-    #[serde(deserialize_with = "address::listener")]
-    pub admin: Option<SocketAddr>,
-    /// The Redis listener, which is kept in `NodeOptions`.
-    #[serde(deserialize_with = "address::listener")]
-    pub redis: Option<SocketAddr>,
-}
-
-impl ListenFields {
-    pub fn without_redis(self) -> Listen {
-        Listen { client: self.client, peer: self.peer, admin: self.admin }
     }
 }

@@ -5,7 +5,6 @@ use std::path::Path;
 use super::cluster::Cluster;
 use super::deployment::Deployment;
 use super::error::{ConfigError, Problem};
-use super::options::NodeOptions;
 use super::{json, original};
 
 /// What a configuration file describes.
@@ -37,17 +36,6 @@ impl Deployment {
         json::read(file).and_then(|text| Self::read(&text)).map_err(|problem| problem.in_file(file))
     }
 
-    /// As [`Deployment::load`], with the settings that a `Deployment` does not hold.
-    pub fn load_with_options(file: &Path) -> Result<(Deployment, NodeOptions), ConfigError> {
-        let loaded = json::read(file).and_then(|text| {
-            let deployment = Self::read(&text)?;
-            let document: serde_json::Value = json::parse(&text)?;
-            let options = NodeOptions::default().with(&document["actors"]["raft"]["settings"]);
-            Ok((deployment, options.with_node(&document)))
-        });
-        loaded.map_err(|problem| problem.in_file(file))
-    }
-
     pub(super) fn read(text: &[u8]) -> Result<Deployment, Problem> {
         let keys = json::top_level_keys(text)?;
         if keys.contains("quorum") && keys.contains("acceptors") {
@@ -59,8 +47,7 @@ impl Deployment {
         }
         let mut deployment: Deployment = json::parse(text)?;
         deployment.fill_in();
-        let redis = NodeOptions::default().with_node(&json::parse(text)?).redis;
-        deployment.check_with(redis)?;
+        deployment.check()?;
         Ok(deployment)
     }
 }

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::address::HttpUrl;
 use super::auto_compaction::AutoCompaction;
+use super::deployment::is_default;
 
 /// A raft replica and the members of its cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,6 +80,18 @@ pub struct RaftSettings {
     pub keep_bytes: u64,
     /// The consistency of a v2 GET without `quorum=` (default: linearizable).
     pub v2_default: ReadDefault,
+    /// How much v3 history the replica keeps while it leads.
+    #[serde(skip_serializing_if = "is_default")]
+    pub auto_compaction: AutoCompaction,
+    /// Whether v2 writes through this replica skip creating parent directories, which then vanish
+    /// with their last key. It takes effect once the cluster has reached feature level 3.
+    #[serde(skip_serializing_if = "is_default")]
+    pub implicit_directories: bool,
+    /// The replica's priority as a leader; `None` means 1. Of the voters that are well connected,
+    /// caught up and not slow, the one with the highest priority leads. A voter with priority 0
+    /// leads only if no other can.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub priority: Option<u32>,
 }
 
 impl Default for RaftSettings {
@@ -92,6 +105,9 @@ impl Default for RaftSettings {
             keep_entries: 5_000,
             keep_bytes: 64 << 20,
             v2_default: ReadDefault::Linearizable,
+            auto_compaction: AutoCompaction::Off,
+            implicit_directories: false,
+            priority: None,
         }
     }
 }
@@ -127,15 +143,9 @@ pub(super) struct RaftSettingsFields {
     keep_entries: Option<u64>,
     keep_bytes: Option<u64>,
     v2_default: Option<ReadDefault>,
-    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
-    #[serde(rename = "auto_compaction")]
-    _auto_compaction: Option<AutoCompaction>,
-    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
-    #[serde(rename = "implicit_directories")]
-    _implicit_directories: Option<bool>,
-    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
-    #[serde(rename = "priority")]
-    _priority: Option<u32>,
+    auto_compaction: Option<AutoCompaction>,
+    implicit_directories: Option<bool>,
+    priority: Option<u32>,
 }
 
 impl RaftSettingsFields {
@@ -149,6 +159,9 @@ impl RaftSettingsFields {
             keep_entries: self.keep_entries.unwrap_or(base.keep_entries),
             keep_bytes: self.keep_bytes.unwrap_or(base.keep_bytes),
             v2_default: self.v2_default.unwrap_or(base.v2_default),
+            auto_compaction: self.auto_compaction.unwrap_or(base.auto_compaction),
+            implicit_directories: self.implicit_directories.unwrap_or(base.implicit_directories),
+            priority: self.priority.or(base.priority),
         }
     }
 }

@@ -92,7 +92,7 @@ fn of(line: CommandLine) -> Result<Deployment, Problem> {
     let raft = RaftActor { id, members, join, snapshot_dir, settings };
     let mut deployment = Deployment {
         data_dir: data_dir.unwrap_or_else(|| PathBuf::from(&node)),
-        listen: Listen { client: Some(client), peer: Some(peer), admin: None },
+        listen: Listen { client: Some(client), peer: Some(peer), ..Listen::default() },
         tls: line.tls,
         users: line.users,
         insecure: line.insecure,

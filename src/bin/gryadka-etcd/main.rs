@@ -184,8 +184,8 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
         forced_recovery::recover(&mut deployment, &member.peer_url)?;
     }
     forced_recovery::record(layout, plan.forces_new_cluster)?;
-    let ended = process::run_as_etcd(deployment, plan.node, front, stop);
-    ended.map_err(|error| with_etcds_remedy(error, id, plan.node.self_repair))
+    let ended = process::run_as_etcd(deployment, front, stop);
+    ended.map_err(|error| with_etcds_remedy(error, id, member.self_repair))
 }
 
 fn with_etcds_remedy(error: StartError, id: ReplicaId, self_repair: bool) -> Box<dyn Error> {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use etcd_bootstrap::directory::{self, Identity};
 use gryadka::config::{
-    Actors, AutoCompaction, Deployment, ElectionTimes, EtcdOptions, HttpUrl, Listen, NodeOptions,
-    RaftActor, RaftSettings,
+    Actors, AutoCompaction, Deployment, ElectionTimes, EtcdOptions, HttpUrl, Listen, RaftActor,
+    RaftSettings, Threads,
 };
 use gryadka::node::{Listeners, Serves};
 use log::Level;
@@ -40,7 +40,6 @@ pub struct Plan {
     pub listeners: Listeners,
     pub client_tls: Option<Certificates>,
     pub peer_tls: Option<Certificates>,
-    pub node: NodeOptions,
     pub api: EtcdOptions,
     pub logging: Logging,
     pub audit_log: Option<std::path::PathBuf>,
@@ -54,6 +53,9 @@ pub struct Member {
     pub layout: Layout,
     pub peer_url: HttpUrl,
     pub raft: RaftSettings,
+    pub threads: Option<Threads>,
+    pub self_repair: bool,
+    pub await_restore: bool,
     listen: Listen,
     slow: Duration,
 }
@@ -70,7 +72,7 @@ impl Plan {
         let peer_urls = urls(given, advertised)?.into_iter();
         let peer_urls = peer_urls.map(|url| addresses::peer_url(advertised, &url.to_string()));
         let peer_urls = peer_urls.collect::<Result<Vec<_>, _>>()?;
-        let member = Member::new(given, &listeners, peer_urls[0].clone())?;
+        let member = Member::new(given, &listeners, peer_urls[0].clone(), &mut notes)?;
         if peer_urls.len() > 1 {
             let line =
                 "members use only one peer URL, which responded when the cluster was founded";
@@ -106,13 +108,6 @@ impl Plan {
         if let Some((hosts, _)) = client_tls.as_mut().and_then(|tls| tls.generated.as_mut()) {
             hosts.extend(urls(given, "advertise-client-urls")?.into_iter().map(|it| it.host));
         }
-        let mut node = NodeOptions::default();
-        node.auto_compaction = auto_compaction(given, &mut notes)?;
-        node.self_repair = given.is_on("self-repair");
-        node.await_restore = given.is_on("await-restore");
-        let too_high = |_| invalid("leader-priority", format!("expected at most {}", u32::MAX));
-        node.priority = Some(given.number("leader-priority").try_into().map_err(too_high)?);
-        node.threads = given.parsed("threads")?;
         Ok(Plan {
             bootstrap: bootstrap::plan(given, &member.name, &peer_urls),
             forces_new_cluster: given.is_on("force-new-cluster"),
@@ -121,7 +116,6 @@ impl Plan {
             listeners,
             client_tls,
             peer_tls,
-            node,
             api: api(given, &mut notes)?,
             logging: Logging::plan(given)?,
             audit_log: given.path("audit-log"),
@@ -132,7 +126,7 @@ impl Plan {
     pub fn directory_flags(&self) -> directory::Flags {
         let joins = self.bootstrap.as_ref().map(|it| matches!(it, Bootstrap::Existing { .. }));
         directory::Flags {
-            self_repair: self.node.self_repair,
+            self_repair: self.member.self_repair,
             forces_new_cluster: self.forces_new_cluster,
             joins: joins.map_err(String::clone),
         }
@@ -146,7 +140,12 @@ impl Plan {
 }
 
 impl Member {
-    fn new(given: &Given, listeners: &Listeners, peer_url: HttpUrl) -> Result<Member, String> {
+    fn new(
+        given: &Given,
+        listeners: &Listeners,
+        peer_url: HttpUrl,
+        notes: &mut Vec<Note>,
+    ) -> Result<Member, String> {
         let name = given.text("name").to_owned();
         if name.len() > MAX_NAME_BYTES || name.contains(char::is_control) {
             let why = format!("expected at most {MAX_NAME_BYTES} bytes without control characters");
@@ -162,8 +161,11 @@ impl Member {
             layout: Layout { data_dir, wal_dir: given.path("wal-dir") },
             name,
             peer_url,
-            raft: raft_settings(given)?,
-            listen: Listen { client, peer, admin: None },
+            raft: raft_settings(given, notes)?,
+            threads: given.parsed("threads")?,
+            self_repair: given.is_on("self-repair"),
+            await_restore: given.is_on("await-restore"),
+            listen: Listen { client, peer, ..Listen::default() },
             slow: slow.unwrap_or(Duration::from_millis(300)),
         })
     }
@@ -177,21 +179,15 @@ impl Member {
         let snapshot_dir = self.layout.own().join("snapshots");
         let raft = RaftActor { id, members, join, snapshot_dir, settings: self.raft };
         Deployment {
-            cluster: CLUSTER.into(),
-            node: self.name.clone(),
             data_dir: self.layout.own(),
             listen: self.listen.clone(),
-            host: None,
-            tls: None,
-            users: None,
             insecure: true,
-            peers: Default::default(),
-            clients: Default::default(),
-            chaos: Default::default(),
-            chaos_nodes: Vec::new(),
             slow_ms: NonZeroU64::new(self.slow.as_millis().max(1) as u64),
-            serves: None,
             actors: Actors { raft: Some(raft), ..Actors::default() },
+            threads: self.threads,
+            self_repair: self.self_repair,
+            await_restore: self.await_restore,
+            ..Deployment::new(CLUSTER, &self.name)
         }
     }
 }
@@ -214,7 +210,7 @@ fn check_unhonoured(given: &Given, notes: &mut Vec<Note>) -> Result<(), String> 
     Ok(())
 }
 
-fn raft_settings(given: &Given) -> Result<RaftSettings, String> {
+fn raft_settings(given: &Given, notes: &mut Vec<Note>) -> Result<RaftSettings, String> {
     let (heartbeat_ms, election) =
         (given.number("heartbeat-interval"), given.number("election-timeout"));
     if heartbeat_ms == 0 {
@@ -225,6 +221,7 @@ fn raft_settings(given: &Given) -> Result<RaftSettings, String> {
             format!("must be at least five heartbeat intervals, and at most {MAX_ELECTION_MS}");
         return Err(invalid("election-timeout", why));
     }
+    let too_high = |_| invalid("leader-priority", format!("expected at most {}", u32::MAX));
     let usual = RaftSettings::default();
     Ok(RaftSettings {
         heartbeat_ms,
@@ -233,6 +230,8 @@ fn raft_settings(given: &Given) -> Result<RaftSettings, String> {
         snapshot_entries: NonZeroU64::new(given.number("snapshot-count"))
             .unwrap_or(usual.snapshot_entries),
         keep_entries: given.number("snapshot-catchup-entries"),
+        auto_compaction: auto_compaction(given, notes)?,
+        priority: Some(given.number("leader-priority").try_into().map_err(too_high)?),
         ..usual
     })
 }

@@ -139,12 +139,12 @@ fn bootstrap(
         initial,
         initial_urls: plan.bootstrap.as_ref().map(Bootstrap::urls).unwrap_or_default(),
         flags: Flags {
-            self_repair: plan.node.self_repair,
-            replaces_cluster: plan.node.await_restore,
+            self_repair: plan.member.self_repair,
+            replaces_cluster: plan.member.await_restore,
             can_be_called: true,
             ..Flags::default()
         },
-        awaits_restore: plan.node.await_restore && !gryadka::process::is_on(RESTORE_NEEDS_ALL),
+        awaits_restore: plan.member.await_restore && !gryadka::process::is_on(RESTORE_NEEDS_ALL),
         member_urls,
         save: &|me, urls| {
             check_in_place(&opened)?;

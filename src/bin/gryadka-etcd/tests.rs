@@ -131,7 +131,7 @@ fn threads_come_from_the_flag_then_the_variable_then_the_file() {
         ("GRYADKA_THREADS=3 --config-file f --threads 2", Some(2)),
     ] {
         let plan = Plan::new(&given(line, "threads: 4").unwrap()).unwrap();
-        assert_eq!(plan.node.threads.map(|it| it.get()), expected, "{line}");
+        assert_eq!(plan.member.threads.map(|it| it.get()), expected, "{line}");
         assert!(plan.notes.iter().all(|it| it.1.contains(" overrides ")), "{line}");
     }
     assert!(error("--threads 0", "").starts_with("--threads: 0 is not valid"));
@@ -236,7 +236,7 @@ fn the_priority_flag_also_overrides_a_file() {
         ("--config-file f --leader-priority 2", 2),
     ] {
         let plan = Plan::new(&given(line, "leader-priority: 4").unwrap()).unwrap();
-        assert_eq!(plan.node.priority, Some(expected), "{line}");
+        assert_eq!(plan.member.raft.priority, Some(expected), "{line}");
     }
     assert!(error("--leader-priority 4294967296", "").contains("at most 4294967295"));
 }
@@ -246,7 +246,7 @@ fn a_file_does_not_replace_the_flag_that_awaits_a_restore() {
     for (line, expected) in [("--config-file f", false), ("--config-file f --await-restore", true)]
     {
         let plan = Plan::new(&given(line, "name: default").unwrap()).unwrap();
-        assert_eq!(plan.node.await_restore, expected, "{line}");
+        assert_eq!(plan.member.await_restore, expected, "{line}");
     }
 }
 
@@ -266,7 +266,10 @@ fn flags_variables_and_files_say_the_same() {
         assert_eq!(plan.member.layout.data_dir.to_str(), Some("a/b.etcd"), "{line}");
         assert_eq!((plan.api.serves_v2, plan.api.quota_bytes), (true, Some(8 << 30)));
         assert_eq!(plan.api.watch_progress_interval, Some(Duration::from_secs(5)));
-        assert_eq!(plan.node.auto_compaction, AutoCompaction::Periodic(Duration::from_secs(1800)));
+        assert_eq!(
+            plan.member.raft.auto_compaction,
+            AutoCompaction::Periodic(Duration::from_secs(1800))
+        );
         assert_eq!(plan.logging.outputs, ["stderr", "stdout"]);
         assert_eq!(notes(&plan), [""; 0]);
     }
@@ -472,7 +475,7 @@ fn files_are_read_as_leniently_as_etcd_reads_them() {
 
 #[test]
 fn odd_values_that_etcd_accepts_do_not_stop_the_start() {
-    let compaction = |line| plan(line).node.auto_compaction;
+    let compaction = |line| plan(line).member.raft.auto_compaction;
     let by_revision = compaction("--auto-compaction-mode=revision --auto-compaction-retention=5m");
     assert_eq!(by_revision, AutoCompaction::Revision(300_000_000_000));
     let often = compaction("--auto-compaction-retention=10ms");

@@ -1,6 +1,5 @@
 //! `gryadkactl certs`: generates a CA and certificates for nodes and users.
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -100,7 +99,7 @@ fn make(
             false => arguments.nodes.contains(&node.node),
         };
         if is_wanted {
-            let hosts = hosts(node, cluster.options(&node.node).redis);
+            let hosts = hosts(node);
             let holder = Holder::Node { name: &node.node, hosts: &hosts };
             authority.issue(&holder, validity, (cert, key))?;
             say(&cert.display().to_string());
@@ -109,11 +108,11 @@ fn make(
     Ok(())
 }
 
-fn hosts(node: &Deployment, redis: Option<SocketAddr>) -> Vec<String> {
+fn hosts(node: &Deployment) -> Vec<String> {
     let urls = [node.peer_url(), node.client_url(), node.admin_url()];
     let mut hosts: Vec<String> =
         urls.iter().flatten().map(HttpUrl::host).map(str::to_owned).collect();
-    let redis = redis.map(|address| address.ip());
+    let redis = node.listen.redis.map(|address| address.ip());
     hosts.extend(
         redis.filter(|ip| !ip.is_unspecified() && node.host.is_none()).map(|ip| ip.to_string()),
     );

@@ -41,15 +41,14 @@ pub struct Arguments {
 
 /// Runs the recovery and exits.
 pub fn run(Arguments { deployment: file, yes_i_lose, bump_index }: Arguments) -> ! {
-    let (deployment, options) =
-        Deployment::load_with_options(&file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
+    let deployment = Deployment::load(&file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
     let loss = describe_loss(&deployment);
     if !yes_i_lose {
         let loss = loss.map(|loss| format!("Note: {loss}.\n")).unwrap_or_default();
         fail(EXIT_BAD_CONFIG, format!("{WHAT_MAY_BE_LOST}.\n{loss}To do it, add --yes-i-lose"));
     }
     let found = || {
-        preflight(&deployment, options)?;
+        preflight(&deployment)?;
         recover(&deployment, bump_index.unwrap_or(DEFAULT_INDEX_BUMP))
     };
     let system = actix::System::new();

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use gryadka::config::raftkv::{self, CommandLine};
 use gryadka::config::{
-    AutoCompaction, EXIT_BAD_CONFIG, ElectionTimes, HttpUrl, Listen, MemoryBudget, NodeOptions,
+    AutoCompaction, Deployment, EXIT_BAD_CONFIG, ElectionTimes, HttpUrl, Listen, MemoryBudget,
     Threads, TlsFiles,
 };
 use gryadka::ctl;
@@ -28,7 +28,7 @@ static ALLOCATOR: system::Allocator = system::Allocator;
 /// applies.
 ///
 /// Listening on a non-loopback address requires TLS and --users, or --insecure.
-#[derive(StructOpt)]
+#[derive(Clone, StructOpt)]
 #[structopt(
     name = "raftkvd",
     after_help = "EXAMPLES:
@@ -159,18 +159,27 @@ struct Arguments {
 }
 
 impl Arguments {
-    fn options(&self) -> Result<NodeOptions, String> {
+    /// Adds the settings that do not depend on which member this is.
+    fn tune(&self, node: &mut Deployment) -> Result<(), String> {
+        node.memory_budget = self.memory_budget_mib;
+        node.threads = process::threads(self.threads, None);
+        node.await_restore = self.await_restore;
+        // A repair restarts the process, so `--rebuild` would replace the member again.
+        node.self_repair = process::self_repair(self.self_repair, true) && self.rebuild.is_none();
+        let admin = self.dashboard_port.map(|port| dashboard_address(&node.listen, port));
+        node.listen.admin = admin.transpose()?;
+
+        let raft = &mut node.actors.raft.as_mut().expect("raftkvd runs a replica").settings;
         let retention = self.auto_compaction_retention.as_deref().unwrap_or("0");
         let setting = AutoCompaction::parse(self.auto_compaction_mode.as_deref(), retention);
-        let mut options = NodeOptions::default();
-        options.auto_compaction = setting.map_err(|why| format!("auto-compaction: {why}"))?;
-        options.implicit_directories = self.implicit_directories;
-        options.priority = self.leader_priority;
-        options.memory_budget = self.memory_budget_mib;
-        options.threads = process::threads(self.threads, None);
-        options.await_restore = self.await_restore;
-        options.self_repair = process::self_repair(self.self_repair, options.self_repair);
-        Ok(options)
+        raft.auto_compaction = setting.map_err(|why| format!("auto-compaction: {why}"))?;
+        raft.implicit_directories = self.implicit_directories;
+        raft.priority = self.leader_priority;
+        if let Some(max) = self.election_timeout {
+            raft.election_ms = ElectionTimes { min: max / 2, max };
+            raft.heartbeat_ms = raft.heartbeat_ms.max(max / 10);
+        }
+        Ok(())
     }
 
     /// Fills in the defaults of etcd's raftexample. If clap knew them, it would silently use the
@@ -222,35 +231,24 @@ fn main() {
     gryadka::process::end_on_panic();
     let arguments: Arguments = process::arguments();
     process::start_log(arguments.log_format.unwrap_or_default());
-    let mut options =
-        arguments.options().unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
+    let line = arguments.clone().command_line(program());
+    let tuned = |mut deployment| {
+        arguments.tune(&mut deployment).unwrap_or_else(|why| process::fail(EXIT_BAD_CONFIG, why));
+        deployment
+    };
+    let deployment = raftkv::deployment(line.clone());
+    let mut deployment =
+        tuned(deployment.unwrap_or_else(|why| process::fail(EXIT_BAD_CONFIG, why)));
+    deployment.node = arguments.name.clone().unwrap_or(deployment.node);
     process::start_audit_log(arguments.audit_log.as_deref());
-    let (program, cluster) = (program(), arguments.rebuild.clone());
-    let is_forced = arguments.force_new_cluster && arguments.yes_i_lose;
-    let bump = arguments.bump_index.unwrap_or(gryadka::kv::DEFAULT_INDEX_BUMP);
-    let (name, dashboard_port) = (arguments.name.clone(), arguments.dashboard_port);
-    let election_timeout = arguments.election_timeout;
-    let line = arguments.command_line(program);
-    let mut deployment = raftkv::deployment(line.clone())
-        .unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
-    deployment.node = name.unwrap_or(deployment.node);
-    let admin = dashboard_port.map(|port| dashboard_address(&deployment.listen, port)).transpose();
-    let admin = admin.unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
-    deployment.listen.admin = admin;
-    if let Some(cluster) = cluster {
-        // Disable self-repair: its restart would run `--rebuild` and replace the member again.
-        options.self_repair = false;
-        let rebuilt = actix::System::new().block_on(rebuild::run(line, &deployment, &cluster));
-        deployment = rebuilt.unwrap_or_else(|error| process::fail(1, error));
-        deployment.listen.admin = admin;
+    if let Some(cluster) = &arguments.rebuild {
+        let rebuilt = actix::System::new().block_on(rebuild::run(line, &deployment, cluster));
+        deployment = tuned(rebuilt.unwrap_or_else(|error| process::fail(1, error)));
     }
-    if let Some((raft, max)) = deployment.actors.raft.as_mut().zip(election_timeout) {
-        raft.settings.election_ms = ElectionTimes { min: max / 2, max };
-        raft.settings.heartbeat_ms = raft.settings.heartbeat_ms.max(max / 10);
-    }
-    if is_forced {
+    if arguments.force_new_cluster && arguments.yes_i_lose {
+        let bump = arguments.bump_index.unwrap_or(gryadka::kv::DEFAULT_INDEX_BUMP);
         let found = actix::System::new().block_on(async {
-            preflight(&deployment, options)?;
+            preflight(&deployment)?;
             ctl::recover(&deployment, bump)
         });
         let (cluster, others) = found.unwrap_or_else(|error| process::fail(1, error));
@@ -263,7 +261,7 @@ fn main() {
         // Exit instead of serving. A restart with these flags would lose any writes served now.
         return;
     }
-    process::run_node_with(program, deployment, options, false);
+    process::run_node(program(), deployment, false);
 }
 
 #[cfg(test)]

@@ -21,9 +21,8 @@ fn deployed_nodes_get_their_own_setting_or_the_shared_one() {
     let cluster = Cluster::read(edited(CLUSTER, &edits).as_bytes()).unwrap();
     let out = tempfile::tempdir().unwrap();
     let files = write_deployment(&cluster, &[], out.path()).unwrap();
-    let nodes = files.iter().map(|file| Deployment::load_with_options(file).unwrap());
-    let found =
-        nodes.filter_map(|(node, options)| node.actors.raft.map(|_| options.auto_compaction));
+    let nodes = files.iter().map(|file| Deployment::load(file).unwrap());
+    let found = nodes.filter_map(|node| Some(node.actors.raft?.settings.auto_compaction));
     assert_eq!(Vec::from_iter(found), [Periodic(Duration::from_mins(90)), Revision(9), Off]);
 
     let invalid = edited(CLUSTER, &[("/raft", settings(json!({ "retention": -1 })))]);

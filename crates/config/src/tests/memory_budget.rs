@@ -19,10 +19,10 @@ fn deployed_nodes_get_their_own_budget_or_the_shared_one() {
             let cluster = Cluster::read(edited(text, &edits).as_bytes()).unwrap();
             let out = tempfile::tempdir().unwrap();
             for file in write_deployment(&cluster, &[], out.path()).unwrap() {
-                let (node, options) = Deployment::load_with_options(&file).unwrap();
+                let node = Deployment::load(&file).unwrap();
                 assert_eq!(node, cluster.deployments()[&node.node]);
                 let expected = if node.node.ends_with('2') { Some(64) } else { shared };
-                assert_eq!(options.memory_budget.map(|it| it.bytes() >> 20), expected);
+                assert_eq!(node.memory_budget.map(|it| it.bytes() >> 20), expected);
             }
         }
     }

@@ -23,12 +23,13 @@ fn only_the_node_that_has_it_is_deployed_differently() {
     let cluster = cluster(CASPAXOS, &edits).unwrap();
     let out = tempfile::tempdir().unwrap();
     for file in write_deployment(&cluster, &[], out.path()).unwrap() {
-        let (node, options) = Deployment::load_with_options(&file).unwrap();
+        let node = Deployment::load(&file).unwrap();
         assert_eq!(node, cluster.deployments()[&node.node]);
-        assert_eq!(options.redis, (node.node == "p2").then(|| "0.0.0.0:6379".parse().unwrap()));
-        assert_eq!(node.open_listeners_with(options), Vec::from_iter(options.redis));
-        let as_before = serde_json::to_string_pretty(&node).unwrap() + "\n";
-        assert_eq!(std::fs::read_to_string(file).unwrap() == as_before, node.node != "p2");
+        assert_eq!(node.listen.redis, (node.node == "p2").then(|| "0.0.0.0:6379".parse().unwrap()));
+        assert_eq!(node.open_listeners(), Vec::from_iter(node.listen.redis));
+        let written = std::fs::read_to_string(file).unwrap();
+        assert_eq!(written.contains("redis"), node.node == "p2");
+        assert!(!written.contains("self_repair"), "defaults are omitted");
     }
 }
 
@@ -44,8 +45,8 @@ fn self_repair_is_on_unless_the_cluster_or_the_node_turns_it_off() {
         let out = tempfile::tempdir().unwrap();
         for file in write_deployment(&cluster(CASPAXOS, &edits).unwrap(), &[], out.path()).unwrap()
         {
-            let (node, options) = Deployment::load_with_options(&file).unwrap();
-            assert_eq!(options.self_repair, expected[usize::from(node.node == "p2")], "{edits:?}");
+            let node = Deployment::load(&file).unwrap();
+            assert_eq!(node.self_repair, expected[usize::from(node.node == "p2")], "{edits:?}");
         }
     }
 }
@@ -57,9 +58,9 @@ fn the_shipped_files_keep_the_order_of_a_connection() {
     for text in [locks, compose] {
         let out = tempfile::tempdir().unwrap();
         for file in write_deployment(&cluster(text, &[]).unwrap(), &[], out.path()).unwrap() {
-            let (_, options) = Deployment::load_with_options(&file).unwrap();
-            assert!(options.redis.is_some());
-            assert_eq!(options.redis_order, RedisOrder::Connection);
+            let node = Deployment::load(&file).unwrap();
+            assert!(node.listen.redis.is_some());
+            assert_eq!(node.redis_order, RedisOrder::Connection);
         }
     }
 }

@@ -22,9 +22,9 @@ fn deployed_nodes_get_their_own_threads_or_the_shared_ones() {
         let cluster = Cluster::read(edited(RAFT, &edits).as_bytes()).unwrap();
         let out = tempfile::tempdir().unwrap();
         for file in write_deployment(&cluster, &[], out.path()).unwrap() {
-            let (node, options) = Deployment::load_with_options(&file).unwrap();
+            let node = Deployment::load(&file).unwrap();
             let expected = if node.node == "r2" { Some(1) } else { shared };
-            assert_eq!(options.threads.map(Threads::get), expected);
+            assert_eq!(node.threads.map(Threads::get), expected);
         }
     }
 }
