@@ -43,7 +43,7 @@ use util::spawn_background;
 
 pub use self::peer_survey::probe_peer;
 pub use data_directory::read_facts;
-pub use directories::{check_directories, is_volume, snapshot_dir};
+pub use directories::{check_directories, is_volume};
 pub use error::StartError;
 pub use front::{Endpoint, EtcdFront, Listeners, Serves};
 pub use host_rule::HostNames;

@@ -14,7 +14,6 @@ use requests::{Service, V3};
 use serde_json::json;
 use util::{lock, spawn_background};
 
-use super::directories::snapshot_dir;
 use super::disk::NodeDisk;
 use super::error::StartError;
 use super::front::EtcdFront;
@@ -233,11 +232,8 @@ fn settings(deployment: &Deployment, actor: &RaftActor, etcd: &EtcdOptions) -> S
 
 /// The message to log when the member exits because it was removed from the cluster.
 pub fn farewell(deployment: &Deployment, actor: &RaftActor) -> String {
-    let (id, data, snapshots) = (actor.id, &deployment.data_dir, snapshot_dir(deployment, actor));
+    let (id, data) = (actor.id, deployment.data_dir.display());
     format!(
-        "member {id} was removed from the cluster permanently; its data in {} and {} can be \
-         deleted",
-        data.display(),
-        snapshots.display()
+        "member {id} was removed from the cluster permanently; its data in {data} can be deleted"
     )
 }

@@ -1,7 +1,7 @@
 //! Checks that the nodes of a cluster are consistent with each other.
 
 use std::fmt::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use super::deployment::{Deployment, ProposerActor};
 use super::error::{ConfigError, Problem, listed};
@@ -53,18 +53,16 @@ fn asks(proposer: &ProposerActor) -> String {
 /// Checks that no two nodes on one machine have the same or nested data directories. Relative paths
 /// are assumed to share one working directory.
 pub(super) fn check_directories(nodes: &Deployments, paths: &Paths) -> Result<(), Problem> {
-    let all: Vec<_> = nodes.values().flat_map(directories).collect();
-    for (index, (node, field, path)) in all.iter().enumerate() {
-        for (other, other_field, other_path) in &all[..index] {
+    let all: Vec<_> = nodes.values().filter(|node| keeps_data(node)).collect();
+    for (index, node) in all.iter().enumerate() {
+        for other in &all[..index] {
+            let (path, other_path) = (&node.data_dir, &other.data_dir);
             let is_inside = path.starts_with(other_path);
-            if node.node == other.node
-                || !is_inside && !other_path.starts_with(path)
-                || !share_a_machine(node, other)
-            {
+            if !is_inside && !other_path.starts_with(path) || !share_a_machine(node, other) {
                 continue;
             }
             let mut message = format!("{} ", path.display());
-            let other_field = paths.in_cluster(other, other_field);
+            let other_field = paths.in_cluster(other, "data_dir");
             let _ = match (path == other_path, is_inside) {
                 (true, _) => write!(message, "is also {other_field}"),
                 (false, true) => {
@@ -73,22 +71,14 @@ pub(super) fn check_directories(nodes: &Deployments, paths: &Paths) -> Result<()
                 (false, false) => write!(message, "holds {other_field}, {}", other_path.display()),
             };
             message.push_str("; give each a directory of its own");
-            return Err(Problem::at(paths.in_cluster(node, field), message));
+            return Err(Problem::at(paths.in_cluster(node, "data_dir"), message));
         }
     }
     Ok(())
 }
 
-/// The directories with a node's durable data, and the field that sets each.
-fn directories(node: &Deployment) -> Vec<(&Deployment, &'static str, &Path)> {
-    let actors = &node.actors;
-    let keeps_data =
-        actors.acceptor.is_some() || actors.proposer.is_some() || actors.raft.is_some();
-    let data = keeps_data.then_some((node, "data_dir", node.data_dir.as_path()));
-    let snapshots = actors.raft.as_ref();
-    let snapshots =
-        snapshots.map(|raft| (node, "actors.raft.snapshot_dir", raft.snapshot_dir.as_path()));
-    data.into_iter().chain(snapshots).collect()
+fn keeps_data(node: &Deployment) -> bool {
+    node.actors.acceptor.is_some() || node.serving().is_some()
 }
 
 /// Whether two nodes are certainly on the same machine. Nodes that listen on every interface may be

@@ -14,7 +14,6 @@ impl Deployment {
             self.check_url(&format!("actors.raft.members.{id}"), url)?;
         }
         self.check_own_url(raft)?;
-        self.check_snapshot_dir(raft)?;
         check_settings("actors.raft.settings", raft.settings)
     }
 
@@ -39,19 +38,6 @@ impl Deployment {
                 format!("actors.raft.members.{id}"),
                 format!("{own} is this replica, and listen.peer is {listener}; use one port"),
             ));
-        }
-        Ok(())
-    }
-
-    fn check_snapshot_dir(&self, raft: &RaftActor) -> Result<(), Problem> {
-        if raft.snapshot_dir.as_os_str().is_empty() {
-            let message = "does not end in a directory name, so no default snapshot directory can \
-                           be derived from it; end it with a name";
-            return Err(Problem::at("data_dir", format!("{} {message}", self.data_dir.display())));
-        }
-        if raft.snapshot_dir == self.data_dir {
-            let message = "is also data_dir; give the snapshots a directory of their own";
-            return Err(Problem::at("actors.raft.snapshot_dir", message));
         }
         Ok(())
     }

@@ -190,8 +190,7 @@ pub(super) struct ReplicaFields {
     pub id: Option<NonZeroU64>,
     #[serde(default)]
     pub join: bool,
-    #[serde(default)]
-    pub snapshot_dir: PathBuf,
+    pub snapshot_dir: Option<PathBuf>,
     #[serde(default)]
     pub settings: RaftSettingsFields,
 }

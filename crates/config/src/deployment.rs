@@ -436,13 +436,6 @@ impl Deployment {
         }
         let own_peer_url = self.listen.peer.and_then(|peer| self.url_of(peer));
         let Some(raft) = &mut self.actors.raft else { return };
-        if raft.snapshot_dir.as_os_str().is_empty()
-            && let Some(name) = self.data_dir.file_name()
-        {
-            let mut name = name.to_owned();
-            name.push("-snap");
-            raft.snapshot_dir = self.data_dir.with_file_name(name);
-        }
         if raft.join
             && let Some(peer) = own_peer_url
         {

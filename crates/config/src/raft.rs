@@ -26,9 +26,9 @@ pub struct RaftActor {
     /// Whether a replica without data joins a running cluster, instead of bootstrapping one.
     #[serde(default)]
     pub join: bool,
-    /// The snapshot directory (default: the data directory's path with `-snap` appended).
-    #[serde(default)]
-    pub snapshot_dir: PathBuf,
+    /// Ignored. Release 0.9.0 keeps a lock file there, so `deploy` passes the field on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub snapshot_dir: Option<PathBuf>,
     /// Timeouts, size limits and other tuning.
     #[serde(default)]
     pub settings: RaftSettings,

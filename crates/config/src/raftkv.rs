@@ -57,7 +57,7 @@ pub struct CommandLine {
     pub users: Option<PathBuf>,
     /// `--insecure`: whether listeners that other machines can reach may lack authentication.
     pub insecure: bool,
-    /// `--data-dir`: the data directory (default: `PROGRAM-ID`). Snapshots go to `DIR-snap`.
+    /// `--data-dir`: the data directory (default: `PROGRAM-ID`).
     pub data_dir: Option<PathBuf>,
 }
 
@@ -87,9 +87,8 @@ fn of(line: CommandLine) -> Result<Deployment, Problem> {
         return Err(Problem::at("--port", message));
     }
     let node = format!("{program}-{id}");
-    let snapshot_dir = PathBuf::new();
     let settings = RaftSettings::default();
-    let raft = RaftActor { id, members, join, snapshot_dir, settings };
+    let raft = RaftActor { id, members, join, snapshot_dir: None, settings };
     let mut deployment = Deployment {
         data_dir: data_dir.unwrap_or_else(|| PathBuf::from(&node)),
         listen: Listen { client: Some(client), peer: Some(peer), ..Listen::default() },
@@ -131,7 +130,6 @@ fn listener(own: &HttpUrl) -> SocketAddr {
 /// The flag that corresponds to a JSON path of the deployment.
 fn option_of(path: &str) -> String {
     let option = match path {
-        "data_dir" => "--data-dir",
         "listen.client" => "--host",
         "listen.peer" => "--cluster",
         path if path.starts_with("actors.raft.members") => "--cluster",

@@ -176,8 +176,7 @@ impl Member {
 
     /// Builds the `Deployment`. It skips a file's validation, as etcd permits more names and URLs.
     pub fn deployment(&self, Identity { id, members, join }: Identity) -> Deployment {
-        let snapshot_dir = self.layout.own().join("snapshots");
-        let raft = RaftActor { id, members, join, snapshot_dir, settings: self.raft };
+        let raft = RaftActor { id, members, join, snapshot_dir: None, settings: self.raft };
         Deployment {
             data_dir: self.layout.own(),
             listen: self.listen.clone(),

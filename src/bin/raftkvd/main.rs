@@ -23,9 +23,8 @@ static ALLOCATOR: system::Allocator = system::Allocator;
 
 /// Run a member of a Raft cluster.
 ///
-/// Data is stored in raftkvd-ID, under the working directory. raftkvd-ID-snap holds only a lock.
-/// --cluster and --join set the initial membership; after a restart the stored membership
-/// applies.
+/// Data is stored in raftkvd-ID, under the working directory. --cluster and --join set the initial
+/// membership; after a restart the stored membership applies.
 ///
 /// Listening on a non-loopback address requires TLS and --users, or --insecure.
 #[derive(Clone, StructOpt)]
@@ -152,8 +151,7 @@ struct Arguments {
     /// Allow non-loopback addresses without TLS or authentication
     #[structopt(long)]
     insecure: bool,
-    /// Store data in DIR. It also locks DIR-snap, or DIR/snapshots if DIR is a volume
-    /// (default: raftkvd-ID)
+    /// Store data in DIR (default: raftkvd-ID)
     #[structopt(long, value_name = "DIR", parse(from_os_str))]
     data_dir: Option<PathBuf>,
 }

@@ -71,7 +71,6 @@ fn replicas_become_one_file_per_node() {
         let node = Deployment::load(&dir.path().join(format!("deployment/r{id}.json"))).unwrap();
         let raft = node.actors.raft.unwrap();
         assert_eq!((raft.id, raft.members.len()), (id, 3));
-        assert_eq!(raft.snapshot_dir, Path::new(&format!("data/r{id}-snap")));
     }
 }
 

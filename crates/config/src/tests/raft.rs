@@ -65,7 +65,6 @@ fn a_good_file_says_what_it_says() {
     let known = ["1 http://127.0.0.1:8121", "2 http://127.0.0.1:8122", "13 http://node-3:8123"];
     assert_eq!(members(&node), known);
     assert_eq!(raft.peer_url().to_string(), "http://127.0.0.1:8121");
-    assert_eq!(raft.snapshot_dir, Path::new("data/r1-snap"));
     let settings = raft.settings;
     assert_eq!(settings.heartbeat_ms, 50);
     assert_eq!(settings.election_ms, ElectionTimes { min: 150, max: 300 });
@@ -94,23 +93,12 @@ fn what_is_written_is_read_back() {
 }
 
 #[test]
-fn snapshots_are_beside_the_data() {
-    for (data_dir, snapshot_dir) in [
-        ("", "data/r1-snap"),
-        ("x", "x-snap"),
-        ("x/", "x-snap"),
-        ("./x", "./x-snap"),
-        ("/srv/r1.d", "/srv/r1.d-snap"),
-    ] {
-        let node = deployment::good(&edited(GOOD, &[("/data_dir", Some(json!(data_dir)))]));
-        assert_eq!(replica(&node).snapshot_dir, Path::new(snapshot_dir), "{data_dir:?}");
+fn the_snapshot_directory_is_written_only_if_it_was_given() {
+    for given in [None, Some(json!("data/r1"))] {
+        let edits = Vec::from_iter(given.clone().map(|it| ("/actors/raft/snapshot_dir", Some(it))));
+        let written = json!(deployment::good(&edited(GOOD, &edits)));
+        assert_eq!(written["actors"]["raft"].get("snapshot_dir"), given.as_ref());
     }
-    let given: &[Edit] = &[
-        ("/data_dir", Some(json!("/"))),
-        ("/actors/raft/snapshot_dir", Some(json!("/var/snapshots"))),
-    ];
-    let node = deployment::good(&edited(GOOD, given));
-    assert_eq!(replica(&node).snapshot_dir, Path::new("/var/snapshots"));
 }
 
 #[test]
@@ -231,14 +219,6 @@ fn members_and_listeners_must_fit() {
                 &[("/actors/raft/members/2", Some(json!("http://0.0.0.0:8122")))],
                 "actors.raft.members.2: other members cannot connect to http://0.0.0.0:8122; use an address that they can reach",
             ),
-            (
-                &[("/data_dir", Some(json!("..")))],
-                "data_dir: .. does not end in a directory name, so no default snapshot directory can be derived from it; end it with a name",
-            ),
-            (
-                &[("/actors/raft/snapshot_dir", Some(json!("data/r1/")))],
-                "actors.raft.snapshot_dir: is also data_dir; give the snapshots a directory of their own",
-            ),
         ],
     );
     let url = |id: u64| (id.to_string(), json!(format!("http://h:{id}")));
@@ -322,8 +302,7 @@ fn a_cluster_becomes_its_nodes() {
     let of = |node: &str| replica(&nodes[node]);
     assert_eq!([of("n1").id, of("n2").id, of("n3").id], [1, 7, 3]);
     assert_eq!([of("n1").join, of("n3").join], [false, true]);
-    assert_eq!(of("n1").snapshot_dir, Path::new("/srv/n1-snap"));
-    assert_eq!(of("n2").snapshot_dir, Path::new("/snap"));
+    assert_eq!(of("n2").snapshot_dir.as_deref(), Some(Path::new("/snap")));
 
     assert_eq!([of("n1"), of("n2")].map(|raft| raft.settings.heartbeat_ms), [70, 70]);
     assert_eq!([of("n1"), of("n2")].map(|raft| raft.settings.keep_entries), [5_000, 0]);
@@ -355,30 +334,26 @@ fn the_shipped_cluster_has_three_replicas_with_the_usual_settings() {
 }
 
 #[test]
-fn snapshots_of_replicas_on_one_machine_are_apart() {
-    let third_at = |path| ("/replicas/third/snapshot_dir", Some(json!(path)));
+fn data_directories_of_replicas_on_one_machine_are_apart() {
+    let third_at = |path| ("/nodes/n3/data_dir", Some(json!(path)));
     cluster::check_messages(
         CLUSTER,
         &[
-            (&[third_at("/srv/n3-snap")], "fine"),
+            (&[third_at("/srv/n1-snap")], "fine"),
             // That of another machine.
-            (&[third_at("/snap")], "fine"),
-            (&[third_at("data/n3/snapshots")], "fine"),
+            (&[third_at("data/n2")], "fine"),
+            (&[("/replicas/third/snapshot_dir", Some(json!("/srv/n1")))], "fine"),
             (
                 &[third_at("/srv/n1")],
-                "replicas.third.snapshot_dir: /srv/n1 is also nodes.n1.data_dir; give each a directory of its own",
-            ),
-            (
-                &[third_at("/srv/n1-snap")],
-                "replicas.third.snapshot_dir: /srv/n1-snap is also replicas.r1.snapshot_dir; give each a directory of its own",
+                "nodes.n3.data_dir: /srv/n1 is also nodes.n1.data_dir; give each a directory of its own",
             ),
             (
                 &[third_at("/srv")],
-                "replicas.third.snapshot_dir: /srv holds nodes.n1.data_dir, /srv/n1; give each a directory of its own",
+                "nodes.n3.data_dir: /srv holds nodes.n1.data_dir, /srv/n1; give each a directory of its own",
             ),
             (
-                &[("/nodes/n3/data_dir", Some(json!("/srv/n1-snap/3")))],
-                "nodes.n3.data_dir: /srv/n1-snap/3 is inside replicas.r1.snapshot_dir, /srv/n1-snap; give each a directory of its own",
+                &[third_at("/srv/n1/3")],
+                "nodes.n3.data_dir: /srv/n1/3 is inside nodes.n1.data_dir, /srv/n1; give each a directory of its own",
             ),
         ],
     );

@@ -41,7 +41,6 @@ fn a_command_line_is_a_deployment() {
     assert_eq!(node.serving(), Some(Serving::Raft));
     let raft = node.actors.raft.unwrap();
     assert_eq!((raft.id, raft.join), (2, false));
-    assert_eq!(raft.snapshot_dir, Path::new("raftkvd-2-snap"));
     let urls: Vec<String> = raft.members.values().map(ToString::to_string).collect();
     assert_eq!(urls.join(","), THREE);
     assert_eq!(raft.members.keys().collect::<Vec<_>>(), [&1, &2, &3]);
@@ -61,7 +60,6 @@ fn the_rest_can_be_chosen() {
     assert_eq!(node.listen.client, Some("0.0.0.0:12380".parse().unwrap()));
     assert_eq!(node.data_dir, Path::new("/srv/kv"));
     let raft = node.actors.raft.unwrap();
-    assert_eq!(raft.snapshot_dir, Path::new("/srv/kv-snap"));
     assert!(raft.join);
     assert_eq!(raft.members.keys().collect::<Vec<_>>(), [&2, &4, &5]);
 }
@@ -83,7 +81,6 @@ fn a_member_listens_at_its_own_url() {
 fn mistakes_are_explained_in_the_options_names() {
     let on_port = |port| CommandLine { port, ..line(1, THREE) };
     let joins = |cluster| CommandLine { join: true, ..line(1, cluster) };
-    let in_dir = |dir: &str| CommandLine { data_dir: Some(dir.into()), ..line(1, THREE) };
     for (line, expected) in [
         (
             line(9, THREE),
@@ -124,10 +121,6 @@ fn mistakes_are_explained_in_the_options_names() {
         (
             on_port(12379),
             "--port: 127.0.0.1:12379 is this member's address in --cluster; use another port",
-        ),
-        (
-            in_dir(".."),
-            "--data-dir: .. does not end in a directory name, so no default snapshot directory can be derived from it; end it with a name",
         ),
     ] {
         let message = deployment(line).unwrap_err().to_string();

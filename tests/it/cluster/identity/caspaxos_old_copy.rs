@@ -98,8 +98,7 @@ fn an_acceptor_with_an_old_copy_of_its_data_is_left_out() {
     let copied = world.generation();
     let old = world.path("old");
     std::fs::remove_dir_all(&old).unwrap();
-    std::fs::create_dir_all(&old).unwrap();
-    world.copy_running(2, &old.join("0"));
+    world.copy_running(2, &old);
     world.wait_known(copied + 1);
     lost_on_one_and_held_by_one(&mut world);
 }

@@ -1,8 +1,6 @@
 //! A member of a Raft cluster comes back with an older copy of its own data, when
 //! what only it and one other member acknowledged can be lost.
 
-use std::fs;
-
 use super::world::{Fate, World, fill, full_nodes};
 use crate::support::{Cluster, Protocol, get, own_address, request, wait_for_end, wait_until};
 
@@ -106,8 +104,7 @@ fn a_copy_that_was_taken_while_the_member_was_down() {
 #[test]
 fn a_copy_that_was_taken_while_the_member_ran() {
     let mut world = cluster();
-    fs::create_dir_all(world.path("old")).unwrap();
-    world.copy_running(COPIED, &world.path("old/0"));
+    world.copy_running(COPIED, &world.path("old"));
     let copied = generation(&world, COPIED);
     write_until_noted(&mut world, copied);
     // While the two others serve, they go on doing so: their leader hears nothing of

@@ -40,18 +40,16 @@ impl World {
         self.cluster.dir.path().join(name)
     }
 
-    /// The data of a node: its store, and of a replica its snapshots.
-    fn data(&self, index: usize) -> [PathBuf; 2] {
-        let name = self.cluster.name(index);
-        [self.path(&format!("data/{name}")), self.path(&format!("data/{name}-snap"))]
+    /// The data directory of a node.
+    fn data(&self, index: usize) -> PathBuf {
+        self.path(&format!("data/{}", self.cluster.name(index)))
     }
 
     /// Puts the data of a node that is down aside.
     pub fn put_aside(&self, index: usize, name: &str) {
         self.clear(&self.path(name));
-        for (number, path) in self.data(index).iter().enumerate().filter(|(_, it)| it.exists()) {
-            fs::create_dir_all(self.path(name)).unwrap();
-            fs::rename(path, self.path(name).join(number.to_string())).unwrap();
+        if self.data(index).exists() {
+            fs::rename(self.data(index), self.path(name)).unwrap();
         }
     }
 
@@ -64,12 +62,9 @@ impl World {
     /// Gives a node that is down a copy of what was put aside, here or in another
     /// cluster; nothing where there is none.
     pub fn give(&self, index: usize, from: &Path) {
-        for (number, path) in self.data(index).iter().enumerate() {
-            self.clear(path);
-            let source = from.join(number.to_string());
-            if source.exists() {
-                copy(&source, path);
-            }
+        self.clear(&self.data(index));
+        if from.exists() {
+            copy(from, &self.data(index));
         }
     }
 
@@ -82,7 +77,7 @@ impl World {
     /// Copies the directory of a running node. The node pauses, or a file could vanish under `cp`.
     pub fn copy_running(&mut self, index: usize, to: &Path) {
         freeze(self.cluster.node(index));
-        copy(&self.data(index)[0], to);
+        copy(&self.data(index), to);
         self.cluster.node(index).signal("CONT");
     }
 

@@ -153,7 +153,6 @@ fn join(cluster: &Cluster, id: usize) -> Process {
     file["listen"] = json!({ "peer": peer, "client": format!("{}:8004", cluster.address) });
     let raft = file["actors"]["raft"].as_object_mut().unwrap();
     raft.extend([("id".into(), id.into()), ("join".into(), true.into())]);
-    raft.remove("snapshot_dir");
     raft["members"][id.to_string()] = format!("http://{peer}").into();
     fs::write(directory.join("joiner.json"), file.to_string()).unwrap();
     let mut command = Command::new(program("gryadka"));

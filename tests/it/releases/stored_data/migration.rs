@@ -92,7 +92,7 @@ fn replicas_catch_up_and_apply_what_was_only_in_the_raft_log() {
             let [one, two, three] = [23321, 23322, 23323].map(hash);
             !one.is_null() && one == two && two == three
         });
-        let snapshot = "data/n1-snap/0000000000000002-00000000000000ef.snap.900dea8";
+        let snapshot = "data/n1-snap/0000000000000002-00000000000000ef.snap";
         assert!(fixture.path(snapshot).exists());
     });
 }

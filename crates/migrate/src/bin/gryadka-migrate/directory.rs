@@ -14,7 +14,7 @@ use store::{StoredConfiguration, sync_directory, write_configuration};
 
 use crate::configuration::{KnownCluster, OldConfiguration};
 use crate::error::{Context, Result};
-use crate::source::{Source, files_with_extension};
+use crate::source::Source;
 use crate::target::Target;
 use crate::{acceptor, replica};
 
@@ -31,23 +31,15 @@ pub fn has_store(data_dir: &Path) -> bool {
     [STORE, KEPT_STORE].iter().any(|name| data_dir.join(name).exists())
 }
 
-pub fn migrate_store(
-    data_dir: &Path,
-    snapshots: Option<&Path>,
-    cluster: &KnownCluster,
-) -> Result<()> {
-    let outcome = replace_store(data_dir, snapshots, cluster).context(data_dir.display())?;
+pub fn migrate_store(data_dir: &Path, cluster: &KnownCluster) -> Result<()> {
+    let outcome = replace_store(data_dir, cluster).context(data_dir.display())?;
     println!("{}: {outcome}", data_dir.display());
     Ok(())
 }
 
 /// Converts the old store, which is `store`, or `store.900dea8` if a run was interrupted between
 /// its two renames. An old store has a `keyspaces` directory, and a new one has a `manifest`.
-fn replace_store(
-    data_dir: &Path,
-    snapshots: Option<&Path>,
-    cluster: &KnownCluster,
-) -> Result<String> {
+fn replace_store(data_dir: &Path, cluster: &KnownCluster) -> Result<String> {
     const NO_STORE: &str = "no store found; run this on the node's host, in its working directory";
     if !has_store(data_dir) {
         return Err(NO_STORE.into());
@@ -92,9 +84,6 @@ fn replace_store(
         remove_work(data_dir)?;
     }
     let summary = built?;
-    if let Some(snapshots) = snapshots.filter(|path| path.exists()) {
-        keep_snapshots(snapshots)?;
-    }
     if is_old {
         sync_directory(data_dir)?;
         fs::rename(&store, &kept)?;
@@ -128,18 +117,6 @@ fn build(old: &Path, work: &Path, cluster: &KnownCluster) -> Result<String> {
     }
     copy_access(&access, &new)?;
     Ok(roles.join(" and "))
-}
-
-/// Hard-links each `*.snap` file as `*.snap.900dea8`, because releases up to 0.9.0 delete `*.snap`
-/// at startup. The files need no conversion, since the store has all their data.
-fn keep_snapshots(directory: &Path) -> Result<()> {
-    for snapshot in files_with_extension(directory, "snap")? {
-        let kept = snapshot.with_extension("snap.900dea8");
-        if !kept.try_exists()? {
-            fs::hard_link(&snapshot, &kept).context(kept.display())?;
-        }
-    }
-    Ok(sync_directory(directory)?)
 }
 
 /// Adds the proposer's stored configuration to `cluster`. Returns whether its file exists.

@@ -126,9 +126,7 @@ impl Run {
         let mut cluster = KnownCluster::new(self.id, None);
         let has_configuration = directory::read_configuration(path, &mut cluster)?;
         if !has_configuration || directory::has_store(path) {
-            let mut snapshots = path.components().as_path().as_os_str().to_owned();
-            snapshots.push("-snap");
-            directory::migrate_store(path, Some(Path::new(&snapshots)), &cluster)?;
+            directory::migrate_store(path, &cluster)?;
         }
         directory::migrate_configuration(path, self.id)
     }
@@ -144,8 +142,7 @@ impl Run {
         cluster.declare(declared);
         directory::read_configuration(path, &mut cluster)?;
         if actors.acceptor.is_some() || actors.raft.is_some() {
-            let snapshots = actors.raft.as_ref().map(|raft| raft.snapshot_dir.as_path());
-            directory::migrate_store(path, snapshots, &cluster)?;
+            directory::migrate_store(path, &cluster)?;
         }
         if actors.proposer.is_none() {
             return Ok(());

@@ -102,7 +102,7 @@ fn check_discarded(journal: &Path, kept_bytes: u64) -> Result<()> {
     Ok(())
 }
 
-pub fn files_with_extension(directory: &Path, extension: &str) -> Result<Vec<PathBuf>> {
+fn files_with_extension(directory: &Path, extension: &str) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(directory).context(directory.display())? {
         let path = entry?.path();
