@@ -107,9 +107,9 @@ impl StartError {
     }
 
     /// Returns exit code 74 if the store failed because of an I/O error. For corrupt data it
-    /// returns `None`, because scripts rely on the exit code that earlier releases used for that.
+    /// returns `None`, because the manual lists that under the exit codes 1 and 2.
     pub fn disk_status(&self) -> Option<i32> {
-        // `OpenError` and `StoreError` are public and carry only text. So an I/O error is detected
+        // `OpenError` and `StoreError` carry only text. So an I/O error is detected
         // by searching that text for the message of each error number.
         let damage = self.damage()?;
         let mut known = (1..=MAX_ERRNO).map(io::Error::from_raw_os_error);

@@ -76,21 +76,23 @@ pub async fn start_replica(
     let (record, repair) = (repair.record(), self_repair.then_some(repair));
     let mut settings = settings(deployment, actor, etcd);
     ReplicaLinks::allow_for_distance(settings.election.1);
-    let mut extra = Options::default();
-    extra.ignores_address = etcd.is_etcd;
-    extra.can_be_called = deployment.listen.peer.is_some();
-    extra.trusts_callers = !deployment.has_default_name();
-    extra.priority = actor.settings.priority;
-    extra.awaits_restore = deployment.await_restore;
-    extra.empty_cluster = front.and_then(|front| front.empty_cluster);
-    extra.lists_others = front.map_or(actor.members.len(), |front| front.initial_urls.len()) > 1;
-    extra.self_repair = match (&repair, etcd.is_etcd) {
-        (Some(_), _) => SelfRepair::On,
-        (None, true) => SelfRepair::Copies,
-        (None, false) => SelfRepair::Off,
+    let extra = Options {
+        ignores_address: etcd.is_etcd,
+        can_be_called: deployment.listen.peer.is_some(),
+        trusts_callers: !deployment.has_default_name(),
+        priority: actor.settings.priority,
+        awaits_restore: deployment.await_restore,
+        empty_cluster: front.and_then(|front| front.empty_cluster),
+        lists_others: front.map_or(actor.members.len(), |front| front.initial_urls.len()) > 1,
+        self_repair: match (&repair, etcd.is_etcd) {
+            (Some(_), _) => SelfRepair::On,
+            (None, true) => SelfRepair::Copies,
+            (None, false) => SelfRepair::Off,
+        },
+        // A doubt is a reason not to trust the store until it has been checked or repaired.
+        doubt: Doubt::in_mode(mode),
+        ..Options::default()
     };
-    // A doubt is a reason not to trust the store until it has been checked or repaired.
-    extra.doubt = Doubt::in_mode(mode);
     if extra.doubt.is_some() {
         // The initial members may have left, so add those from the repair record.
         settings.members.extend(record.members.into_iter().filter(|(other, _)| *other != id));

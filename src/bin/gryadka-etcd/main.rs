@@ -145,11 +145,13 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     layout::create_private(&layout.data_dir)?;
     let _lock = layout.lock()?;
 
-    let mut front = EtcdFront::default();
-    front.options = Arc::new(plan.api.clone());
-    front.listeners = plan.listeners.clone();
-    front.initial_urls = plan.bootstrap.as_ref().map(Bootstrap::one_url_each).unwrap_or_default();
-    front.client_tls = plan.client_tls.clone().map(Certificates::load).transpose()?;
+    let mut front = EtcdFront {
+        options: Arc::new(plan.api.clone()),
+        listeners: plan.listeners.clone(),
+        initial_urls: plan.bootstrap.as_ref().map(Bootstrap::one_url_each).unwrap_or_default(),
+        client_tls: plan.client_tls.clone().map(Certificates::load).transpose()?,
+        ..EtcdFront::default()
+    };
     front.peer_tls = match plan.peer_tls.clone().map(Certificates::load).transpose() {
         Err(why) if !plan.peers_need_tls() => {
             log::warn!("members that use https cannot be called: {why}");

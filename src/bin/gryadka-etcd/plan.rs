@@ -265,11 +265,13 @@ fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
         let limit = usize::try_from(given.number(name)).unwrap_or(usize::MAX);
         (limit != 0 && limit != default).then_some(limit)
     };
-    let mut api = EtcdOptions::default();
-    api.is_etcd = true;
-    api.root_password_file = given.path("root-password-file");
-    api.reported_version = given.parsed("reported-version")?;
-    api.serves_v2 = given.is_on("enable-v2");
+    let mut api = EtcdOptions {
+        is_etcd: true,
+        root_password_file: given.path("root-password-file"),
+        reported_version: given.parsed("reported-version")?,
+        serves_v2: given.is_on("enable-v2"),
+        ..EtcdOptions::default()
+    };
     if let Some((_, stage)) = given.iter().find(|(it, _)| it.name == "v2-deprecation")
         && api.serves_v2
         && !["", "not-yet"].contains(&stage)

@@ -157,7 +157,6 @@ fn a_setting_that_etcd_lacks_takes_both_prefixes() {
     }
 }
 
-/// Releases have had these results, so they must not change.
 #[test]
 fn a_source_that_loses_causes_a_warning() {
     for (name, line, in_file, expected) in [
