@@ -93,6 +93,29 @@ fn what_is_written_is_read_back() {
 }
 
 #[test]
+fn replicas_inherit_settings_and_defaults_are_not_written() {
+    let edits = [
+        ("/raft", Some(json!({ "priority": 5, "implicit_directories": true }))),
+        ("/replicas/r7/settings", Some(json!({ "priority": 0, "implicit_directories": false }))),
+    ];
+    let cluster = crate::Cluster::read(edited(CLUSTER, &edits).as_bytes()).unwrap();
+    for (name, priority, is_implicit) in [("n1", 5, Some(&json!(true))), ("n2", 0, None)] {
+        let written = json!(cluster.deployments()[name]);
+        let settings = &written["actors"]["raft"]["settings"];
+        assert_eq!(settings["priority"], priority);
+        assert_eq!(settings.get("implicit_directories"), is_implicit);
+        assert_eq!(settings.get("auto_compaction"), None);
+    }
+}
+
+#[test]
+fn a_file_cannot_make_a_node_await_a_restore() {
+    let text = edited(GOOD, &[("/await_restore", Some(json!(true)))]);
+    let message = Deployment::read(text.as_bytes()).unwrap_err().to_string();
+    assert!(message.starts_with("await_restore: unknown field"), "{message}");
+}
+
+#[test]
 fn the_snapshot_directory_is_written_only_if_it_was_given() {
     for given in [None, Some(json!("data/r1"))] {
         let edits = Vec::from_iter(given.clone().map(|it| ("/actors/raft/snapshot_dir", Some(it))));
