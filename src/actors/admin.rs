@@ -15,11 +15,10 @@ use tokio::sync::oneshot;
 use super::acceptor::end_with_broken_disk;
 use super::store_problems::StoreProblems;
 use crate::caspaxos::{
-    AcceptorAddress, AcceptorId, Collected, Configuration, ConfigurationStep, Epoch,
-    ReconfigurationError, Reply, Request,
+    AcceptorAddress, AcceptorId, Configuration, ConfigurationStep, Epoch, ReconfigurationError,
+    Reply, Request,
 };
 use crate::identity::{ClusterId, FeatureLevel, OwnCluster, RestoreMark};
-use crate::kv::Key;
 use crate::store::StoredConfiguration;
 
 /// Performs one step of a configuration change.
@@ -32,18 +31,6 @@ pub struct Reconfigure {
     pub timeout: Duration,
     /// Receives the epoch that is active and saved on this node's disk, or the step's error.
     pub answer: oneshot::Sender<Result<Epoch, ReconfigurationError>>,
-}
-
-/// Removes deleted registers from all acceptors.
-#[derive(Message)]
-#[rtype(result = "()")]
-pub struct Collect {
-    /// The keys that are believed to be deleted, each with the modified index of its deletion.
-    pub keys: Vec<(Key, u64)>,
-    /// The time limit for the collection.
-    pub timeout: Duration,
-    /// Receives the numbers of keys that were removed and that are left.
-    pub answer: oneshot::Sender<Collected>,
 }
 
 /// Sends a request to one acceptor.

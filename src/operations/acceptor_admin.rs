@@ -26,14 +26,14 @@ use tokio::sync::oneshot;
 
 use super::Location;
 use crate::actors::admin::{
-    Collect, Describe, FindObstacles, Inquire, IsTransferring, MAX_TRANSFER_TIME, Obstacles,
-    ProposerView, Reconfigure,
+    Describe, FindObstacles, Inquire, IsTransferring, MAX_TRANSFER_TIME, Obstacles, ProposerView,
+    Reconfigure,
 };
 use crate::actors::proposer::Proposer;
 use crate::caspaxos::{
-    AcceptorAddress, AcceptorId, AcceptorStatus, Ballot, Collected, Configuration,
-    ConfigurationStep, Epoch, ListKind, ListPage, ListRequest, MembershipRequest, Observed,
-    ProposerId, ReconfigurationError, RegisterRequest, Reply, Request, UnsafeConfiguration,
+    AcceptorAddress, AcceptorId, AcceptorStatus, Ballot, Configuration, ConfigurationStep, Epoch,
+    ListKind, ListPage, ListRequest, MembershipRequest, Observed, ProposerId, ReconfigurationError,
+    RegisterRequest, Reply, Request, UnsafeConfiguration,
 };
 use crate::kv::{Command, Key, Record, Refusal};
 use crate::rpc;
@@ -196,15 +196,6 @@ impl AcceptorAdmin {
             Ok(Ok(result)) => result,
             Ok(Err(_)) | Err(_) => Err(ReconfigurationError::Unknown),
         }
-    }
-
-    /// Removes the registers of deleted keys from all acceptors. Each key comes with the modified
-    /// index of its deletion, and is kept if it has changed since.
-    pub async fn collect(&self, keys: Vec<(Key, u64)>, timeout: Duration) -> Collected {
-        let left = keys.len();
-        let (answer, result) = oneshot::channel();
-        self.first().do_send(Collect { keys, timeout, answer });
-        result.await.unwrap_or(Collected { removed: 0, left })
     }
 
     /// Returns the status of each acceptor in the configuration, or `None` if it does not respond.

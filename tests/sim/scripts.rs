@@ -20,7 +20,6 @@
 //! | `p1 configure prepare 2 of a1 a2, accept 2 of a1 a2[, rescanned]` | a step to another configuration |
 //! | `p1 watermark #2` | a watermark is to be raised, with this index in its floor |
 //! | `p1 sweep k` | the tombstone is to be removed, if it is below a watermark that is due |
-//! | `p1 collect k`, `collect k#2` | `Event::Collect`, which no node uses: deleted keys are to be removed, if the second change of `k` was the last deletion |
 //! | `p1 mark` | it is time to mark the acceptors |
 //!
 //! What happens to them begins with a verb:

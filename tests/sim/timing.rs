@@ -136,7 +136,7 @@ impl World {
             }
             Happening::Timed(event, lifetime) => {
                 let mut effects = Vec::new();
-                self.proposers[proposer].handle_with(now, event, lifetime, &mut effects);
+                self.proposers[proposer].handle_with(now, event, lifetime, None, &mut effects);
                 effects.into_iter().for_each(|effect| self.perform(now, proposer, effect));
             }
             Happening::Request { acceptor, token, call } => {

@@ -79,18 +79,6 @@ pub enum Event {
         /// Deadline of the operator's request.
         deadline: Instant,
     },
-    /// Requests the removal of a batch of deleted registers. Each batch restarts every round in the
-    /// cluster, so gryadka's nodes use the bulk method in `proposer/sweeping.rs` instead.
-    Collect {
-        /// The caller's ID for the request, which `Effect::Collected` returns.
-        id: CommandId,
-        /// The keys that are believed to be deleted, each with the modified index of its deletion.
-        /// A key that has been deleted again since is kept, because a request that changed it in
-        /// between may be retried.
-        keys: Vec<(Key, u64)>,
-        /// The deadline of the collection.
-        deadline: Instant,
-    },
     /// A timer has run out.
     TimerFired {
         /// The token of the `Effect::SetTimer` that set the timer.
@@ -151,7 +139,7 @@ pub enum Effect {
         /// The active version, or the reason why the step failed.
         result: Result<Epoch, ReconfigurationError>,
     },
-    /// A collection of deleted registers has ended.
+    /// A sweep of deleted registers, or the raising of a watermark, has ended.
     Collected {
         /// The ID from the request.
         id: CommandId,

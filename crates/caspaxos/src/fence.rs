@@ -15,7 +15,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Configuration, Epoch, RegisterValue};
-use kv::{Key, Record};
+use kv::Record;
 
 /// The sequence number of a garbage collection of deleted registers.
 #[derive(
@@ -78,61 +78,32 @@ pub struct Fence {
     pub age: Age,
     /// The ballot counter and index of absent registers.
     pub floor: TombstoneFloor,
-    /// The keys whose collection raised the age.
+    /// What raised the age.
     pub collected: CollectedKeys,
 }
 
-/// The age before a garbage collection, followed by the hashes of the collected keys. The keys'
-/// history is gone, so a proposer cannot find out whether its pending write to one took effect.
+/// What raised the age: a watermark (see `proposer/sweeping.rs`), or else something that may have
+/// removed any key. Stores of releases up to 0.3.0 can hold a list of key hashes here.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct CollectedKeys(pub Vec<u64>);
 
 impl CollectedKeys {
-    /// The maximum number of keys in one collection. Every fence carries their hashes.
-    pub const MAX_KEYS: usize = 256;
-
-    /// Lists the keys that a proposer at the age `before` collects.
-    pub fn of<'a>(before: Age, keys: impl Iterator<Item = &'a Key>) -> CollectedKeys {
-        CollectedKeys(std::iter::once(before.0).chain(keys.map(hash)).collect())
-    }
-
-    /// Whether a proposer at `age` has missed no collection of named keys before this one.
-    pub fn are_next_after(&self, age: Age) -> bool {
-        let before = self.watermark_since().map(|since| since.0).or(self.0.first().copied());
-        before.is_some_and(|before| before <= age.0)
-    }
-
-    /// Encodes a watermark (an age that names no keys, see `proposer/sweeping.rs`) that follows the
-    /// age `before`. All ages after `since` were watermarks too.
-    ///
-    /// Releases up to 0.3.0 do not know watermarks, and read this as a collection of two unused
-    /// keys. If such a proposer misses a watermark, it fails its unconfirmed writes as unknown.
+    /// Encodes a watermark that follows the age `before`. All ages after `since` were watermarks.
     pub(crate) fn of_watermark(before: Age, since: Age) -> CollectedKeys {
         CollectedKeys(vec![before.0, WATERMARK, since.0])
     }
 
-    /// Returns `None` unless this is a watermark (a collection that names no keys). Otherwise it
-    /// returns the last age whose collection may have named keys.
+    /// If this is a watermark, returns the age after which all ages were watermarks.
     pub fn watermark_since(&self) -> Option<Age> {
         match self.0[..] {
             [_, WATERMARK, since] => Some(Age(since)),
             _ => None,
         }
     }
-
-    /// Whether the key may be among the collected keys. A proposer's own fence has an empty list,
-    /// which matches every key.
-    pub fn may_hold(&self, key: &Key) -> bool {
-        self.0.is_empty() || self.0.contains(&hash(key))
-    }
 }
 
-/// Takes the place of the first key hash in `CollectedKeys`, to say that no keys are named.
+/// Tells a watermark from a list of key hashes.
 const WATERMARK: u64 = u64::MAX;
-
-fn hash(key: &Key) -> u64 {
-    xxhash_rust::xxh3::xxh3_64(key.as_str().as_bytes())
-}
 
 impl Fence {
     /// Adopts every part of `other` that is newer.
@@ -171,12 +142,12 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_release_notices_a_missed_watermark() {
+    fn only_a_watermark_says_which_ages_were_watermarks() {
         let watermark = CollectedKeys::of_watermark(Age(9), Age(2));
+        assert_eq!(watermark.0, [9, u64::MAX, 2]);
         assert_eq!(watermark.watermark_since(), Some(Age(2)));
-        assert!(watermark.are_next_after(Age(2)) && !watermark.are_next_after(Age(1)));
-        // An older proposer compares its own age with the first number.
-        assert_eq!(watermark.0[0], 9);
-        assert_eq!(CollectedKeys(vec![7]).watermark_since(), None);
+        for hashes in [vec![], vec![7], vec![7, 8, 2]] {
+            assert_eq!(CollectedKeys(hashes).watermark_since(), None);
+        }
     }
 }

@@ -24,13 +24,12 @@
 //! Besides the rounds, there are four cluster-wide tasks ([`cluster`]): discovering or
 //! bootstrapping the cluster ([`identification`]), confirming that an acceptor's store is not a
 //! stale copy ([`confirmation`]), changing the configuration ([`reconfiguration`]), and removing
-//! deleted registers ([`collection`], or in bulk [`sweeping`]). An optional fifth task expires keys
+//! deleted registers ([`sweeping`]). An optional fifth task expires keys
 //! and serves watches ([`observer`]).
 
 mod admission;
 mod backing_off;
 mod cluster;
-mod collection;
 mod confirmation;
 mod contest;
 mod context;
@@ -67,7 +66,6 @@ use super::{
 use identity::ClusterId;
 use kv::{Cache, Key};
 
-use collection::Collection;
 use confirmation::Confirmation;
 use context::Context;
 use identification::Identification;
@@ -92,7 +90,6 @@ pub struct Proposer {
     /// The acceptors that await confirmation, or whose store version the others must record.
     confirmations: BTreeMap<AcceptorId, Confirmation>,
     reconfiguration: Option<Reconfiguration>,
-    collection: Option<Collection>,
     sweeping: Sweeping,
     observer: Option<Box<Observer>>,
 }
@@ -111,7 +108,6 @@ impl fmt::Debug for Proposer {
             .field("identification", &self.identification)
             .field("confirmations", &self.confirmations)
             .field("reconfiguration", &self.reconfiguration)
-            .field("collection", &self.collection)
             .field("sweeping", &self.sweeping)
             .finish_non_exhaustive()
     }
@@ -170,7 +166,6 @@ impl Proposer {
             identification: None,
             confirmations: BTreeMap::new(),
             reconfiguration: None,
-            collection: None,
             sweeping: Sweeping::default(),
             observer: None,
         }
@@ -305,7 +300,6 @@ impl Proposer {
                 self.context.on_preempted(key, by);
             }
             Event::Reconfigure { id, step, deadline } => self.reconfigure(id, step, deadline),
-            Event::Collect { id, keys, deadline } => self.collect(id, keys, deadline),
             Event::TimerFired { token } => match self.task_of(&token) {
                 Some(task) => self.on_task_timer(task, &token),
                 None => self.in_round(&token, |round| round.on_timer()),

@@ -5,7 +5,7 @@ use node_status::{AcceptorLink, ProposerStatus};
 use serde_json::json;
 
 use super::super::admin::{
-    Collect, Describe, FindObstacles, Follow, Inquire, Obstacles, Reconfigure, Siblings,
+    Describe, FindObstacles, Follow, Inquire, Obstacles, Reconfigure, Siblings,
 };
 use super::sweeps::Raised;
 use super::{Operator, Proposer};
@@ -183,18 +183,6 @@ impl Handler<Reconfigure> for Proposer {
         self.operators.insert(id, Operator::OfStep(answer));
         let deadline = self.now() + timeout;
         self.handle_events([Event::Reconfigure { id, step, deadline }], ctx);
-    }
-}
-
-impl Handler<Collect> for Proposer {
-    type Result = ();
-
-    fn handle(&mut self, message: Collect, ctx: &mut Context<Self>) {
-        let Collect { keys, timeout, answer } = message;
-        let id = self.next_serial();
-        self.operators.insert(id, Operator::OfCollection(answer));
-        let deadline = self.now() + timeout;
-        self.handle_events([Event::Collect { id, keys, deadline }], ctx);
     }
 }
 

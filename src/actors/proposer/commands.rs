@@ -48,7 +48,7 @@ impl ClientCommand for SubmitTimed {
         match operation {
             Operation::Command(submission, lifetime, run) => {
                 let event = Event::Submitted { id, key, submission, deadline };
-                core.handle_in_run(now, event, lifetime, run, effects);
+                core.handle_with(now, event, lifetime, run, effects);
             }
             Operation::Function(function) => {
                 core.submit_function(now, id, key, function, deadline, effects);

@@ -88,7 +88,6 @@ fn every_seed_is_linearizable_and_goes_on_after_faults() {
         ("rollbacks to repair", seen.rollbacks * 16),
         ("damage during repairs", seen.damage_during_repairs * 4),
         ("collected keys", seen.collected * 4),
-        ("swept keys", seen.swept * 4),
         ("acceptors of an earlier cluster", seen.strangers),
         ("acceptors with an old copy of their disk", seen.old_copies * 4),
         ("old copies that were found out", seen.old_copies_found * 4),

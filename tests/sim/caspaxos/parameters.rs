@@ -66,7 +66,6 @@ pub enum Focus {
     /// Locks with a TTL and watches, under drifting clocks.
     Coordination,
     /// The same without counters, Redis clients and learned countdowns, whose checks fail first.
-    /// Deleted keys are collected batch by batch, which lets an unchosen value's index come again.
     OnlyLocks,
     /// Redis connections that are shared, pipelined and closed, and keys with absolute deadlines.
     RedisConnections,
@@ -226,7 +225,7 @@ impl Parameters {
             drawn.fault = Some(Span(200, 3_000));
             drawn.outage = Span(100, 2_000);
         } else if collects && random.random_bool(0.5) {
-            // A batch needs all acceptors at once.
+            // A watermark needs all acceptors at once.
             drawn.network.loss = 0.0;
             drawn.fault = Some(Span(50_000, 200_000));
             drawn.crash_point = 0.0;

@@ -126,13 +126,10 @@ impl SimProposer {
             | Event::FenceLearned(_)
             | Event::Preempted { .. }
             | Event::Reconfigure { .. }
-            | Event::Collect { .. }
             | Event::TimerFired { .. } => None,
         };
         let mut effects = Vec::new();
-        if let Event::Submitted { deadline, .. }
-        | Event::Reconfigure { deadline, .. }
-        | Event::Collect { deadline, .. } = &mut event
+        if let Event::Submitted { deadline, .. } | Event::Reconfigure { deadline, .. } = &mut event
         {
             *deadline = self.local_time(*deadline);
         }
@@ -142,7 +139,7 @@ impl SimProposer {
                 self.proposer.submit_function(now, id, key, function, deadline, &mut effects);
             }
             (event, _, Some(lifetime)) => {
-                self.proposer.handle_in_run(now, event, lifetime, run, &mut effects);
+                self.proposer.handle_with(now, event, lifetime, run, &mut effects);
             }
             (event, _, None) => self.proposer.handle(now, event, &mut effects),
         }

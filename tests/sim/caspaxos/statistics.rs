@@ -63,8 +63,6 @@ seeds::statistics! {
     fenced,
     /// Keys whose deleted registers all acceptors have removed.
     collected,
-    /// Those of them that a sweep removed.
-    swept,
     /// Registers that one acceptor has removed.
     registers_removed,
     /// Locks that were acquired or renewed.

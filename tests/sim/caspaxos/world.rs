@@ -151,8 +151,6 @@ pub struct World {
     keys: Vec<Key>,
     running: BTreeMap<CommandId, PendingOperation>,
     operator: Operator,
-    /// The collections that are sweeps.
-    sweeps: BTreeSet<CommandId>,
     disk_loss: DiskLoss,
     locking: Locking,
     counting: Counting,
@@ -206,7 +204,6 @@ impl World {
             proposers: Vec::new(),
             running: BTreeMap::new(),
             operator,
-            sweeps: BTreeSet::new(),
             disk_loss: DiskLoss::default(),
             locking: Locking::default(),
             counting: Counting::default(),

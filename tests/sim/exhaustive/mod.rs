@@ -148,15 +148,6 @@ fn a_deletion() {
     holds("a deletion", &scenario);
 }
 
-/// `Event::Collect`, which no node uses, removes a tombstone while its key is created again.
-#[test]
-fn the_collection_of_a_deleted_key() {
-    let rounds = if is_long() { [5, 4] } else { [3, 4] };
-    let mut scenario = scenario(vec![add(10)], vec![Task::Collect], rounds);
-    scenario.before = vec![Command::Add(1), Command::Delete];
-    holds("the collection of a deleted key", &scenario);
-}
-
 /// The key is created while a sweep finds it absent.
 #[test]
 fn a_sweep() {

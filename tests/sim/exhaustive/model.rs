@@ -22,8 +22,7 @@ const BEFORE: u64 = 1_000;
 #[derive(Clone, Debug)]
 pub enum Task {
     Command(Command),
-    Collect,
-    /// The collection that nodes run. Its watermark is due when the search begins.
+    /// Sweeps the key. Its watermark is due when the search begins.
     Sweep,
     Step(ConfigurationStep),
 }
@@ -257,14 +256,14 @@ impl State {
                 state.go_on(scenario, index, actor)?;
             }
         }
-        state.drop_what_is_late(scenario);
+        state.drop_what_is_late();
         Ok(state)
     }
 
     /// A reply to a round that is over changes nothing, unless it tells of a
     /// fence; a conflict that comes late is taken for lost. So is a request of
     /// such a round that its acceptor would refuse.
-    fn drop_what_is_late(&mut self, scenario: &Scenario) {
+    fn drop_what_is_late(&mut self) {
         let (actors, acceptors) = (&self.actors, &self.acceptors);
         let awaits = |index: usize, life: u64, round: u64| {
             let actor = &actors[index].part;
@@ -272,10 +271,7 @@ impl State {
         };
         self.messages.retain(|message| match &*message.part {
             Message::Request { from, life, to, token, call } => {
-                // Without ages nothing is ever past.
-                scenario.bug == Some(Bug::CollectsWithoutAges)
-                    || awaits(*from, *life, token.round)
-                    || !acceptors[place(to)].part.is_past(call)
+                awaits(*from, *life, token.round) || !acceptors[place(to)].part.is_past(call)
             }
             Message::Reply { to, life, token, reply, .. } => {
                 let is_told = matches!(reply, Reply::Fenced(_) | Reply::Status(_));
@@ -331,7 +327,6 @@ impl State {
                     let submission = command.into();
                     Event::Submitted { id, key: key(), submission, deadline }
                 }
-                Task::Collect => Event::Collect { id, keys: vec![(key(), u64::MAX)], deadline },
                 Task::Sweep => {
                     let mut effects = Vec::new();
                     actor.proposer.sweep(actor.now, id, vec![key()], DEADLINE, &mut effects);

@@ -16,14 +16,6 @@ pub fn key(name: &str) -> Key {
     Key::try_from(name).expect("the name of a key")
 }
 
-/// A deleted key, and the index of its deletion: `k#2`, or `k` whichever that is.
-pub fn deletion(text: &str) -> (Key, u64) {
-    match text.split_once('#') {
-        Some((name, index)) => (key(name), index.parse().expect("the index of a deletion")),
-        None => (key(text), u64::MAX),
-    }
-}
-
 /// The floor of a watermark, from its index: `#2`. The proposer adds its own counter.
 pub fn floor(text: &str) -> TombstoneFloor {
     TombstoneFloor { counter: 0, index: text.trim_start_matches('#').parse().expect("an index") }

@@ -257,11 +257,6 @@ impl World {
                     core.sweep(now, id, vec![words::key(key)], TIMEOUT, effects);
                 });
             }
-            ["collect", keys @ ..] => Event::Collect {
-                id,
-                keys: keys.iter().map(|key| words::deletion(key)).collect(),
-                deadline,
-            },
             _ => {
                 let (key, submission) =
                     words::submission(words).unwrap_or_else(|| panic!("what is {line:?}?"));

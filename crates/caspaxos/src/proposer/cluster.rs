@@ -4,16 +4,15 @@
 
 use super::super::planted::Bug;
 use super::super::{
-    AcceptorId, Collected, CommandId, ConfigurationStep, Effect, Failure, Fence, Instant,
-    MembershipRequest, ReconfigurationError, Reply, Request, StoreClaim, Token,
+    AcceptorId, CommandId, ConfigurationStep, Effect, Failure, Fence, Instant, MembershipRequest,
+    ReconfigurationError, Reply, Request, StoreClaim, Token,
 };
 use super::Proposer;
-use super::collection::{Collection, CollectionProgress};
 use super::confirmation::Confirmation;
 use super::context::Context;
 use super::identification::Identification;
 use super::reconfiguration::{Progress, Reconfiguration};
-use super::waiting::{Asker, Pending, Waiting};
+use super::waiting::{Asker, Pending};
 use super::work::Phase;
 use kv::{Cache, Key, Outcome};
 
@@ -23,7 +22,6 @@ pub enum Task {
     /// The confirmation of this acceptor.
     Confirmation(AcceptorId),
     Reconfiguration,
-    Collection,
     Sweeping,
     Observer,
 }
@@ -39,11 +37,8 @@ impl Proposer {
             Some(Task::Reconfiguration)
         } else if self.observer.as_ref().is_some_and(|observer| observer.is_meant(token)) {
             Some(Task::Observer)
-        } else if self.sweeping.is_meant(token) {
-            Some(Task::Sweeping)
         } else {
-            let collection = self.collection.as_ref();
-            collection.filter(|collection| collection.is_meant(token)).map(|_| Task::Collection)
+            self.sweeping.is_meant(token).then_some(Task::Sweeping)
         }
     }
 
@@ -119,20 +114,16 @@ impl Proposer {
         context.has_written |=
             configuration.is_some() || fence.collected.watermark_since().is_some();
         if is_older {
-            // Removed registers have no lineage, so writes tried on them fail as unknown. The fence
-            // names the keys of the latest collection only. So if the proposer has missed an
-            // earlier one (not `is_next`), any key may have been removed.
-            let is_next =
-                fence.age.0 == context.age.0 + 1 || fence.collected.are_next_after(context.age);
-            let works = self.works.iter_mut();
-            let gone = works.filter(|(key, _)| {
-                !key.is_reserved() && (!is_next || fence.collected.may_hold(key))
-            });
-            let mut gone: Vec<(&Key, &mut Waiting)> =
-                gone.map(|(key, work)| (key, &mut work.waiting)).collect();
-            gone.sort_unstable_by_key(|(key, _)| *key);
-            gone.into_iter().for_each(|(_, waiting)| waiting.give_up_tried(context));
+            // Removed registers have no lineage, so writes tried on them fail as unknown. Any
+            // register may be gone, unless all the ages that were missed are watermarks.
             let since = fence.collected.watermark_since();
+            let is_next = fence.age.0 == context.age.0 + 1;
+            if since.is_none_or(|since| !is_next && since > context.age) {
+                let mut works = Vec::from_iter(self.works.iter_mut());
+                works.retain(|(key, _)| !key.is_reserved());
+                works.sort_unstable_by_key(|(key, _)| *key);
+                works.into_iter().for_each(|(_, work)| work.waiting.give_up_tried(context));
+            }
             if since.is_some() {
                 // Count the new watermarks (`sweeping.rs`), but not the jump in age between epochs.
                 let count = (fence.age.0 - context.age.0).min(fence.age.0 % (1 << 32));
@@ -196,11 +187,6 @@ impl Proposer {
                 let progress = step.on_reply(from, reply, context);
                 self.go_on_reconfiguring(progress);
             }
-            Task::Collection => {
-                let Some(collection) = &mut self.collection else { return };
-                let progress = collection.on_reply(&token.key, from, reply, context);
-                self.go_on_collecting(progress);
-            }
         }
     }
 
@@ -216,11 +202,6 @@ impl Proposer {
                 let Some(step) = &mut self.reconfiguration else { return };
                 let progress = step.on_timer(&mut self.context);
                 self.go_on_reconfiguring(progress);
-            }
-            Task::Collection => {
-                let Some(collection) = &self.collection else { return };
-                let progress = collection.give_up();
-                self.go_on_collecting(progress);
             }
         }
     }
@@ -281,43 +262,6 @@ impl Proposer {
                 step.into_iter().for_each(|mut step| step.answer(Ok(epoch), &mut self.context));
             }
             Progress::Ended => self.reconfiguration = None,
-        }
-    }
-
-    pub(super) fn collect(&mut self, id: CommandId, mut keys: Vec<(Key, u64)>, deadline: Instant) {
-        let all = keys.len();
-        // Skip keys with pending commands, which a collection would only disturb.
-        keys.retain(|(key, _)| !self.works.contains_key(key) && !key.is_reserved());
-        if self.may_collect() && self.collection.is_none() && !keys.is_empty() {
-            self.collection = Some(Collection::start(id, keys, deadline, &mut self.context));
-        } else {
-            let collected = Collected { removed: 0, left: all };
-            self.context.effects.push(Effect::Collected { id, collected });
-        }
-    }
-
-    pub(super) fn may_collect(&self) -> bool {
-        self.context.cluster.is_some()
-            && !self.context.is_halted
-            && self.context.configuration.is_settled()
-            && self.reconfiguration.is_none()
-    }
-
-    fn go_on_collecting(&mut self, progress: CollectionProgress) {
-        match progress {
-            CollectionProgress::Waits => {}
-            CollectionProgress::Aged(fence) => {
-                self.follow(&fence);
-                if let Some(collection) = &mut self.collection {
-                    collection.remove(&mut self.context);
-                }
-            }
-            CollectionProgress::Ended(collected) => {
-                if let Some(collection) = self.collection.take() {
-                    let id = collection.id();
-                    self.context.effects.push(Effect::Collected { id, collected });
-                }
-            }
         }
     }
 

@@ -24,20 +24,9 @@ impl Proposer {
 
     /// Handles an event like [`Proposer::handle`], and gives a submitted command this TTL
     /// behaviour. The caller must call [`Proposer::take_leases`] when the command is answered.
+    /// If `run` is set, the command is part of the restore that `run` identifies, and fails unless
+    /// that is the cluster's current restore.
     pub fn handle_with(
-        &mut self,
-        now: Instant,
-        event: Event,
-        lifetime: Lifetime,
-        effects: &mut Vec<Effect>,
-    ) {
-        self.handle_in_run(now, event, lifetime, None, effects);
-    }
-
-    /// Handles an event like [`Proposer::handle_with`]. If `run` is set, a submitted command is
-    /// part of the restore that `run` identifies, and fails unless that is the cluster's current
-    /// restore.
-    pub fn handle_in_run(
         &mut self,
         now: Instant,
         event: Event,

@@ -1,12 +1,12 @@
-//! Removes tombstones in bulk, with no state per tombstone and no new age per batch.
+//! Garbage collection: removes tombstones from all acceptors (CASPaxos §3.1).
 //!
-//! A [collection](super::collection) raises the *age*, a number that every call must have reached,
-//! for each batch, which restarts every round in the cluster. It also raises the *floor*, a bound
-//! on removed ballots and indices. Here one age covers all tombstones that exist when it is raised:
+//! The *age* is a number that every call must have reached, so raising it restarts every round in
+//! the cluster. The *floor* is a bound on removed ballots and indices. The paper raises the age for
+//! each removal. Here one age covers all tombstones that exist when it is raised:
 //!
-//! 1. A **watermark** is an age that names no keys, with a floor above the ballots in use. Once all
-//!    acceptors have raised it, none accepts or promises a ballot below that floor again. So a
-//!    ballot below it also proves that a tombstone is older than the watermark.
+//! 1. A **watermark** is a new age, with a floor above the ballots in use. Once all acceptors have
+//!    raised it, none accepts or promises a ballot below that floor again. So a ballot below it
+//!    also proves that a tombstone is older than the watermark.
 //! 2. A **sweep** reads a key from all acceptors. If each has either the same tombstone, below the
 //!    watermark, or no value, then no older value exists or can still arrive. Each acceptor then
 //!    removes the register, unless it has promised a ballot above the watermark. Acceptors that

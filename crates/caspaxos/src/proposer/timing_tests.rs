@@ -73,7 +73,7 @@ impl Cluster {
     ) -> Outcome {
         let (submission, mut effects) = (command.into(), Vec::new());
         let event = Event::Submitted { id: 1, key, submission, deadline: self.now + SECOND };
-        proposer.handle_with(self.now, event, lifetime, &mut effects);
+        proposer.handle_with(self.now, event, lifetime, None, &mut effects);
         self.deliver(proposer, effects).expect("it needs no timer")
     }
 

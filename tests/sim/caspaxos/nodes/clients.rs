@@ -41,7 +41,7 @@ impl World {
         let deadline = self.now + SECOND;
         let event = Event::Submitted { id, key: key(name), submission: command.into(), deadline };
         self.drive(node, |proposer, now, effects| {
-            proposer.handle_with(now, event, lifetime, effects)
+            proposer.handle_with(now, event, lifetime, None, effects)
         });
         id
     }

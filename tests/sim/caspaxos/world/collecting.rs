@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use caspaxos::{Event, TombstoneFloor};
+use caspaxos::TombstoneFloor;
 use kv::Key;
 use rand::Rng;
 use seeds::pick;
@@ -14,16 +14,6 @@ impl World {
         if let Some(span) = self.parameters.collection {
             let after = span.draw(&mut self.random);
             self.plan(after, Happening::Collects);
-        }
-    }
-
-    /// Nodes sweep. Those of release 0.3.0 collect batch by batch, and a cluster may have both.
-    fn sweeps(&mut self) -> bool {
-        match self.seed % 5 {
-            _ if self.parameters.has_only_locks => false,
-            0 => false,
-            1 => self.random.random(),
-            _ => true,
         }
     }
 
@@ -41,14 +31,9 @@ impl World {
         }
         let id = self.operator.next_id();
         let timeout = Duration::from_micros(self.random.random_range(5_000..100_000));
-        if self.sweeps() {
-            // Mostly one node collects.
-            let proposer = if self.random.random_ratio(1, 8) { proposer } else { 0 };
-            return self.sweep(proposer, id, keys, timeout);
-        }
-        let deadline = Duration::from_micros(self.now) + timeout;
-        let life = self.proposers[proposer].life;
-        self.give(proposer, life, Event::Collect { id, keys, deadline })
+        // Mostly one node collects.
+        let proposer = if self.random.random_ratio(1, 8) { proposer } else { 0 };
+        self.sweep(proposer, id, keys, timeout)
     }
 
     /// Raises a watermark or sweeps. Safety must not depend on the floor or the retention.
@@ -76,7 +61,6 @@ impl World {
         } else {
             let keys = keys.into_iter().map(|(key, _)| key).collect();
             host.core().sweep(now, id, keys, timeout, &mut effects);
-            self.sweeps.insert(id);
         }
         self.note(|_| format!("p{proposer} collects: {effects:?}"));
         self.notify_watchers(proposer)?;

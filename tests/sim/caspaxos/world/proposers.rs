@@ -144,9 +144,7 @@ impl World {
                 Ok(())
             }
             Effect::Reconfigured { id, result } => self.on_reconfigured(id, result),
-            Effect::Collected { id, collected } => {
-                self.statistics.swept +=
-                    collected.removed as u64 * u64::from(self.sweeps.remove(&id));
+            Effect::Collected { collected, .. } => {
                 self.note(|_| format!("p{proposer} has collected: {collected:?}"));
                 self.statistics.collected += collected.removed as u64;
                 Ok(())

@@ -1,4 +1,4 @@
-//! Starts the two steps of bulk garbage collection (`sweeping.rs`), and passes replies to them.
+//! Starts the two steps of garbage collection (`sweeping.rs`), and passes replies to them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,8 +7,8 @@ use super::{Item, Raising, Sweep};
 use crate::proposer::Proposer;
 use crate::proposer::waiting::{Asker, Pending};
 use crate::{
-    AcceptorId, Collected, CollectedKeys, CommandId, Effect, Fence, Instant, MembershipRequest,
-    RegisterRequest, Reply, Request, Token, TombstoneFloor,
+    AcceptorId, Bug, Collected, CollectedKeys, CommandId, Effect, Fence, Instant,
+    MembershipRequest, RegisterRequest, Reply, Request, Token, TombstoneFloor,
 };
 use kv::Key;
 
@@ -37,8 +37,14 @@ impl Proposer {
             }
             sweeping.follow_configuration(context);
             let own = TombstoneFloor { counter: context.last.counter, ..context.floor };
+            if context.is_planted(Bug::CollectsWithoutAges) {
+                sweeping.due = Some(floor.max(own));
+                return context
+                    .effects
+                    .push(Effect::Collected { id, collected: Collected::default() });
+            }
             let age = context.age.next_in(sweeping.epoch);
-            // Tell proposers that missed the ages after `since` that those ages named no keys.
+            // Tell proposers that missed the ages after `since` that those were watermarks.
             let since =
                 if age.0 == context.age.0 + 1 { context.watermarks_since } else { context.age };
             let fence = Fence {
@@ -91,6 +97,13 @@ impl Proposer {
             sweeping.sweeps.insert(round, sweep);
             sweeping.on_timer(round, context);
         });
+    }
+
+    fn may_collect(&self) -> bool {
+        self.context.cluster.is_some()
+            && !self.context.is_halted
+            && self.context.configuration.is_settled()
+            && self.reconfiguration.is_none()
     }
 
     pub(in crate::proposer) fn on_sweeping_reply(
