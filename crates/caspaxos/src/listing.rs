@@ -139,17 +139,8 @@ impl Listing {
         })
     }
 
-    /// Handles a page, or `None` if the acceptor will not respond. Returns
-    /// the next request for the same acceptor, if it has more.
-    pub fn on_page(
-        &mut self,
-        from: AcceptorId,
-        page: Option<ListPage>,
-    ) -> Result<Option<Call>, ListingError> {
-        self.on_scanned(from, page, Vec::new())
-    }
-
-    /// Handles a page like [`Listing::on_page`], and also takes the annotation of each entry.
+    /// Handles a page with the annotation of each entry, or `None` if the acceptor will not
+    /// respond. Returns the next request for the same acceptor, if it has more.
     pub fn on_scanned(
         &mut self,
         from: AcceptorId,
@@ -291,16 +282,16 @@ mod tests {
             entries: vec![entry("d/a", 1, Some("old")), entry("d/b", 5, Some("kept"))],
             more_after: Some(Key::try_from("d/b").unwrap()),
         };
-        assert!(listing.on_page(a1.clone(), Some(first)).unwrap().is_some());
-        assert!(listing.on_page(a3, None).unwrap().is_none());
+        assert!(listing.on_scanned(a1.clone(), Some(first), Vec::new()).unwrap().is_some());
+        assert!(listing.on_scanned(a3, None, Vec::new()).unwrap().is_none());
         assert!(!listing.is_complete());
         let rest = ListPage { entries: vec![entry("d/c", 1, Some("c"))], more_after: None };
-        listing.on_page(a1, Some(rest)).unwrap();
+        listing.on_scanned(a1, Some(rest), Vec::new()).unwrap();
         let second = ListPage {
             entries: vec![entry("d/a", 2, Some("new")), entry("d/c", 3, None)],
             more_after: None,
         };
-        listing.on_page(a2, Some(second)).unwrap();
+        listing.on_scanned(a2, Some(second), Vec::new()).unwrap();
         assert!(listing.is_complete());
         let records = listing.into_records();
         let texts: Vec<_> = records.iter().map(|(k, r)| (k.as_str(), r.text().unwrap())).collect();
@@ -316,27 +307,39 @@ mod tests {
         };
         let mut any = Listing { scope: Scope::Any, ..listing };
         // Acceptor a1 has missed the deletion of "d/a".
-        any.on_page(a1.clone(), page(vec![entry("d/a", 1, Some("old"))], Some("d/a"))).unwrap();
+        any.on_scanned(
+            a1.clone(),
+            page(vec![entry("d/a", 1, Some("old"))], Some("d/a")),
+            Vec::new(),
+        )
+        .unwrap();
         assert!(!any.is_complete());
-        any.on_page(a2.clone(), page(vec![entry("d/a", 2, None)], Some("d/b"))).unwrap();
+        any.on_scanned(a2.clone(), page(vec![entry("d/a", 2, None)], Some("d/b")), Vec::new())
+            .unwrap();
         assert!(!any.is_complete() && any.bytes == 0);
         // A late entry for a settled key changes nothing.
-        any.on_page(a3, page(vec![entry("d/a", 1, Some("old"))], Some("d/a"))).unwrap();
+        any.on_scanned(a3, page(vec![entry("d/a", 1, Some("old"))], Some("d/a")), Vec::new())
+            .unwrap();
         assert!(!any.is_complete() && any.bytes == 0);
-        any.on_page(a1, page(vec![entry("d/c", 1, Some("c"))], Some("d/c"))).unwrap();
+        any.on_scanned(a1, page(vec![entry("d/c", 1, Some("c"))], Some("d/c")), Vec::new())
+            .unwrap();
         assert!(!any.is_complete());
-        any.on_page(a2, page(vec![entry("d/c", 1, Some("c"))], Some("d/c"))).unwrap();
+        any.on_scanned(a2, page(vec![entry("d/c", 1, Some("c"))], Some("d/c")), Vec::new())
+            .unwrap();
         assert!(any.is_complete() && any.into_records().len() == 1);
     }
 
     #[test]
     fn a_listing_without_a_quorum_or_beyond_the_bound_is_an_error() {
         let (mut listing, [a1, a2, _]) = self::listing();
-        assert_eq!(listing.on_page(a1, None), Ok(None));
-        assert_eq!(listing.on_page(a2, None), Err(ListingError::NoQuorum));
+        assert_eq!(listing.on_scanned(a1, None, Vec::new()), Ok(None));
+        assert_eq!(listing.on_scanned(a2, None, Vec::new()), Err(ListingError::NoQuorum));
         let (mut listing, [a1, ..]) = self::listing();
         let huge: &'static str = Box::leak("x".repeat(MAX_LISTING_BYTES).into_boxed_str());
         let page = ListPage { entries: vec![entry("d/a", 1, Some(huge))], more_after: None };
-        assert!(matches!(listing.on_page(a1, Some(page)), Err(ListingError::TooLarge { .. })));
+        assert!(matches!(
+            listing.on_scanned(a1, Some(page), Vec::new()),
+            Err(ListingError::TooLarge { .. })
+        ));
     }
 }
