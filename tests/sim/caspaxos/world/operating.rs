@@ -395,8 +395,6 @@ impl World {
         self.on_request(self.operator_index(), 0, acceptor, token, call)
     }
 
-    // ---- collection ----
-
     /// The proposer that the operator reads: mostly the one that has come
     /// furthest, at times any.
     fn proposer_for_operator(&mut self) -> Option<usize> {
