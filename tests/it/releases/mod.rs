@@ -1,5 +1,4 @@
-//! Data and interfaces of earlier releases keep working.
+//! The promises of `docs/run/upgrade.md`: interfaces of 0.9.0, and the data of every release.
 
-mod command_line;
-mod http;
+mod contract;
 mod stored_data;
