@@ -19,12 +19,10 @@ groups:
           summary: "{{ $labels.instance }} has no leader and cannot serve writes or linearizable reads"
       - alert: GryadkaNoQuorum
         # A full member, or a Raft member under repair, may be unable to use a quorum that exists.
-        # Releases up to 0.6.0 lack gryadka_health_fault.
         expr: >-
           max without (cause) (gryadka_health_fault{job=~"gryadka.*",cause="no_quorum"}) == 1
           unless on (job, instance) gryadka_health_fault{cause=~"disk|memory"} == 1
           unless on (job, instance) (gryadka_repair_under_way == 1 and etcd_server_has_leader)
-          or gryadka_fault_tolerance{job=~"gryadka.*"} < 0 unless on (job, instance) gryadka_health_fault
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -156,8 +156,7 @@ hooks:
   # Without them, the membership is fixed and you delete each pod yourself to update it.
   enabled: true
   # The tag of the image for all jobs. It must have the programs of this chart's release. The default
-  # is `image.tag`, or the chart's appVersion if `image.tag` begins with a lower version. Release
-  # 0.5.0 cannot run the hooks, so exactly "0.5.0" or "v0.5.0" also means the appVersion.
+  # is `image.tag`, or the chart's appVersion if `image.tag` begins with a lower version.
   tag: ""
   # Under `helm template`, the jobs get random names, so that `kubectl apply` runs them each time.
   # With an ID, such as a commit's, the same values give the same names. Change it for each run.

@@ -276,7 +276,7 @@ mod tests {
             ("/n%6Fdes", 403),
             ("/copies", 403),
             ("/debug", 403),
-            ("/backup", 403),
+            ("/v2/admin/backup", 403),
         ] {
             let found = status_at(ADMIN_ROUTES, Method::GET, path, Some("Bearer s".into()));
             assert_eq!(found, expected, "{path}");

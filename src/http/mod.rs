@@ -8,7 +8,6 @@ mod access;
 pub(crate) mod accounting;
 pub(crate) mod admin;
 pub(crate) mod api;
-mod field_aliases;
 pub(crate) mod member_list;
 mod monitoring;
 mod peer;

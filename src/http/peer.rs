@@ -32,9 +32,9 @@ use crate::identity::FeatureLevel;
 use crate::operations::AcceptorAdmin;
 use crate::raft::{self, Message, ReplicaId};
 use crate::rpc::{
-    Batch, BatchCalls, BatchReplies, CHECK_DEPLOYMENTS, Held, MAX_OVERSIZED_BYTES,
-    MAX_REQUEST_BYTES, ServeAcceptor, ServeReplica, TRAFFIC, WIRE_VERSION, WRONG_NODE_HEADER,
-    WireError, decode_batch, encode_replies,
+    Batch, BatchCalls, BatchReplies, Held, MAX_OVERSIZED_BYTES, MAX_REQUEST_BYTES, ServeAcceptor,
+    ServeReplica, TRAFFIC, WIRE_VERSION, WRONG_NODE_HEADER, WireError, check_peer, decode_batch,
+    encode_replies,
 };
 use crate::serving::body;
 use crate::store::Disk;
@@ -117,7 +117,7 @@ pub async fn batch(
     let mut response =
         once::respond(&request, process(request.clone(), state, version, batch, held)).await;
     if response.status() == StatusCode::MISDIRECTED_REQUEST {
-        // Respond with 409, which releases up to 0.5.0 expect, and mark it with a header.
+        // Respond with 409 and a header, by which every release recognizes this rejection.
         *response.status_mut() = StatusCode::CONFLICT;
         response.headers_mut().insert(HeaderName::from_static(WRONG_NODE_HEADER), 1.into());
     }
@@ -159,8 +159,9 @@ async fn process(
     }
 }
 
-/// Rejects a sender whose release does not support the feature level of this node's store.
+/// Rejects a sender whose release is too old, or does not support the store's feature level.
 fn check_release(request: &HttpRequest, version: u8) -> Result<(), String> {
+    check_peer(version)?;
     let Some(disk) = request.app_data::<Disk>().filter(|_| version < WIRE_VERSION) else {
         return Ok(());
     };
@@ -232,7 +233,7 @@ async fn serve(
     if cluster != state.cluster {
         return Err(format!(
             "node {sender} belongs to cluster {cluster:?}, node {} to {:?}; check the peers \
-             {CHECK_DEPLOYMENTS}",
+             of both deployment files",
             state.node, state.cluster
         ));
     }
@@ -285,7 +286,7 @@ fn wanted<'a, Id: PartialEq + Display, Actor>(
     };
     Err(format!(
         "node {sender} wants {kind} {wanted}, but node {node} runs {here}; check the {kind}s \
-         {CHECK_DEPLOYMENTS}"
+         of both deployment files"
     ))
 }
 

@@ -54,6 +54,7 @@ pub const RAW_KEYS: &str = "/*";
 
 // The routes that the client and admin listeners share.
 const V2: Route = keys(V2_KEYS, Write, Custom(add_v2));
+// A backup exposes all values, so only admins may read it.
 const V2_BACKUP: Route = route("/v2/admin/backup", Admin, Admin, Earlier);
 const V2_RESTORE: Route = route("/v2/admin/restore/*", Admin, Admin, Earlier);
 // The client list shows every user's keys, so it is for admins.
@@ -124,8 +125,6 @@ pub const ADMIN_ROUTES: &[Route] = &[
     METRICS,
     NODES,
     CLIENTS,
-    // A backup exposes all values, so only admins may read it.
-    route("/backup", Admin, Admin, At(|path| readable(path, backup::all))),
     route("/copies", Read, Admin, At(|path| readable(path, copies::all))),
     route("/debug", Read, Admin, At(|path| readable(path, debug::all))),
     route("/debug/{variable}", Read, Admin, At(|path| readable(path, debug::one))),
@@ -271,7 +270,7 @@ fn with_v2_admin(scope: actix_web::Scope) -> actix_web::Scope {
         .service(writable("/admin/compare", scrub::compare))
         .service(readable("/admin/clients", clients::of_node))
         .service(writable("/admin/clients/disconnect", clients::disconnect))
-        .service(readable("/admin/backup", backup::in_any_format))
+        .service(readable("/admin/backup", backup::all))
         .service(editable("/admin/restore", restore::status, restore::step))
         .service(writable("/admin/restore/keys", load::batch))
 }
@@ -329,7 +328,7 @@ mod tests {
             (CLIENT_ROUTES, Method::POST, "/configuration", Some(Admin)),
             (ADMIN_ROUTES, Method::GET, "/", Some(Read)),
             (ADMIN_ROUTES, Method::GET, "/page.js", Some(Read)),
-            (ADMIN_ROUTES, Method::GET, "/backup", Some(Admin)),
+            (ADMIN_ROUTES, Method::GET, "/v2/admin/backup", Some(Admin)),
             (ADMIN_ROUTES, Method::GET, "/debug/acceptors", Some(Read)),
             (ADMIN_ROUTES, Method::GET, "/acceptors/a1/keys", Some(Read)),
             (ADMIN_ROUTES, Method::POST, "/chaos/kill", Some(Admin)),

@@ -1,12 +1,12 @@
 //! The wire format: batches of calls, and their replies.
 //!
-//! A body is a version byte, [postcard](https://postcard.jamesmunns.com) bytes, and since version
-//! 10 the XXH3 of both in 8 little-endian bytes. The checksum catches corruption that TCP misses,
-//! such as in the memory of a device on the path.
+//! A body is a version byte, [postcard](https://postcard.jamesmunns.com) bytes, and the XXH3 of both
+//! in 8 little-endian bytes. The checksum catches corruption that TCP misses, such as in the memory
+//! of a device on the path.
 //!
-//! Each *feature level* (a set of features that a cluster can enable) has a wire version. A node
-//! reads all versions that it supports, and responds in the version of the request, so that a
-//! cluster keeps serving during a rolling upgrade.
+//! Each *feature level* (a set of features that a cluster can enable) has a wire version. Two nodes
+//! use the newest one that both read, so that a cluster keeps serving during a rolling upgrade.
+//! [`check_peer`] decides whether a peer is too old for that.
 //!
 //! Decoding is safe for untrusted input. postcard never reserves more than the body's length. The
 //! counts of calls, replies and integers have their own limits, because a call of one byte may take
@@ -25,40 +25,33 @@ use tokio::sync::SemaphorePermit;
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::numbers::Numbers;
-use crate::caspaxos::{self, AcceptorId, MembershipRequest, RegisterRequest, Request};
-use crate::identity::FeatureLevel;
+use crate::caspaxos::{self, AcceptorId};
 use crate::raft::{self, ReplicaId};
 use crate::store::encode_behind;
 
 /// The newest version of the wire format that this release reads and writes.
 pub const WIRE_VERSION: u8 = 15;
 
-/// The wire version of the previous release, which this release also reads.
-pub const FORMER_WIRE_VERSION: u8 = WIRE_VERSION - 1;
+/// The wire version of the previous release, 0.9.0, and so the oldest in which calls are served.
+pub const FORMER_WIRE_VERSION: u8 = 15;
 
-/// The oldest version that is read: that of feature level 1.
+/// The oldest version that is decoded. A node of 0.9.0 sends it after a response without the
+/// [`WIRE_HEADER`], and a bootstrapping member must still learn from that call that a cluster exists.
 pub(super) const OLDEST_WIRE_VERSION: u8 = 10;
 
-/// The response header with the newest version that the node reads. Absent before version 10.
+/// The response header with the newest version that the node reads.
 pub const WIRE_HEADER: &str = "gryadka-wire-version";
 
-/// The first version with a checksum.
-const CHECKSUMS: u8 = 10;
-
-/// The feature level that an acceptor must support to read a request.
-fn level_of_request(request: &Request) -> FeatureLevel {
-    match request {
-        Request::Membership(MembershipRequest::AdmitStore { .. }) | Request::Observe(_) => {
-            FeatureLevel::new(2)
-        }
-        Request::Register(_, RegisterRequest::Accept { value, .. }) => value.feature_level(),
-        Request::Membership(MembershipRequest::RaiseFence { fence }) => {
-            fence.configuration.as_ref().map(|sent| sent.feature_level()).unwrap_or_default()
-        }
-        Request::Membership(_) | Request::Register(..) | Request::List(_) | Request::Status => {
-            FeatureLevel::BASE
-        }
+/// Fails if a peer that sends or offers this wire version is too old to exchange calls with.
+/// Releases 0.6.0 to 0.8.0 pass, because nothing in their batches distinguishes them from 0.9.0.
+pub fn check_peer(version: u8) -> Result<(), String> {
+    if version >= FORMER_WIRE_VERSION {
+        return Ok(());
     }
+    Err(format!(
+        "a member runs a release before 0.9.0 (wire version {version}); upgrade all members to \
+         0.9.0 before any gets a later release"
+    ))
 }
 
 /// The most calls in one batch.
@@ -129,20 +122,6 @@ pub enum BatchCalls {
 }
 
 impl BatchCalls {
-    /// The oldest wire version in which these calls may be sent. The version byte makes an older
-    /// node reject calls that it would otherwise misread.
-    pub(super) fn least_version(&self) -> u8 {
-        let level = match self {
-            BatchCalls::Acceptor { calls, .. } => {
-                calls.iter().map(|call| level_of_request(&call.request)).max()
-            }
-            BatchCalls::Replica { calls, .. } => {
-                calls.iter().map(|message| message.call.feature_level()).max()
-            }
-        };
-        level.unwrap_or_default().number().saturating_add(OLDEST_WIRE_VERSION - 1)
-    }
-
     /// Whether any call is a write with an ID, by which the sender can find it in its Raft log.
     pub(super) fn has_write_ids(&self) -> bool {
         let has_id = |message: &raft::Message| {
@@ -204,9 +183,7 @@ pub fn encode(message: &impl Serialize) -> Vec<u8> {
 /// Encodes a message in one of the supported versions.
 pub fn encode_in(version: u8, message: &impl Serialize) -> Vec<u8> {
     let mut body = encode_behind(version, message, size_of::<u64>());
-    if version >= CHECKSUMS {
-        body.extend(xxh3_64(&body).to_le_bytes());
-    }
+    body.extend(xxh3_64(&body).to_le_bytes());
     body
 }
 

@@ -19,8 +19,8 @@ use resolver::Responder;
 use tokio_rustls::rustls;
 
 use super::batch::{
-    BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, BatchReplies, MAX_REPLY_BYTES,
-    OLDEST_WIRE_VERSION, WIRE_HEADER, WIRE_VERSION, decode, encode_in,
+    BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, BatchReplies, FORMER_WIRE_VERSION,
+    MAX_REPLY_BYTES, WIRE_HEADER, WIRE_VERSION, check_peer, decode, encode_in,
 };
 use super::call_error::CallError;
 use super::http1::Response;
@@ -157,8 +157,7 @@ impl PeerClient {
     ///
     /// If the node turns out to need another URL scheme or wire version, the batch is sent again.
     pub async fn exchange(&self, batch: &Batch) -> Result<BatchReplies, RpcError> {
-        let least = batch.calls.least_version();
-        let version = self.version.get().max(least);
+        let version = self.version.get();
         let began = Instant::now();
         let mut result = self.exchange_in(version, batch).await;
         if let Err(Failure::NotSent(why) | Failure::Unread(why)) = &result
@@ -166,7 +165,7 @@ impl PeerClient {
         {
             result = self.exchange_in(version, batch).await;
         }
-        let offered = self.version.get().max(least);
+        let offered = self.version.get();
         if offered != version && matches!(result, Err(Failure::Unread(_))) {
             result = self.exchange_in(offered, batch).await;
         }
@@ -214,8 +213,7 @@ impl PeerClient {
         let body = Bytes::from(encode_in(version, batch));
         // Send with copies if the batch needs no ticket, or a ticket is free. Otherwise, or if the
         // receiver has forgotten the session, send it once, and ask for a session if it needs one.
-        let is_resent = version > OLDEST_WIRE_VERSION && body.len() <= MAX_RESENT_BYTES;
-        let copies = self.copies.as_deref().filter(|_| is_resent);
+        let copies = self.copies.as_deref().filter(|_| body.len() <= MAX_RESENT_BYTES);
         let post =
             Post { path: BATCH_PATH, body: &body, timeout, opens_session: false, copy: None };
         if let Some(copies) = copies {
@@ -357,8 +355,12 @@ impl PeerClient {
         asked_clock_at: Option<Instant>,
     ) -> Result<BatchReplies, Failure> {
         TRAFFIC.received_bytes.inc_by(response.body.len() as u64);
-        let offered = response.number(WIRE_HEADER).unwrap_or(OLDEST_WIRE_VERSION);
-        self.version.set(offered.clamp(OLDEST_WIRE_VERSION, WIRE_VERSION));
+        let offered = response.number(WIRE_HEADER).unwrap_or(FORMER_WIRE_VERSION);
+        if let Err(why) = check_peer(offered) {
+            self.pool.report(Responder::Unknown);
+            return Err(Failure::Unread(why.into()));
+        }
+        self.version.set(offered.min(WIRE_VERSION));
         if let Some(Copies { tickets, .. }) = self.copies.as_deref()
             && let Some(session) = response.number(SESSION_HEADER)
             && tickets.borrow().len() < MAX_BATCHES
@@ -383,7 +385,7 @@ impl PeerClient {
             ETCD_NOT_FOUND if status == StatusCode::NOT_FOUND => IS_ETCD.into(),
             start => format!("{status}: {start}"),
         });
-        let other = responder::of_rejection(response.header(WRONG_NODE_HEADER).is_some(), &start);
+        let other = response.header(WRONG_NODE_HEADER).map(|_| responder::of_rejection(&start));
         let is_misdirected = other.is_some();
         // Keep the connections if the node is just slow: new ones would only add to its load.
         if start == responder::TOO_SLOW || status == StatusCode::REQUEST_TIMEOUT {
@@ -414,31 +416,11 @@ async fn connect(
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
     use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering::Relaxed};
 
     use actix_web::{App, HttpResponse, HttpServer, web};
 
     use super::*;
-
-    /// A node that reads one wire version only, as all did before version 10.
-    struct Strict {
-        reads: AtomicU8,
-        asked: AtomicUsize,
-    }
-
-    async fn serve(body: Bytes, node: web::Data<Strict>) -> HttpResponse {
-        node.asked.fetch_add(1, Relaxed);
-        let version = node.reads.load(Relaxed);
-        let mut answer = match version == body[0] {
-            true => HttpResponse::Ok(),
-            false => HttpResponse::BadRequest(),
-        };
-        if version > OLDEST_WIRE_VERSION {
-            answer.insert_header((WIRE_HEADER, version.to_string()));
-        }
-        answer.body(encode_in(version, &BatchReplies::Replica(Vec::new())))
-    }
 
     #[actix::test]
     async fn a_node_that_becomes_slow_is_not_flooded_with_connections() {
@@ -467,37 +449,5 @@ mod tests {
         }
         let opened = CONNECTIONS.load(Relaxed);
         assert!(opened < 12, "{opened} connections for 12 batches");
-    }
-
-    #[actix::test]
-    async fn a_node_of_the_release_before_is_asked_in_its_version() {
-        let node = Strict { reads: AtomicU8::new(OLDEST_WIRE_VERSION), asked: AtomicUsize::new(0) };
-        let node = web::Data::from(Arc::new(node));
-        let app = node.clone();
-        let server = HttpServer::new(move || {
-            App::new().app_data(app.clone()).route(BATCH_PATH, web::post().to(serve))
-        });
-        let server = server.workers(1).disable_signals().bind(("127.0.0.1", 0)).unwrap();
-        let client = PeerClient::new(&format!("http://{}", server.addrs()[0]));
-        actix_web::rt::spawn(server.run());
-        let calls = BatchCalls::Replica { from: 1, to: 2, calls: Vec::new() };
-        let batch = Batch { cluster: "c".into(), sender: "p".into(), timeout_ms: 10_000, calls };
-        // It is asked twice when it has got another release, and then once.
-        for (reads, asked) in [
-            (OLDEST_WIRE_VERSION, 2),
-            (OLDEST_WIRE_VERSION, 1),
-            (WIRE_VERSION - 1, 2),
-            (WIRE_VERSION - 1, 1),
-            (WIRE_VERSION, 2),
-            (WIRE_VERSION, 1),
-            (OLDEST_WIRE_VERSION, 2),
-        ] {
-            node.reads.store(reads, Relaxed);
-            assert!(client.exchange(&batch).await.is_ok());
-            assert_eq!(node.asked.swap(0, Relaxed), asked, "version {reads}");
-        }
-        node.reads.store(WIRE_VERSION + 1, Relaxed);
-        let result = client.exchange(&batch).await;
-        assert!(matches!(result, Err(RpcError::NotSent(why)) if why.contains("400")));
     }
 }

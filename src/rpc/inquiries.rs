@@ -1,11 +1,11 @@
 //! Queries between nodes outside consensus: a peer's free memory and disk space and, after a
 //! CASPaxos node starts, the remaining TTLs (*countdowns*) of keys and whether the peer can reach
-//! its acceptor. An older release that lacks a route responds with 404.
+//! its acceptor.
 
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
-use requests::accountant::{MemoryReport, RoomReport};
+use requests::accountant::RoomReport;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -24,9 +24,6 @@ pub const COUNTDOWNS_PATH: &str = "/peer/v1/countdowns";
 
 /// The path that takes a [`ReachRequest`], and returns whether the peer can call that acceptor.
 pub const REACH_PATH: &str = "/peer/v1/reach";
-
-/// The path that returns a [`MemoryReport`].
-pub const MEMORY_PATH: &str = "/peer/v1/memory";
 
 /// The path that returns a [`RoomReport`].
 pub const ROOM_PATH: &str = "/peer/v1/room";
@@ -61,13 +58,9 @@ impl InquiryClient {
         self.ask(REACH_PATH, request, 2 * self.timeout()).await == Ok(Some(false))
     }
 
-    /// Fetches the peer's free memory and disk space. An older release reports only its memory.
+    /// Fetches the peer's free memory and disk space.
     pub async fn room(&self) -> Option<RoomReport> {
-        if let Some(report) = self.ask(ROOM_PATH, (), self.timeout()).await.ok()? {
-            return Some(report);
-        }
-        let memory: MemoryReport = self.ask(MEMORY_PATH, (), self.timeout()).await.ok()??;
-        Some(memory.into())
+        self.ask(ROOM_PATH, (), self.timeout()).await.ok()?
     }
 
     pub fn url(&self) -> &str {

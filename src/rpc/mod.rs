@@ -47,18 +47,16 @@ pub(crate) use batch::MAX_OVERSIZED_BYTES;
 pub use batch::{
     BATCH_BYTES, BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, BatchReplies,
     FORMER_WIRE_VERSION, Held, MAX_BATCH_CALLS, MAX_REPLY_BYTES, MAX_REQUEST_BYTES, WIRE_HEADER,
-    WIRE_VERSION, WireError, decode, decode_batch, encode, encode_in, encode_replies,
+    WIRE_VERSION, WireError, check_peer, decode, decode_batch, encode, encode_in, encode_replies,
 };
 pub use client::PeerClient;
 pub use discovery::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, discover};
-pub(crate) use inquiries::{
-    COUNTDOWNS_PATH, CountdownPage, InquiryClient, MEMORY_PATH, REACH_PATH, ROOM_PATH,
-};
+pub(crate) use inquiries::{COUNTDOWNS_PATH, CountdownPage, InquiryClient, REACH_PATH, ROOM_PATH};
 pub(crate) use large_values::LargeValueLink;
 pub use link::{Link, LinkLoad};
 pub use replica::{OtherReplicas, ReplicaLinks, ServeReplica};
 pub use requests::RepeatedWarning;
-pub(crate) use responder::{CHECK_DEPLOYMENTS, TOO_SLOW, WRONG_NODE_HEADER};
+pub(crate) use responder::{TOO_SLOW, WRONG_NODE_HEADER};
 pub use schemes::prefer_tls;
 pub(crate) use session::{Arrival, SESSION_HEADER, Sessions, Ticket};
 pub(crate) use timeouts::raised;

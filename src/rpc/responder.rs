@@ -8,8 +8,6 @@ use crate::{caspaxos, raft};
 
 /// A node's rejection has this header if the batch is meant for another node.
 pub const WRONG_NODE_HEADER: &str = "gryadka-wrong-node";
-/// The end of that rejection's text. Releases up to 0.5.0 use this instead of the header.
-pub const CHECK_DEPLOYMENTS: &str = "of both deployment files";
 /// The body of a node's response to a batch that it has accepted, but not served in time.
 pub const TOO_SLOW: &str = "the calls were not answered in time\n";
 
@@ -52,14 +50,12 @@ fn compare(own: Option<ClusterId>, held: Option<ClusterId>) -> Responder {
     }
 }
 
-/// Identifies the responder if `body` rejects a batch as addressed to another node, and otherwise
-/// returns `None`. `is_marked` says whether the response has the [`WRONG_NODE_HEADER`].
-pub fn of_rejection(is_marked: bool, body: &str) -> Option<Responder> {
+/// Identifies the responder from the body of a rejection that has the [`WRONG_NODE_HEADER`].
+pub fn of_rejection(body: &str) -> Responder {
     let body = body.trim_end();
-    let is_wrong_node = is_marked || body.ends_with(CHECK_DEPLOYMENTS);
     // Cut off the trailing advice, which does not apply if DNS has led to the wrong node.
     let who = body.rsplit_once("; ").map_or(body, |(who, _)| who);
-    is_wrong_node.then(|| Responder::Other(who.replace(char::is_control, "?")))
+    Responder::Other(who.replace(char::is_control, "?"))
 }
 
 #[cfg(test)]
@@ -67,14 +63,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_node_is_known_by_its_header_or_by_the_text_of_an_earlier_release() {
-        let who = |is_marked, body| match of_rejection(is_marked, body) {
-            Some(Responder::Other(who)) => Some(who),
-            _ => None,
-        };
-        assert_eq!(who(true, "any\u{1b} text\n").as_deref(), Some("any? text"));
-        assert_eq!(who(false, "any text\n"), None);
-        let earlier = "node p2 runs a2; check the acceptors of both deployment files\n";
-        assert_eq!(who(false, earlier).as_deref(), Some("node p2 runs a2"));
+    fn a_wrong_node_is_named_without_advice_or_control_characters() {
+        let who = of_rejection("node p2\u{1b} runs a2; check the acceptors\n");
+        assert!(who == Responder::Other("node p2? runs a2".into()));
     }
 }

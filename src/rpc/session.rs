@@ -2,7 +2,7 @@
 //!
 //! The receiver opens a session on request. The sender has one batch per session in flight and
 //! posts it, and every copy, to the path of its [`Ticket`]. A receiver that does not know the
-//! session (it restarted, evicted it, or runs an older release) responds 404 and serves nothing.
+//! session (it restarted, or evicted it) responds 404 and serves nothing.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;

@@ -257,7 +257,7 @@ mod tests {
         for (method, target, destination, expected) in [
             (Method::GET, "/", "document", 200),
             (Method::GET, "/", "iframe", 403),
-            (Method::GET, "/backup", "document", 403),
+            (Method::GET, "/v2/admin/backup", "document", 403),
             (Method::POST, "/", "document", 403),
         ] {
             let headers = [

@@ -72,7 +72,6 @@ grep -q 'helm.sh/hook: test' "$work/rendered" || fail "Helm gets no test"
 images() { helm template "$chart" --set "$s3,archive.existingClaim=a,$1" | sed -n 's/.* image: gryadka://p' | sort -u | xargs; }
 [[ $(images image.tag=0.1.17,hooks.tag=0.1.17) == 0.1.17 && $(images image.tag=0.1.16,hooks.tag=0.1.17) == "0.1.16 0.1.17" ]] ||
   fail "hooks.tag is not obeyed"
-[[ $(images image.tag=0.5.0,hooks.tag=0.5.0) == "0.5.0 $(images hooks.tag=)" ]] || fail "the values of 0.5.0 get hooks that cannot run"
 
 renders archive.existingClaim=a 'archive-probe.sh, /archive/data'
 tests/chart/archive-probe.sh

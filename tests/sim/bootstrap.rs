@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use config::HttpUrl;
 use etcd_bootstrap::agreement::{Candidate, Charter, PeerStatus, Step};
+use etcd_bootstrap::cluster_match::Roster;
 use etcd_bootstrap::lookout::Lookout;
 use etcd_bootstrap::origin::Origin;
 use identity::signs::Observation;
@@ -57,7 +58,12 @@ fn url(id: usize) -> HttpUrl {
 
 fn survivor(size: usize) -> PeerStatus {
     let nonces = (1..=size as u64).map(|id| (id, Nonce(id))).collect();
-    PeerStatus::Running { cluster: ClusterId::new(1), nonces, charter: None, roster: None }
+    PeerStatus::Running {
+        cluster: ClusterId::new(1),
+        nonces,
+        charter: None,
+        roster: Roster::default(),
+    }
 }
 
 impl World {
@@ -101,7 +107,7 @@ impl World {
                 cluster: Some(charter.cluster),
                 nonces: charter.founders.clone(),
                 charter: Some(charter.clone().into()),
-                roster: None,
+                roster: Roster::default(),
             }),
             Some(other) => Some(PeerStatus::Candidate(other.candidate.clone().into())),
         };

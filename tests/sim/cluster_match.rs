@@ -124,15 +124,12 @@ fn each_rule_judges_the_same_clusters() {
 }
 
 #[test]
-fn raft_trusts_an_older_release_only_if_no_other_member_can_tell() {
-    use Testimony::OlderRelease;
+fn raft_trusts_a_caller_only_with_a_members_testimony() {
     let case = Case { flags: THREE, founders: ELSEWHERE, members: ALL_NEW, is_own: true };
     let foreign = Match::Foreign(ClusterId::new(1).unwrap());
     for (testimonies, expected) in [
         (vec![], Match::Unknown),
-        (vec![OlderRelease], Match::Presumed),
-        (vec![OlderRelease, retired([])], foreign),
-        (vec![retired([]), OlderRelease], foreign),
+        (vec![retired([])], foreign),
         (vec![retired([2]), retired([2, 3])], Match::Own),
     ] {
         assert_eq!(case.raft_match(testimonies), expected);

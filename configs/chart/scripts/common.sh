@@ -13,11 +13,7 @@ fail() {
   exit 1
 }
 
-# Images up to release 0.5.0 lack the command. Their pods get these scripts before they are replaced.
-has_chart_command() { gryadkactl chart --help &>/dev/null; }
-
 chart() {
-  has_chart_command || fail "this needs the image of the chart's release; see hooks.tag"
   exec gryadkactl chart --name="${NAME:?}" --namespace="${NAMESPACE:?}" --protocol="${PROTOCOL:?}" \
     --scheme="${SCHEME:?}" --replicas="${REPLICAS:?}" --restores="${RESTORES:?}" \
     --forgets-users="${FORGETS_USERS:-false}" --files="$files" --secrets=/etc/gryadka \

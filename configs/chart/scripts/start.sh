@@ -4,11 +4,4 @@
 source "$(dirname "$0")/common.sh"
 
 PATH+=:$(dirname "$(command -v "$1")")
-if has_chart_command; then
-  chart start "${POD##*-}" -- "$@"
-elif [[ $PROTOCOL == raft ]]; then
-  # The container of an earlier release restarts in a pod that has run before.
-  exec "$@" --initial-cluster="$POD=$SCHEME://$POD.$NAME.$NAMESPACE.svc:2380" --initial-cluster-state=existing
-else
-  exec "$@" "/tmp/p${POD##*-}.$NAME.json"
-fi
+chart start "${POD##*-}" -- "$@"

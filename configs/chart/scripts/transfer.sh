@@ -102,7 +102,4 @@ if [ "$1" = upload ]; then
 elif [ -e /tmp/wanted ]; then
   # Helm shows no output of an init container, so backup.sh reports a failure.
   download "$2" >/tmp/download.log 2>&1 || rm -rf /tmp/backup
-elif [ -e /tmp/restored ]; then
-  # The chart of release 0.5.0 kept no record.
-  case $2 in latest | *."$cluster".backup) ;; *) note_restore "$2" ;; esac
 fi

@@ -70,9 +70,7 @@ labels:
 {{- $tag := .Values.image.tag | default .Chart.AppVersion | toString }}
 {{- $release := regexFind `^v?\d+\.\d+\.\d+` $tag | default .Chart.AppVersion }}
 {{- $usual := semverCompare (print "<" .Chart.AppVersion) $release | ternary .Chart.AppVersion $tag }}
-{{- /* Values for the chart of 0.5.0, the only earlier one, may still name its image, which cannot run the hooks. */}}
-{{- $explicit := regexMatch `^v?0\.5\.0$` (toString .Values.hooks.tag) | ternary .Chart.AppVersion .Values.hooks.tag }}
-{{- .Values.image.repository }}:{{ $explicit | default $usual }}
+{{- .Values.image.repository }}:{{ .Values.hooks.tag | default $usual }}
 {{- end }}
 
 {{/* Not empty under `helm template`, which Argo CD uses too. Even an empty list has fields. */}}

@@ -19,8 +19,6 @@ kind: Role
 metadata: {{- $metadata }}
 rules:
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $name }}], verbs: [get, patch]}
-  # The upgrade from release 0.5.0 runs that release's prepare.sh.
-  - {apiGroups: [batch], resources: [jobs], resourceNames: [{{ $name }}-apply], verbs: [get, delete]}
   {{- $pods := list }}
   {{- $claims := list }}
   {{- range $n := until 7 }}

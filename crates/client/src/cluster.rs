@@ -49,13 +49,13 @@ pub(super) fn id_in(headers: &HeaderMap) -> Option<&str> {
     headers.get(CLUSTER_HEADER)?.to_str().ok()
 }
 
-/// Asks a node for its cluster ID, which needs no quorum. `None` if it reports none.
+/// Asks a node for its cluster ID, if it has one, and its `/version`. That needs no quorum.
 pub(super) async fn probe(
     client: &awc::Client,
     url: &str,
     authorization: Option<&str>,
     timeout: Duration,
-) -> Result<Option<String>, ErrorKind> {
+) -> Result<(Option<String>, Value), ErrorKind> {
     let get = async |path: &str| {
         let mut request = client.get(format!("{url}{path}"));
         if let Some(authorization) = authorization {
@@ -75,11 +75,12 @@ pub(super) async fn probe(
     };
     let id = async {
         let (_, version) = get("/version").await?;
-        match version.get("clusterId") {
-            Some(id) => Ok(id.as_str().map(str::to_owned)),
+        let id = match version.get("clusterId") {
+            Some(id) => id.as_str().map(str::to_owned),
             // etcd reports its ID only in the v2 API.
-            None => Ok(get("/v2/members").await?.0),
-        }
+            None => get("/v2/members").await?.0,
+        };
+        Ok((id, version))
     };
     let rounded = Duration::from_millis(timeout.as_millis() as u64);
     tokio::time::timeout(timeout, id).await.unwrap_or(Err(ErrorKind::Timeout(rounded)))

@@ -79,10 +79,18 @@ impl Operator {
 
     /// The cluster ID of a gryadka or etcd node; `None` if it has none yet.
     pub async fn cluster_id(&self, timeout: Duration) -> Result<Option<String>, OperatorError> {
-        let id = cluster::probe(&self.client, &self.url, self.authorization.as_deref(), timeout);
-        let id = id.await.map_err(|kind| self.silent(kind))?;
+        Ok(self.identify(timeout).await?.0)
+    }
+
+    /// The node's [cluster ID](Self::cluster_id), and its response to `GET /version`.
+    pub async fn identify(
+        &self,
+        timeout: Duration,
+    ) -> Result<(Option<String>, Value), OperatorError> {
+        let probe = cluster::probe(&self.client, &self.url, self.authorization.as_deref(), timeout);
+        let (id, version) = probe.await.map_err(|kind| self.silent(kind))?;
         self.check_cluster(id.as_deref())?;
-        Ok(id)
+        Ok((id, version))
     }
 
     fn check_cluster(&self, id: Option<&str>) -> Result<(), OperatorError> {

@@ -6,6 +6,7 @@
 mod identity;
 mod listener;
 mod node;
+mod release;
 
 use std::cell::{Cell, OnceCell};
 use std::collections::BTreeSet;
@@ -18,6 +19,7 @@ use tokio::time::{Instant, sleep};
 
 pub(crate) use self::identity::{cluster_id_at, etcd_id};
 pub(crate) use self::node::Node;
+pub use self::release::check_release;
 use crate::denial::is_denied;
 use crate::error::ControlError;
 use client::{ClusterPin, Connection, Endpoint, Operator, OperatorError};
@@ -25,7 +27,8 @@ use client::{ClusterPin, Connection, Endpoint, Operator, OperatorError};
 pub(crate) const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// The default request timeout. It is longer than a node spends on any one request.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
-/// The code of [`OperatorError::Refused`] for a node of another cluster.
+/// The code of [`OperatorError::Refused`] for a node that a command must not use: it belongs to
+/// another cluster, or its release is too old.
 const OTHER_CLUSTER: &str = "OtherCluster";
 
 #[derive(Clone, Copy)]
@@ -136,7 +139,8 @@ impl ClusterHandle {
         self.order_from(self.current.get())[0]
     }
 
-    /// Fails if the responding nodes belong to different clusters. After a success, it is a no-op.
+    /// Fails if the responding nodes belong to different clusters, or if one's release is too old.
+    /// After a success, it is a no-op.
     pub async fn check(&self) -> Result<(), String> {
         if self.is_checked() {
             return Ok(());
@@ -173,16 +177,19 @@ impl ClusterHandle {
         timeout: Duration,
         asks_etcd: bool,
     ) -> Result<(), OperatorError> {
-        let id = match node.cluster_id(timeout).await? {
+        let url = node.url();
+        let mismatch = |message| {
+            let (url, code) = (url.to_owned(), OTHER_CLUSTER.to_owned());
+            OperatorError::Refused { url, status: 409, code, message }
+        };
+        let (id, version) = node.identify(timeout).await?;
+        check_release(url, &version).map_err(mismatch)?;
+        let id = match id {
             None if asks_etcd => etcd_id(node, timeout).await,
             id => id,
         };
         if let Some(id) = id {
-            let url = node.url();
-            self.identity.any_pin.check(url, &id).map_err(|message| {
-                let (url, code) = (url.to_owned(), OTHER_CLUSTER.to_owned());
-                OperatorError::Refused { url, status: 409, code, message }
-            })?;
+            self.identity.any_pin.check(url, &id).map_err(mismatch)?;
             self.identity.id.get_or_init(|| id);
         }
         node.confirm();
@@ -330,7 +337,7 @@ impl ClusterHandle {
     }
 }
 
-/// The message of an error that says that a node belongs to another cluster.
+/// The message of an error that says that a node belongs to another cluster, or is too old.
 pub(crate) fn mismatch_in(error: &OperatorError) -> Option<&str> {
     match error {
         OperatorError::Refused { code, message, .. } if code == OTHER_CLUSTER => Some(message),

@@ -70,7 +70,7 @@ pub use clients::{CLIENTS_PATH, merge_clients, sort_clients};
 pub use destination::{FileKind, is_stream};
 pub use dump::{Format, UnknownFormat};
 pub use error::ControlError;
-pub use handle::{ClusterHandle, Timeouts};
+pub use handle::{ClusterHandle, Timeouts, check_release};
 pub use import::Import;
 pub use keys::{KeyCommand, KeyError, Keys};
 pub use layout::{Layout, ProposerAt};

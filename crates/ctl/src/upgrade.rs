@@ -34,24 +34,19 @@ async fn releases(cluster: &ClusterHandle) -> Vec<Result<Release, String>> {
 /// Prints the release of each node and the feature level of the cluster.
 pub(super) async fn show(cluster: &ClusterHandle) -> Result<(), ControlError> {
     let releases = releases(cluster).await;
-    let mut upgraded = Vec::new();
-    for (index, release) in releases.iter().enumerate() {
-        let name = cluster.nodes()[index].name();
+    for (name, release) in cluster.nodes().iter().map(Node::name).zip(&releases) {
         match release {
             Ok(Release { version, supports }) => {
                 say(&format!("{name}: release {version}, supports feature level {supports}"));
-                upgraded.extend((*supports > FeatureLevel::BASE).then_some(index));
             }
             Err(why) => say(&format!("{name}: {why}")),
         }
     }
-    let is_complete = releases.iter().all(Result::is_ok);
-    if !upgraded.is_empty() {
-        let shown = cluster.only(&upgraded).ask(UPGRADE, None).await?;
+    if releases.iter().any(Result::is_ok) {
+        let shown = cluster.ask(UPGRADE, None).await?;
         say(&format!("the cluster is at feature level {}", shown["featureLevel"]));
-    } else if is_complete {
-        say(&format!("the cluster is at feature level {}", FeatureLevel::BASE));
     }
+    let is_complete = releases.iter().all(Result::is_ok);
     is_complete.then_some(()).ok_or(ControlError::NotNow("not all nodes responded".into()))
 }
 
@@ -87,20 +82,17 @@ pub(super) async fn reached_index(server: &Operator) -> Result<Option<u64>, Oper
 }
 
 /// Makes all later changes get indices above `index`. A failure is only a warning if the server
-/// lacks the feature (etcd or an old release), or if it rejects the request and the backup is from
+/// lacks the feature (etcd), or if it rejects the request and the backup is from
 /// this cluster (`is_same_cluster`).
 pub(super) async fn raise_index_floor(
     cluster: &ClusterHandle,
     index: u64,
     is_same_cluster: bool,
 ) -> Result<(), ControlError> {
-    let releases = releases(cluster).await;
-    let is_able = |release: &Release| release.supports >= FeatureLevel::INDEX_FLOOR;
+    let is_gryadka = releases(cluster).await.iter().any(Result::is_ok);
     match cluster.request("/v2/admin/index-floor", Some(json!({ "index": index }))).await {
         Ok(_) => Ok(()),
-        Err(OperatorError::Refused { status: 404, .. })
-            if !releases.iter().flatten().any(is_able) =>
-        {
+        Err(OperatorError::Refused { status: 404, .. }) if !is_gryadka => {
             eprintln!("warning: this server cannot raise its indices; earlier ones may be reused");
             Ok(())
         }
@@ -133,10 +125,8 @@ pub(super) async fn identify(cluster: &ClusterHandle) -> Result<Server, ControlE
     if version.get("gryadka").is_none() {
         return Ok(Server::Etcd);
     }
-    let is_raised = match cluster.request(UPGRADE, None).await {
-        Err(OperatorError::Refused { status: 404, .. }) => false,
-        shown => shown?["featureLevel"].as_u64() > Some(FeatureLevel::BASE.number().into()),
-    };
+    let level = cluster.request(UPGRADE, None).await?["featureLevel"].as_u64();
+    let is_raised = level > Some(FeatureLevel::BASE.number().into());
     Ok(match (is_raised, version["protocol"] == "raft") {
         (false, _) => Server::BaseLevel,
         (true, true) => Server::Raft,

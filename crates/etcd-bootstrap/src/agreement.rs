@@ -62,12 +62,9 @@ pub enum PeerStatus {
         cluster: Option<ClusterId>,
         nonces: BTreeMap<ReplicaId, Nonce>,
         charter: Option<Box<Charter>>,
-        /// The members of the peer's cluster. Releases up to 0.5.0 do not report them.
-        #[serde(default)]
-        roster: Option<Roster>,
+        /// The members of the peer's cluster.
+        roster: Roster,
     },
-    /// The peer belongs to a cluster of release 0.3.0.
-    Older,
     /// etcd, or something unknown.
     Foreign,
 }
@@ -251,9 +248,11 @@ impl Candidate {
     fn objection(&self, status: &PeerStatus) -> Option<(&'static str, bool)> {
         match status {
             PeerStatus::Converting | PeerStatus::Running { cluster: None, .. } => None,
-            PeerStatus::Foreign => {
-                Some(("etcd or another program still runs there; stop it", false))
-            }
+            PeerStatus::Foreign => Some((
+                "etcd or another program still runs there; stop it, or if it is gryadka, upgrade \
+                 all members to 0.9.0 first",
+                false,
+            )),
             PeerStatus::Running { nonces, .. } if self.is_replaced_in(nonces) => {
                 Some(("this was a member of its cluster, but its data is gone", true))
             }
@@ -264,7 +263,7 @@ impl Candidate {
             {
                 Some(("it runs in a cluster with other member IDs; stop it, or join that", false))
             }
-            PeerStatus::Running { .. } | PeerStatus::Older => {
+            PeerStatus::Running { .. } => {
                 Some(("it belongs to a cluster that was founded without this member's data", true))
             }
             PeerStatus::Candidate(other) => {

@@ -185,8 +185,7 @@ impl Lookout {
             self.is_bootstrapping |=
                 matches!(status, PeerStatus::Candidate(it) if it.promise != (0, 0));
         }
-        let PeerStatus::Running { cluster: Some(cluster), roster: Some(roster), .. } = status
-        else {
+        let PeerStatus::Running { cluster: Some(cluster), roster, .. } = status else {
             return None;
         };
         let is_deserted = !self.is_bootstrapping && listened >= self.met_peer_at + PEERS_TIMEOUT;
@@ -215,7 +214,7 @@ impl Lookout {
             self.foreign.insert(url.clone(), cluster);
             return drop(self.heard.remove(url));
         }
-        if let PeerStatus::Running { cluster: Some(_), roster: Some(roster), .. } = &status {
+        if let PeerStatus::Running { cluster: Some(_), roster, .. } = &status {
             self.locate_callers(url, roster);
         }
         let seen = match &status {
@@ -227,9 +226,9 @@ impl Lookout {
                 }
                 Observation::Empty
             }
-            PeerStatus::Candidate(_)
-            | PeerStatus::Running { cluster: Some(_), .. }
-            | PeerStatus::Older => Observation::Member,
+            PeerStatus::Candidate(_) | PeerStatus::Running { cluster: Some(_), .. } => {
+                Observation::Member
+            }
             // These responses neither prove nor rule out that a cluster exists.
             PeerStatus::Converting | PeerStatus::Running { .. } | PeerStatus::Foreign => {
                 Observation::Absent
@@ -298,7 +297,7 @@ mod tests {
         // Member 9 of an earlier cluster runs at the peer's URL, and never announces that URL.
         let call = || ClusterCall { cluster, from: 9, to: 8, members: BTreeMap::new() };
         let members = [(9, ("m2".into(), url(2).to_string()))].into();
-        let roster = Some(Roster { members, ..Roster::default() });
+        let roster = Roster { members, ..Roster::default() };
         let running = PeerStatus::Running {
             cluster: Some(cluster),
             nonces: BTreeMap::new(),

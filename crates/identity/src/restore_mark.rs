@@ -52,20 +52,10 @@ impl RestoreMark {
         NonZeroU32::new(self.0 as u32)
     }
 
-    /// The mark that starts a restore of this backup, and ends any unfinished one.
-    pub fn begin(self, backup: NonZeroU32) -> RestoreMark {
-        RestoreMark(self.end().0 | u64::from(backup.get()))
-    }
-
     /// The mark that continues this restore under the ID `backup`, if that ID is greater. The high
     /// 32 bits stay the same, so a delayed request cannot undo the restore's end.
     pub fn replace(self, backup: NonZeroU32) -> RestoreMark {
         self.max(RestoreMark(self.0 & !u64::from(u32::MAX) | u64::from(backup.get())))
-    }
-
-    /// The mark that ends the unfinished restore, or the same mark if there is none.
-    pub fn end(self) -> RestoreMark {
-        RestoreMark(self.0.checked_next_multiple_of(1 << 32).unwrap_or(self.0))
     }
 }
 
@@ -80,21 +70,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_start_and_end_raises_the_mark() {
-        let mut idle = RestoreMark::default();
-        for backup in [NonZeroU32::MAX, NonZeroU32::MIN] {
-            let begun = idle.begin(backup);
-            assert!(idle < begun && begun < begun.end() && idle.end() == idle);
-            assert_eq!((begun.unfinished(), begun.end().unfinished()), (Some(backup), None));
-            idle = begun.end();
-        }
-    }
-
-    #[test]
     fn a_replaced_id_stays_below_the_end() {
-        let begun = RestoreMark::from(3 << 32).begin(NonZeroU32::MIN);
+        let begun = RestoreMark::of(3, Some(NonZeroU32::MIN));
         let replaced = begun.replace(NonZeroU32::MAX);
-        assert!(begun < replaced && replaced < begun.end() && replaced.end() == begun.end());
+        assert!(begun < replaced && replaced < RestoreMark::of(4, None));
         assert_eq!(replaced.unfinished(), Some(NonZeroU32::MAX));
     }
 }

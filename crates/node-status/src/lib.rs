@@ -266,9 +266,6 @@ pub struct ProposerStatus {
     pub ballot: String,
     pub age: Value,
     pub cached_promises: Value,
-    /// The earlier name of `cached_promises`.
-    #[serde(skip_serializing_if = "is_default")]
-    pub kept: Value,
     pub queues: Value,
     pub counts: Value,
     pub round_trip_ms: f64,

@@ -14,13 +14,12 @@ use serde::{Deserialize, Serialize};
 use super::membership::generations::KnownGenerations;
 use super::types::{
     AppendRequest, Entry, Publication, Published, SnapshotMeta, StoredMembership, TransferError,
-    TransferRequest, Vote, VoteResponse, level_of,
+    TransferRequest, Vote, VoteResponse,
 };
 use crate::format::{self, Formatted};
 use crate::machine::command::{Command, Output};
-use crate::machine::rows::TREE_LEVEL;
 use identity::generation::Generation;
-use identity::{ClusterId, FeatureLevel, Nonce, Raise, ReplicaId};
+use identity::{ClusterId, Nonce, Raise, ReplicaId};
 use kv::v2::Indexed;
 use kv::{Answer, Key, LogPosition, Refusal, Submission};
 
@@ -349,29 +348,6 @@ impl Call {
     /// An upper bound on the size of the call in a batch, in bytes.
     pub fn size_bytes(&self) -> usize {
         size_bytes(self)
-    }
-
-    /// The feature level that a release needs to serve it.
-    pub fn feature_level(&self) -> FeatureLevel {
-        match self {
-            Call::Append(rpc) => rpc.entries.iter().map(level_of).max().unwrap_or_default(),
-            Call::Raise { raise, .. } => raise.level(),
-            Call::Execute { command, .. } => command.feature_level().max(TREE_LEVEL),
-            Call::Change { change: MemberChange::Update { .. }, .. } => TREE_LEVEL,
-            Call::Vote(_)
-            | Call::PreVote(_)
-            | Call::TransferLeader(_)
-            | Call::Snapshot(_)
-            | Call::ReadIndex
-            | Call::Submit { .. }
-            | Call::Change { .. }
-            | Call::Publish(_)
-            | Call::Identify
-            | Call::Join(_)
-            | Call::Hello
-            | Call::Probe
-            | Call::Announce(_) => FeatureLevel::BASE,
-        }
     }
 
     /// Whether the call involves no vote or acknowledgement, so that a replica may send and serve

@@ -17,7 +17,7 @@ use gryadka::config::HttpUrl;
 use gryadka::identity::signs::Observation;
 use gryadka::identity::start::Flags;
 use gryadka::node::{self, EtcdFront};
-use gryadka::rpc::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, RepeatedWarning, discover};
+use gryadka::rpc::{FOUNDING_PATH, Inquirer, RepeatedWarning, discover};
 use health::Start;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
@@ -275,15 +275,12 @@ async fn keep_asking(
 }
 
 async fn ask(inquirer: &Inquirer, url: &HttpUrl, limit: Duration) -> Option<PeerStatus> {
-    let get = |path| timeout(limit, inquirer.get(url, path, ""));
-    match get(FOUNDING_PATH).await.ok()?.inspect_err(|why| log::debug!("{url}: {why}")).ok()? {
+    let response = timeout(limit, inquirer.get(url, FOUNDING_PATH, "")).await.ok()?;
+    match response.inspect_err(|why| log::debug!("{url}: {why}")).ok()? {
         (StatusCode::OK, body) => {
             Some(serde_json::from_slice(&body).unwrap_or(PeerStatus::Foreign))
         }
-        (StatusCode::NOT_FOUND, _) => match get(MEMBERS_PATH).await {
-            Ok(Ok((StatusCode::OK, _))) => Some(PeerStatus::Older),
-            _ => Some(PeerStatus::Foreign),
-        },
+        (StatusCode::NOT_FOUND, _) => Some(PeerStatus::Foreign),
         _ => None,
     }
 }

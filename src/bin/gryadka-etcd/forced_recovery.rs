@@ -137,14 +137,12 @@ async fn listed_urls(
         return Some(urls.iter().filter_map(|url| url.parse().ok()).collect());
     }
     match serde_json::from_slice(&body).ok()? {
-        PeerStatus::Running { roster, .. } => {
-            Some(vec![roster?.members.get(&own)?.1.parse().ok()?])
-        }
+        PeerStatus::Running { roster, .. } => Some(vec![roster.members.get(&own)?.1.parse().ok()?]),
         PeerStatus::Candidate(mut other) if other.origin.data.is_some() => {
             other.origin.members.remove(&own)
         }
         // It is reading the files of the same etcd cluster, which list the same members.
         PeerStatus::Converting => origin.members.get(&own).cloned(),
-        PeerStatus::Candidate(_) | PeerStatus::Older | PeerStatus::Foreign => None,
+        PeerStatus::Candidate(_) | PeerStatus::Foreign => None,
     }
 }

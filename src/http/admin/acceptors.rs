@@ -9,7 +9,7 @@ use super::configuration::{PostedNode, check_known, node};
 use crate::caspaxos::{AcceptorAddress, AcceptorId, AcceptorStatus, ListKind};
 use crate::config::parse_acceptor_id;
 use crate::http::api::gryadka::{Refused, refuse};
-use crate::http::{ApiError, ApiResult, ClientState, Configurations, State, field_aliases};
+use crate::http::{ApiError, ApiResult, ClientState, Configurations, State};
 use crate::identity::ClusterId;
 use crate::kv::Key;
 use crate::operations::{AcceptorAdmin, RescanError, WipeError};
@@ -41,7 +41,7 @@ pub async fn all(state: State) -> ApiResult {
 fn describe(status: Option<AcceptorStatus>, ours: Option<ClusterId>) -> Value {
     match status {
         None => Value::Null,
-        Some(status) => field_aliases::acceptor(json!({
+        Some(status) => json!({
             "epoch": status.fence.epoch,
             "age": status.fence.age,
             "isMember": status.cluster.is_some_and(|held| ours.is_none_or(|ours| ours == held)),
@@ -54,7 +54,7 @@ fn describe(status: Option<AcceptorStatus>, ours: Option<ClusterId>) -> Value {
                 .collect::<serde_json::Map<_, _>>(),
             "registers": status.registers,
             "deleted": status.dead,
-        })),
+        }),
     }
 }
 
@@ -97,7 +97,7 @@ pub async fn status(payload: web::Payload, state: State) -> ApiResult {
 pub async fn collector(state: State) -> ApiResult {
     match &state.configuration {
         Configurations::Acceptors { collector, .. } => {
-            Ok(HttpResponse::Ok().json(field_aliases::collector(collector)))
+            Ok(HttpResponse::Ok().json(collector.status()))
         }
         Configurations::Fixed(_) => Err(no_acceptors()),
     }

@@ -1,4 +1,4 @@
-//! `GET /v2/admin/backup` and `/backup`: all keys, as lines of a [backup].
+//! `GET /v2/admin/backup`: all keys, as lines of a [backup].
 //!
 //! With `?format=etcd`, the response is an [`backup::EtcdHeading`] as a JSON line, followed by a
 //! snapshot in etcd's format. `?format=etcd-stale` is the same, but also works without a quorum.
@@ -10,23 +10,20 @@ use crate::http::request::authorization::Authorization;
 use crate::http::{ApiError, ApiResult, ClientState, State};
 use crate::serving::backup::{Local, stream, stream_etcd};
 
-/// Streams the backup once a quorum has responded. A later read error truncates the response.
+/// Streams a backup once a quorum has responded: as lines, or as an etcd snapshot if `format` asks
+/// for one. A later read error truncates the response.
 pub async fn all(state: State, request: HttpRequest) -> ApiResult {
     let has_users_file = request.conn_data::<Authorization>().is_some();
-    let lines = stream(ClientState::clone(&state), None, has_users_file).await?;
-    Ok(HttpResponse::Ok().content_type("application/x-ndjson").streaming(lines))
-}
-
-/// Streams a backup: as lines like [`all`], or as an etcd snapshot if `format` asks for one.
-pub(crate) async fn in_any_format(state: State, request: HttpRequest) -> ApiResult {
     let mut query = form_urlencoded::parse(request.query_string().as_bytes());
     let accepts_stale = match query.find(|(name, _)| name == "format").map(|it| it.1).as_deref() {
-        None => return all(state, request.clone()).await,
+        None => {
+            let lines = stream(ClientState::clone(&state), None, has_users_file).await?;
+            return Ok(HttpResponse::Ok().content_type("application/x-ndjson").streaming(lines));
+        }
         Some("etcd") => false,
         Some("etcd-stale") => true,
         Some(_) => return Err(ApiError::Malformed("format must be etcd or etcd-stale".into())),
     };
-    let has_users_file = request.conn_data::<Authorization>().is_some();
     let (heading, parts) =
         stream_etcd(Local::of(&state, accepts_stale).await?, has_users_file).await?;
     let mut line = serde_json::to_vec(&heading).expect("numbers and flags");

@@ -3,8 +3,6 @@
 //! The cluster's *restore mark* says whether a restore is blocking clients. The mark that a restore
 //! sets is also its ID (`run`). A *merge* is a restore into a cluster that already has keys.
 
-use std::num::NonZeroU32;
-
 use actix_web::{HttpRequest, HttpResponse, web};
 use mvcc::{AuthChange, AuthData, Import, Lease, Proposal};
 use requests::service::ImportMode;
@@ -27,11 +25,8 @@ struct Options {
     /// Whether existing keys are left alone.
     keep: bool,
     /// The restore mark that this restore set when it began. The batch fails if the mark differs.
-    run: Option<RestoreMark>,
-    /// Without `run`: the ID of the backup whose restore is blocking clients, if any.
-    backup: Option<NonZeroU32>,
-    /// Unused here. A merge sends this parameter so that an older release rejects the batch as
-    /// having an unknown field, instead of compacting the history.
+    run: RestoreMark,
+    /// Unused, but `gryadkactl` 0.9.0 sends it.
     #[serde(default, rename = "merge")]
     _merge: bool,
     preserve: Option<Preserve>,
@@ -59,9 +54,6 @@ pub async fn batch(request: HttpRequest, payload: web::Payload, state: State) ->
     let lines = body::read(payload, Entry::MAX_LINE_BYTES).await?;
     let options = web::Query::<Options>::from_query(request.query_string());
     let options = options.map_err(|error| ApiError::Malformed(error.to_string()))?;
-    if options.run.is_some() && options.backup.is_some() {
-        return Err(ApiError::Malformed("pass either run or backup, not both".into()));
-    }
     let max_v3_bytes = match lines.len() > mvcc::MAX_REQUEST_BYTES
         && state.upgrader().level().await? >= OVERSIZE_LEVEL
     {
@@ -79,7 +71,7 @@ pub async fn batch(request: HttpRequest, payload: web::Payload, state: State) ->
     // Reject a batch whose restore is no longer the current one. This check only gives a clear
     // error: the protocol repeats it where it orders the writes.
     let mark = state.restore_mark().await?;
-    if options.run.map_or(mark.unfinished() != options.backup, |run| run != mark) {
+    if options.run != mark {
         return Err(ApiError::Conflict(identity::reasons::RESTORE_ENDED.into()));
     }
     let has_alarm = state.service.v3().is_some_and(|v3| !v3.alarms().is_empty());

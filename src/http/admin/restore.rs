@@ -16,16 +16,11 @@ use crate::kv::v2::{Page, PageRequest};
 use crate::kv::{Consistency, Refusal};
 use crate::raft::{AUTH_LEVEL, LEVEL_6};
 
-/// A step of a restore, which is safe to repeat. All variants but `Run` identify the restore by its
-/// backup's ID, so they cannot distinguish two restores of the same backup.
+/// The body of a `POST`.
 #[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-enum Step {
-    Begin(NonZeroU32),
-    /// Replaces the ID of the backup that is being restored, while clients stay blocked.
-    Replace(NonZeroU32, NonZeroU32),
-    End(NonZeroU32),
-    Run(RestoreStep),
+#[serde(deny_unknown_fields)]
+struct Posted {
+    run: RestoreStep,
 }
 
 /// The result of searching one page of the keyspace for any key.
@@ -54,6 +49,7 @@ pub async fn status(request: HttpRequest, state: State) -> ApiResult {
     status["unfinished"] = json!(backup_of(mark));
     status["awaited"] = json!(state.with_awaited(mark) == RestoreMark::AWAITED);
     status["mark"] = json!(mark);
+    // Without this field, `gryadkactl` 0.9.0 takes the server for an older one.
     status["canPreserve"] = json!(true);
     if let Some(v3) = state.service.v3() {
         let can_skip = state.upgrader().known_level() >= LEVEL_6;
@@ -78,33 +74,10 @@ pub async fn status(request: HttpRequest, state: State) -> ApiResult {
 /// `POST`: begins or ends a restore. It checks only one page for keys. To prove the cluster empty,
 /// the caller must search it after the restore has blocked clients.
 pub async fn step(payload: web::Payload, state: State) -> ApiResult {
-    let step = read(payload).await?;
+    let Posted { run: step } = read(payload).await?;
     state.require_keyspace().await?;
     let mark = state.restore_mark().await?;
-    let raised = match (step, backup_of(mark)) {
-        (Step::Run(step), _) => {
-            return Ok(HttpResponse::Ok().json(json!({ "mark": make(&state, step, mark).await? })));
-        }
-        (Step::Replace(old, new), _) if new <= old => {
-            return Err(ApiError::Malformed("the new ID must be greater than the old one".into()));
-        }
-        (Step::Begin(backup) | Step::Replace(_, backup), Some(held)) if held == backup => None,
-        (Step::Begin(backup), None) => {
-            require_no_key(&state).await?;
-            Some(mark.begin(backup))
-        }
-        (Step::Replace(old, new), Some(held)) if held == old => Some(mark.replace(new)),
-        (Step::Replace(..), None) => {
-            return Err(ApiError::Conflict("the restore was aborted".into()));
-        }
-        (Step::End(backup), Some(held)) if held == backup => Some(mark.end()),
-        (Step::End(_), None) => None,
-        (_, Some(_)) => return Err(ApiError::Conflict("another backup is being restored".into())),
-    };
-    if let Some(mark) = raised {
-        state.upgrader().raise(Raise::Restore(mark)).await?;
-    }
-    Ok(HttpResponse::NoContent().finish())
+    Ok(HttpResponse::Ok().json(json!({ "mark": make(&state, step, mark).await? })))
 }
 
 /// Applies a step unless it is already done or obsolete, and returns the resulting restore mark.

@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 
 use super::redundancy;
 use crate::http::admin::configuration;
-use crate::http::{ApiError, ApiResult, ClientState, Configurations, State, field_aliases};
+use crate::http::{ApiError, ApiResult, ClientState, Configurations, State};
 use crate::kv::{Consistency, Listed};
 use crate::operations::health_checks;
 use crate::store::Usage;
@@ -134,9 +134,8 @@ async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStat
             let former = acceptors.former_hosts();
             all.address_problems.retain(|it| !it.split(' ').any(|word| former.contains(word)));
             all.configuration = configuration::describe(acceptors);
-            all.other.insert("collector".into(), field_aliases::collector(collector));
+            all.other.insert("collector".into(), json!(collector.status()));
             all.proposer = read(&acceptors.describe().await.unwrap_or_default());
-            field_aliases::proposer(&mut all.proposer);
         }
         Configurations::Fixed(configuration) => {
             all.configuration = configuration.clone();

@@ -9,18 +9,16 @@ use super::{NOT_A_NODE, PeerState, SharedState};
 use crate::actors::Countdowns;
 use crate::http::resources::{Respond, otherwise};
 use crate::operations::AcceptorAdmin;
-use crate::rpc::{
-    BATCH_CONTENT_TYPE, COUNTDOWNS_PATH, MEMORY_PATH, REACH_PATH, ROOM_PATH, decode, encode,
-};
+use crate::rpc::{BATCH_CONTENT_TYPE, COUNTDOWNS_PATH, REACH_PATH, ROOM_PATH, decode, encode};
 use crate::serving::body;
 use crate::tls::Caller;
 
 /// An inquiry carries at most a key and the name of a cluster, which fit in this size.
 const MAX_REQUEST_BYTES: usize = 64 << 10;
 
-/// Adds the inquiries about free memory and disk space, which both Raft and CASPaxos nodes serve.
+/// Adds the inquiry about free memory and disk space, which both Raft and CASPaxos nodes serve.
 pub fn add_room(config: &mut web::ServiceConfig) {
-    config.service(inquiry(MEMORY_PATH, memory)).service(inquiry(ROOM_PATH, room));
+    config.service(inquiry(ROOM_PATH, room));
 }
 
 /// Adds CASPaxos's routes to a peer listener.
@@ -43,10 +41,6 @@ async fn page(request: HttpRequest, payload: web::Payload, state: SharedState) -
 
 async fn reach(request: HttpRequest, payload: web::Payload, state: SharedState) -> HttpResponse {
     respond(&request, payload, &state, async |asked| acceptors(&request).reaches(asked).await).await
-}
-
-async fn memory(request: HttpRequest, payload: web::Payload, state: SharedState) -> HttpResponse {
-    respond(&request, payload, &state, async |()| Some(context().accountant.report().memory)).await
 }
 
 async fn room(request: HttpRequest, payload: web::Payload, state: SharedState) -> HttpResponse {

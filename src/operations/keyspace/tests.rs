@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use crate::actors::{Acceptor, LinkTo, Proposer, ProposerView};
 use crate::caspaxos::{AcceptorId, Configuration, Epoch, MemoryAcceptor, Settings};
 use crate::chaos::Chaos;
-use crate::identity::{ClusterId, FeatureLevel, Nonce, Raise, RestoreMark};
+use crate::identity::{ClusterId, FeatureLevel, Nonce, Raise, RestoreMark, RestoreStep};
 use crate::kv::v2::{Since, Watch};
 use crate::kv::{Key, MAX_VALUE_BYTES, Refusal};
 use crate::operations::{AcceptorAdmin, ProposerKeyspace};
@@ -173,10 +173,11 @@ async fn requests_fail_below_level_3_and_during_a_restore() {
     };
     assert_fails("feature level 3").await;
     raise(&admin, Raise::FeatureLevel(FeatureLevel::new(3))).await;
-    let mark = RestoreMark::default().begin(NonZeroU32::MAX);
+    let mark = RestoreStep::Start { after: RestoreMark::default(), backup: Some(NonZeroU32::MAX) }
+        .target();
     raise(&admin, Raise::Restore(mark)).await;
     assert_fails("a restore is unfinished").await;
-    raise(&admin, Raise::Restore(mark.end())).await;
+    raise(&admin, Raise::Restore(RestoreStep::Finish { run: mark }.target())).await;
     assert_eq!(service.registers().probe().await, Ok(()));
     assert_eq!(service.registers().read(key).await.unwrap().value, None);
 }

@@ -11,6 +11,7 @@ tests:
       - {series: 'up{job="gryadka",instance="p3"}', values: 1+0x20}
       - {series: 'gryadka_fault_tolerance{job="gryadka",instance="p1"}', values: 0+0x20}
       - {series: 'gryadka_fault_tolerance{job="gryadka",instance="p3"}', values: -1+0x20}
+      - {series: 'gryadka_health_fault{job="gryadka",instance="p3",cause="no_quorum"}', values: 1+0x20}
       - {series: 'gryadka_member_serving{job="gryadka",instance="p1",member="a3"}', values: 0+0x20}
       - {series: 'gryadka_member_serving{job="gryadka",instance="p3",member="a1"}', values: 0+0x20}
       - {series: 'gryadka_request_duration_seconds_count{job="gryadka",instance="p3",outcome="unknown"}', values: 0+9x20}
@@ -66,16 +67,11 @@ tests:
       - {series: 'gryadka_v3_keys{job="gryadka-periodic"}', values: 10+0x40}
       - {series: 'etcd_debugging_mvcc_compact_revision{job="gryadka-periodic"}', values: 0+9x40}
       - {series: 'gryadka_v3_fits_history{job="gryadka-periodic"}', values: 0+0x40}
-      # Release 0.6.0 lacks the metric for the mode.
-      - {series: 'gryadka_v3_versions{job="gryadka-old"}', values: 2000000+0x40}
-      - {series: 'gryadka_v3_keys{job="gryadka-old"}', values: 10+0x40}
-      - {series: 'etcd_debugging_mvcc_compact_revision{job="gryadka-old"}', values: 0+0x40}
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertname="GryadkaHistoryNotCompacted",alertstate="firing"})
         eval_time: 35m
         exp_samples:
           - {labels: '{job="gryadka-never"}', value: 1}
-          - {labels: '{job="gryadka-old"}', value: 1}
   - interval: 1m
     input_series:
       - {series: 'up{job="archive-gryadka",instance="current"}', values: 1+0x10}

@@ -134,7 +134,7 @@ pub fn tolerance_follows_failures(cluster: &mut Cluster) {
 
 pub fn http_10_is_framed_correctly(cluster: &Cluster) {
     let mut stream = TcpStream::connect(&cluster.admin_url(0)["http://".len()..]).unwrap();
-    for path in ["/livez", "/livez", "/backup"] {
+    for path in ["/livez", "/livez", "/v2/admin/backup"] {
         write!(stream, "GET {path} HTTP/1.0\r\nConnection: keep-alive\r\n\r\n").unwrap();
     }
     let mut responses = String::new();

@@ -86,7 +86,7 @@ fn indices_never_go_back(protocol: Protocol) {
 
     // No live key of this backup shows that the indices have jumped.
     let [full, listed] = ["full", "listed"].map(|name| cluster.dir.path().join(name));
-    std::fs::write(&full, get(&format!("{}/backup", cluster.admin_url(0))).body).unwrap();
+    std::fs::write(&full, get(&format!("{}/v2/admin/backup", cluster.admin_url(0))).body).unwrap();
     let run = |words: &[&str], target: &Cluster, file| {
         let mut command = Command::new(program("gryadkactl"));
         let output =

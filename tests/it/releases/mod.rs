@@ -2,3 +2,4 @@
 
 mod contract;
 mod stored_data;
+mod too_old;

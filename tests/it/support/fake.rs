@@ -19,6 +19,8 @@ pub enum Behaviour {
     Answer(u16, String),
     /// Answers 200 with a chunked body, so that its length is not announced.
     AnswerInChunks(String),
+    /// Sends this whole HTTP response.
+    Verbatim(String),
     /// Closes the connection.
     CloseInsteadOfAnswer,
     /// Resets the connection.
@@ -142,6 +144,7 @@ async fn serve(
                 let head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
                 format!("{head}{:x}\r\n{body}\r\n0\r\n\r\n", body.len()).into()
             }
+            Behaviour::Verbatim(response) => response.into(),
             Behaviour::CloseInsteadOfAnswer => return Ok(()),
             Behaviour::ResetInsteadOfAnswer => return stream.get_ref().set_zero_linger(),
             Behaviour::NeverAnswer => pending().await,

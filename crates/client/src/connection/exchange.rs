@@ -74,7 +74,7 @@ impl Connection {
             let timeout = self.request_timeout.min(self.time_left());
             let id =
                 cluster::probe(&self.client, url, self.authorization().as_deref(), timeout).await;
-            let (slot, checked) = match id {
+            let (slot, checked) = match id.map(|(id, _)| id) {
                 Ok(Some(id)) => (&mut mismatch, pin.check(url, &id)),
                 // Some servers of the v2 API have no ID.
                 Ok(None) if !pin.is_set() => (&mut mismatch, Ok(())),

@@ -62,13 +62,11 @@ impl Pages {
         self.omits_hidden
     }
 
-    fn request(&self, cursor: Option<&str>) -> Request {
+    fn request(&self, cursor: &str) -> Request {
         let mut query = vec![("hidden", self.hidden.to_string().into())];
         query.extend(["recursive", "sorted", "quorum", "dir"].map(|flag| (flag, "true".into())));
         query.extend(self.limit.map(|limit| ("limit", limit.max(1).to_string().into())));
-        if let Some(cursor) = cursor {
-            query.extend([("after", cursor.into()), ("values", self.values.to_string().into())]);
-        }
+        query.extend([("after", cursor.into()), ("values", self.values.to_string().into())]);
         let target = format!("{}?{}", path(&self.name), encoded(query));
         Request { max_response_bytes: MAX_BYTES, ..Request::of(Method::GET, target) }
     }
@@ -111,24 +109,18 @@ impl Connection {
     /// may be omitted if those imply them.
     ///
     /// Pages are separate reads, each failing over like [`Connection::list`]. A key that exists
-    /// throughout is listed exactly once. etcd and older gryadka nodes return a single page.
+    /// throughout is listed exactly once. etcd returns a single page.
     pub async fn next_page(
         &mut self,
         pages: &mut Pages,
     ) -> Result<Option<Vec<Entry>>, ClientError> {
         let Some(cursor) = pages.cursor.clone() else { return Ok(None) };
-        let (mut outage, mut cursor) = (Outage::default(), Some(cursor.as_str()));
+        let mut outage = Outage::default();
         loop {
-            let response = self.exchange(&pages.request(cursor)).await;
+            let response = self.exchange(&pages.request(&cursor)).await;
             let failed = |kind| self.error(&Method::GET, kind);
             match response.and_then(|response| pages.advance(&response).map_err(failed)) {
                 Ok(entries) => return Ok(Some(entries)),
-                // Earlier releases reject the `after` parameter, so retry without paging.
-                Err(ClientError { kind: ErrorKind::Status { status: 400, .. }, .. })
-                    if cursor == Some("") =>
-                {
-                    cursor = None
-                }
                 Err(error) => outage.back_off(self, error).await?,
             }
         }

@@ -3,7 +3,6 @@
 
 use super::input::Input;
 use super::plan::Plan;
-use super::present::{Lookup, Present};
 use super::run::Run;
 use super::writes::{Merge, Progress, how_to_go_on};
 use crate::ControlError;
@@ -17,8 +16,6 @@ pub struct Loader<'a> {
     keep: bool,
     /// The advice on how to resume, which is appended to error messages.
     pub how_to_go_on: &'static str,
-    /// Finds existing keys with a TTL. It is set if the server would otherwise overwrite them.
-    pub lookup: Option<Lookup>,
     batch: Batch,
     progress: Progress,
 }
@@ -29,7 +26,6 @@ impl<'a> Loader<'a> {
             run,
             keep: merge == Some(Merge::Keep),
             how_to_go_on: how_to_go_on(merge),
-            lookup: None,
             batch: Batch::default(),
             progress: Progress::new(keys),
         }
@@ -113,33 +109,15 @@ impl<'a> Loader<'a> {
     }
 
     async fn send(&mut self, batch: Batch) -> Result<(), ControlError> {
-        let entries = batch.into_entries();
-        let Some(lookup) = &mut self.lookup else { return self.post(entries, self.keep).await };
-        let found = lookup.find(&entries).await?;
-        let mut absent = Vec::new();
-        let mut permanent = Vec::new();
-        for (entry, present) in entries.into_iter().zip(found) {
-            match present {
-                Present::Absent if entry.is_key() => absent.push(entry),
-                Present::Absent | Present::Permanent { .. } => permanent.push(entry),
-                Present::Expiring => self.progress.advance(1, 0),
-            }
-        }
-        self.post(permanent, false).await?;
-        // Do not overwrite these keys: a client may have taken one as a lock since the lookup.
-        self.post(absent, true).await
-    }
-
-    async fn post(&mut self, entries: Vec<Entry>, keep: bool) -> Result<(), ControlError> {
         let (mut lines, mut keys) = (Vec::new(), 0);
-        for entry in entries {
+        for entry in batch.into_entries() {
             keys += u64::from(entry.is_key());
             entry.write_line(&mut lines);
         }
         if lines.is_empty() {
             return Ok(());
         }
-        let response = self.run.load(keep, lines.into()).await.map_err(|it| it.to_string());
+        let response = self.run.load(self.keep, lines.into()).await.map_err(|it| it.to_string());
         let loaded =
             response.and_then(|it| serde_json::from_value(it).map_err(|it| it.to_string()));
         let Loaded { written, skipped } = loaded.map_err(|why| {

@@ -29,8 +29,7 @@ pub struct DeletedKeys {
     cluster_id: String,
     /// The name prefix of this restore's files.
     name: String,
-    /// The watch that reads the history. It stays open, because release 0.8.0 accepts no new watch
-    /// while a restore blocks clients.
+    /// The watch that reads the history.
     watch: Option<Fragments>,
     /// The changes up to this revision have been read.
     revision: i64,

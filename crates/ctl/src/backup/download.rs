@@ -13,8 +13,6 @@ use client::{Operator, OperatorError};
 
 /// The backup route on client and admin listeners.
 pub const ROUTE: &str = "/v2/admin/backup";
-/// The backup route of earlier releases, which only the admin listener serves.
-const ADMIN_ROUTE: &str = "/backup";
 
 /// Saves all keys to a file, from the first of these admin or client listeners that provides
 /// them. Returns the number of keys.
@@ -43,14 +41,7 @@ pub async fn back_up_in(cluster: &ClusterHandle, path: &Path) -> Result<u64, Con
 /// Saves one node's backup. The outer error is local, so trying another node would not help.
 async fn save(node: &Operator, path: &Path) -> Result<Result<u64, OperatorError>, ControlError> {
     let mut backup = Unfinished::new(path)?;
-    let sent = match download(node, ROUTE, &mut backup).await? {
-        // Fall back only on an admin listener. A client listener would read `/backup` as a key.
-        Err(OperatorError::Refused { status: 404, .. }) if is_admin(node).await => {
-            download(node, ADMIN_ROUTE, &mut backup).await?
-        }
-        sent => sent,
-    };
-    if let Err(error) = sent {
+    if let Err(error) = download(node, &mut backup).await? {
         return Ok(Err(error));
     }
     // A truncated response may look complete, so the file is verified.
@@ -65,15 +56,9 @@ pub fn node_error_first<T, E>(
     result.map_or_else(|local| Ok(Err(local)), |sent| sent.map(Ok))
 }
 
-/// Whether this is an admin listener, which is the only kind that serves the dashboard.
-async fn is_admin(node: &Operator) -> bool {
-    node.download("/", TIMEOUT, |_| Ok(())).await.is_ok()
-}
-
 /// Downloads a backup. The outer error is local, so trying another node would not help.
 pub async fn download(
     node: &Operator,
-    route: &str,
     backup: &mut Unfinished,
 ) -> Result<Result<(), OperatorError>, ControlError> {
     let progress = spinner("{spinner} {bytes} {elapsed}");
@@ -83,6 +68,6 @@ pub async fn download(
         written = backup.write(bytes);
         written.clone().map_err(|_| ErrorKind::Other.into())
     };
-    let sent = node.download(route, TIMEOUT, take).await;
+    let sent = node.download(ROUTE, TIMEOUT, take).await;
     written.map(|()| sent)
 }

@@ -76,7 +76,7 @@ async fn download(
     written.and_then(|()| file.flush())?;
     let url = node.url();
     if is_foreign {
-        let message = format!("{url} runs a release that cannot write etcd's format; upgrade it");
+        let message = format!("{url} did not send a snapshot in etcd's format");
         let code = "BadRequest".into();
         return Ok(Err(OperatorError::Refused { url: url.into(), status: 400, code, message }));
     }

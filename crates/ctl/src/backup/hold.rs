@@ -12,11 +12,9 @@ use serde_json::Value;
 use super::deleted_keys::DeletedKeys;
 use super::run::{ROUTE, Run};
 use super::users::Authentication;
-use super::writes::START_TIMEOUT;
 use crate::ControlError;
 use crate::handle::ClusterHandle;
 use crate::output::say;
-use crate::status::endpoint::describe;
 use client::{Endpoint, OperatorError};
 use identity::RestoreMark;
 
@@ -44,21 +42,13 @@ impl Ids {
     /// Derives the IDs from a backup's digest. They also encode `history`, because a resumed
     /// restore cannot read the cluster's history to decide again.
     pub fn of(digest: u64, history: History) -> Ids {
-        Ids::unrecorded(match history {
+        let digest = match history {
             History::Stays => !digest,
             History::Goes => digest ^ 0x5555_5555,
-        })
-    }
-
-    /// Derives the IDs as releases up to 0.7.0 did, without encoding whether the history is kept.
-    pub fn unrecorded(digest: u64) -> Ids {
+        };
         let checking = NonZeroU32::new((digest as u32).saturating_sub(1));
         let checking = checking.unwrap_or(NonZeroU32::MIN);
         Ids { checking, writing: checking.saturating_add(1) }
-    }
-
-    pub fn contains(self, id: NonZeroU32) -> bool {
-        id == self.checking || id == self.writing
     }
 }
 
@@ -67,18 +57,13 @@ pub struct Status {
     /// The ID of the unfinished restore for which the cluster rejects clients, if there is one.
     pub unfinished: Option<NonZeroU32>,
     /// Whether the cluster rejects clients until a restore begins (`--await-restore`).
-    #[serde(default)]
     pub awaited: bool,
     /// The cluster's authentication mode; `None` if it cannot restore users.
     pub authentication: Option<Authentication>,
-    /// The ID of the latest restore run (see `run.rs`). Old releases do not report it.
-    mark: Option<RestoreMark>,
-    /// The cluster's v3 revisions. `None` if there is no v3 keyspace, or if the server's release is
-    /// so old that a merge would compact the history.
+    /// The ID of the latest restore run (see `run.rs`).
+    mark: RestoreMark,
+    /// The cluster's v3 revisions, or `None` if there is no v3 keyspace.
     pub merges: Option<Merges>,
-    /// Whether the node accepts a batch's `preserve` parameter (see `Preserve` in `run.rs`).
-    #[serde(default, rename = "canPreserve")]
-    pub can_preserve: bool,
     /// Whether the node's search for any key has found none so far. It resumes after `next`.
     pub empty: bool,
     next: Option<String>,
@@ -89,8 +74,8 @@ pub struct Status {
 #[serde(rename_all = "camelCase")]
 pub struct Merges {
     pub revision: i64,
-    /// The compacted revision. Earlier releases do not report it.
-    pub compacted: Option<i64>,
+    /// The compacted revision.
+    pub compacted: i64,
     /// Whether the target can raise its revision without a compaction.
     pub can_skip: bool,
 }
@@ -98,34 +83,14 @@ pub struct Merges {
 impl Merges {
     /// The oldest revision that can be read.
     pub fn oldest(self) -> i64 {
-        self.compacted.unwrap_or(0).max(1)
+        self.compacted.max(1)
     }
 }
 
 impl Status {
     /// Prepares a new restore, merge or import from this status, without starting it.
     pub fn run(&self, target: &ClusterHandle) -> Run {
-        Run::new(target, self.mark, self.unfinished)
-    }
-
-    /// Fills in `merges` and `can_preserve` from other nodes: in an upgrade, only some report them.
-    pub async fn find_merges(&mut self, target: &ClusterHandle) {
-        if self.can_preserve {
-            return;
-        }
-        let responses = target.ask_all(async |node| node.get(ROUTE, START_TIMEOUT).await).await;
-        for (node, response) in target.nodes().iter().zip(responses) {
-            if !self.can_preserve
-                && let Ok(Ok(other)) = response.map(Status::parse)
-            {
-                self.merges = other.merges.or(self.merges);
-                self.can_preserve = other.can_preserve;
-                if let Some(Merges { compacted: compacted @ None, .. }) = &mut self.merges {
-                    let status = describe(node, START_TIMEOUT).await;
-                    *compacted = status.ok().and_then(|it| it.v3?.compacted_revision);
-                }
-            }
-        }
+        Run::new(target, self.mark)
     }
 
     /// Returns the target's v3 revisions if a revision before the current one is still readable.

@@ -5,11 +5,12 @@ use std::path::Path;
 use etcd_proto::RangeRequest;
 
 use super::access::V2_AUTH_ROUTE;
-use super::download::{ROUTE, download};
+use super::download::download;
 use super::unfinished::Unfinished;
 use super::writes::TIMEOUT;
 use crate::ControlError;
 use crate::denial::{explain, explain_v2, is_denied_call};
+use crate::handle::check_release;
 use crate::listing::ImpliedDirectories;
 use crate::output::warn;
 use crate::upgrade::reached_index;
@@ -28,26 +29,26 @@ pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, Con
     let mut backup = Unfinished::new(path)?;
     let server = Operator::new(endpoint.url());
     let version = server.get("/version", TIMEOUT).await?;
-    let (is_gryadka, mut is_protected) = (version["gryadka"].is_string(), false);
-    if is_gryadka {
-        match download(&server, ROUTE, &mut backup).await? {
-            Err(OperatorError::Refused { status: 404, .. }) => {}
+    check_release(server.url(), &version).map_err(ControlError::Refused)?;
+    let is_gryadka = version["gryadka"].is_string();
+    let is_protected = if is_gryadka {
+        match download(&server, &mut backup).await? {
             Err(OperatorError::Refused { status: 403, .. }) => {
                 if version["protocol"] == "raft" {
                     require_no_v3_keys(endpoint).await?;
                 }
-                is_protected = true;
                 warn("warning: without the admin role, a backup is not a snapshot of one moment");
+                true
             }
             sent => return sent.map_err(|it| explain(it).into()).and_then(|()| backup.finish()),
         }
     } else {
         warn("warning: etcd does not list hidden keys (_name) or v3 keys; they are not saved");
-        is_protected = match server.get(V2_AUTH_ROUTE, TIMEOUT).await {
+        match server.get(V2_AUTH_ROUTE, TIMEOUT).await {
             Err(OperatorError::Refused { status, .. }) => matches!(status, 401 | 403),
             shown => shown?["enabled"] == true,
-        };
-    }
+        }
+    };
     let mut listing = Listing {
         connection: Connection::new(endpoint.url(), TIMEOUT),
         pages: Pages::of("").with_hidden(true),

@@ -44,16 +44,9 @@ impl Method {
                  `gryadkactl abort-restore`"
             }
             Some(_) if plan.is_partial() => return Ok((Method::Online, History::Stays)),
-            Some(status @ Status { unfinished: Some(id), .. }) => {
-                let digest = plan.origin.digest;
-                // The IDs of release 0.7.0 do not encode `History`, so keep any remaining history.
-                let is_kept =
-                    plan.revision > 0 && status.can_preserve && status.history().is_some();
-                for (ids, history) in [
-                    (Ids::of(digest, History::Goes), History::Goes),
-                    (Ids::of(digest, History::Stays), History::Stays),
-                    (Ids::unrecorded(digest), if is_kept { History::Stays } else { History::Goes }),
-                ] {
+            Some(Status { unfinished: Some(id), .. }) => {
+                for history in [History::Goes, History::Stays] {
+                    let ids = Ids::of(plan.origin.digest, history);
                     if *id == ids.checking {
                         return Ok((Method::ResumeCheck, history));
                     } else if *id == ids.writing {
@@ -102,20 +95,8 @@ impl Method {
         if has_v3 && !is_part && !lineage::is_own(input, plan, target, history, bump).await? {
             return Ok((Method::Hold, History::Goes));
         }
-        let hold_compacts = has_v3 && !status.can_preserve;
-        // If blocking clients would compact the history, a merge does not block them, and omits the
-        // leases.
-        let needs_hold = plan.needs_hold() && !(hold_compacts && is_merge);
-        if !needs_hold && (is_merge || hold_compacts) {
+        if is_merge && !plan.needs_hold() {
             return Ok((Method::Online, History::Stays));
-        }
-        if hold_compacts {
-            return Err(ControlError::Refused(
-                "this server's release would discard the cluster's v3 history, from which \
-                 `gryadkactl v3 revert` can bring back the deleted keys. No key was written. \
-                 Upgrade it, or first run `gryadkactl v3 compact current`, which ends undo"
-                    .into(),
-            ));
         }
         Ok((Method::Hold, if has_v3 { History::Stays } else { History::Goes }))
     }

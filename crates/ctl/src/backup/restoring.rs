@@ -123,10 +123,7 @@ pub async fn restore_input(
     if let Err(Some(why)) = &status {
         warn(format!("warning: clients are not held off during this restore: {why}"));
     }
-    let mut status = status.ok();
-    if let Some(status) = &mut status {
-        status.find_merges(target).await;
-    }
+    let status = status.ok();
     let (method, history) =
         Method::choose(target, status.as_ref(), &mut input, &plan, options.merge, options.bump)
             .await?;
@@ -311,17 +308,20 @@ impl Restore<'_> {
                  watches; if this cluster replaces the backup's, restart the clients of that one",
             );
         }
-        if let Some(status) = self.status.as_ref().filter(|_| merges_v3) {
-            self.plan.revision = merge_floor(self.plan.revision, status.merges, is_same, bump)?;
+        if let Some(merges) = self.status.as_ref().and_then(|it| it.merges).filter(|_| merges_v3) {
+            self.plan.revision = merge_floor(self.plan.revision, merges, is_same, bump)?;
         }
         let deleted = self.save_deleted(extent).await?;
         if self.options.is_dry_run {
-            let lookup = self.lookup_if(!self.method.holds_clients()).await?;
+            let lookup = match self.method.holds_clients() {
+                true => None,
+                false => Some(Lookup::new(self.target).await?),
+            };
             Preview::new(lookup, merge, self.keeps_expiring()).print(input, &self.plan).await?;
             return Ok(0);
         }
         self.raise_floors(bump.unwrap_or(DEFAULT_INDEX_BUMP), is_same).await?;
-        let written = self.write(input, merges_v3, deleted).await?.finish()?;
+        let written = self.write(input, deleted).await?.finish()?;
         match self.plan.keys.saturating_sub(written) {
             0 => {}
             kept if merge == Some(Merge::Keep) => {
@@ -364,7 +364,6 @@ impl Restore<'_> {
     async fn write(
         &self,
         input: &mut Input,
-        merges_v3: bool,
         deleted: Option<DeletedKeys>,
     ) -> Result<Progress, ControlError> {
         let Restore { target, plan, options, .. } = self;
@@ -372,17 +371,11 @@ impl Restore<'_> {
             return one_by_one::write(target, input, plan, options.merge, self.keeps_expiring())
                 .await;
         };
-        let lookup = self.lookup_if(self.keeps_expiring() && !status.can_preserve).await?;
-        let unrecorded = Ids::unrecorded(plan.origin.digest);
-        let ids = match status.unfinished {
-            Some(id) if unrecorded.contains(id) => unrecorded,
-            _ => Ids::of(plan.origin.digest, self.history),
-        };
+        let ids = Ids::of(plan.origin.digest, self.history);
         let mut run = status.run(target);
-        run.merges_v3 = merges_v3;
         run.preserve = match self.method.holds_clients() {
             true => (self.history == History::Stays).then_some(Preserve::History),
-            false => (self.keeps_expiring() && status.can_preserve).then_some(Preserve::Expiring),
+            false => self.keeps_expiring().then_some(Preserve::Expiring),
         };
         match self.method {
             Method::Hold | Method::ResumeCheck => {
@@ -391,17 +384,11 @@ impl Restore<'_> {
             Method::Resume => run.start(Some(ids.writing)).await?,
             Method::Online | Method::OneByOne => run.start(None).await?,
         }
-        let mut loader = Loader::new(&mut run, plan.keys, options.merge);
-        loader.lookup = lookup;
-        let progress = loader.write(input, plan).await?;
+        let progress = Loader::new(&mut run, plan.keys, options.merge).write(input, plan).await?;
         run.ends_own_access =
             plan.users.is_enabled() && status.authentication == Some(Authentication::Disabled);
         run.finish().await?;
         Ok(progress)
-    }
-
-    async fn lookup_if(&self, is_needed: bool) -> Result<Option<Lookup>, ControlError> {
-        Ok(if is_needed { Some(Lookup::new(self.target).await?) } else { None })
     }
 }
 
@@ -409,17 +396,10 @@ impl Restore<'_> {
 /// 0. An earlier backup of the same cluster needs no raise, unless `bump` is given.
 fn merge_floor(
     revision: i64,
-    target: Option<Merges>,
+    target: Merges,
     is_same_cluster: bool,
     bump: Option<u64>,
 ) -> Result<i64, ControlError> {
-    let Some(target) = target else {
-        return Err(ControlError::Refused(
-            "this server's release would compact the history and end all watches in a merge of v3 \
-             keys. No key was written. Upgrade it, or use `gryadkactl v3 revert --from`"
-                .into(),
-        ));
-    };
     let floor = revision.saturating_add_unsigned(bump.unwrap_or(DEFAULT_INDEX_BUMP));
     let is_own_past = is_same_cluster && revision <= target.revision && bump.is_none();
     if is_own_past || floor <= target.revision {
@@ -441,7 +421,7 @@ mod tests {
 
     #[test]
     fn a_merge_fails_only_if_it_must_raise_the_revision_and_cannot() {
-        let old = Some(Merges { revision: 50, compacted: None, can_skip: false });
+        let old = Merges { revision: 50, compacted: 0, can_skip: false };
         assert!(merge_floor(90, old, false, None).is_err());
         assert_eq!(merge_floor(90, old, false, Some(0)).unwrap(), 90);
         assert_eq!(merge_floor(40, old, true, None).unwrap(), 0);

@@ -12,8 +12,7 @@ use serde_json::{Value, json};
 use super::writes::TIMEOUT;
 use crate::ControlError;
 use crate::denial::is_denied;
-use crate::handle::{self, ClusterHandle, Node, REQUEST_TIMEOUT};
-use crate::output::warn;
+use crate::handle::{self, ClusterHandle, Node, REQUEST_TIMEOUT, may_pass};
 use client::OperatorError;
 use identity::{RestoreMark, RestoreStep};
 
@@ -25,19 +24,15 @@ const STILL_HELD: &str = "another restore has begun and still holds clients off;
 /// One run. Its batches have no effect once it has finished or another run has started.
 pub struct Run {
     target: ClusterHandle,
-    /// The run's ID. `None` for an old server, which identifies only the backup, and not the run.
-    mark: Option<RestoreMark>,
-    /// The ID of the hold, if the cluster rejects client requests during this run.
-    backup: Option<NonZeroU32>,
+    /// The run's ID.
+    mark: RestoreMark,
     /// Whether the next step enables authentication. If a retry of that step is then denied, an
     /// earlier attempt has succeeded.
     pub ends_own_access: bool,
-    /// Whether the run merges v3 data, for which earlier releases would compact the history.
-    pub merges_v3: bool,
     pub preserve: Option<Preserve>,
 }
 
-/// The data that the nodes must leave intact. Earlier releases reject a batch that sets this.
+/// The data that the nodes must leave intact.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Preserve {
     /// The keys that have a TTL or a lease.
@@ -47,60 +42,33 @@ pub enum Preserve {
 }
 
 impl Run {
-    /// Creates a run without starting it. `mark` is the cluster's current mark, and `backup` is the
-    /// ID of its hold, if it has one.
-    pub fn new(
-        target: &ClusterHandle,
-        mark: Option<RestoreMark>,
-        backup: Option<NonZeroU32>,
-    ) -> Run {
-        Run {
-            target: target.clone(),
-            mark,
-            backup,
-            ends_own_access: false,
-            merges_v3: false,
-            preserve: None,
-        }
+    /// Creates a run without starting it. `mark` is the cluster's current mark.
+    pub fn new(target: &ClusterHandle, mark: RestoreMark) -> Run {
+        Run { target: target.clone(), mark, ends_own_access: false, preserve: None }
     }
 
     /// Starts the run, which ends all earlier runs. If `backup` is given, the cluster records that
     /// ID and rejects client requests until the restore ends.
     pub async fn start(&mut self, backup: Option<NonZeroU32>) -> Result<(), ControlError> {
-        match self.mark {
-            Some(after) => self.advance(RestoreStep::Start { after, backup }).await?,
-            None if backup == self.backup => {}
-            None => drop(self.post_step(json!({ "begin": backup })).await?),
-        }
-        self.backup = backup;
-        Ok(())
+        self.advance(RestoreStep::Start { after: self.mark, backup }).await
     }
 
     /// Changes the hold's ID to `backup`, which must be greater. Clients stay blocked.
     pub async fn rename(&mut self, backup: NonZeroU32) -> Result<(), ControlError> {
-        match self.mark {
-            Some(run) => self.advance(RestoreStep::Rename { run, backup }).await?,
-            None => drop(self.post_step(json!({ "replace": [self.backup, backup] })).await?),
-        }
-        self.backup = Some(backup);
-        Ok(())
+        self.advance(RestoreStep::Rename { run: self.mark, backup }).await
     }
 
     /// Ends the run, unless a later run has replaced it. Fails if clients are still blocked.
     pub async fn finish(mut self) -> Result<(), ControlError> {
-        match (self.mark, self.backup) {
-            (Some(run), _) => match self.make(RestoreStep::Finish { run }).await?.unfinished() {
-                None => Ok(()),
-                Some(_) => Err(ControlError::Refused(STILL_HELD.into())),
-            },
-            (None, Some(backup)) => self.post_step(json!({ "end": backup })).await.map(drop),
-            (None, None) => Ok(()),
+        match self.make(RestoreStep::Finish { run: self.mark }).await?.unfinished() {
+            None => Ok(()),
+            Some(_) => Err(ControlError::Refused(STILL_HELD.into())),
         }
     }
 
     /// Ends the cluster's current run, including a run whose start is still stuck in a hung node.
     pub async fn abort(mut self) -> Result<(), ControlError> {
-        let Some(mut mark) = self.mark else { return self.finish().await };
+        let mut mark = self.mark;
         // An attempt fails only if another process has changed the mark meanwhile.
         for _ in 0..3 {
             let run = self.make(RestoreStep::supersede(mark)).await?;
@@ -146,31 +114,18 @@ impl Run {
     }
 
     fn batch_route(&self, keep: bool) -> String {
-        let identity = match (self.mark, self.backup) {
-            (Some(run), _) => format!("&run={}", u64::from(run)),
-            (None, Some(backup)) => format!("&backup={backup}"),
-            (None, None) => String::new(),
-        };
-        let merge = if self.merges_v3 { "&merge=true" } else { "" };
         let preserve = match self.preserve {
             Some(Preserve::Expiring) => "&preserve=expiring",
             Some(Preserve::History) => "&preserve=history",
             None => "",
         };
-        format!("{ROUTE}/keys?keep={keep}{identity}{merge}{preserve}")
+        format!("{ROUTE}/keys?keep={keep}&run={}{preserve}", u64::from(self.mark))
     }
 
     /// Changes the mark, so that a batch whose outcome is unknown can no longer take effect. On
     /// CASPaxos, the retry supersedes any of the batch's writes that a minority has accepted.
     async fn abandon_attempt(&mut self) -> Result<(), ControlError> {
-        let Some(mark) = self.mark else {
-            warn(
-                "warning: a batch had no response, and this server's release may apply it later; \
-                 restart any hung node before clients write",
-            );
-            return Ok(());
-        };
-        self.advance(RestoreStep::supersede(mark)).await
+        self.advance(RestoreStep::supersede(self.mark)).await
     }
 
     async fn advance(&mut self, step: RestoreStep) -> Result<(), ControlError> {
@@ -178,7 +133,7 @@ impl Run {
             let why = "this restore was aborted, or another has begun";
             return Err(ControlError::Refused(why.into()));
         }
-        self.mark = Some(step.target());
+        self.mark = step.target();
         Ok(())
     }
 
@@ -211,15 +166,5 @@ impl Run {
             }
             Err(error) => Err(ControlError::NotNow(format!("{error}; run the command again"))),
         }
-    }
-}
-
-fn may_pass(error: &OperatorError) -> bool {
-    match error {
-        // In a rolling upgrade, an old node rejects these parameters, but another may accept them.
-        OperatorError::Refused { status: 400, message, .. } => {
-            ["`run`", "`merge`", "`preserve`"].iter().any(|name| message.contains(name))
-        }
-        error => handle::may_pass(error),
     }
 }

@@ -102,8 +102,7 @@ impl Member {
         (history_bytes > budget).then(|| kept_bytes(budget))
     }
 
-    /// Reads the usage of a limit. `None` if the member has no such limit, is not in `fit` mode, or
-    /// runs release 0.7.0 or older.
+    /// Reads the usage of a limit. `None` if the member has no such limit, or is not in `fit` mode.
     fn account(&self, resource: Resource) -> Option<Account> {
         let get = |part| self.gauge(part, resource);
         Some(Account {
@@ -113,7 +112,7 @@ impl Member {
         })
     }
 
-    /// The free bytes. etcd reports only its quota, and earlier releases do not report memory.
+    /// The free bytes. etcd reports only its quota.
     fn room(&self, resource: Resource) -> Option<u64> {
         match resource {
             Resource::Quota => {

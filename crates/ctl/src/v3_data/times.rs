@@ -14,7 +14,7 @@ use client::v3::{Client, Code, Status};
 const NO_TIMES: &str = "this cluster has no times for its revisions; etcd keeps none, and gryadka \
                         starts at feature level 6. Give a revision instead";
 
-/// Requests time marks. Returns `None` for etcd, and for releases that keep no times.
+/// Requests time marks. Returns `None` for etcd, which keeps no times.
 pub async fn ask(client: &Client, request: TimesRequest) -> Result<Option<TimesResponse>, Status> {
     match client.call(request).await {
         Err(status) if status.code() == Code::Unimplemented => Ok(None),

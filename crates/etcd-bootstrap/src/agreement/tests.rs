@@ -40,7 +40,12 @@ fn shown(candidate: &Candidate) -> PeerStatus {
 
 fn running(charter: &Charter) -> PeerStatus {
     let (cluster, nonces) = (Some(charter.cluster), charter.founders.clone());
-    PeerStatus::Running { cluster, nonces, charter: Some(charter.clone().into()), roster: None }
+    PeerStatus::Running {
+        cluster,
+        nonces,
+        charter: Some(charter.clone().into()),
+        roster: Roster::default(),
+    }
 }
 
 /// Members, and every status that each has shown.
@@ -203,7 +208,7 @@ fn no_cluster_is_founded_beside_etcd_or_an_earlier_cluster() {
     earlier.settle(&[0, 1, 2]);
     let earlier = running(earlier.charter(0).unwrap());
     let emptied = |id| Candidate { nonce: Nonce(id + 10), ..empty(id, 3) };
-    for third in [PeerStatus::Foreign, PeerStatus::Older, PeerStatus::Converting, earlier.clone()] {
+    for third in [PeerStatus::Foreign, PeerStatus::Converting, earlier.clone()] {
         let heard = [(url(1), shown(&emptied(1))), (url(3), third)].into();
         assert!(matches!(emptied(2).next(&heard, true), Step::Wait(_)), "{heard:?}");
     }

@@ -26,8 +26,6 @@ pub enum Testimony {
     SharesFlags,
     /// The member's cluster has removed the members with these IDs.
     Retired { cluster: ClusterId, ids: BTreeSet<ReplicaId> },
-    /// The member runs a release that cannot report which members were removed.
-    OlderRelease,
 }
 
 /// Whether the calling cluster is the replica's own. `Unknown` means that evidence is lacking.
@@ -35,9 +33,6 @@ pub enum Testimony {
 pub enum Match {
     /// It is the replica's own cluster. No further response changes this.
     Own,
-    /// Assumed to be the replica's own, because a member's old release gives no evidence.
-    /// Waiting for evidence would block this replica's repair.
-    Presumed,
     Unknown,
     Foreign(ClusterId),
 }
@@ -56,8 +51,6 @@ impl Evidence<'_> {
                 Testimony::SharesFlags => return Match::Own,
                 Testimony::Retired { ids, .. } if self.explains_peers(ids) => return Match::Own,
                 Testimony::Retired { cluster, .. } => Match::Foreign(*cluster),
-                Testimony::OlderRelease if verdict == Match::Unknown => Match::Presumed,
-                Testimony::OlderRelease => verdict,
             };
         }
         verdict

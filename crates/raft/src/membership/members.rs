@@ -266,8 +266,7 @@ impl Replica {
 
     /// Changes a member's address. The other voters must form a quorum until the member has moved.
     /// Unless `ignores_address` is set, the member must also be running, so that it receives the
-    /// entry. A member refuses to start at an unregistered address, and releases before 0.6.0 look
-    /// up the registered address only in their own log.
+    /// entry. A member refuses to start at an unregistered address.
     async fn update(
         &self,
         id: ReplicaId,

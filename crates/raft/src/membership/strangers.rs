@@ -14,8 +14,6 @@ use identity::{FeatureLevel, ReplicaId};
 
 /// How long a foreign cluster's calls are ignored. Not forever: the evidence may be outdated.
 const DISREGARD_TIME: Duration = Duration::from_secs(10);
-/// The error with which releases up to 0.5.0 reject [`RepairCall::Retired`].
-const UNREADABLE: &str = "not a valid peer message";
 
 impl Replica {
     /// Drops the responses of members that only a caller has named, unless there is further
@@ -48,7 +46,7 @@ impl Replica {
             }
         }
         let verdict = evidence.classify();
-        if matches!(verdict, Match::Own | Match::Presumed) {
+        if verdict == Match::Own {
             return;
         }
         answers.retain(|(id, _)| given.contains_key(id));
@@ -72,7 +70,6 @@ impl Replica {
         }
         match self.ask(cluster, (id, url), RepairCall::Retired, self.election_timeout()).await {
             Ok((RepairReply::Retired(ids), _)) => Some(Testimony::Retired { cluster, ids }),
-            Err(why) if why.contains(UNREADABLE) => Some(Testimony::OlderRelease),
             Ok(_) | Err(_) => None,
         }
     }

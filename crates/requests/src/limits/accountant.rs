@@ -20,30 +20,18 @@ use util::lock;
 
 use crate::limits::clients::{self, Allowance, DECAY_INTERVAL, Registry};
 
-/// A node's report to its peers about its memory.
+/// A node's report to its peers about its memory and disk.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub struct MemoryReport {
+pub struct RoomReport {
     stage: u8,
     /// The bytes recently added by the node's top client, the client that adds the most.
     top_bytes: u64,
-}
-
-/// A `MemoryReport` plus newer fields, which peers that run release 0.7.0 do not send.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub struct RoomReport {
-    pub memory: MemoryReport,
     /// How much history (old revisions) the node has room for, given other programs' memory use.
     budget: Option<Budget>,
     /// The [`Backpressure`] that the node asks for, as a number.
     restraint: u8,
     /// The memory in bytes that the node's live data and history take.
     data_bytes: Option<u64>,
-}
-
-impl From<MemoryReport> for RoomReport {
-    fn from(memory: MemoryReport) -> RoomReport {
-        RoomReport { memory, budget: None, restraint: 0, data_bytes: None }
-    }
 }
 
 /// Keeps a node's resource account, and admits or rejects its clients' commands.
@@ -192,7 +180,8 @@ impl Accountant {
         let account = self.account();
         let top_bytes = self.top_bytes.load(Relaxed);
         RoomReport {
-            memory: MemoryReport { stage: account.stage as u8, top_bytes },
+            stage: account.stage as u8,
+            top_bytes,
             budget: Some(account.present_budget()),
             restraint: account.asked_pressure() as u8,
             data_bytes: Some(account.memory.holdings.data_bytes()),
@@ -216,7 +205,7 @@ impl Accountant {
 
     /// Records the memory report of each voter or acceptor, including this node if it is one.
     pub fn note_reports(&self, reports: &[Option<RoomReport>]) {
-        let stages = reports.iter().map(|it| it.map(|it| Stage::from_number(it.memory.stage)));
+        let stages = reports.iter().map(|it| it.map(|it| Stage::from_number(it.stage)));
         let quorum_stage = Stage::of_majority(stages);
         self.ledger.update(|account| {
             account.quorum_stage = quorum_stage;
@@ -224,7 +213,7 @@ impl Accountant {
             let level = reports.iter().flatten().map(|it| it.restraint).max();
             account.peer_backpressure = Backpressure::from_number(level.unwrap_or(0));
         });
-        let top_bytes = reports.iter().flatten().map(|it| it.memory.top_bytes).max();
+        let top_bytes = reports.iter().flatten().map(|it| it.top_bytes).max();
         self.peers_top_bytes.store(top_bytes.unwrap_or(0), Relaxed);
         *lock(&self.budgets) = reports.iter().map(|it| it.and_then(|it| it.budget)).collect();
     }

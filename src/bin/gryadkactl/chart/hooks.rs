@@ -12,7 +12,7 @@ use gryadka::client::Operator;
 use gryadka::ctl::rollout::{
     self, Change, Facts, GRACE_PERIOD, Ordinal, Reason, Step, Tried, Verdict, Wanted,
 };
-use gryadka::ctl::say;
+use gryadka::ctl::{check_release, say};
 use serde_json::Value;
 use structopt::StructOpt;
 use tokio::time::{Instant, sleep};
@@ -34,14 +34,14 @@ pub struct Prepare {
     installed_storage: String,
     #[structopt(parse(try_from_str))]
     had_users: bool,
-    /// The new release's arguments. Release 0.5.0 passes and reads the first five
+    /// The new release's arguments
     rendered_replicas: Ordinal,
     wait_seconds: u64,
     identity: String,
     _image: String,
     storage: String,
-    replicas: Option<Ordinal>,
-    values: Option<String>,
+    replicas: Ordinal,
+    values: String,
     /// The digest of all values but replicas, from a tool that cannot see the running StatefulSet
     other_values: Option<String>,
 }
@@ -76,8 +76,11 @@ struct Survey {
 }
 
 pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
-    let Prepare { rendered_replicas, had_users, .. } = arguments;
-    let replicas = arguments.replicas.unwrap_or(rendered_replicas);
+    let Prepare { rendered_replicas, had_users, replicas, .. } = arguments;
+    let service = Operator::new(&release.service());
+    if let Ok(version) = service.get("/version", TIMEOUT).await {
+        check_release(service.url(), &version)?;
+    }
     let mut hook = Hook::new(release, replicas, arguments.wait_seconds);
     // Check root's password only if the Secret has files. A missing optional Secret mounts empty.
     if release
@@ -95,7 +98,7 @@ pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
         set => Ok(set),
     };
     let set = within(GRACE_PERIOD, disown).await?;
-    if set.as_ref().zip(arguments.values).is_some_and(|(set, values)| set.has_values(&values)) {
+    if set.as_ref().is_some_and(|set| set.has_values(&arguments.values)) {
         // The new values are applied already, so there is nothing to prepare. That happens with
         // `kubectl apply`, which runs this hook after the change, alongside the `apply` hook.
         return Ok(());
@@ -115,7 +118,7 @@ pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
     let deadline = Instant::now() + hook.wait.min(GRACE_PERIOD);
     loop {
         if !hook.wanted.kind.has_users {
-            change.requires_login = requires_login(&Operator::new(&release.service())).await;
+            change.requires_login = requires_login(&service).await;
         }
         let facts = match set.as_ref().is_some_and(|it| replicas < it.replicas()) {
             true => hook.survey_with_retry().await?.facts,

@@ -149,7 +149,6 @@ pub async fn start(release: &Release, own: Ordinal, server: &[OsString]) -> Resu
     let command = || {
         let mut command = Command::new(program);
         command.args(flags);
-        // Pass the password file in a variable, as an unknown flag would fail an earlier release.
         if release.is_raft() && release.kind().has_users {
             command.env("ETCD_ROOT_PASSWORD_FILE", release.passwords().join("root"));
         }

@@ -133,23 +133,11 @@ const described = cause => ({ cause, message: causeTexts[cause] ?? cause });
 
 // A node's health in the form of /debug, from its metrics.
 function healthIn(figures) {
-  if (!figures.gryadka_serves_writes) return healthOfOlderRelease(figures);
   const causes = name => all(figures, name).filter(({ value }) => value).map(({ labels }) => described(labels.cause));
   return {
     servesReads: one(figures, "gryadka_serves_reads") === 1, servesWrites: one(figures, "gryadka_serves_writes") === 1,
     faults: causes("gryadka_health_fault"), warnings: causes("gryadka_health_warning"),
   };
-}
-
-// Older releases report only their fault tolerance. It counts full members as failed, but they
-// still vote and serve reads.
-function healthOfOlderRelease(figures) {
-  const kind = own.isRaft ? "replica" : "acceptor";
-  const tolerance = one(figures, "gryadka_fault_tolerance") ?? 0;
-  const full = all(figures, "gryadka_member_full").filter(({ labels }) => !silence(figures, kind, labels.member));
-  const servesReads = tolerance + sum(full) >= 0;
-  const faults = tolerance >= 0 ? [] : [servesReads ? { cause: "others_full", message: "too few members have room" } : described("no_quorum")];
-  return { servesReads, servesWrites: tolerance >= 0, faults, warnings: [] };
 }
 
 const hasFault = (health, ...causes) => health.faults.some(({ cause }) => causes.includes(cause));

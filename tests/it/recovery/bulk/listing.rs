@@ -3,7 +3,6 @@
 use serde_json::Value;
 
 use super::{exits, run};
-use crate::support::fake::{Behaviour, Fake};
 use crate::support::{Cluster, Protocol, form_request, get, write};
 
 fn list(cluster: &Cluster, query: &str) -> Value {
@@ -86,10 +85,4 @@ fn stored_directories_are_paged_in_path_order() {
     }
     assert_eq!(run(&cluster, "del / --recursive --yes"), "5 keys deleted\n");
     assert_eq!(run(&cluster, "ls"), "");
-
-    let earlier_release = Fake::on_a_thread(|request| match request.contains("after=") {
-        true => Behaviour::Answer(400, r#"{"errorCode":209,"cause":"unknown parameter"}"#.into()),
-        false => Behaviour::Answer(200, r#"{"node":{"dir":true,"nodes":[{"key":"/k"}]}}"#.into()),
-    });
-    assert_eq!(run(&cluster, &format!("ls --endpoints {}", earlier_release.url())), "k\n");
 }

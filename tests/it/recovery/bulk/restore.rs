@@ -3,6 +3,7 @@
 use serde_json::json;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::runs::{ask, start_run};
 use super::{JSON, exits, run};
 use crate::support::{Cluster, Protocol, get, request, wait_until};
 
@@ -12,24 +13,25 @@ const UNFINISHED: &str = "a restore is unfinished";
 
 /// Returns the status of a request below `/v2/admin/restore`. All are safe to repeat.
 fn post(cluster: &Cluster, path: &str, body: &str) -> u16 {
-    let (url, mut status) = (format!("{}/v2/admin/restore{path}", cluster.url(0)), 0);
-    wait_until("the outcome is known", || {
-        status = request("POST", &url, Some((JSON, body.as_bytes()))).unwrap().status;
-        status < 500
-    });
-    status
+    ask("POST", &format!("{}/v2/admin/restore{path}", cluster.url(0)), Some(body)).status
 }
 
-/// Does what `gryadkactl restore` does until it is killed after its first batch.
-fn begin(cluster: &Cluster, backup: u32) {
-    assert_eq!(post(cluster, "", &format!("{{\"begin\":{backup}}}")), 204);
-    assert_eq!(post(cluster, &format!("/keys?keep=false&backup={backup}"), FIRST), 200);
+/// The ID under which `gryadkactl restore` writes these lines.
+fn id_of(lines: &str) -> u32 {
+    xxh3_64(lines.as_bytes()) as u32 ^ 0x5555_5555
+}
+
+/// Does what `gryadkactl restore` does until it is killed after its first batch. Returns the URL
+/// for its batches.
+fn begin(cluster: &Cluster, backup: u32) -> String {
+    let batches = start_run(&cluster.url(0), Some(backup));
+    assert_eq!(ask("POST", &batches, Some(FIRST)).status, 200);
+    batches
 }
 
 /// The same until it is killed while it checks that no client wrote before the hold.
 fn begin_check(cluster: &Cluster, lines: &str) {
-    let checking = xxh3_64(lines.as_bytes()) as u32 - 1;
-    assert_eq!(post(cluster, "", &format!("{{\"begin\":{checking}}}")), 204);
+    start_run(&cluster.url(0), Some(id_of(lines) - 1));
 }
 
 fn assert_held(url: &str) {
@@ -56,7 +58,7 @@ fn assert_held(url: &str) {
 fn clients_wait_for_a_restore(mut cluster: Cluster) {
     exits(&cluster, "restore --lines -", &format!("{FIRST}{{\n"), 2);
     cluster.stop(2);
-    begin(&cluster, xxh3_64([FIRST, SECOND].concat().as_bytes()) as u32);
+    begin(&cluster, id_of(&[FIRST, SECOND].concat()));
     // One node has missed its start, and another must remember it.
     cluster.launch(2);
     cluster.kill(0);
@@ -73,22 +75,22 @@ fn clients_wait_for_a_restore(mut cluster: Cluster) {
     for url in cluster.urls() {
         assert_eq!(get(&format!("{url}/lock")).text(), "saved");
     }
-    assert_eq!(post(&cluster, "", r#"{"begin":7}"#), 409, "it is not empty");
-    assert_eq!(post(&cluster, "/keys?keep=false", &FIRST.repeat(1025)), 400);
+    let mark = get(&format!("{}/v2/admin/restore", cluster.url(0))).json()["mark"].take();
+    let start = json!({ "run": { "start": { "after": mark, "backup": 7 } } });
+    assert_eq!(post(&cluster, "", &start.to_string()), 409, "it is not empty");
+    assert_eq!(post(&cluster, &format!("/keys?keep=false&run={mark}"), &FIRST.repeat(1025)), 400);
+    assert_eq!(post(&cluster, "/keys?keep=false", FIRST), 400, "a batch must name its run");
     let reserved = r#"{"key":"\u0000configuration","value":""}"#;
     assert!(exits(&cluster, "restore --lines - --merge replace", reserved, 1).contains("reserved"));
 
     run(&cluster, "del / --recursive --yes");
-    begin(&cluster, 7);
+    let batches = begin(&cluster, 7);
     assert!(run(&cluster, "abort-restore").contains("is aborted"));
-    assert_eq!(post(&cluster, "/keys?keep=false&backup=7", SECOND), 409);
+    assert_eq!(ask("POST", &batches, Some(SECOND)).status, 409);
     assert_eq!(run(&cluster, "ls"), "a\n");
 
     run(&cluster, "del a");
-    assert_eq!(post(&cluster, "", r#"{"replace":[7,8]}"#), 409, "it was aborted");
     begin_check(&cluster, SECOND);
-    assert_eq!(post(&cluster, "", r#"{"replace":[7,8]}"#), 409, "it is another one");
-    assert_eq!(post(&cluster, "", r#"{"replace":[8,7]}"#), 400);
     assert_eq!(exits(&cluster, "restore --lines -", SECOND, 0), "1 keys written\n");
 }
 

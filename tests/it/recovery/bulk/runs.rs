@@ -28,7 +28,7 @@ on_both_protocols! {
 }
 
 /// Repeats a request until the node has a definite response.
-fn ask(method: &str, url: &str, body: Option<&str>) -> Answer {
+pub(super) fn ask(method: &str, url: &str, body: Option<&str>) -> Answer {
     let mut response = None;
     wait_until("the outcome is known", || {
         response = request(method, url, body.map(|it| (JSON, it.as_bytes()))).ok();
@@ -38,7 +38,7 @@ fn ask(method: &str, url: &str, body: Option<&str>) -> Answer {
 }
 
 /// Starts a run as a tool does that is then killed, and returns the URL for its batches.
-fn start_run(node: &str, backup: Option<u32>) -> String {
+pub(super) fn start_run(node: &str, backup: Option<u32>) -> String {
     let url = format!("{node}{ROUTE}");
     let after = ask("GET", &url, None).json()["mark"].take();
     let start = json!({ "run": { "start": { "after": after, "backup": backup } } });

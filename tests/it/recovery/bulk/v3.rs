@@ -102,7 +102,7 @@ fn v3_clients_wait_for_a_restore() {
         request("POST", &format!("{}/{path}", cluster.url(0)), Some((JSON, body.as_bytes())))
             .unwrap()
     };
-    assert_eq!(post("v2/admin/restore", r#"{"begin":1}"#).status, 204);
+    assert_eq!(post("v2/admin/restore", r#"{"run":{"start":{"after":0,"backup":1}}}"#).status, 200);
     let key = r#"{"key":"YQ=="}"#;
     for (method, body) in
         [("kv/range", key), ("kv/put", key), ("lease/grant", "{}"), ("watch", "{}")]

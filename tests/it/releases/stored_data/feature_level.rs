@@ -2,9 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use gryadka::rpc::{
-    BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, FORMER_WIRE_VERSION, encode_in,
-};
 use gryadka::store::{Space, StoppedStore};
 use redis::Commands;
 
@@ -43,19 +40,6 @@ fn is_stamped(fixture: &mut Fixture, kind: &str) -> bool {
     }
 }
 
-/// What the first node responds to a peer of the previous release.
-fn as_old_peer(kind: &str) -> Option<Answer> {
-    let (port, calls) = match kind {
-        "caspaxos" => (23111, BatchCalls::Acceptor { to: "a1".into(), calls: Vec::new() }),
-        "raft" => (23311, BatchCalls::Replica { from: 2, to: 1, calls: Vec::new() }),
-        _ => return None,
-    };
-    let batch = Batch { cluster: "stored".into(), sender: "n2".into(), timeout_ms: 60_000, calls };
-    let (url, body) =
-        (format!("http://127.0.0.1:{port}{BATCH_PATH}"), encode_in(FORMER_WIRE_VERSION, &batch));
-    Some(request("POST", &url, Some((BATCH_CONTENT_TYPE, &body))).unwrap())
-}
-
 fn put_v3(url: &str) -> Answer {
     let body = ("application/json", &br#"{"key":"aw=="}"#[..]);
     request("POST", &format!("{url}/v3/kv/put"), Some(body)).unwrap()
@@ -86,7 +70,6 @@ fn is_raised_only_by_finish(kind: &str) {
         assert!(fixture.run(RESTORE, 0).contains("gryadkactl upgrade finish"));
         assert!(index("GET", &url, "early", "") < 1_000_000_000);
         std::fs::write(&lines, save("k")).unwrap();
-        assert!(as_old_peer(kind).is_none_or(|response| response.status == 200));
         assert!(kind != "raft" || put_v3(&url).text().contains("gryadkactl upgrade finish"));
         assert_eq!(offers_v3(&url), [false; 2], "{release}");
         assert!(!is_stamped(&mut fixture, kind), "{release}");
@@ -96,7 +79,6 @@ fn is_raised_only_by_finish(kind: &str) {
         }
         assert_eq!(fixture.run(RESTORE, 0), "1 keys written\n");
         assert!(is_stamped(&mut fixture, kind), "{release}");
-        assert!(as_old_peer(kind).is_none_or(|it| it.text().contains("upgrade the sending node")));
         assert_eq!(index("GET", &url, "before", ""), before);
         assert!(index("PUT", &url, "after", "?value=1") > 1_000_000_007);
         assert!(kind != "raft" || put_v3(&url).status == 200);
