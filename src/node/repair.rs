@@ -8,7 +8,7 @@ use std::fs::{File, TryLockError};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use disk::{DataDirectory, Directory};
@@ -39,12 +39,14 @@ pub struct Repair {
     flags: Flags,
     /// The repair record, locked while a plan runs. It is newer than the file if a write failed.
     record: Arc<Mutex<Record>>,
+    /// The unusable store, which stays locked while the member runs on a placeholder.
+    unusable: Arc<OnceLock<StoppedStore>>,
 }
 
 impl Repair {
     pub fn new(name: String, data: &DataDirectory, flags: Flags) -> Repair {
         let record = Mutex::new(own_facts(data).record).into();
-        Repair { name, data: data.clone(), flags, record }
+        Repair { name, data: data.clone(), flags, record, unusable: Arc::default() }
     }
 
     pub fn record(&self) -> Record {
@@ -69,7 +71,7 @@ impl Repair {
         loop {
             let result = match self.execute(response) {
                 Ok(Some(Action::Verify)) => {
-                    self.verify().map(|_| Response::Verified).map_err(&unopened)
+                    self.verify().map(|()| Response::Verified).map_err(&unopened)
                 }
                 Ok(Some(Action::Open)) => open(disk).map(|(opened, is_member)| {
                     store = Ok(opened);
@@ -78,6 +80,9 @@ impl Repair {
                 Ok(Some(Action::Run(Mode::StandIn))) => {
                     store.err().inspect(|error| log::error!("{}: {}", self.name, error.cause()));
                     disk.use_stand_in();
+                    if let Err(error @ OpenError::InUse { .. }) = self.lock_unusable() {
+                        return Err(unopened(error));
+                    }
                     self.retry_store();
                     return Ok((None, Mode::StandIn));
                 }
@@ -169,9 +174,18 @@ impl Repair {
         Ok(None)
     }
 
-    /// Returns whether a store exists, or an error if it is not intact.
-    fn verify(&self) -> Result<bool, OpenError> {
-        Ok(StoppedStore::open_in(self.data.store()?)?.verify()?.is_some())
+    /// Fails if a store exists and is not intact.
+    fn verify(&self) -> Result<(), OpenError> {
+        StoppedStore::open_in(self.data.store()?)?.verify().map(drop)
+    }
+
+    /// Locks the store until the process ends or restarts, so that no other process changes it.
+    fn lock_unusable(&self) -> Result<&StoppedStore, OpenError> {
+        if let Some(store) = self.unusable.get() {
+            return Ok(store);
+        }
+        let store = StoppedStore::open_in(self.data.store()?)?;
+        Ok(self.unusable.get_or_init(|| store))
     }
 
     /// While the member runs on a placeholder, verifies its store periodically, and restarts on
@@ -191,7 +205,7 @@ impl Repair {
             loop {
                 std::thread::sleep(pause);
                 let attempt = Instant::now();
-                if matches!(repair.verify(), Ok(true)) {
+                if matches!(repair.lock_unusable().and_then(StoppedStore::verify), Ok(Some(_))) {
                     log::warn!("{}: the store can be read again", repair.name);
                     repair.restart_after(Response::Readable);
                 }

@@ -153,6 +153,8 @@ fn members_return_to_stores_that_can_be_read_again(protocol: Protocol) {
     (0..3).for_each(|node| cluster.launch(node));
     for node in 0..3 {
         cluster.wait_for_log(node, "waits for a");
+        let store = fs::File::open(data(&cluster, node).join("store")).unwrap();
+        assert!(matches!(store.try_lock(), Err(fs::TryLockError::WouldBlock)), "it is not locked");
     }
     manifests.iter().for_each(|path| fs::rename(path.with_file_name("../away"), path).unwrap());
     (0..3).for_each(|node| cluster.wait_ready(node));
