@@ -91,7 +91,7 @@ pub(crate) fn run(
     context().memory().announce(node, context().accountant.account().memory.measurement);
     let runtime = threads::new_runtime()
         .map_err(|error| StartError::Thread { of: "the event loop".into(), error })?;
-    let disk = actix::System::with_tokio_rt(|| runtime).block_on(async {
+    let (disk, result) = actix::System::with_tokio_rt(|| runtime).block_on(async {
         let mut node = Node::start(&deployment, front, &mut threads).await?;
         if let Some(v3) = node.services.iter().find_map(Service::v3)
             && let Some(raft) = &deployment.actors.raft
@@ -106,7 +106,7 @@ pub(crate) fn run(
             None => notify_systemd("READY=1"),
         }
         let disk = node.disk.take();
-        node.run_until(stop).await.map(|()| disk)
+        Ok::<_, StartError>((disk, node.run_until(stop).await))
     })?;
     // The actors have stopped, so the storage threads exit after the connection threads exit.
     for thread in threads {
@@ -114,12 +114,11 @@ pub(crate) fn run(
             log::error!("a thread panicked");
         }
     }
-    // Dropping the last handle would do this too, but a handle may outlive the threads.
+    // Dropping the last handle would do this too, but the damage handler keeps one for good.
     if let Some(Err(error)) = disk.map(|disk| disk.mark()) {
         log::warn!("{node}: cannot record where its log ends: {error}");
     }
-    log::info!("{}: stopped", deployment.node);
-    Ok(())
+    result.inspect(|()| log::info!("{node}: stopped"))
 }
 
 /// Checks that a node is stopped and could start, before recovery changes its data.
