@@ -145,7 +145,7 @@ pub fn run(arguments: Arguments) -> ExitCode {
     if let Some(Err(error)) = performed {
         return failed(&error.to_string());
     }
-    let report = results.write(&directory).and_then(|()| results.report(&directory));
+    let report = results.write(&directory).map(|()| results.markdown());
     if let Err(error) = report.map_err(|error| error.to_string()).and_then(|text| show(&text)) {
         return failed(&error);
     }
@@ -172,7 +172,7 @@ fn show(text: &str) -> Result<(), String> {
 pub fn report(directory: &Path) -> ExitCode {
     let written = Results::read(directory).and_then(|results| {
         results.write(directory)?;
-        results.report(directory)
+        Ok(results.markdown())
     });
     shown(written)
 }

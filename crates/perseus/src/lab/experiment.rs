@@ -7,7 +7,6 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::LabError;
-use super::failures::Failures;
 use super::fault::Fault;
 use super::hosts::Host;
 use super::plan::Plan;
@@ -127,9 +126,6 @@ impl Experiment {
         let site = site.as_mut().expect("it was just opened");
         let name = format!("{fault}{number}");
         let (run, record) = run(site, fault, self.plan, &name).await?;
-        let mut failures = Failures::read(directory)?;
-        failures.add(format!("{target}-{fault}-{number}"), &record.failures, run.victim);
-        failures.write(directory)?;
         if self.keeps_histories || run.verdict.is_wrong() {
             let histories = directory.join("histories");
             let path = histories.join(format!("{target}-{fault}-{number}.edn"));

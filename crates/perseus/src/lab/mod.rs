@@ -9,7 +9,6 @@
 mod clients;
 mod distance;
 mod experiment;
-mod failures;
 mod fault;
 mod figures;
 mod hosts;

@@ -6,7 +6,6 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::LabError;
-use super::failures::Failures;
 use super::fault::Fault;
 use super::plan::Plan;
 use super::run::{NodeFigures, Run};
@@ -93,7 +92,7 @@ impl Results {
         let json = serde_json::to_string(self).expect("numbers and texts");
         let mut files = vec![
             (FILE.to_owned(), json),
-            ("report.md".to_owned(), self.report(directory)?),
+            ("report.md".to_owned(), self.markdown()),
             ("report.html".to_owned(), self.html()),
         ];
         files.extend(self.pictures());
@@ -132,21 +131,18 @@ impl Results {
             let returns = self.runs_of(target, fault).filter_map(Run::victims_return_ms);
             summary(&returns.collect::<Vec<_>>()).unwrap_or_else(|| "-".to_owned())
         }));
+        lines.push(
+            "\nFailed requests at the nodes that were not hit, summed over the runs:\n".into(),
+        );
+        lines.extend(self.table(&|target, fault| {
+            let counts = self.runs_of(target, fault).map(|run| run.other_failures);
+            let sum = counts.reduce(|sum, count| Some(sum? + count?)).flatten();
+            sum.map_or("-".to_owned(), |sum| sum.to_string())
+        }));
         lines.push("\nBefore the faults, medians of all runs; of a node:\n".into());
         lines.extend(self.usage());
         lines.extend(self.errors.iter().map(|error| format!("\nError: {error}")));
         lines.join("\n") + "\n"
-    }
-
-    /// [`Results::markdown`], followed by the failed requests that were counted in `directory`.
-    pub fn report(&self, directory: &Path) -> Result<String, LabError> {
-        let failures = Failures::read(directory)?;
-        let table = self.table(&|target, fault| {
-            let sum = failures.sum(target, fault, self.runs_of(target, fault).count());
-            sum.map_or("-".to_owned(), |sum| sum.to_string())
-        });
-        let title = "Failed requests at the nodes that were not hit, summed over the runs:";
-        Ok(format!("{}\n{title}\n\n{}\n", self.markdown(), table.join("\n")))
     }
 
     /// Compares two experiments side by side, for the targets and faults of `self`.

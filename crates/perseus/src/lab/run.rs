@@ -36,6 +36,9 @@ pub struct Run {
     pub latencies: Vec<[u32; CLASSES]>,
     /// The number of failed requests, by error message.
     pub failures: BTreeMap<String, usize>,
+    /// The number of failed requests at the nodes that the fault did not hit. The victim's clients
+    /// fail whatever the product does.
+    pub other_failures: Option<usize>,
     /// The number of failed requests that may have taken effect.
     pub unknown: usize,
     /// Whether the history was linearizable.
@@ -114,15 +117,17 @@ pub async fn run(
     let mut failures = BTreeMap::new();
     record.failures.iter().for_each(|it| *failures.entry(it.why.clone()).or_default() += 1);
     let nodes = usage.into_iter().enumerate();
+    let victim = (fault != Fault::None && !fault.hits_all()).then_some(hit);
     let result = Run {
         target: site.target.to_string(),
         fault,
-        victim: (fault != Fault::None && !fault.hits_all()).then_some(hit),
+        victim,
         hit_the_leader: leader == Some(hit),
         windows,
         nodes: nodes.map(|(node, usage)| figures(&record, node, windows, usage)).collect(),
         latencies: record.increments().by_time_and_latency(whole(windows)),
         failures,
+        other_failures: Some(record.failures.iter().filter(|it| Some(it.node) != victim).count()),
         unknown: record.failures.iter().filter(|it| it.is_unknown).count(),
         verdict: Verdict::of(&record.history),
     };
