@@ -82,7 +82,10 @@ pub async fn batch(
     }
     let max_bytes = state.replica.as_ref().map_or(MAX_REQUEST_BYTES, |_| MAX_OVERSIZED_BYTES);
     let (body, held) = match body::read_batch(request.headers(), payload, max_bytes).await {
-        Ok((body, memory)) => (body, memory.into_permit()),
+        Ok((body, mut memory)) => {
+            memory.release_large();
+            (body, Some(memory))
+        }
         Err(error) => return error.error_response(),
     };
     TRAFFIC.received_bytes.inc_by(body.len() as u64);

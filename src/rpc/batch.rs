@@ -21,7 +21,6 @@ use std::marker::PhantomData;
 
 use serde::de::{DeserializeOwned, Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
-use tokio::sync::SemaphorePermit;
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::numbers::Numbers;
@@ -82,8 +81,8 @@ pub const BATCH_PATH: &str = "/peer/v1/batch";
 /// would need the node's consent to a CORS preflight.
 pub const BATCH_CONTENT_TYPE: &str = "application/x-gryadka-batch";
 
-/// A large batch's permit from the memory budget for batches that are being read or served.
-pub type Held = Option<SemaphorePermit<'static>>;
+/// A batch's reservation from the memory budget for batches that are being read or served.
+pub type Held = Option<requests::memory::Reservation>;
 
 /// Calls from one node to another.
 #[derive(Debug, Serialize, Deserialize)]

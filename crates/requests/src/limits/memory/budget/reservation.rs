@@ -1,11 +1,9 @@
 //! `Reservation`, the memory that one message has taken from a budget and from its pool.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use kv::Refusal;
-use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
-use util::lock;
 
 use super::{Budget, UNIT_BYTES, large_units};
 use crate::limits::clients::{Grant, Limit};
@@ -145,19 +143,8 @@ impl Reservation {
         shrink(&mut self.large, large_units(units));
     }
 
-    /// Wraps the reservation in a semaphore permit, because the public `gryadka::rpc::Held` has
-    /// that type. The permit comes from a spare semaphore. A task waits for that semaphore, and so
-    /// releases the reservation when the permit is dropped. Returns `None` if nothing is reserved.
-    pub fn into_permit(mut self) -> Option<SemaphorePermit<'static>> {
-        static SPARE: Mutex<Vec<&Semaphore>> = Mutex::new(Vec::new());
-        self.all.as_ref()?;
+    /// Lets the next large message be read, while this one's memory stays reserved.
+    pub fn release_large(&mut self) {
         self.large = None;
-        let semaphore = lock(&SPARE).pop().unwrap_or_else(|| Box::leak(Semaphore::new(1).into()));
-        let permit = semaphore.try_acquire().ok();
-        tokio::spawn(async move {
-            drop((semaphore.acquire().await, self));
-            lock(&SPARE).push(semaphore);
-        });
-        permit
     }
 }
