@@ -16,6 +16,7 @@ use super::collection::CollectionSettings;
 use super::listen::Listen;
 use super::memory_budget::MemoryBudget;
 use super::names;
+use super::omission::is_default;
 use super::raft::RaftActor;
 use super::redis_order::RedisOrder;
 use super::threads::Threads;
@@ -102,10 +103,6 @@ pub(super) fn on() -> bool {
 
 fn is_on(setting: &bool) -> bool {
     *setting
-}
-
-pub(super) fn is_default<T: Default + PartialEq>(setting: &T) -> bool {
-    *setting == T::default()
 }
 
 /// The paths of a node's TLS files, in PEM format.

@@ -45,6 +45,7 @@ mod memory_budget;
 mod names;
 mod nodes;
 mod old_data;
+mod omission;
 mod original;
 mod raft;
 pub mod raftkv;

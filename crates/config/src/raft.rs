@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::address::HttpUrl;
 use super::auto_compaction::AutoCompaction;
-use super::deployment::is_default;
+use super::omission::is_default;
 
 /// A raft replica and the members of its cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
