@@ -103,11 +103,7 @@ pub struct ProposerView {
 
 impl ProposerView {
     /// Creates a starting proposer's shared state. `cluster` is `None` if it has not joined one.
-    pub fn new(cluster: Option<ClusterId>, configuration: Configuration) -> Arc<Self> {
-        Self::with_problems(cluster, configuration, Arc::default())
-    }
-
-    pub(crate) fn with_problems(
+    pub fn new(
         cluster: Option<ClusterId>,
         configuration: Configuration,
         store_problems: Arc<StoreProblems>,

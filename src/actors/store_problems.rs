@@ -19,7 +19,7 @@ const REJECTION_LIFETIME: Duration = Duration::from_secs(60);
 
 /// The current problems of the node's acceptor stores, shared by all of its proposer shards.
 #[derive(Default)]
-pub(crate) struct StoreProblems {
+pub struct StoreProblems {
     own: OnceLock<(AcceptorId, Disk)>,
     /// The cluster whose quorums may include the embedded acceptor, if any.
     counts_in: Mutex<Option<ClusterId>>,

@@ -160,7 +160,7 @@ pub fn start_proposer(
     if let (Some((id, _)), Some(disk)) = (&links.own, disk.opened()) {
         links.problems.set_own(id.clone(), disk);
     }
-    let view = ProposerView::with_problems(cluster, configuration, links.problems.clone());
+    let view = ProposerView::new(cluster, configuration, links.problems.clone());
     let (shards, arbiters) = start_shards(proposer, nearest, &links, &view, keeper)?;
     let submit = shards.iter().map(|shard| shard.clone().recipient()).collect();
     let service = Service::new(submit, shards[0].clone().recipient());
@@ -253,11 +253,8 @@ fn start_shards(
     let arbiters = arbiters.map_err(|error| StartError::Thread { of: of.into(), error })?;
     let mut shards = vec![start(&Arbiter::current(), view.clone(), Some(keeper))];
     for arbiter in &arbiters {
-        let view = ProposerView::with_problems(
-            view.cluster().get(),
-            view.configuration(),
-            links.problems.clone(),
-        );
+        let view =
+            ProposerView::new(view.cluster().get(), view.configuration(), links.problems.clone());
         shards.push(start(&arbiter.handle(), view, None));
     }
     for shard in &shards {

@@ -328,25 +328,6 @@ impl AcceptorAdmin {
         Ok(Rescanned { rescanned, config_version, after })
     }
 
-    /// Returns the records of the keys that follow `after`, and the key to continue after. Each
-    /// record was current at some moment during the call.
-    pub async fn records(
-        &self,
-        after: Option<Key>,
-    ) -> Result<(Vec<(Key, Record)>, Option<Key>), RescanError> {
-        loop {
-            let configuration = self.configuration();
-            let (mut keys, end) = self.next_keys(&configuration, after.clone()).await?;
-            // Hide the reserved keys, which hold the cluster's own state.
-            keys.retain(|key| !key.is_reserved());
-            let records = self.read_all(keys).await?;
-            // Retry after a reconfiguration: the acceptors that responded may not be a quorum.
-            if self.configuration().epoch == configuration.epoch {
-                return Ok((records, end));
-            }
-        }
-    }
-
     async fn read_all(&self, keys: Vec<Key>) -> Result<Vec<(Key, Record)>, RescanError> {
         let reads = keys.into_iter().map(async |key| {
             let submit =

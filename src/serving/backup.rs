@@ -97,7 +97,7 @@ pub(crate) async fn stream_etcd(
         let provenance = provenance.map(|it| Provenance { protected: has_users_file, ..it });
         drop(summary);
         let (_, reader) = state.export_with_v3(look).map_err(io::Error::other)?;
-        let snapshot = Snapshot::with_provenance(&reader, provenance)?;
+        let snapshot = Snapshot::new(&reader, provenance)?;
         let (size_bytes, revision) = (snapshot.size_bytes(), snapshot.revision());
         let _ = announce.send(EtcdHeading { size_bytes, revision, is_current, has_v2_keys });
         let written = snapshot.write(&mut out).and_then(|()| out.flush());

@@ -54,12 +54,8 @@ impl Guard {
     }
 
     /// Rejects a request that a browser must not send.
-    pub fn check(&self, head: &RequestHead) -> Result<(), ApiError> {
-        self.check_as(head, false)
-    }
-
-    /// Like [`Guard::check`]. With `any_name`, a browser's same-origin write may use a DNS name.
-    pub(crate) fn check_as(&self, head: &RequestHead, any_name: bool) -> Result<(), ApiError> {
+    /// With `any_name`, a browser's same-origin write may use a DNS name.
+    pub(crate) fn check(&self, head: &RequestHead, any_name: bool) -> Result<(), ApiError> {
         let host = host(head);
         let is_read = head.method == Method::GET || head.method == Method::HEAD;
         if is_read && (OPEN_PATHS.contains(&head.uri.path()) || is_link_to_dashboard(head)) {
@@ -181,7 +177,7 @@ mod tests {
             request = request.append_header(*header);
         }
         let request = request.to_http_request();
-        let checked = Guard::new(false).check(request.head());
+        let checked = Guard::new(false).check(request.head(), false);
         checked.map_or_else(|error| error.response().finish().status().as_u16(), |()| 200)
     }
 
@@ -277,8 +273,8 @@ mod tests {
             let request = TestRequest::post().insert_header((HOST, "node.example:8001"));
             let request = request.insert_header((ORIGIN, origin)).to_http_request();
             let guard = Guard::new(false);
-            assert_eq!(guard.check_as(request.head(), true).is_ok(), expected, "{origin}");
-            assert!(guard.check(request.head()).is_err());
+            assert_eq!(guard.check(request.head(), true).is_ok(), expected, "{origin}");
+            assert!(guard.check(request.head(), false).is_err());
         }
     }
 

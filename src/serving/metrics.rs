@@ -4,9 +4,9 @@ use std::cell::OnceCell;
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
-use actix_web::dev::{RequestHead, ServiceResponse};
+use actix_web::dev::ServiceResponse;
 use actix_web::http::header::HeaderValue;
-use actix_web::http::{Method, StatusCode, Uri};
+use actix_web::http::{Method, StatusCode};
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntGauge, Registry, exponential_buckets};
@@ -33,15 +33,6 @@ pub struct Metrics {
     slow: Duration,
     slow_ones: Arc<Mutex<RepeatedWarning>>,
     operations: Arc<Operations>,
-}
-
-/// A request whose latency is being measured.
-pub struct Measured {
-    metrics: Metrics,
-    began: Instant,
-    method: Method,
-    uri: Uri,
-    id: Option<HeaderValue>,
 }
 
 impl Metrics {
@@ -153,13 +144,6 @@ impl Metrics {
         self.connections.clone()
     }
 
-    /// Starts measuring a request.
-    pub fn begin(&self, request: &RequestHead) -> Measured {
-        let (method, uri) = (request.method.clone(), request.uri.clone());
-        let id = request.headers.get(idempotency::HEADER).cloned();
-        Measured { metrics: self.clone(), began: Instant::now(), method, uri, id }
-    }
-
     /// A recorder for the calling thread.
     pub(crate) fn recorder(&self) -> Recorder {
         Recorder { metrics: self.clone(), histograms: Default::default() }
@@ -182,17 +166,6 @@ impl Metrics {
                 took.as_secs_f64()
             ));
         }
-    }
-}
-
-impl Measured {
-    /// Records the request's latency and outcome.
-    pub fn end(self, status: StatusCode) {
-        let (path, took) = (self.uri.path(), self.began.elapsed());
-        let outcome = Outcome::from(status).label();
-        let labels = [APIS[api_of(path)], METHODS[method_of(&self.method)], outcome];
-        self.metrics.latency(labels).observe(took.as_secs_f64());
-        self.metrics.log_if_slow((&self.method, path), || self.id.as_ref(), status, took);
     }
 }
 

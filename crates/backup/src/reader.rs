@@ -3,13 +3,11 @@
 use std::collections::HashSet;
 use std::io::{self, BufRead, Read};
 
-use bytes::Bytes;
-use kv::Key;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::Heading;
 use crate::entry::Entry;
-use crate::item::{Format, Item};
+use crate::item::Format;
 use crate::trailer::Check;
 
 const NEWEST_FORMAT: u32 = Format::WithAuth as u32;
@@ -33,8 +31,7 @@ pub enum BackupError {
     /// There is data after the end of the backup.
     #[error("unexpected line {0} after the end of the backup; were several backups concatenated?")]
     TooLong(u64),
-    /// A line is invalid (in input without checksums), or has data that the `Reader` method cannot
-    /// return, such as a TTL in `next_key`.
+    /// A line is invalid, in input without checksums.
     #[error("line {line}: {why}")]
     BadLine {
         /// The line number, starting at 1.
@@ -126,40 +123,6 @@ impl<R: BufRead> Reader<R> {
         }
     }
 
-    /// Returns the next key with its value, or `None` at the end. Keys are returned before their
-    /// checksum is verified, so a later error invalidates those since the previous checksum line.
-    ///
-    /// Skips directories, and fails on a key with a TTL. [`Reader::next_item`] returns both.
-    pub fn next_key(&mut self) -> Result<Option<(Key, Bytes)>, BackupError> {
-        while let Some(Item { key, value, ttl, .. }) = self.next_item()? {
-            if ttl.is_some() {
-                let why = format!("{key:?} has a TTL; read it with Reader::next_item");
-                return Err(BackupError::BadLine { line: self.line, why });
-            }
-            if let Some(value) = value {
-                return Ok(Some((key, value)));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Returns the next v2 key or directory with its TTL, or `None` at the end. Fails on a v3 key.
-    /// As with [`Reader::next_key`], a later checksum error may invalidate the returned item.
-    pub fn next_item(&mut self) -> Result<Option<Item>, BackupError> {
-        while let Some(entry) = self.next_entry()? {
-            match entry {
-                Entry::Node(item) => return Ok(Some(item)),
-                Entry::Revision(_) | Entry::Lease { .. } => {}
-                Entry::User(_) | Entry::Role(_) | Entry::Auth { .. } => {}
-                Entry::KeyValue(_) => {
-                    let why = format!("{entry} can only be read by `gryadkactl restore`");
-                    return Err(BackupError::BadLine { line: self.line, why });
-                }
-            }
-        }
-        Ok(None)
-    }
-
     pub fn next_entry(&mut self) -> Result<Option<Entry>, BackupError> {
         if self.seen.is_some() {
             return self.next_line();
@@ -181,11 +144,6 @@ impl<R: BufRead> Reader<R> {
             }
         }
         Ok(None)
-    }
-
-    /// How many keys were read.
-    pub fn keys(&self) -> u64 {
-        self.keys
     }
 
     /// Returns the origin, based on the lines that have been read so far.

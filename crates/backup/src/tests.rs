@@ -6,25 +6,30 @@ use kv::{Key, Record};
 use super::*;
 
 fn backup() -> Vec<u8> {
-    let record = |value: &'static [u8]| Record {
-        value: Some(Bytes::from_static(value)),
-        created_index: 1,
-        modified_index: 2,
+    let node = |name: &str, value: Option<&'static [u8]>| {
+        let record =
+            Record { value: value.map(Bytes::from_static), created_index: 1, modified_index: 2 };
+        kv::v2::Node::from_record(Key::try_from(name).unwrap(), record)
     };
-    let key = |name: &str| Key::try_from(name).unwrap();
     let (mut writer, mut bytes) =
         Writer::begin("demo", "1f".into(), "raft", None, Format::Plain, false);
-    let gone = (key("c"), Record::default());
-    bytes.extend(writer.part(vec![(key("a"), record(b"1\n2")), (key("b"), record(b"\xff\0"))]));
-    bytes.extend(writer.part(vec![gone, (key("_hidden/d"), record(b""))]));
+    bytes.extend(writer.nodes(vec![node("a", Some(b"1\n2")), node("b", Some(b"\xff\0"))]).unwrap());
+    bytes.extend(writer.nodes(vec![node("_hidden/d", Some(b""))]).unwrap());
     bytes.extend(writer.end(Some(7)));
     bytes
+}
+
+fn next_key(reader: &mut Reader<&[u8]>) -> Result<Option<(Key, Bytes)>, BackupError> {
+    Ok(reader.next_entry()?.map(|entry| match entry {
+        Entry::Node(item) => (item.key, item.value.unwrap()),
+        other => panic!("{other} is not a v2 key"),
+    }))
 }
 
 fn read(bytes: &[u8]) -> Result<Vec<(String, Bytes)>, BackupError> {
     let mut reader = Reader::begin(bytes)?;
     let mut all = Vec::new();
-    while let Some((key, value)) = reader.next_key()? {
+    while let Some((key, value)) = next_key(&mut reader)? {
         all.push((key.as_str().to_owned(), value));
     }
     Ok(all)
@@ -41,7 +46,7 @@ fn what_is_written_is_read() {
 fn lines_of_keys_need_no_checksums() {
     let read = |text: &str| {
         let mut reader = Reader::of_lines(text.as_bytes());
-        std::iter::from_fn(|| reader.next_key().transpose()).collect::<Result<Vec<_>, _>>()
+        std::iter::from_fn(|| next_key(&mut reader).transpose()).collect::<Result<Vec<_>, _>>()
     };
     let all = read("{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"b\",\"base64\":\"/w==\"}").unwrap();
     assert_eq!(all.iter().map(|(_, value)| &value[..]).collect::<Vec<_>>(), [&b"1"[..], b"\xff"]);
@@ -57,8 +62,8 @@ fn lines_of_keys_need_no_checksums() {
 fn blank_lines_are_skipped_but_counted() {
     assert_eq!(read(&[backup(), b"\n \r\n".into()].concat()).unwrap().len(), 3);
     let mut reader = Reader::of_lines(&b"\n{\"key\":\"a\",\"value\":\"\"}\r\n \n{\n"[..]);
-    assert!(reader.next_key().unwrap().is_some());
-    let why = reader.next_key().unwrap_err().to_string();
+    assert!(next_key(&mut reader).unwrap().is_some());
+    let why = next_key(&mut reader).unwrap_err().to_string();
     assert_eq!(why, "line 4: EOF while parsing an object at column 1");
 }
 

@@ -1,7 +1,6 @@
 //! Writes a backup.
 
 use kv::v2::Node;
-use kv::{Key, Record};
 use serde::Serialize;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -37,12 +36,6 @@ impl Writer {
 
     pub fn format(&self) -> Format {
         self.format
-    }
-
-    /// Encodes the next keys, followed by a checksum line.
-    pub fn part(&mut self, records: Vec<(Key, Record)>) -> Vec<u8> {
-        let nodes = records.into_iter().map(|(key, record)| Node::from_record(key, record));
-        self.items(nodes.filter_map(Item::from_node).collect())
     }
 
     /// Encodes the next nodes. Fails if the format cannot express one of them.

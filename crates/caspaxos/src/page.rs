@@ -82,18 +82,6 @@ impl ListRequest {
             Some(_) | None => (self.prefix.as_str(), false),
         }
     }
-
-    /// The range of keys to list, or `None` if it is empty. Without the upper bound, a storage
-    /// engine that keeps its own deletion markers would scan all of those beyond the prefix.
-    pub fn bounds(&self) -> Option<KeyRange> {
-        let (least, is_excluded) = self.lower_bound();
-        let least = least.as_bytes().to_vec();
-        // Keys are UTF-8, in which no byte is 0xff.
-        let end = [self.prefix.as_bytes(), b"\xff"].concat();
-        let is_empty = least > end;
-        let from = if is_excluded { Bound::Excluded(least) } else { Bound::Included(least) };
-        (!is_empty).then_some((from, Bound::Excluded(end)))
-    }
 }
 
 /// A page that is being filled, in key order.

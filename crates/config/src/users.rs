@@ -170,11 +170,6 @@ impl Users {
         Ok(())
     }
 
-    /// The user that a token authenticates without a name; see [`Users::token_holder`].
-    pub fn by_token(&self, token: &str) -> Option<&User> {
-        self.token_holder(token).map(|(_, user)| user)
-    }
-
     /// Finds the user for a token that was sent without a name. If several users share the token,
     /// returns the least privileged, or `None` if no user's rights are a subset of all the others'.
     pub fn token_holder(&self, token: &str) -> Option<(&String, &User)> {
@@ -214,9 +209,9 @@ mod tests {
         );
         let users = Users::read(text.as_bytes()).unwrap();
         assert_eq!(serde_json::to_string(&users).unwrap(), text);
-        assert_eq!(users.by_token("secret"), Some(&users.0["ann"]));
+        assert_eq!(users.token_holder("secret").unwrap().1, &users.0["ann"]);
         assert_eq!(users.by_name("ann", "secret"), Some(&users.0["ann"]));
-        assert_eq!(users.by_token(""), None, "nor who has none");
+        assert_eq!(users.token_holder(""), None, "nor who has none");
         assert_eq!(users.by_name("shop", ""), None);
         assert_eq!(users.by_name("ann", "Secret"), None);
         assert!(users.0["ann"].may_use("x") && users.0["shop"].may_use("shop"));

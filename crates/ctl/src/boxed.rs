@@ -58,7 +58,7 @@ boxed! {
     follow(cluster: &'a ClusterHandle, path: &'a Path, retention: Retention, health: &'a ArchiveHealth)
         -> Done = crate::backup::follow;
     abort_restore(cluster: &'a ClusterHandle) -> Done = crate::backup::abort_restore_in;
-    import(import: Import, cluster: &'a ClusterHandle, timeout: Duration) -> Done = Import::perform_in;
+    import(import: Import, cluster: &'a ClusterHandle, timeout: Duration) -> Done = Import::perform;
     connect_to_etcd(endpoint: &'a Endpoint, security: &'a Security, login: Option<(&'a str,
         &'a str)>) -> Result<EtcdSource, ControlError> = EtcdSource::connect;
     back_up_etcd(source: &'a EtcdSource, path: &'a Path) -> Counted = EtcdSource::back_up;

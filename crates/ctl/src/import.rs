@@ -15,7 +15,7 @@ use super::backup::MissingKeys;
 use super::denial::explain_v2;
 use super::handle::ClusterHandle;
 use super::output::say;
-use client::{ClientError, Connection, Endpoint, ErrorKind, Written};
+use client::{ClientError, Connection, ErrorKind, Written};
 use config::RedisAddress;
 use kv::{Key, MAX_VALUE_BYTES};
 use store::{OriginalAcceptor, OriginalRegister, RedisError};
@@ -70,17 +70,8 @@ struct Tally {
 type Found = BTreeMap<Vec<u8>, Result<String, Skipped>>;
 
 impl Import {
-    /// Reads the source, writes to the nodes, and prints the skipped keys and a summary. Must be
-    /// called within an actix system.
-    pub async fn perform(
-        self,
-        endpoints: &[Endpoint],
-        timeout: Duration,
-    ) -> Result<(), ControlError> {
-        self.perform_in(&ClusterHandle::open(endpoints).await?, timeout).await
-    }
-
-    pub(super) async fn perform_in(
+    /// Reads the source, writes to the nodes, and prints the skipped keys and a summary.
+    pub(super) async fn perform(
         self,
         cluster: &ClusterHandle,
         timeout: Duration,

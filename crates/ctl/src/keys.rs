@@ -10,10 +10,10 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::denial::explain_v2;
-use super::handle::{ClusterHandle, Timeouts};
+use super::handle::ClusterHandle;
 use super::output::{print, print_value, say};
 use super::{KeyFormat, listing};
-use client::{ClientError, Connection, Endpoint, Entry, Expected, KeyNode, Retries, Written};
+use client::{ClientError, Connection, Entry, Expected, KeyNode, Retries, Written};
 
 /// Why a key command failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -125,12 +125,6 @@ impl Keys {
     const RETRY_AFTER: Duration = Duration::from_millis(100);
     /// How long one node may take to respond before another is tried.
     const NODE_TIMEOUT: Duration = Duration::from_secs(4);
-
-    /// Creates a client for a non-empty list of nodes. It stops retrying `timeout` after this
-    /// call. Must be called within an actix system.
-    pub fn new(endpoints: &[Endpoint], timeout: Duration, format: KeyFormat) -> Keys {
-        Keys::of(&ClusterHandle::new(endpoints, Timeouts::within(timeout)), format)
-    }
 
     /// Creates a client that uses the nodes and the request timeout of `cluster`.
     pub fn of(cluster: &ClusterHandle, format: KeyFormat) -> Keys {

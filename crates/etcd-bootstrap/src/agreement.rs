@@ -97,15 +97,10 @@ impl Candidate {
         Candidate { id, nonce, origin, promise: (0, 0), accepted: None }
     }
 
-    /// Returns the next step. Until `has_waited`, it proceeds only together with all other voters.
-    pub fn next(&self, heard: &Statuses, has_waited: bool) -> Step {
-        self.next_with(heard, if has_waited { &Needs::Majority } else { &Needs::AllForNow })
-    }
-
     /// Returns the first step that applies: enter a chosen charter, wait or exit under rule 4, let
     /// the members with data go first, or accept the newest proposal. Failing those, the voter with
     /// the most complete log leads, and the others promise the highest ballot.
-    pub(crate) fn next_with(&self, heard: &Statuses, needs: &Needs) -> Step {
+    pub(crate) fn next(&self, heard: &Statuses, needs: &Needs) -> Step {
         if let Some(charter) = self.chosen(heard) {
             return match charter.urls.contains_key(&self.id) {
                 true => Step::Enter(charter.clone()),

@@ -114,7 +114,7 @@ impl Lookout {
         // Use the agreement's step, with three exceptions. A call from a foreign cluster forces a
         // wait or is added to its reason. A sign of the member's own cluster prevents a promise or
         // an accept. A member that may still be repaired waits instead of exiting.
-        match (me.next_with(&self.heard, &needs), start) {
+        match (me.next(&self.heard, &needs), start) {
             // If a foreign cluster calls, a sole member waits for the operator. A member with peers
             // goes on, and bootstraps the cluster that those peers expect.
             _ if flags.is_alone

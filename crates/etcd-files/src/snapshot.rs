@@ -49,12 +49,8 @@ pub struct Snapshot<'a> {
 
 impl<'a> Snapshot<'a> {
     /// Computes the file's layout and size. This visits every version, but reads no value.
-    pub fn new(reader: &'a Reader) -> io::Result<Self> {
-        Snapshot::with_provenance(reader, None)
-    }
-
-    /// Prepares a snapshot, as [`Snapshot::new`] does, that also records its source cluster.
-    pub fn with_provenance(reader: &'a Reader, provenance: Option<Provenance>) -> io::Result<Self> {
+    /// The snapshot records `provenance` as its source cluster.
+    pub fn new(reader: &'a Reader, provenance: Option<Provenance>) -> io::Result<Self> {
         let timeline = reader.timeline().map_err(io::Error::other)?;
         let auth = reader.export_auth().map_err(io::Error::other)?;
         let mut snapshot = Snapshot { timeline, auth, provenance, layout: Layout::default() };

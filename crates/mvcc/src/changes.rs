@@ -35,17 +35,7 @@ pub trait Observer: Send + Sync {
     fn changed(&mut self, changes: Changes);
 
     /// Reports that the entire state was loaded or replaced.
-    fn reset(&mut self, revision: i64, compacted: i64, leases: Vec<Lease>);
-
-    /// Like `reset`, but avoids copying all leases, which a member short of memory cannot afford.
-    fn reset_from(
-        &mut self,
-        revision: i64,
-        compacted: i64,
-        leases: &mut dyn Iterator<Item = Lease>,
-    ) {
-        self.reset(revision, compacted, leases.collect());
-    }
+    fn reset(&mut self, revision: i64, compacted: i64, leases: &mut dyn Iterator<Item = Lease>);
 
     /// Whether the next events need `prev_kv`, which costs a disk read each.
     fn needs_previous(&mut self) -> bool;

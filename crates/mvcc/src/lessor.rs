@@ -100,12 +100,7 @@ impl Lessor {
     }
 
     /// Replaces the set of leases, as after a snapshot. Unchanged leases keep their countdowns.
-    pub fn reset(&mut self, leases: &[Lease], now: Duration) {
-        self.reset_from(leases.iter().copied(), now);
-    }
-
-    /// Like `reset`, but takes an iterator, so that the leases need not all be copied.
-    pub fn reset_from(&mut self, leases: impl Iterator<Item = Lease>, now: Duration) {
+    pub fn reset(&mut self, leases: impl Iterator<Item = Lease>, now: Duration) {
         let mut previous = std::mem::take(&mut self.timers);
         for lease in leases {
             if let Some(timer) = previous.get(lease.id) {
@@ -188,8 +183,8 @@ mod tests {
     #[test]
     fn a_snapshot_restarts_only_the_leases_that_were_renewed() {
         let mut lessor = Lessor::default();
-        lessor.reset(&[lease(1, 1, 5), lease(2, 2, 5), lease(3, 3, 5)], SECOND);
-        lessor.reset(&[lease(1, 1, 5), lease(2, 4, 5)], 3 * SECOND);
+        lessor.reset([lease(1, 1, 5), lease(2, 2, 5), lease(3, 3, 5)].into_iter(), SECOND);
+        lessor.reset([lease(1, 1, 5), lease(2, 4, 5)].into_iter(), 3 * SECOND);
         assert_eq!(round(&mut lessor, 6 * SECOND - Duration::from_nanos(1)), []);
         assert_eq!(round(&mut lessor, 6 * SECOND), [(1, 1, 0)]);
         assert_eq!(round(&mut lessor, 8 * SECOND), [(1, 1, 0), (2, 4, 0)]);
@@ -198,7 +193,7 @@ mod tests {
     #[test]
     fn only_a_leader_expires_and_only_after_the_grace_period() {
         let mut lessor = Lessor::new(2 * SECOND, None);
-        lessor.reset(&[lease(1, 1, 5)], SECOND);
+        lessor.reset([lease(1, 1, 5)].into_iter(), SECOND);
         assert_eq!(round(&mut lessor, SECOND), []);
         assert!(lessor.round(false, 6 * SECOND).is_empty());
         assert_eq!(round(&mut lessor, 6 * SECOND), []);
@@ -217,7 +212,7 @@ mod tests {
     #[test]
     fn an_outage_costs_a_lease_nothing() {
         let mut lessor = Lessor::default().skipping_outages(SECOND);
-        lessor.reset(&[lease(1, 1, 30)], Duration::ZERO);
+        lessor.reset([lease(1, 1, 30)].into_iter(), Duration::ZERO);
         assert_eq!(expiry(&mut lessor, 1..=10), None);
         lessor.confirm_quorum(80 * SECOND, 90 * SECOND);
         assert_eq!(round(&mut lessor, 90 * SECOND), []);
@@ -236,7 +231,7 @@ mod tests {
     #[test]
     fn frequent_elections_delay_an_expiry_by_one_grace_period() {
         let mut lessor = Lessor::new(2 * SECOND, None).skipping_outages(SECOND);
-        lessor.reset(&[lease(1, 1, 5)], Duration::ZERO);
+        lessor.reset([lease(1, 1, 5)].into_iter(), Duration::ZERO);
         // Each term has one second with a quorum, after nine without.
         let expired = (1..100).find(|term| {
             lessor.round(false, (10 * term - 1) * SECOND);
@@ -248,7 +243,7 @@ mod tests {
     #[test]
     fn a_restart_gives_back_the_time_that_has_passed() {
         let mut lessor = Lessor::default();
-        lessor.reset(&[lease(1, 1, 5)], SECOND);
+        lessor.reset([lease(1, 1, 5)].into_iter(), SECOND);
         lessor.restart(9 * SECOND);
         assert_eq!(round(&mut lessor, 13 * SECOND), []);
         assert_eq!(round(&mut lessor, 14 * SECOND), [(1, 1, 0)]);
@@ -257,7 +252,7 @@ mod tests {
     #[test]
     fn a_late_checkpoint_does_not_extend_a_lease() {
         let mut lessor = Lessor::default();
-        lessor.reset(&[lease(1, 1, 100)], Duration::ZERO);
+        lessor.reset([lease(1, 1, 100)].into_iter(), Duration::ZERO);
         assert_eq!(round(&mut lessor, 60 * SECOND), [(1, 1, 40_000)]);
         lessor.set(1, Some(lease(1, 1, 40)), 70 * SECOND);
         assert_eq!(round(&mut lessor, 99 * SECOND), []);
@@ -267,7 +262,7 @@ mod tests {
     #[test]
     fn a_follower_wakes_often_while_a_lease_is_overdue_by_the_grace_period() {
         let mut lessor = Lessor::new(2 * SECOND, None);
-        lessor.reset(&[lease(1, 1, 5)], Duration::ZERO);
+        lessor.reset([lease(1, 1, 5)].into_iter(), Duration::ZERO);
         assert_eq!(lessor.pause(SECOND, 6 * SECOND), SECOND);
         assert_eq!(lessor.pause(SECOND, 7 * SECOND), Lessor::ROUND_INTERVAL);
     }
@@ -290,7 +285,7 @@ mod tests {
     #[test]
     fn an_expiry_does_not_wait_behind_checkpoints() {
         let mut lessor = Lessor::default();
-        lessor.reset(&Vec::from_iter((1..=1000).map(|id| lease(id, 1, 500))), Duration::ZERO);
+        lessor.reset((1..=1000).map(|id| lease(id, 1, 500)), Duration::ZERO);
         lessor.set(2000, Some(lease(2000, 2, 3)), 60 * SECOND);
         lessor.set(2001, Some(lease(2001, 3, 61)), SECOND);
         assert_eq!(
@@ -302,7 +297,7 @@ mod tests {
     #[test]
     fn a_mass_expiry_takes_several_rounds() {
         let mut lessor = Lessor::default();
-        lessor.reset(&Vec::from_iter((1..=300).map(|id| lease(id, 1, 2))), Duration::ZERO);
+        lessor.reset((1..=300).map(|id| lease(id, 1, 2)), Duration::ZERO);
         for expected in [MAX_PER_ROUND, 300 - MAX_PER_ROUND, 0] {
             let due = lessor.round(true, 2 * SECOND);
             assert_eq!(due.len(), expected);

@@ -219,13 +219,10 @@ impl Machine {
 
     /// Does one bounded step of physical compaction between batches, and returns the rows to commit
     /// atomically. `None` if there is nothing to do, or a reader's `Moment` still needs the rows.
-    pub fn reclaim(&mut self, rows: &dyn Rows) -> Result<Option<Vec<RowWrite>>, Error> {
-        self.reclaim_within(rows, true)
-    }
-
-    /// Like `reclaim`, but if `has_memory` is false, it skips the rewrites that strip the values of
+    ///
+    /// If `has_memory` is false, it skips the rewrites that strip the values of
     /// keys deleted exactly at the compacted revision. The next compaction removes those values.
-    pub fn reclaim_within(
+    pub fn reclaim(
         &mut self,
         rows: &dyn Rows,
         has_memory: bool,

@@ -1,7 +1,8 @@
 //! The extension point for new messages between replicas.
 //!
-//! [`Call`](crate::Call) and [`Reply`](crate::Reply) are public and exhaustive, so they can get no
-//! new variant. A new message is a variant of [`PeerRequest`] and of [`PeerResponse`] instead. Both
+//! [`Call`](crate::Call) and [`Reply`](crate::Reply) get no new variant, because a member that
+//! cannot decode one rejects its whole batch.
+//! A new message is a variant of [`PeerRequest`] and of [`PeerResponse`] instead. Both
 //! travel in an [`Envelope`], from [`LEVEL_6`](crate::support::levels::LEVEL_6) on.
 //!
 //! An envelope is opaque bytes to the batch that carries it. So a member that does not know a

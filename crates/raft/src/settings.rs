@@ -39,7 +39,7 @@ pub struct Settings {
     pub bug: Option<Bug>,
 }
 
-/// Further settings, kept apart because a new field in [`Settings`] would break the public API.
+/// The settings that have a default.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
     /// Skips the check that the configured peer URL matches the membership. As in etcd, a member's

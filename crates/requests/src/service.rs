@@ -296,11 +296,6 @@ impl Service {
         })
     }
 
-    /// Reports the work in flight and its limits, as JSON.
-    pub fn describe(&self) -> serde_json::Value {
-        serde_json::json!(self.under_way())
-    }
-
     /// Rejects all new requests and ends all watches. Requests in flight continue.
     pub fn close(&self) {
         self.admitter.close();

@@ -96,12 +96,6 @@ impl Batch {
         self.0.found_bytes.load(Relaxed)
     }
 
-    /// The CASPaxos change function for a batch without scripts.
-    pub fn change(&self, value: Option<&Bytes>, has_ttl: bool) -> Option<Write> {
-        let state = State { value: value.cloned(), index: 0, ttl_ms: has_ttl.then_some(1) };
-        self.evaluate_commands(&state).write
-    }
-
     /// The CASPaxos change function for any batch. `state` has the TTL as it was set, not the time
     /// left. `started` is the index of the write that began its countdown. `evaluate` runs scripts.
     ///

@@ -155,28 +155,6 @@ impl Session {
     }
 
     /// Handles one command. Unless `is_authenticated`, only `AUTH`, `HELLO` and `QUIT` work.
-    pub fn handle(&mut self, words: Vec<Bytes>, is_authenticated: bool) -> Action {
-        let unsupported = || Reply::error("ERR this server does not support the command");
-        match self.task(words, is_authenticated) {
-            Task::Wait => {
-                self.transaction.iter_mut().for_each(|it| *it = Transaction::Failed);
-                Action::Reply(unsupported())
-            }
-            Task::Action(action) => action,
-            Task::Ping(reply) | Task::Close(reply) => Action::Reply(reply),
-            Task::Role
-            | Task::Inspect(_)
-            | Task::Watch(_)
-            | Task::Scan(_)
-            | Task::Count(_)
-            | Task::Push(_) => {
-                self.subscriptions = Subscriptions::default();
-                Action::Reply(unsupported())
-            }
-        }
-    }
-
-    /// Handles one command, including those that [`Session::handle`] rejects, such as `WATCH`.
     pub fn task(&mut self, words: Vec<Bytes>, is_authenticated: bool) -> Task {
         self.dispatch(&words, is_authenticated)
             .unwrap_or_else(|rejection| self.reject(&words, rejection.into_reply()))

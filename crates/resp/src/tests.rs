@@ -31,6 +31,17 @@ fn words(line: &str) -> Vec<Bytes> {
     Parser::default().parse(&mut input, true).unwrap().unwrap()
 }
 
+impl Session {
+    /// Handles a command that needs nothing from the connection.
+    fn handle(&mut self, words: Vec<Bytes>, is_authenticated: bool) -> Action {
+        match self.task(words, is_authenticated) {
+            Task::Action(action) => action,
+            Task::Ping(reply) | Task::Close(reply) => Action::Reply(reply),
+            _ => panic!("the command needs a connection"),
+        }
+    }
+}
+
 fn request(line: &str) -> Request {
     match Session::new(1, Arc::default()).handle(words(line), true) {
         Action::Run(request) => request,

@@ -79,7 +79,7 @@ pub fn save(member: &Member, file: &Path) -> Result<String, String> {
             || format!("{} holds no data of a gryadka-etcd cluster", layout.data_dir.display());
         let Held { provenance, remains, .. } = held.ok_or_else(nothing)?;
         let write = || {
-            let snapshot = Snapshot::with_provenance(&remains.v3, Some(provenance))?;
+            let snapshot = Snapshot::new(&remains.v3, Some(provenance))?;
             let mut out =
                 BufWriter::with_capacity(1 << 20, files::Replacement::begin(file, 0o600)?);
             snapshot.write(&mut out)?;

@@ -50,7 +50,7 @@ impl Descriptors {
     fn cap_with(self, watchers: usize, metrics: Option<&Metrics>) -> Cap {
         let gauge = metrics.map(Metrics::connections);
         Cap {
-            connections: Connections::with_watch_cap(self.connections(), watchers, true, gauge),
+            connections: Connections::new(self.connections(), watchers, true, gauge),
             spare: self.0.saturating_sub(CAPS * self.connections()),
             sockets: Arc::default(),
         }

@@ -144,7 +144,7 @@ impl Checks {
         // checks the name against the certificate, which rules out DNS rebinding.
         let any_name =
             self.site.is_dashboard && allows_dns_name(request.head(), is_tls && accepts_writes());
-        self.site.guard.check_as(request.head(), any_name)?;
+        self.site.guard.check(request.head(), any_name)?;
         self.access.as_ref().filter(|_| !is_v3).map_or(Ok(()), |access| access.check(request))
     }
 

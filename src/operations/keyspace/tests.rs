@@ -39,7 +39,8 @@ fn start(level: u8) -> (Service, AcceptorAdmin) {
     let store = MemoryAcceptor::of_founder(Nonce(1), cluster, configuration.clone());
     let (acceptor, _) = Acceptor::start_over(&id, Box::new(store)).unwrap();
     let name = "p1".parse().unwrap();
-    let views = [(); 2].map(|()| ProposerView::new(Some(cluster), configuration.clone()));
+    let views = [(); 2]
+        .map(|()| ProposerView::new(Some(cluster), configuration.clone(), Default::default()));
     let shards = views.clone().map(|view| {
         let acceptor = acceptor.clone();
         let link_to: LinkTo = Box::new(move |id, _, proposer| {
@@ -183,8 +184,8 @@ async fn requests_fail_below_level_3_and_during_a_restore() {
 }
 
 fn increment() -> Request {
-    match Session::new(1, Arc::default()).handle(vec!["INCR".into(), "k".into()], true) {
-        Action::Run(request) => request,
+    match Session::new(1, Arc::default()).task(vec!["INCR".into(), "k".into()], true) {
+        resp::Task::Action(Action::Run(request)) => request,
         _ => panic!("it is a request"),
     }
 }

@@ -167,15 +167,9 @@ impl Connections {
     /// The maximum number of connections per listener, whatever the system allows.
     pub const MOST: usize = 2048;
 
-    /// Serves up to `cap` connections, and reports their number in `gauge`. Further connections
-    /// get 503 and are closed.
-    pub fn new(cap: usize, gauge: Option<IntGauge>) -> Self {
-        Self::with_watch_cap(cap, cap, false, gauge)
-    }
-
     /// Creates a limit of `cap` ordinary connections, which `may_borrow` idle watcher slots if
     /// memory allows. Watchers are admitted while all listeners have fewer than `watch_cap`.
-    pub(crate) fn with_watch_cap(
+    pub(crate) fn new(
         cap: usize,
         watch_cap: usize,
         may_borrow: bool,
@@ -303,7 +297,7 @@ mod tests {
     #[actix::test]
     async fn the_one_that_waited_longest_ends_in_favour_of_a_new_one() {
         tokio::time::pause();
-        let connections = Connections::new(3, None);
+        let connections = Connections::new(3, 3, false, None);
         let activities: Vec<Rc<Activity>> = (0..5).map(|_| Activity::new()).collect();
         let mut request = TestRequest::default().to_srv_request();
         activities[0].begin(&mut request);

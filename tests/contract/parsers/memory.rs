@@ -100,7 +100,7 @@ fn run_redis(input: &[u8], scripts: &Arc<ScriptCache>, lua: &mut Interpreter) ->
     let (mut session, mut last) = (Session::new(1, scripts.clone()), None);
     let state = State { value: None, index: 1, ttl_ms: None };
     while let Ok(Some(words)) = parser.parse(&mut buffer, true) {
-        if let Action::Run(request) = session.handle(words, true) {
+        if let resp::Task::Action(Action::Run(request)) = session.task(words, true) {
             last = Batch::new(vec![request]).evaluate(&state, lua).ok()?.replies.pop();
         }
     }

@@ -10,7 +10,7 @@ use gryadka::client::{
     ClientError, Conflict, ConflictReason, Connection, Endpoint, ErrorKind, Expected, KeyNode,
     MAX_ANSWER_BYTES, Retries, StatedOutcome, Written,
 };
-use gryadka::ctl::{KeyCommand, KeyFormat, Keys};
+use gryadka::ctl::{ClusterHandle, KeyCommand, KeyFormat, Keys, Timeouts};
 
 on_both_protocols! {
     operations_on_a_cluster
@@ -356,7 +356,9 @@ fn the_time_of_a_command_on_a_key_is_a_bound() {
                     let endpoints = servers[..count].iter().map(|server| server.url().parse());
                     let endpoints: Result<Vec<Endpoint>, _> = endpoints.collect();
                     let began = tokio::time::Instant::now();
-                    let mut keys = Keys::new(&endpoints.unwrap(), TIMEOUT, KeyFormat::Simple);
+                    let cluster =
+                        ClusterHandle::new(&endpoints.unwrap(), Timeouts::within(TIMEOUT));
+                    let mut keys = Keys::of(&cluster, KeyFormat::Simple);
                     let done = keys.perform(command.clone()).await;
                     let took = began.elapsed();
                     assert!(done.is_err(), "{command:?}");

@@ -43,7 +43,7 @@ fn service(per_page: Duration) -> Service {
         destination.link(Chaos::default())
     });
     let configuration = Configuration::uniform(Epoch(1), &[id], 1, 1);
-    let view = ProposerView::new(None, configuration);
+    let view = ProposerView::new(None, configuration, Default::default());
     let (arbiter, id) = (Arbiter::current(), "p1".parse().unwrap());
     let proposer = Proposer::start_on(&arbiter, id, view, None, link_to, Settings::default());
     Service::new(vec![proposer.clone().recipient()], proposer.recipient())

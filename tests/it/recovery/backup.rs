@@ -8,7 +8,7 @@ use std::process::{Command, Output, Stdio};
 use std::time::Instant;
 
 use bytes::Bytes;
-use gryadka::backup::{Format, Reader, Writer};
+use gryadka::backup::{Entry, Format, Reader, Writer};
 use gryadka::kv::{Key, Record};
 
 use crate::support::campaign::rounds;
@@ -159,7 +159,9 @@ fn backup_of(count: usize) -> Vec<u8> {
         Writer::begin("none", String::new(), "none", None, Format::Plain, false);
     for first in (0..count).step_by(1000) {
         let numbers = first..count.min(first + 1000);
-        bytes.extend(writer.part(numbers.map(|number| (key(number), record(number))).collect()));
+        let nodes =
+            numbers.map(|number| gryadka::kv::v2::Node::from_record(key(number), record(number)));
+        bytes.extend(writer.nodes(nodes.collect()).unwrap());
     }
     bytes.extend(writer.end(None));
     bytes
@@ -170,7 +172,10 @@ fn many_of(cluster: &Cluster, file: &Path) -> BTreeMap<Key, Bytes> {
     assert!(gryadkactl("backup", cluster, file, &[]).status.success());
     let lines = BufReader::new(zstd::Decoder::new(File::open(file).unwrap()).unwrap());
     let mut reader = Reader::begin(lines).unwrap();
-    let all = std::iter::from_fn(|| reader.next_key().unwrap());
+    let all = std::iter::from_fn(|| reader.next_entry().unwrap()).filter_map(|entry| match entry {
+        Entry::Node(item) => Some((item.key, item.value?)),
+        _ => None,
+    });
     all.filter(|(key, _)| key.as_str().starts_with("many/")).collect()
 }
 

@@ -18,9 +18,8 @@ use super::input::{Ceiling, Input};
 use super::output::{COMPRESSION, unwritten};
 use super::restoring::{RestoreOptions, restore_input};
 use super::unfinished::Unfinished;
-use super::writes::Merge;
 use crate::ControlError;
-use crate::handle::{ClusterHandle, Timeouts};
+use crate::handle::ClusterHandle;
 use crate::output::warn;
 use crate::v3_data::changes::{Changes, EVENT_TIMEOUT, WatchEnd, header, state_after};
 use crate::v3_data::pager::Pager;
@@ -139,16 +138,6 @@ impl EtcdSource {
 
     /// Copies the source to a temporary file and restores it. Returns the number of written keys.
     /// Fails if the source requires logins and the target does not.
-    pub async fn import(
-        &self,
-        endpoints: &[Endpoint],
-        merge: Option<Merge>,
-        bump: u64,
-    ) -> Result<u64, ControlError> {
-        let target = ClusterHandle::new(endpoints, Timeouts::default());
-        self.import_into(&target, RestoreOptions::new(merge, Some(bump))).await
-    }
-
     pub(crate) async fn import_into(
         &self,
         target: &ClusterHandle,

@@ -79,7 +79,7 @@ impl World {
             }
         }
         let me = &mut self.members[at];
-        match me.next(&heard, has_waited) {
+        match me.next(&heard, if has_waited { &Needs::Majority } else { &Needs::AllForNow }) {
             Step::Wait(_) => return,
             step @ (Step::Promise(_) | Step::Accept(..)) => me.take(step),
             Step::Enter(charter) => {
@@ -210,10 +210,12 @@ fn no_cluster_is_founded_beside_etcd_or_an_earlier_cluster() {
     let emptied = |id| Candidate { nonce: Nonce(id + 10), ..empty(id, 3) };
     for third in [PeerStatus::Foreign, PeerStatus::Converting, earlier.clone()] {
         let heard = [(url(1), shown(&emptied(1))), (url(3), third)].into();
-        assert!(matches!(emptied(2).next(&heard, true), Step::Wait(_)), "{heard:?}");
+        assert!(matches!(emptied(2).next(&heard, &Needs::Majority), Step::Wait(_)), "{heard:?}");
     }
     let heard = [(url(1), earlier.clone()), (url(3), earlier)].into();
-    assert!(matches!(emptied(2).next(&heard, true), Step::Exit(why) if why.contains("is gone")));
+    assert!(
+        matches!(emptied(2).next(&heard, &Needs::Majority), Step::Exit(why) if why.contains("is gone"))
+    );
 }
 
 #[test]
@@ -229,7 +231,7 @@ fn a_member_names_what_it_waits_for() {
         (&[2, 3], all(), "agreeing with the other members"),
     ] {
         let heard = peers.iter().map(|id| (url(*id), shown(&empty(*id, 3)))).collect();
-        let step = empty(1, 3).next_with(&heard, &needs);
+        let step = empty(1, 3).next(&heard, &needs);
         assert!(matches!(&step, Step::Wait(why) if why.starts_with(expected)), "{step:?}");
     }
 }

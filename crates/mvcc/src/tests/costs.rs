@@ -245,7 +245,7 @@ fn deleted_values_are_dropped_only_with_the_memory_to_rewrite_their_rows() {
         let deleted = store.run(Command::DeleteRange(delete("j", "k"))).unwrap().revision;
         store.run(Command::Compact(deleted)).unwrap();
         let before = store.machine.moment().status().size_bytes;
-        while let Some(writes) = store.machine.reclaim_within(&store.rows, has_memory).unwrap() {
+        while let Some(writes) = store.machine.reclaim(&store.rows, has_memory).unwrap() {
             store.commit(writes);
         }
         let freed_bytes = before - store.machine.moment().status().size_bytes;

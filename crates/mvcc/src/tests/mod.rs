@@ -66,7 +66,7 @@ impl Store {
 
     fn reclaim(&mut self, max_steps: usize) {
         for _ in 0..max_steps {
-            let Some(writes) = self.machine.reclaim(&self.rows).unwrap() else { return };
+            let Some(writes) = self.machine.reclaim(&self.rows, true).unwrap() else { return };
             self.commit(writes);
         }
     }

@@ -6,7 +6,6 @@
 mod holdings;
 pub mod replacing;
 
-use std::path::Path;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
@@ -23,7 +22,7 @@ use crate::types::SnapshotMeta;
 use disk::{Disk, DiskView, Pairs, Space, StoreError, decode};
 use identity::{FeatureLevel, RestoreMark};
 use kv::v2::Ttl;
-use kv::{Answer, Command, Key, Listed, Record, Refusal, Scope, Weighed, apply};
+use kv::{Answer, Command, Key, Listed, Record, Refusal, Scope, apply};
 use tree::{Countdown, Kind, Lease, Timers};
 use util::lock;
 
@@ -154,11 +153,6 @@ impl State {
     /// Whether this many bytes can be written, even if the disk is too full for clients' writes.
     pub fn has_space_for(&self, bytes: u64) -> bool {
         self.disk.has_space_for(bytes)
-    }
-
-    /// Whether another directory shares its free space with the store.
-    pub fn shares_disk_with(&self, other: &Path) -> bool {
-        self.disk.shares_disk_with(other)
     }
 
     /// The metadata of the applied state, such as the last applied entry and the membership.
@@ -330,28 +324,6 @@ impl State {
         let newest = records.iter().map(|(_, record)| record.modified_index).max();
         let index = summary.applied.changes.max(newest.unwrap_or(0));
         Ok(Listed { records, index, position: summary.applied.position() })
-    }
-
-    /// Passes the live records of a point-in-time view to `take` in chunks, until `take` returns
-    /// false. Returns the applied index of that view.
-    pub fn export(&self, take: &mut dyn FnMut(Vec<(Key, Record)>) -> bool) -> Result<u64, Refusal> {
-        const PART_BYTES: usize = 128 << 10;
-        let (view, summary) = self.isolated_view()?;
-        let applied = summary.applied.index().unwrap_or(0);
-        let (mut part, mut bytes) = (Vec::new(), 0);
-        for entry in self::records(&view, summary.state_number, "") {
-            let (key, record) = entry.map_err(unreadable)?;
-            bytes += key.as_str().len() + record.size_bytes();
-            part.push((key, record));
-            if bytes >= PART_BYTES {
-                bytes = 0;
-                if !take(std::mem::take(&mut part)) {
-                    return Ok(applied);
-                }
-            }
-        }
-        take(part);
-        Ok(applied)
     }
 
     /// Returns a view of the records, and the summary. The records may be newer than the summary,

@@ -1,4 +1,4 @@
-//! The two messages of the Raft algorithm whose public form differs from openraft's.
+//! The two messages of the Raft algorithm whose form differs from openraft's.
 
 use derive_more::Display;
 use serde::{Deserialize, Serialize};

@@ -20,7 +20,7 @@ use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::support::levels::LEVEL_3;
 use identity::Raise;
-use kv::v2::{Error, Event, Failure, Indexed, Write};
+use kv::v2::{Event, Failure, Indexed, Write};
 use kv::{Answer, Key, Refusal, Submission};
 
 impl Replica {
@@ -58,22 +58,6 @@ impl Replica {
             return Command::Write(write);
         }
         Command::ImplicitWrite(write)
-    }
-
-    /// Stores v2 keys and directories in one entry, and returns the errors of the rejected writes.
-    /// The entry carries no restore ID, so a restore must use [`Replica::restore`] instead.
-    pub fn load(
-        &self,
-        writes: Vec<Write>,
-        deadline: Instant,
-    ) -> LocalBoxFuture<'_, Result<Indexed<Vec<Error>>, Refusal>> {
-        Box::pin(async move {
-            let output = self.execute(Command::Load(writes), deadline).await?;
-            let Output::Loaded(errors) = output.value else {
-                return Err(unexpected(&output.value));
-            };
-            Ok(Indexed::new(errors, output.index, output.position))
-        })
     }
 
     /// Changes the members, if it can be done before the deadline.

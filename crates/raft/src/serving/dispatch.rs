@@ -18,12 +18,7 @@ use kv::Refusal;
 const UNCALLED: &str = "no majority of the members can call the leader";
 
 impl Replica {
-    /// Serves a message from another replica. A rejected message changes nothing.
-    pub fn serve(&self, from: ReplicaId, message: Message) -> LocalBoxFuture<'_, Reply> {
-        Box::pin(async move { self.serve_all(from, vec![message]).await.remove(0) })
-    }
-
-    /// As [`Replica::serve`] for each message, concurrently.
+    /// Serves messages from another replica, concurrently. A rejected message changes nothing.
     pub fn serve_all(
         &self,
         from: ReplicaId,

@@ -37,13 +37,8 @@ impl LeaseTimers {
     }
 
     /// Replaces all leases, as after a snapshot. Unchanged ones keep counting ([`Lessor::reset`]).
-    pub fn reset(&self, leases: &[Lease]) {
-        self.reset_from(leases.iter().copied());
-    }
-
-    /// As `reset`, but takes the leases from an iterator.
-    pub fn reset_from(&self, leases: impl Iterator<Item = Lease>) {
-        self.with(|lessor, now| lessor.reset_from(leases, now));
+    pub fn reset(&self, leases: impl Iterator<Item = Lease>) {
+        self.with(|lessor, now| lessor.reset(leases, now));
     }
 
     /// The time that a stored lease has left, as this replica counts it.

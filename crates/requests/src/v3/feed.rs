@@ -123,19 +123,10 @@ impl Observer for V3Feed {
         self.watches.publish(changes);
     }
 
-    fn reset(&mut self, revision: i64, compacted: i64, leases: Vec<Lease>) {
-        self.reset_from(revision, compacted, &mut leases.into_iter());
-    }
-
-    fn reset_from(
-        &mut self,
-        revision: i64,
-        compacted: i64,
-        leases: &mut dyn Iterator<Item = Lease>,
-    ) {
+    fn reset(&mut self, revision: i64, compacted: i64, leases: &mut dyn Iterator<Item = Lease>) {
         self.auth_changes.send_replace(());
         self.lease_counter = LeaseCounter::default();
-        self.leases.timers.reset_from(leases.inspect(|lease| self.lease_counter.add(lease)));
+        self.leases.timers.reset(leases.inspect(|lease| self.lease_counter.add(lease)));
         self.watches.skip_to(revision, compacted);
     }
 

@@ -25,19 +25,6 @@ impl V3 {
         Ok(self.range_reserved(range).await?.value)
     }
 
-    /// Runs etcd's Put request, which writes one key at a new revision.
-    pub async fn put(&self, put: PutRequest) -> Result<PutResponse, Error> {
-        Ok(self.put_reserved(put).await?.value)
-    }
-
-    /// Runs etcd's DeleteRange request, which deletes one key or a range of keys.
-    pub async fn delete_range(
-        &self,
-        delete: DeleteRangeRequest,
-    ) -> Result<DeleteRangeResponse, Error> {
-        Ok(self.delete_range_reserved(delete).await?.value)
-    }
-
     /// Runs a transaction. One that cannot write does not enter the Raft log.
     pub async fn txn(&self, txn: TxnRequest) -> Result<TxnResponse, Error> {
         Ok(self.txn_reserved(txn).await?.value)

@@ -102,7 +102,12 @@ fn batches_keep_the_countdown_unless_they_replace_it() {
         (&["SET k 2 NX", "GET k"], None),
     ] {
         let batch = Batch::new(lines.iter().map(|line| request(line)).collect());
-        assert_eq!(batch.change(state.value.as_ref(), true), expected, "{lines:?}");
+        let state = State { ttl_ms: Some(1), ..state.clone() };
+        assert_eq!(
+            batch.change_at(state, 0, |_| panic!("it has no script")),
+            expected,
+            "{lines:?}"
+        );
     }
 }
 

@@ -120,7 +120,7 @@ impl Register for Model {
     async fn change(&self, batch: &Batch) -> Result<(State, State), Refusal> {
         self.operate("change", |state| match self.takes_scripts {
             true => batch.change_at(state.clone(), 0, |state| self.evaluate_part(batch, state)),
-            false => batch.change(state.value.as_ref(), state.ttl_ms.is_some()),
+            false => batch.change_at(state.clone(), 0, |_| panic!("it has no script")),
         })
     }
 

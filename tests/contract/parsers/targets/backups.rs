@@ -1,6 +1,7 @@
 //! Backups: what is accepted survives being written again, and is rejected when truncated.
 
-use gryadka::backup::{BackupError, Format, Item, Reader, Writer};
+use gryadka::backup::{BackupError, Entry, Format, Item, Reader, Writer};
+use gryadka::kv::v2::Node;
 use gryadka::kv::{Key, Record};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -36,10 +37,13 @@ fn run(input: &[u8]) -> bool {
 }
 
 fn read(mut reader: Reader<&[u8]>) -> Result<Vec<Item>, BackupError> {
-    // A v3 key is parsed and validated, but the public reader reports it as an error.
-    let is_v3 = |error: &BackupError| error.to_string().ends_with("`gryadkactl restore`");
-    let items = std::iter::from_fn(|| reader.next_item().transpose());
-    items.filter(|item| !item.as_ref().is_err_and(is_v3)).collect()
+    let mut items = Vec::new();
+    while let Some(entry) = reader.next_entry()? {
+        if let Entry::Node(item) = entry {
+            items.push(item);
+        }
+    }
+    Ok(items)
 }
 
 fn records(items: Vec<Item>) -> Vec<(Key, Record)> {
@@ -54,7 +58,8 @@ fn check_round_trip(items: Vec<Item>) {
     let expected = records(items);
     let (mut writer, header) =
         Writer::begin("demo", "1f".into(), "raft", None, Format::Plain, false);
-    let backup = [header, writer.part(expected.clone()), writer.end(None)].concat();
+    let nodes = expected.iter().cloned().map(|(key, record)| Node::from_record(key, record));
+    let backup = [header, writer.nodes(nodes.collect()).unwrap(), writer.end(None)].concat();
     assert_eq!(records(Reader::begin(&backup[..]).and_then(read).unwrap()), expected);
 }
 

@@ -63,7 +63,7 @@ fn export(rows: Vec<RowWrite>) -> Bytes {
     let (mut machine, rows, mut file) =
         (Machine::default(), Map(rows.into_iter().collect()), Vec::new());
     machine.load(&rows).unwrap();
-    Snapshot::new(&Reader::new(machine.moment(), rows)).unwrap().write(&mut file).unwrap();
+    Snapshot::new(&Reader::new(machine.moment(), rows), None).unwrap().write(&mut file).unwrap();
     file.into()
 }
 

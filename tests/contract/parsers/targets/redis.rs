@@ -58,7 +58,7 @@ fn handle(session: &mut Session, words: Vec<Bytes>, lua: &mut Interpreter) {
     {
         assert_eq!(unescape_key(name.as_str()).as_deref(), Some(&key[..]));
     }
-    let Action::Run(request) = session.handle(words, true) else { return };
+    let resp::Task::Action(Action::Run(request)) = session.task(words, true) else { return };
     let may_write = request.key().is_some() && !request.is_read_only();
     let state = State { value: Some("7".into()), index: 1, ttl_ms: Some(1000) };
     let Ok(evaluation) = Batch::new(vec![request]).evaluate(&state, lua) else { return };

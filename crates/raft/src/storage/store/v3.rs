@@ -16,7 +16,7 @@ impl Store {
     pub(super) fn reset_v3_observer(&mut self) {
         if let Some(observer) = &mut self.v3_observer {
             let reader = self.state.v3();
-            observer.reset_from(reader.revision(), reader.compacted(), &mut reader.each_lease());
+            observer.reset(reader.revision(), reader.compacted(), &mut reader.each_lease());
         }
     }
 
@@ -29,8 +29,7 @@ impl Store {
     ) -> Result<(), StoreError> {
         let state = self.state.summary().state_number;
         let has_memory = self.disk.account().stage < room::Stage::Exhausted;
-        let rows =
-            self.v3.reclaim_within(&Current(&self.disk, state), has_memory).map_err(broken)?;
+        let rows = self.v3.reclaim(&Current(&self.disk, state), has_memory).map_err(broken)?;
         let (has_worked, mut writes) = (rows.is_some(), Writes::default());
         add_rows(&mut writes, state, rows.unwrap_or_default());
         let has_written = !writes.is_empty();

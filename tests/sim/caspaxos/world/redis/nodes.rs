@@ -42,8 +42,8 @@ pub fn parse<'a>(
     session: &mut Session,
     words: impl IntoIterator<Item = &'a str>,
 ) -> Option<Request> {
-    match session.handle(words.into_iter().map(|word| word.to_owned().into()).collect(), true) {
-        Action::Run(request) => Some(request),
+    match session.task(words.into_iter().map(|word| word.to_owned().into()).collect(), true) {
+        resp::Task::Action(Action::Run(request)) => Some(request),
         _ => None,
     }
 }
