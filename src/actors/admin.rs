@@ -176,7 +176,7 @@ pub struct ConfigurationKeeper {
 
 impl ConfigurationKeeper {
     /// The file's name in the data directory.
-    pub const FILE: &str = "configuration.json";
+    pub(crate) const FILE: &str = "configuration.json";
 
     /// Starts the thread; it ends when the keeper is dropped.
     pub fn start(directory: RealDirectory) -> std::io::Result<(Self, JoinHandle<()>)> {
@@ -187,7 +187,7 @@ impl ConfigurationKeeper {
     }
 
     /// Saves the cluster ID and the configuration in the background.
-    pub fn keep(&self, kept: StoredConfiguration) {
+    pub(crate) fn keep(&self, kept: StoredConfiguration) {
         let (directory, path) = (self.directory.clone(), self.directory.path(Self::FILE));
         self.then(move || {
             match replace_json_in(&directory, Self::FILE, &kept) {
@@ -207,7 +207,7 @@ impl ConfigurationKeeper {
     }
 
     /// Runs `what` after all pending saves have finished.
-    pub fn then(&self, what: impl FnOnce() + Send + 'static) {
+    pub(crate) fn then(&self, what: impl FnOnce() + Send + 'static) {
         // Sending can fail only while the process exits, as the thread outlives the keeper.
         let _ = self.jobs.send(Box::new(what));
     }

@@ -174,7 +174,7 @@ impl Endpoint {
         })
     }
 
-    pub fn request_limits(&self) -> mvcc::RequestLimits {
+    pub(crate) fn request_limits(&self) -> mvcc::RequestLimits {
         self.node.v3.request_limits()
     }
 
@@ -193,7 +193,11 @@ impl Endpoint {
         }
     }
 
-    pub async fn call(&self, metadata: &Metadata<'_>, requests: Requests) -> Result<Reply, Error> {
+    pub(crate) async fn call(
+        &self,
+        metadata: &Metadata<'_>,
+        requests: Requests,
+    ) -> Result<Reply, Error> {
         let measurement = self.metrics.begin();
         if self.is_audited {
             // Create the audit entry now, so that the call is logged even if it is denied.

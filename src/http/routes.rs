@@ -173,7 +173,7 @@ async fn version(request: HttpRequest, state: State) -> HttpResponse {
 
 impl Route {
     /// Returns the first route that matches `path`.
-    pub fn find<'a>(routes: &'a [Route], path: &str) -> Option<&'a Route> {
+    pub(crate) fn find<'a>(routes: &'a [Route], path: &str) -> Option<&'a Route> {
         routes.iter().find(|route| route.has(path))
     }
 
@@ -199,7 +199,7 @@ impl Route {
     }
 
     /// The role that a request needs, or `None` if it needs no authentication.
-    pub fn role(&self, method: &Method) -> Option<Role> {
+    pub(crate) fn role(&self, method: &Method) -> Option<Role> {
         match *method {
             Method::GET | Method::HEAD => self.read,
             Method::OPTIONS if self.is_open() => None,

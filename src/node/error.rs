@@ -108,7 +108,7 @@ impl StartError {
 
     /// Returns exit code 74 if the store failed because of an I/O error. For corrupt data it
     /// returns `None`, because the manual lists that under the exit codes 1 and 2.
-    pub fn disk_status(&self) -> Option<i32> {
+    pub(crate) fn disk_status(&self) -> Option<i32> {
         // `OpenError` and `StoreError` carry only text. So an I/O error is detected
         // by searching that text for the message of each error number.
         let damage = self.damage()?;

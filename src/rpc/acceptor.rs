@@ -33,7 +33,7 @@ pub struct ServeAcceptor {
 impl ServeAcceptor {
     /// Sends calls to a local acceptor. Returns `None` if it does not respond, as when its mailbox
     /// is full.
-    pub async fn ask(
+    pub(crate) async fn ask(
         acceptor: &Recipient<ServeAcceptor>,
         calls: Vec<Call>,
         held: Held,

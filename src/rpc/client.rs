@@ -128,7 +128,7 @@ impl PeerClient {
     }
 
     /// The peer listener's base URL.
-    pub fn url(&self) -> &str {
+    pub(crate) fn url(&self) -> &str {
         &self.url
     }
 
@@ -156,7 +156,7 @@ impl PeerClient {
     /// connection, and begins again whenever bytes move on it.
     ///
     /// If the node turns out to need another URL scheme or wire version, the batch is sent again.
-    pub async fn exchange(&self, batch: &Batch) -> Result<BatchReplies, RpcError> {
+    pub(crate) async fn exchange(&self, batch: &Batch) -> Result<BatchReplies, RpcError> {
         let version = self.version.get();
         let began = Instant::now();
         let mut result = self.exchange_in(version, batch).await;

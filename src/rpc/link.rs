@@ -204,7 +204,7 @@ impl<D: Destination> Link<D> {
 
     /// Queues a call. With `may_wait`, it is not urgent: it is sent with a full batch, with an
     /// urgent call or after 3 ms, and a congested link rejects it.
-    pub fn send(&self, call_id: D::CallId, call: D::Call, may_wait: bool) {
+    pub(crate) fn send(&self, call_id: D::CallId, call: D::Call, may_wait: bool) {
         let now = Instant::now();
         self.give_up_old(now);
         let Shared { destination, chaos, state, .. } = &*self.0;

@@ -70,7 +70,7 @@ pub enum ApiError {
 
 impl ApiError {
     /// `unknown` if the command may have run, `failed` if not, or `None` for a client error.
-    pub fn outcome(&self) -> Option<&'static str> {
+    pub(crate) fn outcome(&self) -> Option<&'static str> {
         match self {
             ApiError::Refused(Refusal::Unknown(_)) => Some("unknown"),
             ApiError::Refused(
@@ -93,7 +93,7 @@ impl ApiError {
     }
 
     /// The start of a response: status and headers.
-    pub fn response(&self) -> actix_web::HttpResponseBuilder {
+    pub(crate) fn response(&self) -> actix_web::HttpResponseBuilder {
         let mut response = HttpResponse::build(self.status_code());
         match self {
             ApiError::MethodNotAllowed(allowed) => {

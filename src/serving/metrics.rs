@@ -129,7 +129,7 @@ impl Metrics {
     }
 
     /// Collects the current values of this node's metrics and of the process-wide ones.
-    pub fn gather(&self) -> Vec<MetricFamily> {
+    pub(crate) fn gather(&self) -> Vec<MetricFamily> {
         [self.registry.gather(), prometheus::gather()].concat()
     }
 

@@ -52,7 +52,7 @@ impl Entry {
         data.roles.into_iter().map(Entry::Role).chain(users).chain(last)
     }
 
-    pub fn parse(line: &[u8]) -> Result<Entry, String> {
+    pub(crate) fn parse(line: &[u8]) -> Result<Entry, String> {
         let line = str::from_utf8(line.trim_ascii_end()).map_err(|error| error.to_string())?;
         let parsed = Entry::from_json(line).map_err(|error| {
             let is_malformed = error.is_syntax() || line.starts_with('[');
@@ -127,7 +127,7 @@ impl Entry {
     }
 
     /// Hashes the entry's kind and name, to find duplicates. Directories and keys differ in kind.
-    pub fn fingerprint(&self) -> u128 {
+    pub(crate) fn fingerprint(&self) -> u128 {
         let (name, kind) = match self {
             Entry::Node(item) => (item.key.as_str().as_bytes(), u64::from(self.is_key())),
             Entry::Revision(_) => (&[][..], 2),

@@ -48,7 +48,7 @@ impl Item {
     }
 
     /// Converts a stored node. Returns `None` for a deleted key.
-    pub fn from_node(node: Node) -> Option<Item> {
+    pub(crate) fn from_node(node: Node) -> Option<Item> {
         let Node { key, value, dir, created_index, modified_index, ttl, .. } = node;
         let ttl = ttl.map(|ttl| Duration::from_secs(ttl.seconds().max(1)));
         let exists = dir || value.is_some();

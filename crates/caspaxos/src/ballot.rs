@@ -119,7 +119,7 @@ impl Ballot {
     }
 
     /// Whether both ballots come from the same incarnation of the same proposer.
-    pub fn same_author(&self, other: &Ballot) -> bool {
+    pub(crate) fn same_author(&self, other: &Ballot) -> bool {
         self.proposer == other.proposer && self.incarnation == other.incarnation
     }
 

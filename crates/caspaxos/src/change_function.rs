@@ -24,7 +24,7 @@ impl ChangeFunction {
     }
 
     /// The command for this version; a read if the key stays unchanged.
-    pub fn command_for(&self, current: &Version) -> (Command, Lifetime) {
+    pub(crate) fn command_for(&self, current: &Version) -> (Command, Lifetime) {
         (self.0)(current).unwrap_or((Command::Get, Lifetime::Permanent))
     }
 }

@@ -67,7 +67,7 @@ impl Quorum {
 
     /// Whether any set that satisfies this quorum intersects any set that satisfies the other.
     /// That holds if the two sizes add up to more than the union of the lists.
-    pub fn meets(&self, other: &Quorum) -> bool {
+    pub(crate) fn meets(&self, other: &Quorum) -> bool {
         let of_other = other.acceptors.iter().filter(|id| !self.acceptors.contains(id));
         self.size + other.size > self.acceptors.len() + of_other.count()
     }

@@ -31,7 +31,7 @@ impl Age {
     }
 
     /// The age just before an epoch's first collection.
-    pub fn before(epoch: Epoch) -> Age {
+    pub(crate) fn before(epoch: Epoch) -> Age {
         Age(epoch.0.saturating_sub(1).saturating_mul(1 << 32))
     }
 }
@@ -107,7 +107,7 @@ const WATERMARK: u64 = u64::MAX;
 
 impl Fence {
     /// Adopts every part of `other` that is newer.
-    pub fn raise(&mut self, other: &Fence) {
+    pub(crate) fn raise(&mut self, other: &Fence) {
         let epoch_of = |fence: &Fence| fence.configuration.as_ref().map(|known| known.epoch);
         if epoch_of(other) > epoch_of(self) {
             self.configuration = other.configuration.clone();

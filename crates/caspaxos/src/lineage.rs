@@ -60,7 +60,7 @@ pub struct Lineage {
 impl Lineage {
     /// How many changes are kept, each from a different proposer or incarnation. If more proposers
     /// write a key after a rejected accept, that accept's fate may become unknown.
-    pub const MAX_CHANGES: usize = 16;
+    const MAX_CHANGES: usize = 16;
 
     /// The number of changes that the value descends from.
     pub fn version(&self) -> u64 {

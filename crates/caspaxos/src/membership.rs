@@ -84,7 +84,7 @@ impl Membership {
     }
 
     /// The status of an acceptor with this many registers, of which `dead` have no live record.
-    pub fn status(&self, registers: u64, dead: u64) -> AcceptorStatus {
+    pub(crate) fn status(&self, registers: u64, dead: u64) -> AcceptorStatus {
         AcceptorStatus {
             fence: self.fence.clone(),
             cluster: self.cluster,
@@ -174,7 +174,7 @@ impl Membership {
     /// `holds_registers` says whether the store has data, which prevents an
     /// [`MembershipRequest::Admit`]. After a [`MembershipRequest::Wipe`], the caller must remove
     /// the registers itself.
-    pub fn serve(
+    pub(crate) fn serve(
         &mut self,
         cluster: Option<ClusterId>,
         request: &MembershipRequest,
@@ -253,7 +253,7 @@ impl Membership {
 
     /// Records the ballot counter of a request that has passed [`Membership::check`]. Returns true
     /// if the membership must be persisted, which is rare.
-    pub fn note_counter(&mut self, request: &RegisterRequest) -> bool {
+    pub(crate) fn note_counter(&mut self, request: &RegisterRequest) -> bool {
         let counter = request.promise().map_or(0, |promise| promise.counter);
         let is_far = counter.saturating_sub(self.counter) > MAX_LEAP / 2;
         if is_far {

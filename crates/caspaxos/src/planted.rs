@@ -138,7 +138,7 @@ impl Planted {
 
     /// Whether a round skips the check for an unfinished restore. `is_batch` is true if the write
     /// comes from the restore itself.
-    pub fn skips_restore_check(self, is_batch: bool) -> bool {
+    pub(crate) fn skips_restore_check(self, is_batch: bool) -> bool {
         #[cfg(feature = "planted-bugs")]
         return self.is(if is_batch {
             Bug::ChecksBatchOnReceipt
@@ -153,7 +153,7 @@ impl Planted {
     }
 
     /// Whether the timer of the lease `timed` may delete a key that has the lease `current`.
-    pub fn expires(self, timed: Lease, current: Lease) -> bool {
+    pub(crate) fn expires(self, timed: Lease, current: Lease) -> bool {
         #[cfg(feature = "planted-bugs")]
         match self.bug {
             Some(Bug::KeptWriteDefeatsExpiry) => return timed == current,

@@ -40,7 +40,7 @@ impl StoreVersion {
 
 impl StoreClaim {
     /// An upper bound on the encoded size of the report's list of tags, in bytes.
-    pub fn size_bytes(&self) -> usize {
+    pub(crate) fn size_bytes(&self) -> usize {
         self.claim.tried.len() * 10
     }
 

@@ -78,7 +78,7 @@ pub struct Square<T>(Vec<Vec<T>>);
 
 impl<T: Copy> Square<T> {
     /// Creates a matrix with the same value in every cell.
-    pub fn filled(size: usize, value: T) -> Self {
+    fn filled(size: usize, value: T) -> Self {
         Square(vec![vec![value; size]; size])
     }
 
@@ -255,25 +255,25 @@ impl ConnectionMatrix {
     }
 
     /// Whether the matrix neither drops nor delays messages.
-    pub fn is_healthy(&self) -> bool {
+    pub(crate) fn is_healthy(&self) -> bool {
         let never = |row: &Vec<Probability>| row.iter().all(|p| *p == Probability::NEVER);
         let none = |row: &Vec<Delay>| row.iter().all(|delay| *delay == Delay::NONE);
         self.drop.rows().iter().all(never) && self.delay.rows().iter().all(none)
     }
 
     /// Returns the row and column index of the node with this name.
-    pub fn place_of(&self, name: &str) -> Option<usize> {
+    pub(crate) fn place_of(&self, name: &str) -> Option<usize> {
         self.nodes.iter().position(|node| node.name == name)
     }
 
     /// Returns the row and column index of the node with this peer URL.
-    pub fn place_of_peer(&self, url: &str) -> Option<usize> {
+    pub(crate) fn place_of_peer(&self, url: &str) -> Option<usize> {
         self.nodes.iter().position(|node| node.peer.as_deref() == Some(url))
     }
 
     /// Decides how to treat a message between two nodes, which are given by index. `dice` holds two
     /// random numbers in `[0, 1)`: one for the drop and one for the jitter.
-    pub fn delivery(&self, from: usize, to: usize, dice: [f64; 2]) -> Delivery {
+    pub(crate) fn delivery(&self, from: usize, to: usize, dice: [f64; 2]) -> Delivery {
         if dice[0] < self.drop.get(from, to).get() {
             return Delivery::Drop;
         }

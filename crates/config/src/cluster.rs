@@ -71,7 +71,7 @@ impl Cluster {
     }
 
     /// The acceptors that live in Redis, by name.
-    pub fn redis_acceptors(&self) -> &BTreeMap<String, RedisAddress> {
+    pub(crate) fn redis_acceptors(&self) -> &BTreeMap<String, RedisAddress> {
         &self.redis
     }
 

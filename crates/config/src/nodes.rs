@@ -33,14 +33,14 @@ pub(super) struct Paths {
 }
 
 impl Paths {
-    pub fn listener(&self, node: &str, listener: &str) -> String {
+    pub(crate) fn listener(&self, node: &str, listener: &str) -> String {
         match self.listen.get(node) {
             Some(path) => path.clone(),
             None => format!("nodes.{node}.listen.{listener}"),
         }
     }
 
-    pub fn in_cluster(&self, deployment: &Deployment, path: &str) -> String {
+    pub(crate) fn in_cluster(&self, deployment: &Deployment, path: &str) -> String {
         let node = &deployment.node;
         if let Some(rest) = path.strip_prefix("actors.proposer") {
             let proposer = self.proposer.get(node).unwrap_or(node);

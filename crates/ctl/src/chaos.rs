@@ -64,12 +64,12 @@ impl ChaosControl {
     }
 
     /// The number of nodes.
-    pub fn size(&self) -> usize {
+    fn size(&self) -> usize {
         self.nodes.len()
     }
 
     /// Resolves a node's name, or its zero-based position in the cluster file, to its index.
-    pub fn place(&self, node: &str) -> Result<usize, ControlError> {
+    fn place(&self, node: &str) -> Result<usize, ControlError> {
         let by_name = self.nodes.iter().position(|each| each.name == node);
         let by_index = || node.parse().ok().filter(|place| *place < self.nodes.len());
         by_name.or_else(by_index).ok_or_else(|| {
@@ -129,7 +129,7 @@ impl ChaosControl {
     }
 
     /// Applies a change to the matrix on all nodes. Returns a message with the new version.
-    pub async fn change(&self, change: impl Fn(&mut ConnectionMatrix)) -> Done {
+    async fn change(&self, change: impl Fn(&mut ConnectionMatrix)) -> Done {
         self.change_in(&self.open().await?, change).await
     }
 

@@ -41,7 +41,7 @@ impl FromStr for Format {
 
 impl AcceptorControl {
     /// Prints all proposers and acceptors. Unresponsive nodes are marked as such.
-    pub async fn dump(&self, format: Format) -> Result<(), ControlError> {
+    pub(crate) async fn dump(&self, format: Format) -> Result<(), ControlError> {
         let survey = Survey::of(&self.cluster).await;
         let acceptors = self.acceptors(&survey).await;
         match format {

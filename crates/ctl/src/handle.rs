@@ -130,7 +130,7 @@ impl ClusterHandle {
         self.nodes.iter().map(|node| node.url()).collect()
     }
 
-    pub fn timeouts(&self) -> Timeouts {
+    pub(crate) fn timeouts(&self) -> Timeouts {
         self.timeouts
     }
 

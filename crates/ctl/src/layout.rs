@@ -56,7 +56,7 @@ impl Layout {
     }
 
     /// Looks up an acceptor by name. Returns its ID and its description for the admin API.
-    pub fn acceptor(&self, name: &str) -> Result<(AcceptorId, Value), ControlError> {
+    pub(crate) fn acceptor(&self, name: &str) -> Result<(AcceptorId, Value), ControlError> {
         let id = AcceptorId::from(name);
         if let Some(place) = self.acceptors.get(&id) {
             return Ok((id, place.clone()));
@@ -71,17 +71,17 @@ impl Layout {
     }
 
     /// Describes an acceptor for the admin API, with its address if the cluster file has one.
-    pub fn describe(&self, id: &AcceptorId) -> Value {
+    pub(crate) fn describe(&self, id: &AcceptorId) -> Value {
         self.acceptors.get(id).cloned().unwrap_or_else(|| json!({ "id": id }))
     }
 
     /// All acceptors in the cluster file.
-    pub fn acceptors(&self) -> impl Iterator<Item = (&AcceptorId, &Value)> {
+    pub(crate) fn acceptors(&self) -> impl Iterator<Item = (&AcceptorId, &Value)> {
         self.acceptors.iter()
     }
 
     /// Looks up a proposer by name.
-    pub fn proposer(&self, name: &str) -> Result<&ProposerAt, ControlError> {
+    pub(crate) fn proposer(&self, name: &str) -> Result<&ProposerAt, ControlError> {
         self.proposers.iter().find(|proposer| proposer.name == name).ok_or_else(|| {
             let known: Vec<&str> = self.proposers.iter().map(|each| each.name.as_str()).collect();
             ControlError::Arguments(format!(

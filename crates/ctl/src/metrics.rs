@@ -28,7 +28,7 @@ impl Metrics {
     }
 
     /// Parses Prometheus's text format, and skips lines that are not samples.
-    pub fn parse(text: &str) -> Metrics {
+    pub(crate) fn parse(text: &str) -> Metrics {
         Metrics(text.lines().filter(|it| !it.starts_with('#')).filter_map(Sample::parse).collect())
     }
 
@@ -42,7 +42,7 @@ impl Metrics {
     }
 
     /// The value of the sample whose `label` is `text`.
-    pub fn get_where(&self, name: &str, label: &str, text: &str) -> Option<f64> {
+    pub(crate) fn get_where(&self, name: &str, label: &str, text: &str) -> Option<f64> {
         self.all(name).find(|sample| sample.label(label) == text).map(|sample| sample.value)
     }
 }
@@ -61,12 +61,12 @@ impl Sample {
     }
 
     /// Returns the value of a label. A missing label is empty, as in Prometheus.
-    pub fn label(&self, name: &str) -> &str {
+    pub(crate) fn label(&self, name: &str) -> &str {
         self.labels.iter().find(|label| label.0 == name).map_or("", |label| &label.1)
     }
 
     /// The text of an info metric that has one label.
-    pub fn only_label(&self) -> Option<String> {
+    pub(crate) fn only_label(&self) -> Option<String> {
         self.labels.first().map(|label| label.1.clone())
     }
 }

@@ -87,7 +87,11 @@ impl AcceptorControl {
 
     /// Runs an operation to completion, deriving each step from the active configuration. `pace`
     /// limits how fast all keys are rewritten between steps.
-    pub async fn operate(&self, operation: &Operation, pace: Pace) -> Result<(), ControlError> {
+    pub(crate) async fn operate(
+        &self,
+        operation: &Operation,
+        pace: Pace,
+    ) -> Result<(), ControlError> {
         self.check_names(operation).await?;
         let mut warned = Vec::new();
         let mut last_success = Instant::now();
@@ -185,7 +189,7 @@ impl AcceptorControl {
     }
 
     /// Erases the data of an acceptor that is in neither the prepare nor the accept list.
-    pub async fn wipe(&self, acceptor: &str) -> Result<(), ControlError> {
+    pub(crate) async fn wipe(&self, acceptor: &str) -> Result<(), ControlError> {
         let started = Instant::now();
         loop {
             match self.try_to_wipe(acceptor).await {
@@ -209,7 +213,7 @@ impl AcceptorControl {
     }
 
     /// Prints the keys that an acceptor holds: key, modified index, ballot.
-    pub async fn list(&self, acceptor: &str, is_deleted: bool) -> Result<(), ControlError> {
+    pub(crate) async fn list(&self, acceptor: &str, is_deleted: bool) -> Result<(), ControlError> {
         let survey = Survey::agreed(&self.cluster).await?;
         let (index, lists) = survey.up().next().expect("one answered");
         if !lists.has(&acceptor.into()) {

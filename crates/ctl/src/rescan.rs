@@ -33,7 +33,7 @@ impl AcceptorControl {
     /// Rewrites every key under the active configuration, so that a quorum of the current acceptors
     /// has each value. Then it clears the configuration's `rescan_needed` flag, if that is set. An
     /// interrupted call does not resume: the next one starts at the first key.
-    pub async fn rescan(&self, pace: Pace) -> Result<(), ControlError> {
+    pub(crate) async fn rescan(&self, pace: Pace) -> Result<(), ControlError> {
         let survey = Survey::agreed(&self.cluster).await?;
         self.warn_down(&survey, &mut Vec::new());
         let up: Vec<usize> = survey.up().map(|(index, _)| index).collect();

@@ -143,7 +143,7 @@ impl Facts {
     }
 
     /// The smallest replica count at which the StatefulSet has a pod for every member.
-    pub fn needed_replicas(&self) -> Ordinal {
+    pub(crate) fn needed_replicas(&self) -> Ordinal {
         self.members.all.last().map_or(0, |n| n + 1)
     }
 

@@ -40,18 +40,18 @@ impl Members {
 
     /// Describes the first member that lacks space for `growth`, if any. `frees_history` means that
     /// the writes also discard the history, whose space then counts as free.
-    pub fn shortage(&self, growth: Growth, frees_history: bool) -> Option<String> {
+    pub(crate) fn shortage(&self, growth: Growth, frees_history: bool) -> Option<String> {
         self.find(|member| member.shortage(growth, frees_history))
     }
 
     /// Whether the writes make a member in retention mode `fit` (keep what fits) discard history.
-    pub fn discard(&self, growth: Growth) -> bool {
+    pub(crate) fn discard(&self, growth: Growth) -> bool {
         self.0.iter().any(|(_, member)| member.discards(growth))
     }
 
     /// Describes a member at which the writes would push a revision out of the history, if any.
     /// `since` is the size of the changes after that revision.
-    pub fn push_out(&self, growth: Growth, since: Growth) -> Option<String> {
+    pub(crate) fn push_out(&self, growth: Growth, since: Growth) -> Option<String> {
         self.find(|member| member.pushes_out(growth, since))
     }
 

@@ -77,7 +77,7 @@ impl Survey {
     }
 
     /// Polls until all responding proposers have the same active configuration.
-    pub async fn agreed(proposers: &ClusterHandle) -> Result<Survey, ControlError> {
+    pub(crate) async fn agreed(proposers: &ClusterHandle) -> Result<Survey, ControlError> {
         let started = Instant::now();
         loop {
             let survey = Survey::of(proposers).await;
@@ -96,24 +96,24 @@ impl Survey {
     }
 
     /// Fails if a proposer belongs to another cluster than the rest.
-    pub fn require_one_cluster(&self) -> Result<(), ControlError> {
+    pub(crate) fn require_one_cluster(&self) -> Result<(), ControlError> {
         let mismatch = self.answers.iter().find_map(|it| mismatch_in(it.as_ref().err()?));
         mismatch.map_or(Ok(()), |why| Err(ControlError::Refused(why.into())))
     }
 
     /// The proposers that responded, with their indices in the layout.
-    pub fn up(&self) -> impl Iterator<Item = (usize, &Lists)> {
+    pub(crate) fn up(&self) -> impl Iterator<Item = (usize, &Lists)> {
         let answers = self.answers.iter().enumerate();
         answers.filter_map(|(index, answer)| Some((index, &answer.as_ref().ok()?.0)))
     }
 
     /// The lists with the highest epoch.
-    pub fn newest(&self) -> Option<&Lists> {
+    pub(crate) fn newest(&self) -> Option<&Lists> {
         self.up().map(|(_, lists)| lists).max_by_key(|lists| lists.epoch)
     }
 
     /// The proposers whose query failed, with their errors.
-    pub fn down<'a>(
+    pub(crate) fn down<'a>(
         &'a self,
         proposers: &'a ClusterHandle,
     ) -> impl Iterator<Item = (&'a Node, &'a OperatorError)> {

@@ -185,7 +185,7 @@ impl Candidate {
     }
 
     /// Like `has_lost_its_data`, for one peer.
-    pub fn is_known_with_other_data(&self, peer: &PeerStatus) -> bool {
+    pub(crate) fn is_known_with_other_data(&self, peer: &PeerStatus) -> bool {
         self.origin.data.is_none()
             && matches!(peer, PeerStatus::Running { nonces, .. } if self.is_replaced_in(nonces))
     }

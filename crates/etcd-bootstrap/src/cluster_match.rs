@@ -39,7 +39,7 @@ pub enum Match {
 
 impl InitialCluster {
     /// Whether the flags give this URL to another member.
-    pub fn is_peer(&self, url: &HttpUrl) -> bool {
+    pub(crate) fn is_peer(&self, url: &HttpUrl) -> bool {
         self.urls.iter().any(|(id, urls)| *id != self.own && urls.contains(url))
     }
 

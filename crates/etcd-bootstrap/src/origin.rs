@@ -49,11 +49,11 @@ impl Origin {
     }
 
     /// The term and index of the last entry. A log with a higher position is more complete.
-    pub fn position(&self) -> (u64, u64) {
+    pub(crate) fn position(&self) -> (u64, u64) {
         self.data.as_ref().map_or((0, 0), |data| data.last)
     }
 
-    pub fn all_voters(&self) -> BTreeSet<ReplicaId> {
+    pub(crate) fn all_voters(&self) -> BTreeSet<ReplicaId> {
         &self.voters | &self.committed_voters
     }
 
@@ -65,7 +65,7 @@ impl Origin {
     }
 
     /// Whether the two members' stores are interchangeable.
-    pub fn has_state_of(&self, other: &Origin) -> bool {
+    pub(crate) fn has_state_of(&self, other: &Origin) -> bool {
         let state = |it: &Origin| (it.level, it.data.as_ref().map(|data| data.state));
         state(self) == state(other)
     }
@@ -74,7 +74,7 @@ impl Origin {
 impl Data {
     /// Why the two members' data cannot come from one history, if that is detectable. The digests
     /// are compared too, because etcd's pages have no checksums that would reveal corruption.
-    pub fn difference(&self, other: &Data) -> Option<&'static str> {
+    pub(crate) fn difference(&self, other: &Data) -> Option<&'static str> {
         let differs = |(at, digest)| other.recent.get(at).is_some_and(|it| it != digest);
         let is_ahead = |one: &Data, other: &Data| {
             one.applied_index <= other.applied_index && one.revision > other.revision

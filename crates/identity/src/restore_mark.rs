@@ -54,7 +54,7 @@ impl RestoreMark {
 
     /// The mark that continues this restore under the ID `backup`, if that ID is greater. The high
     /// 32 bits stay the same, so a delayed request cannot undo the restore's end.
-    pub fn replace(self, backup: NonZeroU32) -> RestoreMark {
+    pub(crate) fn replace(self, backup: NonZeroU32) -> RestoreMark {
         self.max(RestoreMark(self.0 & !u64::from(u32::MAX) | u64::from(backup.get())))
     }
 }

@@ -53,7 +53,7 @@ impl Command {
     }
 
     /// The size in bytes of the command's values, including a value to compare with.
-    pub fn value_bytes(&self) -> usize {
+    pub(crate) fn value_bytes(&self) -> usize {
         let compared = |compare: &Compare| compare.value.as_ref().map_or(0, Bytes::len);
         match self {
             Command::Get | Command::Delete | Command::Add(_) => 0,

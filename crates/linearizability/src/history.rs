@@ -35,7 +35,7 @@ impl Seen {
     }
 
     /// Whether either index was observed.
-    pub fn has_index(&self) -> bool {
+    pub(crate) fn has_index(&self) -> bool {
         self.created_index.is_some() || self.modified_index.is_some()
     }
 }

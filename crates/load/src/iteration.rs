@@ -76,7 +76,7 @@ pub enum FailureLabel {
 
 impl Failure {
     /// Returns the category under which the summary counts this failure.
-    pub fn label(&self) -> FailureLabel {
+    pub(crate) fn label(&self) -> FailureLabel {
         match &self.cause {
             Cause::Client(error) => match error.kind {
                 ErrorKind::Connect(_) => FailureLabel::Connect,
@@ -91,17 +91,17 @@ impl Failure {
     }
 
     /// Whether this is a network error, as opposed to an error response from the node.
-    pub fn is_network(&self) -> bool {
+    pub(crate) fn is_network(&self) -> bool {
         matches!(&self.cause, Cause::Client(error) if error.is_network())
     }
 
     /// True when the write may have taken effect.
-    pub fn is_unknown(&self) -> bool {
+    pub(crate) fn is_unknown(&self) -> bool {
         matches!(&self.cause, Cause::Client(error) if error.is_unknown())
     }
 
     /// Whether the request timed out.
-    pub fn is_timeout(&self) -> bool {
+    pub(crate) fn is_timeout(&self) -> bool {
         self.label() == FailureLabel::Timeout
     }
 }

@@ -55,7 +55,7 @@ impl LoadPlan {
     }
 
     /// The row names: nodes for the increments workload, and clients for the counters workload.
-    pub fn row_names(&self) -> Vec<String> {
+    pub(crate) fn row_names(&self) -> Vec<String> {
         match self.format {
             LoadFormat::Totals | LoadFormat::Perseus => {
                 self.endpoints.iter().map(|endpoint| endpoint.name().to_owned()).collect()

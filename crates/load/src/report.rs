@@ -57,7 +57,7 @@ pub struct Counts {
 
 impl Counts {
     /// Iterations that failed, for whatever reason.
-    pub fn errors(&self) -> u64 {
+    pub(crate) fn errors(&self) -> u64 {
         self.attempts - self.writes
     }
 

@@ -66,7 +66,7 @@ impl Tally {
     }
 
     /// The counts of each row since the last call.
-    pub fn take_second(&mut self) -> Vec<Counts> {
+    pub(crate) fn take_second(&mut self) -> Vec<Counts> {
         self.rows.iter_mut().map(|row| mem::take(&mut row.this_second)).collect()
     }
 

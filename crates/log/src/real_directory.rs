@@ -53,7 +53,7 @@ impl RealDirectory {
     }
 
     /// Opens a directory in this one, which may be a symbolic link or a mount point.
-    pub fn subdirectory(&self, name: &str) -> io::Result<Self> {
+    fn subdirectory(&self, name: &str) -> io::Result<Self> {
         Ok(Self::new(&self.path(name), self.open_with(name, OFlags::DIRECTORY)?))
     }
 
@@ -90,7 +90,7 @@ impl RealDirectory {
     }
 
     /// Opens a file for reading.
-    pub fn open_file(&self, name: &str) -> io::Result<fs::File> {
+    fn open_file(&self, name: &str) -> io::Result<fs::File> {
         self.open_with(name, OFlags::RDONLY)
     }
 

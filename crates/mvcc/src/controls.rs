@@ -27,7 +27,7 @@ impl Controls {
     }
 
     /// The writes that turn the rows of an earlier clone into the rows of this state.
-    pub fn writes_since(&self, before: &Controls) -> Vec<RowWrite> {
+    pub(crate) fn writes_since(&self, before: &Controls) -> Vec<RowWrite> {
         let mut writes =
             Vec::from_iter((self.alarms != before.alarms).then(|| self.alarms.write()));
         for (slot, old, new) in

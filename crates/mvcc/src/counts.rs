@@ -63,7 +63,7 @@ impl Counts {
     }
 
     /// Counts the keys that were live just before a position.
-    pub fn tally(&self, span: Span, before: Position) -> Tally {
+    pub(crate) fn tally(&self, span: Span, before: Position) -> Tally {
         let mut tally = Tally::default();
         match span.end {
             [] => tally.uncounted.push((Bound::from_slice(span.key), Bound::new())),
@@ -73,7 +73,7 @@ impl Counts {
     }
 
     /// Drops the logged changes before `floor`, and the nodes that have been empty since `floor`.
-    pub fn compact(&mut self, floor: Position) {
+    pub(crate) fn compact(&mut self, floor: Position) {
         while let Some((position, _)) = self.changes.pop_front_if(|(at, _)| *at < floor) {
             self.forgotten = position;
         }
@@ -162,7 +162,7 @@ impl Counts {
 
     /// How many nodes and changes it holds.
     #[cfg(test)]
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         1 + self.changes.len() + self.children.iter().map(Counts::size).sum::<usize>()
     }
 }

@@ -43,7 +43,7 @@ pub struct Written {
 
 impl Index {
     /// How much the data has grown since `earlier`, which this returned for the default.
-    pub fn growth_since(&self, earlier: Growth) -> Growth {
+    pub(crate) fn growth_since(&self, earlier: Growth) -> Growth {
         Growth {
             live_bytes: (self.live_bytes + self.leases.size_bytes()) as i64 - earlier.live_bytes,
             stored_bytes: (self.size_bytes + self.leases.size_bytes()) as i64

@@ -73,7 +73,7 @@ pub struct Index {
 
 impl Index {
     /// The bytes that deleting every live key would add in tombstones.
-    pub fn tombstone_bytes(&self) -> u64 {
+    pub(crate) fn tombstone_bytes(&self) -> u64 {
         let keys = self.keys.live_count() as u64;
         let name_bytes = self.live_key_weight - keys * weight(&[]);
         name_bytes + keys * Version::default().size_bytes(&[])
@@ -128,12 +128,12 @@ impl Index {
     }
 
     /// The versions of a key, if it is known.
-    pub fn versions(&self, key: &[u8]) -> Option<Versions<'_>> {
+    pub(crate) fn versions(&self, key: &[u8]) -> Option<Versions<'_>> {
         self.keys.get(key).map(|stored| self.older.of(stored))
     }
 
     /// Removes `oldest`, a key's oldest version. It must not be the current value of a live key.
-    pub fn remove_oldest(&mut self, key: &[u8], latest: Latest, oldest: Version) {
+    pub(crate) fn remove_oldest(&mut self, key: &[u8], latest: Latest, oldest: Version) {
         work::count(1);
         self.version_count -= 1;
         self.size_bytes -= oldest.size_bytes(key);
@@ -145,12 +145,12 @@ impl Index {
         }
     }
 
-    pub fn add_range_deletion(&mut self, position: Position, parts: Arc<[Part]>) {
+    pub(crate) fn add_range_deletion(&mut self, position: Position, parts: Arc<[Part]>) {
         self.range_deletion_bytes += deletion_bytes(&parts);
         self.range_deletions.insert(position, parts);
     }
 
-    pub fn remove_range_deletion(&mut self, position: Position) -> Option<Arc<[Part]>> {
+    pub(crate) fn remove_range_deletion(&mut self, position: Position) -> Option<Arc<[Part]>> {
         let parts = self.range_deletions.remove(&position)?;
         self.range_deletion_bytes -= deletion_bytes(&parts);
         Some(parts)
@@ -222,7 +222,7 @@ pub struct Scan<'a> {
 
 impl Scan<'_> {
     /// Visits the next keys under the lock. Returns their number, or `None` after the last chunk.
-    pub fn visit_chunk(&mut self, mut visit: impl FnMut(&[u8], Versions)) -> Option<usize> {
+    pub(crate) fn visit_chunk(&mut self, mut visit: impl FnMut(&[u8], Versions)) -> Option<usize> {
         self.visit_while(|key, versions| {
             visit(key, versions);
             true
@@ -230,7 +230,10 @@ impl Scan<'_> {
     }
 
     /// Like `visit_chunk`, but the chunk also ends with a key for which `visit` returns false.
-    pub fn visit_while(&mut self, mut visit: impl FnMut(&[u8], Versions) -> bool) -> Option<usize> {
+    pub(crate) fn visit_while(
+        &mut self,
+        mut visit: impl FnMut(&[u8], Versions) -> bool,
+    ) -> Option<usize> {
         let (from, index) = (self.next.take()?, self.index.read());
         let has_deleted = index.last_deletion >= self.since;
         let mut count = 0;
@@ -260,16 +263,16 @@ impl Scan<'_> {
     }
 
     /// The keys that have not been visited.
-    pub fn rest(&self) -> Option<Span<'_>> {
+    pub(crate) fn rest(&self) -> Option<Span<'_>> {
         self.next.as_ref().map(|key| Span::new(key, self.span.end))
     }
 
-    pub fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.next.is_none()
     }
 
     /// Yields each value that `pick` returns, with its key.
-    pub fn select<T>(
+    pub(crate) fn select<T>(
         mut self,
         pick: impl Fn(Versions) -> Option<T>,
     ) -> impl Iterator<Item = (Key, T)> {

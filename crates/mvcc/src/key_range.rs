@@ -42,7 +42,7 @@ pub struct Span<'a> {
 }
 
 impl<'a> Span<'a> {
-    pub const ALL: Span<'static> = Span { key: OPEN, end: OPEN };
+    pub(crate) const ALL: Span<'static> = Span { key: OPEN, end: OPEN };
 
     pub fn new(key: &'a [u8], end: &'a [u8]) -> Self {
         Span { key, end }
@@ -56,7 +56,7 @@ impl<'a> Span<'a> {
     }
 
     /// Whether `key` is below the range's end, ignoring its start. Not for single-key spans.
-    pub fn reaches(self, key: &[u8]) -> bool {
+    pub(crate) fn reaches(self, key: &[u8]) -> bool {
         self.end == OPEN || key < self.end
     }
 }

@@ -42,7 +42,7 @@ impl Leases {
     }
 
     /// The memory allocated for the leases, and for the index of their keys.
-    pub fn memory_bytes(&self) -> (usize, usize) {
+    pub(crate) fn memory_bytes(&self) -> (usize, usize) {
         (self.table.memory_bytes(), self.attachments.memory_bytes())
     }
 
@@ -51,28 +51,28 @@ impl Leases {
     }
 
     /// All leases, ordered by ID.
-    pub fn to_vec(&self) -> Vec<Lease> {
+    pub(crate) fn to_vec(&self) -> Vec<Lease> {
         let mut leases = Vec::with_capacity(self.table.len());
         leases.extend(self.table.iter().map(unpack));
         leases
     }
 
     /// The lease with the lowest ID above `id`, or the first lease if `id` is `None`.
-    pub fn after(&self, id: Option<i64>) -> Option<Lease> {
+    pub(crate) fn after(&self, id: Option<i64>) -> Option<Lease> {
         let first = id.map_or(Some(0), |id| pack_id(id).checked_add(1))?;
         self.table.ascending([first]).next().map(unpack)
     }
 
-    pub fn insert(&mut self, Lease { id, ttl, stamp, remaining_ms }: Lease) {
+    pub(crate) fn insert(&mut self, Lease { id, ttl, stamp, remaining_ms }: Lease) {
         self.table.insert([pack_id(id), ttl as u64, stamp, remaining_ms]);
     }
 
-    pub fn remove(&mut self, id: i64) {
+    pub(crate) fn remove(&mut self, id: i64) {
         self.table.remove([pack_id(id)]);
     }
 
     /// Moves a key from one lease to another; 0 means none.
-    pub fn reattach(&mut self, key: &[u8], from: i64, to: i64) {
+    pub(crate) fn reattach(&mut self, key: &[u8], from: i64, to: i64) {
         if from != to && from != 0 {
             self.attachments.remove(&attachment(from, key));
         }

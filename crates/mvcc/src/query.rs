@@ -48,13 +48,13 @@ pub struct Query<'a> {
 }
 
 impl Query<'_> {
-    pub fn charge(&mut self, bytes: usize) -> Result<(), Error> {
+    pub(crate) fn charge(&mut self, bytes: usize) -> Result<(), Error> {
         self.budget_bytes = self.budget_bytes.checked_sub(bytes).ok_or_else(over_budget)?;
         Ok(())
     }
 
     /// Charges for work that leaves nothing in memory.
-    pub fn charge_work(&mut self, bytes: usize) -> Result<(), Error> {
+    pub(crate) fn charge_work(&mut self, bytes: usize) -> Result<(), Error> {
         let spared_bytes = bytes.min(self.spare_work_bytes);
         self.spare_work_bytes -= spared_bytes;
         self.charge(bytes - spared_bytes)
@@ -67,12 +67,12 @@ impl Query<'_> {
     }
 
     /// The event of a put. Its `prev_kv` is the key as of the preceding revision.
-    pub fn put_event(&mut self, kv: KeyValue, with_previous: bool) -> Result<Event, Error> {
+    pub(crate) fn put_event(&mut self, kv: KeyValue, with_previous: bool) -> Result<Event, Error> {
         let with_previous = with_previous && kv.create_revision != kv.mod_revision;
         self.event(EventType::Put, kv, with_previous)
     }
 
-    pub fn delete_event(
+    pub(crate) fn delete_event(
         &mut self,
         key: &[u8],
         mod_revision: i64,
@@ -96,7 +96,7 @@ impl Query<'_> {
     }
 
     /// The event of a stored version or tombstone.
-    pub fn event_of(
+    pub(crate) fn event_of(
         &mut self,
         key: &[u8],
         version: Version,
@@ -135,7 +135,11 @@ impl Query<'_> {
     }
 
     /// Reads the key-value pairs that the deletion of `span` at `position` removed.
-    pub fn deleted(&mut self, span: Span, position: Position) -> Result<Vec<KeyValue>, Error> {
+    pub(crate) fn deleted(
+        &mut self,
+        span: Span,
+        position: Position,
+    ) -> Result<Vec<KeyValue>, Error> {
         let (index, mut found) = (self.index, Vec::new());
         for key in index.deleted_at(span, position, span) {
             self.charge(ITEM_BYTES + key.len())?;
@@ -144,7 +148,10 @@ impl Query<'_> {
         self.key_values(found)
     }
 
-    pub fn key_values(&mut self, found: Vec<(Key, Version)>) -> Result<Vec<KeyValue>, Error> {
+    pub(crate) fn key_values(
+        &mut self,
+        found: Vec<(Key, Version)>,
+    ) -> Result<Vec<KeyValue>, Error> {
         let values = self.values(&found)?;
         let kvs = found.into_iter().zip(values).map(|((key, version), value)| {
             key_value(key.into_boxed_slice().into(), version.attributes, value)

@@ -60,7 +60,7 @@ impl Pass {
         Pass { revision, next_change: from, next_position: from, bug, ..Pass::default() }
     }
 
-    pub fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.next_position.is_none()
     }
 

@@ -103,7 +103,8 @@ pub struct Meta {
 }
 
 impl Meta {
-    pub const INITIAL: Meta = Meta { revision: 1, compacted: -1, stamp: 0, floor: 0, skipped: 0 };
+    pub(crate) const INITIAL: Meta =
+        Meta { revision: 1, compacted: -1, stamp: 0, floor: 0, skipped: 0 };
 
     pub fn load(rows: &dyn Rows) -> Result<Self, Error> {
         rows.get(&[META])?.map_or(Ok(Self::INITIAL), Self::decode).map_err(|_| corrupt(&[META]))
@@ -136,19 +137,19 @@ pub struct Position {
 
 impl Position {
     /// Later than every change.
-    pub const LAST: Position = Position { revision: i64::MAX, sub: u32::MAX };
+    pub(crate) const LAST: Position = Position { revision: i64::MAX, sub: u32::MAX };
 
     /// The first position of a revision.
-    pub fn start_of(revision: i64) -> Self {
+    pub(crate) fn start_of(revision: i64) -> Self {
         Position { revision: revision.max(0), sub: 0 }
     }
 
     /// The first position that a read at `revision` does not see.
-    pub fn after(revision: i64) -> Self {
+    pub(crate) fn after(revision: i64) -> Self {
         Self::start_of(revision + 1)
     }
 
-    pub fn prefix(self) -> Vec<u8> {
+    pub(crate) fn prefix(self) -> Vec<u8> {
         let mut row = Vec::with_capacity(128);
         row.push(HISTORY);
         row.extend(self.revision.to_be_bytes());
@@ -211,7 +212,7 @@ pub struct Version {
 }
 
 impl Version {
-    pub fn is_live(&self) -> bool {
+    pub(crate) fn is_live(&self) -> bool {
         self.attributes.version > 0
     }
 
@@ -224,7 +225,7 @@ impl Version {
         Change::Put { key, attributes: self.attributes }.write(self.position, value)
     }
 
-    pub fn row(&self, key: &[u8]) -> Vec<u8> {
+    pub(crate) fn row(&self, key: &[u8]) -> Vec<u8> {
         self.write(key, Bytes::new()).0
     }
 

@@ -15,7 +15,7 @@ pub struct Order {
 
 impl Order {
     /// The order of the index.
-    pub const BY_KEY: Order = Order { target: SortTarget::Key, descends: false };
+    pub(crate) const BY_KEY: Order = Order { target: SortTarget::Key, descends: false };
 
     pub fn of(range: &RangeRequest) -> Order {
         Order { target: range.sort_target(), descends: range.sort_order() == SortOrder::Descend }
@@ -23,7 +23,7 @@ impl Order {
 
     /// Keeps the first `count` keys of the response's order, and leaves them ascending. Keys that
     /// tie on the sort target must be passed in key order, and stay in it.
-    pub fn keep_first(
+    pub(crate) fn keep_first(
         self,
         found: &mut Vec<(Key, Version)>,
         count: usize,

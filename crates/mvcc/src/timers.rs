@@ -40,7 +40,7 @@ fn unpack([id, stamp, stored_ms, deadline, checkpoint]: [u64; 5]) -> Timer {
 }
 
 impl Timers {
-    pub fn memory_bytes(&self) -> usize {
+    pub(crate) fn memory_bytes(&self) -> usize {
         self.by_id.memory_bytes() + self.expiries.memory_bytes() + self.checkpoints.memory_bytes()
     }
 
@@ -49,12 +49,12 @@ impl Timers {
     }
 
     /// The timer with the lowest lease ID above `id`, or the first timer if `id` is `None`.
-    pub fn after(&self, id: Option<i64>) -> Option<Timer> {
+    pub(crate) fn after(&self, id: Option<i64>) -> Option<Timer> {
         let first = id.map_or(Some(0), |id| pack_id(id).checked_add(1))?;
         self.by_id.ascending([first]).next().map(unpack)
     }
 
-    pub fn insert(&mut self, timer: Timer) {
+    pub(crate) fn insert(&mut self, timer: Timer) {
         let id = pack_id(timer.id);
         let [deadline, checkpoint] = [timer.deadline, timer.checkpoint].map(nanos);
         let old = self.by_id.insert([id, timer.stamp, timer.stored_ms, deadline, checkpoint]);
@@ -65,7 +65,7 @@ impl Timers {
         }
     }
 
-    pub fn remove(&mut self, id: i64) {
+    pub(crate) fn remove(&mut self, id: i64) {
         let old = self.by_id.remove([pack_id(id)]);
         self.dequeue(old);
     }
@@ -78,12 +78,12 @@ impl Timers {
     }
 
     /// The timers whose deadline is no later than `time`, earliest first.
-    pub fn expired(&self, time: Duration) -> impl Iterator<Item = Timer> {
+    pub(crate) fn expired(&self, time: Duration) -> impl Iterator<Item = Timer> {
         self.due(&self.expiries, time)
     }
 
     /// The timers whose checkpoint is no later than `time`, earliest first.
-    pub fn to_checkpoint(&self, time: Duration) -> impl Iterator<Item = Timer> {
+    pub(crate) fn to_checkpoint(&self, time: Duration) -> impl Iterator<Item = Timer> {
         self.due(&self.checkpoints, time)
     }
 
@@ -93,7 +93,7 @@ impl Timers {
     }
 
     /// The earliest deadline or checkpoint.
-    pub fn next_due(&self) -> Option<Duration> {
+    pub(crate) fn next_due(&self) -> Option<Duration> {
         let firsts = self.expiries.iter().take(1).chain(self.checkpoints.iter().take(1));
         firsts.map(|[due, _]| Duration::from_nanos(due)).min()
     }

@@ -35,7 +35,7 @@ impl Times {
         Ok(times)
     }
 
-    pub fn memory_bytes(&self) -> usize {
+    pub(crate) fn memory_bytes(&self) -> usize {
         self.0.memory_bytes()
     }
 
@@ -47,7 +47,7 @@ impl Times {
 
     /// Removes up to `MAX_MARKS` stored times that apply only to revisions before `compacted`, and
     /// adds the deletions of their rows to `writes`.
-    pub fn trim(&mut self, compacted: i64, writes: &mut Vec<RowWrite>) {
+    pub(crate) fn trim(&mut self, compacted: i64, writes: &mut Vec<RowWrite>) {
         let oldest = self.covering(compacted);
         let obsolete = self.since(0).take_while(|mark| mark.revision < oldest).take(MAX_MARKS);
         for mark in Vec::from_iter(obsolete) {
@@ -57,7 +57,12 @@ impl Times {
     }
 
     /// Returns the requested times of revisions, within the history from `compacted` to `revision`.
-    pub fn find(&self, request: TimesRequest, compacted: i64, revision: i64) -> TimesResponse {
+    pub(crate) fn find(
+        &self,
+        request: TimesRequest,
+        compacted: i64,
+        revision: i64,
+    ) -> TimesResponse {
         let oldest = self.covering(compacted);
         let start = match request.time_ms {
             // Leaders' clocks differ, so times can go back. Stop at the first mark after `time`.

@@ -82,7 +82,7 @@ impl<'a> Plan<'a> {
     }
 
     /// Rejects ranges at revisions that cannot be read.
-    pub fn check_ranges(&self, compacted: i64, current: i64) -> Result<(), Error> {
+    pub(crate) fn check_ranges(&self, compacted: i64, current: i64) -> Result<(), Error> {
         self.operations.iter().try_for_each(|operation| match operation {
             Request::RequestRange(range) if range.revision != 0 => {
                 check_revision(range.revision, compacted, current)

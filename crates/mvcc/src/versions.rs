@@ -130,13 +130,13 @@ pub struct Versions<'a> {
 impl Versions<'_> {
     /// The version that is live just before a position.
     #[inline]
-    pub fn live_before(self, position: Position) -> Option<Version> {
+    pub(crate) fn live_before(self, position: Position) -> Option<Version> {
         self.before(position).filter(Version::is_live)
     }
 
     /// The last version before a position, which may be a tombstone.
     #[inline]
-    pub fn before(self, position: Position) -> Option<Version> {
+    pub(crate) fn before(self, position: Position) -> Option<Version> {
         let latest = Some(self.latest.version).filter(|it| it.position < position);
         latest.or_else(|| self.older_before(position))
     }
@@ -148,13 +148,13 @@ impl Versions<'_> {
     }
 
     /// The oldest version, and its successor.
-    pub fn oldest(self) -> (Version, Option<Version>) {
+    pub(crate) fn oldest(self) -> (Version, Option<Version>) {
         let mut all = self.since(Position::default());
         (all.next().unwrap_or(self.latest.version), all.next())
     }
 
     /// The versions from a position on, oldest first.
-    pub fn since(self, position: Position) -> impl Iterator<Item = Version> {
+    pub(crate) fn since(self, position: Position) -> impl Iterator<Item = Version> {
         let Latest { version, history } = self.latest;
         let has_older = history != 0 && position < version.position;
         let mut records = has_older.then(|| self.older.table.ascending(key_of(history, position)));

@@ -114,20 +114,20 @@ impl Consensus {
     }
 
     /// Reads the metrics. openraft cannot update them until `read` returns.
-    pub fn with_metrics<T>(&self, read: impl FnOnce(&Metrics) -> T) -> T {
+    pub(crate) fn with_metrics<T>(&self, read: impl FnOnce(&Metrics) -> T) -> T {
         read(&self.raft.metrics().borrow_watched())
     }
 
     /// Reads the newest membership in the Raft log. openraft cannot update it until `read` returns.
-    pub fn with_membership<T>(&self, read: impl FnOnce(&Membership) -> T) -> T {
+    pub(crate) fn with_membership<T>(&self, read: impl FnOnce(&Membership) -> T) -> T {
         read(self.raft.server_metrics().borrow_watched().membership_config.membership())
     }
 
-    pub fn term(&self) -> u64 {
+    pub(crate) fn term(&self) -> u64 {
         self.term.load(Ordering::Relaxed)
     }
 
-    pub fn vote(&self) -> Vote {
+    pub(crate) fn vote(&self) -> Vote {
         self.raft.server_metrics().borrow_watched().vote
     }
 
@@ -136,36 +136,36 @@ impl Consensus {
         self.leadership.get().leader
     }
 
-    pub fn is_leading(&self) -> bool {
+    pub(crate) fn is_leading(&self) -> bool {
         self.leadership.get().is_leading
     }
 
     /// Waits until `fits` accepts [`Consensus::elected`]. Hangs once the algorithm has stopped.
-    pub async fn until_elected(&self, fits: impl Fn(Option<ReplicaId>) -> bool) {
+    pub(crate) async fn until_elected(&self, fits: impl Fn(Option<ReplicaId>) -> bool) {
         self.leadership.subscribe().wait_until(|now| fits(now.leader)).await;
     }
 
     /// Waits until `fit` accepts the metrics or the algorithm stops. Each message wakes the caller.
-    pub async fn until_metrics(&self, fit: impl Fn(&Metrics) -> bool) {
+    pub(crate) async fn until_metrics(&self, fit: impl Fn(&Metrics) -> bool) {
         self.raft.metrics().wait_until(fit).await;
     }
 
-    pub async fn until_leading(&self) {
+    pub(crate) async fn until_leading(&self) {
         self.leadership.subscribe().wait_until(|now| now.is_leading).await;
     }
 
     /// The URL of a member's peer listener. It may be in the Raft log and not yet applied.
-    pub fn url_of(&self, id: ReplicaId) -> Option<String> {
+    pub(crate) fn url_of(&self, id: ReplicaId) -> Option<String> {
         let applied = self.state.members().url(id).map(str::to_owned);
         applied.or_else(|| self.with_membership(|it| Some(it.get_node(&id)?.peer_url.clone())))
     }
 
     /// The newest membership in the Raft log. Unlike the metrics, it never lags.
-    pub async fn effective_membership(&self) -> Result<StoredMembership, Stopped> {
+    pub(crate) async fn effective_membership(&self) -> Result<StoredMembership, Stopped> {
         self.inspect(|state| StoredMembership::clone(state.membership_state.effective())).await
     }
 
-    pub async fn election_state(&self) -> Result<ElectionState, Stopped> {
+    pub(crate) async fn election_state(&self) -> Result<ElectionState, Stopped> {
         self.inspect(|state| {
             let vote = state.vote_ref();
             ElectionState {
@@ -180,7 +180,7 @@ impl Consensus {
     }
 
     /// The oldest entry whose term is known, followed by the last entry of each recent term.
-    pub async fn term_ends(&self) -> Result<Vec<Position>, Stopped> {
+    pub(crate) async fn term_ends(&self) -> Result<Vec<Position>, Stopped> {
         self.inspect(term_ends).await
     }
 
@@ -196,12 +196,15 @@ impl Consensus {
 impl Consensus {
     /// Responds once the vote and the entries up to the request's last one are durable. So a
     /// heartbeat does not wait for the entries of earlier requests to reach the disk.
-    pub async fn append_entries(&self, request: AppendRequest) -> Result<AppendResponse, Stopped> {
+    pub(crate) async fn append_entries(
+        &self,
+        request: AppendRequest,
+    ) -> Result<AppendResponse, Stopped> {
         let result = self.raft.append_entries(request).await.map_err(stopped)?;
         Ok(result.map_err(Into::into).into())
     }
 
-    pub async fn request_vote(&self, request: VoteRequest) -> Result<VoteResponse, Stopped> {
+    pub(crate) async fn request_vote(&self, request: VoteRequest) -> Result<VoteResponse, Stopped> {
         let mut converted = openraft::raft::VoteRequest::new(request.vote, request.last_log_id);
         if request.leadership_transfer {
             let current = self.inspect(|state| *state.vote_ref()).await?;
@@ -211,12 +214,15 @@ impl Consensus {
         self.raft.vote(converted).await.map_err(stopped)
     }
 
-    pub async fn request_pre_vote(&self, request: VoteRequest) -> Result<VoteResponse, Stopped> {
+    pub(crate) async fn request_pre_vote(
+        &self,
+        request: VoteRequest,
+    ) -> Result<VoteResponse, Stopped> {
         let converted = openraft::raft::VoteRequest::new(request.vote, request.last_log_id);
         self.raft.pre_vote(converted).await.map_err(stopped)
     }
 
-    pub async fn handle_transfer(
+    pub(crate) async fn handle_transfer(
         &self,
         request: TransferRequest,
     ) -> Result<Result<(), TransferError>, Stopped> {
@@ -224,7 +230,7 @@ impl Consensus {
     }
 
     /// Returns this replica's vote, which is higher than `vote` if it has rejected the snapshot.
-    pub async fn install_snapshot(
+    pub(crate) async fn install_snapshot(
         &self,
         vote: Vote,
         meta: SnapshotMeta,
@@ -247,25 +253,25 @@ impl Consensus {
     }
 
     /// Starts an election. Does nothing on a learner.
-    pub async fn campaign(&self, with_pre_vote: bool) {
+    pub(crate) async fn campaign(&self, with_pre_vote: bool) {
         let _ = self.raft.trigger().elect(with_pre_vote).await;
     }
 
-    pub async fn send_heartbeats(&self) -> Result<(), Stopped> {
+    pub(crate) async fn send_heartbeats(&self) -> Result<(), Stopped> {
         self.raft.trigger().heartbeat().await.map_err(stopped)
     }
 
     /// Starts openraft's own leadership transfer. Only a deliberate bug (`planted.rs`) uses it.
-    pub async fn start_transfer(&self, to: ReplicaId) {
+    pub(crate) async fn start_transfer(&self, to: ReplicaId) {
         let _ = self.raft.trigger().transfer_leader(to).await;
     }
 
     /// Starts building a snapshot, unless one is already being built.
-    pub async fn start_snapshot(&self) {
+    pub(crate) async fn start_snapshot(&self) {
         let _ = self.raft.trigger().snapshot().await;
     }
 
-    pub async fn start_purge(&self, upto: u64) {
+    pub(crate) async fn start_purge(&self, upto: u64) {
         let _ = self.raft.trigger().purge_log(upto).await;
     }
 
@@ -275,7 +281,12 @@ impl Consensus {
     }
 
     /// As [`Consensus::propose`], but the entry is appended in this term or not at all.
-    pub async fn propose_in(&self, term: u64, request: Request, deadline: Instant) -> Proposed {
+    pub(crate) async fn propose_in(
+        &self,
+        term: u64,
+        request: Request,
+        deadline: Instant,
+    ) -> Proposed {
         let write = async {
             let (responder, result) = ProgressResponder::complete_only();
             self.raft.write(request).with_leader(term).responder(responder).await?;
@@ -285,19 +296,23 @@ impl Consensus {
     }
 
     /// Changes the members, through a joint configuration if the voters change (§6).
-    pub async fn change_members(&self, change: MembershipChange, deadline: Instant) -> Proposed {
+    pub(crate) async fn change_members(
+        &self,
+        change: MembershipChange,
+        deadline: Instant,
+    ) -> Proposed {
         outcome(self.raft.change_membership(change, false), deadline).await
     }
 
     /// Confirms leadership with a round of heartbeats. Returns the entry that must be applied
     /// before serving any read that began before this call (§6.4 of the dissertation).
-    pub async fn read_index(&self) -> Result<LogPosition, NotLeader> {
+    pub(crate) async fn read_index(&self) -> Result<LogPosition, NotLeader> {
         self.read_index_by(ReadPolicy::ReadIndex).await
     }
 
     /// Returns the read index without sending heartbeats, if a quorum has responded recently.
     /// "Recently" depends on clocks, so the caller must confirm leadership in another way.
-    pub async fn unconfirmed_read_index(&self) -> Option<LogPosition> {
+    pub(crate) async fn unconfirmed_read_index(&self) -> Option<LogPosition> {
         self.read_index_by(ReadPolicy::LeaseRead).await.ok()
     }
 

@@ -88,13 +88,13 @@ impl Failover {
     }
 
     /// Counts a connection from another replica for as long as the result is kept.
-    pub fn note_connection(&self, from: ReplicaId) -> Connection {
+    pub(crate) fn note_connection(&self, from: ReplicaId) -> Connection {
         self.connections.open(from)
     }
 
     /// Runs forever, and starts over whenever a peer disconnects. The replica campaigns only if
     /// `prepare_campaign` allows it.
-    pub async fn replace_dead_leaders(&self, prepare_campaign: impl AsyncFn() -> bool) {
+    pub(crate) async fn replace_dead_leaders(&self, prepare_campaign: impl AsyncFn() -> bool) {
         let mut disconnects = self.connections.disconnects.subscribe();
         loop {
             let campaign = async {
@@ -152,7 +152,7 @@ impl Failover {
     }
 
     /// Responds to a pre-vote, after checking on a leader that has disconnected.
-    pub async fn answer_pre_vote(&self, rpc: VoteRequest) -> Result<VoteResponse, Stopped> {
+    pub(crate) async fn answer_pre_vote(&self, rpc: VoteRequest) -> Result<VoteResponse, Stopped> {
         if let Some(vote) = self.leased_vote() {
             if ShortcutBug::TrustsOneWitness.is_planted() {
                 self.release(vote).await;

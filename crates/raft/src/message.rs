@@ -352,7 +352,7 @@ impl Call {
 
     /// Whether the call involves no vote or acknowledgement, so that a replica may send and serve
     /// it before it participates.
-    pub fn is_preliminary(&self) -> bool {
+    pub(crate) fn is_preliminary(&self) -> bool {
         use Call::{Announce, Hello, Identify, Join, Probe};
         matches!(self, Identify | Join(_) | Hello | Probe | Announce(_))
             || matches!(self, Call::Execute { command: Command::Repair(_), .. })

@@ -116,7 +116,7 @@ impl Member {
     }
 
     /// Its nonce, if it is an initial member.
-    pub fn founder_nonce(&self) -> Option<Nonce> {
+    pub(crate) fn founder_nonce(&self) -> Option<Nonce> {
         self.nonce.filter(|_| self.admission() == Admission::Automatic)
     }
 

@@ -126,7 +126,7 @@ impl Service {
     /// The maximum number of commands in flight. Further commands wait.
     pub const MAX_COMMANDS: usize = admission::MAX_COMMANDS;
     /// The maximum number of concurrent listings. Each may hold tens of MiB.
-    pub const MAX_LISTINGS: usize = admission::MAX_LISTINGS;
+    const MAX_LISTINGS: usize = admission::MAX_LISTINGS;
     /// How long a command may take by default, and each page of a listing.
     pub const TIMEOUT: Duration = context::TIMEOUT;
 

@@ -190,7 +190,7 @@ impl V3 {
         &self.member.raft
     }
 
-    pub fn options(&self) -> &Arc<EtcdOptions> {
+    pub(crate) fn options(&self) -> &Arc<EtcdOptions> {
         &self.member.etcd
     }
 

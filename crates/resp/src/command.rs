@@ -58,13 +58,13 @@ pub(crate) struct Access {
 }
 
 impl Access {
-    pub const ALL: Access = Access { read: true, write: true };
+    pub(crate) const ALL: Access = Access { read: true, write: true };
 
-    pub fn permits(self, needed: Access) -> bool {
+    pub(crate) fn permits(self, needed: Access) -> bool {
         (self.read || !needed.read) && (self.write || !needed.write)
     }
 
-    pub fn denied() -> Reply {
+    pub(crate) fn denied() -> Reply {
         Reply::error(
             "NOPERM this user has no permissions to access one of the keys used as arguments",
         )
@@ -72,7 +72,7 @@ impl Access {
 }
 
 impl Command {
-    pub fn access(&self) -> Access {
+    pub(crate) fn access(&self) -> Access {
         use Command::*;
         let (read, write) = match self {
             Constant(_) => (false, false),
@@ -84,7 +84,7 @@ impl Command {
     }
 
     /// Whether the command's only possible change is to delete the key.
-    pub fn is_deletion(&self) -> bool {
+    pub(crate) fn is_deletion(&self) -> bool {
         use Command::*;
         match self {
             Expire { expiry, .. } | GetEx(Ok(expiry)) | Set { expiry, .. } => expiry.has_passed(),
@@ -93,7 +93,7 @@ impl Command {
     }
 
     /// Whether the command may give an existing key a TTL.
-    pub fn may_set_ttl(&self) -> bool {
+    pub(crate) fn may_set_ttl(&self) -> bool {
         let expiry = match self {
             Command::Set { if_exists: Some(false), .. } => return false,
             Command::Set { expiry, .. } | Command::Expire { expiry, .. } => expiry,
@@ -104,7 +104,7 @@ impl Command {
     }
 
     /// Whether the command is meant to set the TTL of an existing key, which may have one already.
-    pub fn may_renew(&self) -> bool {
+    pub(crate) fn may_renew(&self) -> bool {
         let is_for_existing_key = match self {
             Command::Set { if_exists, .. } => *if_exists == Some(true),
             Command::Expire { if_expiring, .. } => *if_expiring != Some(false),
@@ -113,7 +113,7 @@ impl Command {
         is_for_existing_key && self.may_set_ttl() && !self.is_deletion()
     }
 
-    pub fn returns_value(&self) -> bool {
+    pub(crate) fn returns_value(&self) -> bool {
         use Command::*;
         matches!(
             self,
@@ -125,7 +125,7 @@ impl Command {
         )
     }
 
-    pub fn value_bytes(&self) -> usize {
+    pub(crate) fn value_bytes(&self) -> usize {
         match self {
             Command::Set { value, .. } => value.len(),
             Command::Add(_) => MAX_INTEGER_BYTES,

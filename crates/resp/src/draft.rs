@@ -70,10 +70,10 @@ pub(crate) enum Expiry {
 
 impl Expiry {
     /// A time that has passed. A command that would set it deletes the key.
-    pub const PAST: Expiry = Expiry::After(0);
+    pub(crate) const PAST: Expiry = Expiry::After(0);
 
     /// Whether this expiry is in the past, so that setting it deletes the key.
-    pub fn has_passed(self) -> bool {
+    pub(crate) fn has_passed(self) -> bool {
         matches!(self, Expiry::PAST | Expiry::Missed)
     }
 
@@ -129,7 +129,7 @@ pub enum Effect {
 
 impl Effect {
     /// Whether this effect may release a lock.
-    pub fn is_release(self) -> bool {
+    pub(crate) fn is_release(self) -> bool {
         !matches!(self, Effect::Harmless | Effect::Lengthens { .. } | Effect::AddsTtl)
     }
 }
@@ -172,7 +172,7 @@ impl Draft {
     }
 
     /// Whether nothing has changed the key since it had this version.
-    pub fn is_at(&self, version: Version) -> bool {
+    pub(crate) fn is_at(&self, version: Version) -> bool {
         self.version == Some(version)
     }
 
@@ -186,20 +186,20 @@ impl Draft {
     }
 
     /// Returns the absolute deadline if it was set while the current time was unknown.
-    pub fn unjudged_deadline(&self) -> Option<u64> {
+    pub(crate) fn unjudged_deadline(&self) -> Option<u64> {
         match self.expiry {
             Expiry::At { unix_ms, .. } if self.expiry.is_at_unknown_distance() => Some(unix_ms),
             _ => None,
         }
     }
 
-    pub fn set_count(&mut self, count: i64) {
+    pub(crate) fn set_count(&mut self, count: i64) {
         self.value = Some(count.to_string().into());
         self.origin = self.origin.or(self.writer).map(|it| Origin { is_counter: true, ..it });
         self.set_expiry(Expiry::Keep);
     }
 
-    pub fn replace(&mut self, value: Bytes, expiry: Expiry) {
+    pub(crate) fn replace(&mut self, value: Bytes, expiry: Expiry) {
         self.replacements += u64::from(self.value.as_ref() != Some(&value));
         self.origin = self.writer;
         self.value = Some(value);
@@ -207,7 +207,7 @@ impl Draft {
     }
 
     /// Sets when the key expires. An expiry that has passed deletes the key.
-    pub fn set_expiry(&mut self, expiry: Expiry) {
+    pub(crate) fn set_expiry(&mut self, expiry: Expiry) {
         if expiry.has_passed() {
             self.delete();
             self.has_expired = expiry == Expiry::Missed;
@@ -221,7 +221,7 @@ impl Draft {
     }
 
     /// Deletes the key, and returns its value. Changes nothing if the key is absent.
-    pub fn delete(&mut self) -> Option<Bytes> {
+    pub(crate) fn delete(&mut self) -> Option<Bytes> {
         let value = self.value.take()?;
         self.deletions += 1;
         self.has_expired = false;
@@ -231,7 +231,7 @@ impl Draft {
     }
 
     /// Classifies the change from this draft to `next`.
-    pub fn effect_of(&self, next: &Draft) -> Effect {
+    pub(crate) fn effect_of(&self, next: &Draft) -> Effect {
         let is_kept = next.replacements == self.replacements;
         let has_only_expired =
             next.has_expired && next.value.is_none() && next.deletions == self.deletions + 1;
@@ -264,7 +264,7 @@ impl Draft {
     }
 
     /// Returns the write that stores the draft's changes to `before`, or `None` if there are none.
-    pub fn into_write(self, before: &State) -> Option<Write> {
+    pub(crate) fn into_write(self, before: &State) -> Option<Write> {
         match (self.value, self.expiry.lifetime()) {
             _ if self.version.is_some() => None,
             (None, _) => Some(Write::Delete),

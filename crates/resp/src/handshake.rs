@@ -61,7 +61,7 @@ pub(crate) struct Hello {
 }
 
 impl Hello {
-    pub fn parse(arguments: &[Bytes]) -> Result<(Hello, Option<Login>), Rejection> {
+    pub(crate) fn parse(arguments: &[Bytes]) -> Result<(Hello, Option<Login>), Rejection> {
         let (mut hello, mut login) = (Hello::default(), None);
         let Some((version, mut options)) = arguments.split_first() else {
             return Ok((hello, None));
@@ -108,7 +108,7 @@ impl Client {
         Client { id: id as i64, protocol: Protocol::default(), name: Bytes::new() }
     }
 
-    pub fn greet(&mut self, hello: Hello) -> Reply {
+    pub(crate) fn greet(&mut self, hello: Hello) -> Reply {
         self.protocol = hello.protocol.unwrap_or(self.protocol);
         if let Some(name) = hello.name {
             self.name = name;

@@ -39,7 +39,7 @@ pub(crate) struct Sender {
 
 impl Sender {
     /// Whether this request is known to have been sent after `value`, the origin of a stored value.
-    pub fn follows(&self, value: Option<Origin>) -> bool {
+    pub(crate) fn follows(&self, value: Option<Origin>) -> bool {
         value.is_some_and(|it| {
             it.connection == self.origin.connection || it.started_at < self.sent_at
         })

@@ -192,7 +192,7 @@ impl Request {
         self.key.is_some() && !is_plain_set && !matches!(first, Command::Add(_))
     }
 
-    pub fn is_group(&self) -> bool {
+    pub(crate) fn is_group(&self) -> bool {
         !self.followers.is_empty()
     }
 
@@ -215,12 +215,12 @@ impl Request {
     }
 
     /// Whether the reply may be as large as a value.
-    pub fn may_return_value(&self) -> bool {
+    pub(crate) fn may_return_value(&self) -> bool {
         self.all_steps().any(|step| !matches!(step, Step::Command(it) if !it.returns_value()))
     }
 
     /// Whether running the request adds a script to the cache.
-    pub fn loads_script(&self) -> bool {
+    pub(crate) fn loads_script(&self) -> bool {
         self.all_steps().any(|step| match step {
             Step::Command(_) => false,
             Step::Eval(eval) => eval.script.is_new,
@@ -243,7 +243,7 @@ impl Request {
     }
 
     /// The request's approximate size in memory.
-    pub fn size_bytes(&self) -> usize {
+    pub(crate) fn size_bytes(&self) -> usize {
         self.size_bytes + self.follower_bytes
     }
 

@@ -151,7 +151,7 @@ impl Memory {
     }
 
     /// The baseline memory of the process plus the counted memory of its data.
-    pub fn held_bytes(&self) -> u64 {
+    pub(crate) fn held_bytes(&self) -> u64 {
         self.measurement.base_bytes + self.holdings.data_bytes()
     }
 

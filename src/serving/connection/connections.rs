@@ -191,7 +191,7 @@ impl Connections {
     }
 
     /// The maximum number of connections that are served.
-    pub fn cap(&self) -> usize {
+    pub(crate) fn cap(&self) -> usize {
         self.0.cap
     }
 
@@ -222,7 +222,7 @@ impl Connections {
 
     /// Admits a new connection and records it in its extensions. If all slots are in use, a
     /// connection that is idle is evicted to make room.
-    pub fn note(&self, extensions: &mut Extensions, activity: Rc<Activity>) {
+    pub(crate) fn note(&self, extensions: &mut Extensions, activity: Rc<Activity>) {
         extensions.insert(self.admit(activity));
     }
 

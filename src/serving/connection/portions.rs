@@ -110,7 +110,7 @@ impl Portions {
     }
 
     /// The underlying socket.
-    pub fn tcp(&self) -> &TcpStream {
+    pub(crate) fn tcp(&self) -> &TcpStream {
         tcp(&self.stream)
     }
 
@@ -120,7 +120,7 @@ impl Portions {
     }
 
     /// The certificates that the peer has presented.
-    pub fn certificates(&self) -> &[CertificateDer<'static>] {
+    pub(crate) fn certificates(&self) -> &[CertificateDer<'static>] {
         match &self.stream {
             Either::Left(_) => self.relayed.as_deref().unwrap_or_default(),
             Either::Right(tls) => tls.get_ref().1.peer_certificates().unwrap_or_default(),

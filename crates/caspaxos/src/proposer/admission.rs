@@ -32,7 +32,12 @@ struct Store {
 impl Admission {
     /// Records a new acceptor's store. Returns true if no store was known for it, in which case the
     /// configuration register must be read again.
-    pub fn identify(&mut self, id: AcceptorId, status: &AcceptorStatus, ours: ClusterId) -> bool {
+    pub(crate) fn identify(
+        &mut self,
+        id: AcceptorId,
+        status: &AcceptorStatus,
+        ours: ClusterId,
+    ) -> bool {
         let is_new = !self.stores.contains_key(&id);
         let store = Store { nonce: status.nonce, was_admitted: status.cluster == Some(ours) };
         self.stores.entry(id).or_insert(store);
@@ -40,17 +45,17 @@ impl Admission {
     }
 
     /// Forgets a store that has been replaced.
-    pub fn forget(&mut self, id: &AcceptorId) {
+    pub(crate) fn forget(&mut self, id: &AcceptorId) {
         self.stores.remove(id);
     }
 
     /// The nonce of a newcomer's store, once it has responded.
-    pub fn nonce(&self, id: &AcceptorId) -> Option<Nonce> {
+    pub(crate) fn nonce(&self, id: &AcceptorId) -> Option<Nonce> {
         self.stores.get(id).map(|store| store.nonce)
     }
 
     /// Records a next configuration that an acceptor has accepted.
-    pub fn note_proposed(&mut self, next: Configuration) {
+    pub(crate) fn note_proposed(&mut self, next: Configuration) {
         if !self.proposed.contains(&next) {
             self.proposed.push(next);
         }
@@ -59,7 +64,7 @@ impl Admission {
     /// Returns a proposed configuration under which an earlier store of acceptor `id` may have
     /// served, which forbids admitting the new store. The caller must first have read the
     /// configuration register from a prepare quorum of `old`.
-    pub fn obstacle(&self, id: &AcceptorId, old: &Configuration) -> Option<&Configuration> {
+    pub(crate) fn obstacle(&self, id: &AcceptorId, old: &Configuration) -> Option<&Configuration> {
         if self.stores.get(id)?.was_admitted {
             return None;
         }

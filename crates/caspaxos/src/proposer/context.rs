@@ -109,35 +109,35 @@ impl Weighed for CachedPromise {
 }
 
 impl Context {
-    pub fn is_planted(&self, bug: Bug) -> bool {
+    pub(crate) fn is_planted(&self, bug: Bug) -> bool {
         self.planted.is(bug)
     }
 
-    pub fn caller(&self) -> Caller {
+    pub(crate) fn caller(&self) -> Caller {
         Caller { cluster: self.cluster, epoch: self.configuration.epoch, age: self.age }
     }
 
     /// The proposer's configuration, age and floor, as a fence.
-    pub fn fence(&self) -> Fence {
+    pub(crate) fn fence(&self) -> Fence {
         let configuration = Some(self.configuration.clone());
         let (epoch, age, floor) = (self.configuration.epoch, self.age, self.floor);
         Fence { epoch, configuration, age, floor, ..Fence::default() }
     }
 
     /// Assigns a new round number. Tasks use such numbers too, under the configuration key.
-    pub fn next_round(&mut self) -> u64 {
+    pub(crate) fn next_round(&mut self) -> u64 {
         self.rounds += 1;
         self.rounds
     }
 
     /// A ballot above all that this proposer has made or seen (rule 5).
-    pub fn next_ballot(&mut self) -> Ballot {
+    pub(crate) fn next_ballot(&mut self) -> Ballot {
         self.last.counter += 1;
         self.last
     }
 
     /// Makes the next ballot's counter exceed `counter`.
-    pub fn pass(&mut self, counter: u64) {
+    pub(crate) fn pass(&mut self, counter: u64) {
         // Ignore a counter that no correct proposer can have reached.
         if counter < MAX_COUNTER {
             self.last.counter = self.last.counter.max(counter);
@@ -145,7 +145,7 @@ impl Context {
     }
 
     /// Records a rival's ballot on a key, and drops the cached promise unless that is higher.
-    pub fn on_preempted(&mut self, key: Key, by: Ballot) {
+    pub(crate) fn on_preempted(&mut self, key: Key, by: Ballot) {
         self.pass(by.counter);
         self.note_rival(&key);
         if let Some(cached) = self.cached.take(&key).filter(|cached| cached.ballot > by) {
@@ -154,7 +154,7 @@ impl Context {
     }
 
     /// The full acceptors, if a change cannot reach a quorum without them.
-    pub fn full_quorum(&self) -> Option<&[AcceptorId]> {
+    pub(crate) fn full_quorum(&self) -> Option<&[AcceptorId]> {
         let (full, Configuration { prepare, accept, .. }) = (&self.full[..], &self.configuration);
         let is_missed = |quorum: &Quorum| quorum.is_out_of_reach_without(full);
         (!full.is_empty() && (is_missed(prepare) || is_missed(accept))).then_some(full)
@@ -162,37 +162,42 @@ impl Context {
 
     /// Whether a command expires an overdue key on access. During a restore or on full disks
     /// the delete may be rejected, and reads must not wait for that.
-    pub fn expires_on_access(&self) -> bool {
+    pub(crate) fn expires_on_access(&self) -> bool {
         self.restore_mark.admits(None) && self.full_quorum().is_none()
     }
 
     /// The earliest garbage collection number (age) since which no tombstone can have been removed.
-    pub fn keeps_tombstones_since(&self) -> Age {
+    pub(crate) fn keeps_tombstones_since(&self) -> Age {
         self.watermarks_since.max(Age(self.age.0.saturating_sub(GRACE_WATERMARKS)))
     }
 
     /// Reports a chosen value to the observer, if it may need it.
-    pub fn report_chosen(&mut self, key: &Key, record: &Record, annotation: Option<Annotation>) {
+    pub(crate) fn report_chosen(
+        &mut self,
+        key: &Key,
+        record: &Record,
+        annotation: Option<Annotation>,
+    ) {
         if self.reports_all || (self.is_observed && annotation.is_some()) {
             self.reports
                 .push(Report::Chosen(key.clone(), Version::new(record.clone(), annotation)));
         }
     }
 
-    pub fn set_timer(&mut self, token: Token, after: Duration) {
+    pub(crate) fn set_timer(&mut self, token: Token, after: Duration) {
         self.effects.push(Effect::SetTimer { token, after });
     }
 
     /// Sends an acceptor a request whose reply no round waits for.
-    pub fn tell(&mut self, to: &AcceptorId, request: Request) {
+    pub(crate) fn tell(&mut self, to: &AcceptorId, request: Request) {
         self.send(to, &Token { key: Key::configuration(), round: 0 }, request);
     }
 
-    pub fn send(&mut self, to: &AcceptorId, token: &Token, request: Request) {
+    pub(crate) fn send(&mut self, to: &AcceptorId, token: &Token, request: Request) {
         self.effects.push(self.caller().send(to, token, request));
     }
 
-    pub fn send_to_all(&mut self, request: Request) {
+    pub(crate) fn send_to_all(&mut self, request: Request) {
         let acceptors: Vec<AcceptorId> = self.configuration.acceptors().cloned().collect();
         acceptors.iter().for_each(|to| self.tell(to, request.clone()));
     }

@@ -32,7 +32,7 @@ impl Answers {
     /// The configuration that discovery uses: the newest that members of the `previous` cluster
     /// report. Without a previous cluster, it is the newest of all reports, provided that they name
     /// one cluster. In all other cases, or if no report is newer, it is `given`.
-    pub fn newest(&self) -> &Configuration {
+    pub(crate) fn newest(&self) -> &Configuration {
         let (all, previous) = (self.by_acceptor.values(), self.previous);
         let mut clusters = all.clone().filter_map(|status| status.cluster);
         let first = clusters.next();
@@ -46,13 +46,13 @@ impl Answers {
     }
 
     /// The acceptors of the `newest` configuration that have not responded.
-    pub fn silent(&self) -> Vec<AcceptorId> {
+    pub(crate) fn silent(&self) -> Vec<AcceptorId> {
         let is_silent = |id: &&AcceptorId| !self.by_acceptor.contains_key(*id);
         self.newest().acceptors().filter(is_silent).cloned().collect()
     }
 
     /// The newest fence that the cluster's acceptors have reported.
-    pub fn fence_of(&self, cluster: ClusterId) -> Fence {
+    pub(crate) fn fence_of(&self, cluster: ClusterId) -> Fence {
         let mut newest = Fence::default();
         self.of(cluster).for_each(|(_, status)| newest.raise(&status.fence));
         newest
@@ -69,7 +69,7 @@ impl Answers {
     }
 
     /// Determines the cluster, or explains why the statuses do not identify one.
-    pub fn find(&self) -> Result<Finding, Unidentified> {
+    pub(crate) fn find(&self) -> Result<Finding, Unidentified> {
         self.check_stores()?;
         let configuration = self.newest();
         let mut members: BTreeMap<ClusterId, Vec<AcceptorId>> = BTreeMap::new();

@@ -64,19 +64,19 @@ impl Observer {
         }
     }
 
-    pub fn is_meant(&self, token: &Token) -> bool {
+    pub(crate) fn is_meant(&self, token: &Token) -> bool {
         token.key.is_reserved()
             && (self.timer.is_some_and(|(round, _)| round == token.round)
                 || self.following.awaits(token.round))
     }
 
-    pub fn on_timer(&mut self, context: &mut Context) {
+    pub(crate) fn on_timer(&mut self, context: &mut Context) {
         (self.timer, self.has_news) = (None, true);
         self.watching.on_tick(&mut self.following, context);
     }
 
     /// Polls the nearest acceptor's feed early, if another proposer is writing a watched key.
-    pub fn on_preempted(&mut self, key: &Key, context: &Context) {
+    pub(crate) fn on_preempted(&mut self, key: &Key, context: &Context) {
         if self.watching.mirror.covers(key) {
             self.following.poll_soon(context.settings.nearest.as_ref());
             self.has_news = true;
@@ -84,7 +84,7 @@ impl Observer {
     }
 
     /// Starts the expiry timer for a lease that is known to be chosen.
-    pub fn on_lease(&mut self, key: &Key, lease: Lease, context: &mut Context) {
+    pub(crate) fn on_lease(&mut self, key: &Key, lease: Lease, context: &mut Context) {
         self.time(key, lease.version_index(), Some(lease), context);
     }
 
@@ -94,7 +94,7 @@ impl Observer {
         self.has_news |= self.expiry.first_due() != first_due;
     }
 
-    pub fn on_reply(
+    pub(crate) fn on_reply(
         &mut self,
         round: u64,
         from: &AcceptorId,
@@ -167,7 +167,7 @@ impl Observer {
     }
 
     /// Whether the observer has yet to start following the feeds of the active configuration.
-    pub fn is_behind(&self, context: &Context) -> bool {
+    pub(crate) fn is_behind(&self, context: &Context) -> bool {
         // The feature level is slow to look up, so until feeds are followed, do it only on news.
         self.epoch.map_or(self.has_news, |epoch| epoch != context.configuration.epoch)
             && context.cluster.is_some()

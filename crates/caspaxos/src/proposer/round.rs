@@ -27,7 +27,7 @@ pub struct Round<'a> {
 
 impl Round<'_> {
     /// Starts the next round, or ends the work when nothing waits.
-    pub fn begin(&mut self) {
+    pub(crate) fn begin(&mut self) {
         let is_full = self.context.full_quorum().is_some();
         if is_full {
             self.work.waiting.refuse_changes(self.context);
@@ -175,7 +175,7 @@ impl Round<'_> {
         self.context.set_timer(token, after);
     }
 
-    pub fn on_timer(&mut self) {
+    pub(crate) fn on_timer(&mut self) {
         let now = self.context.now;
         let is_over = now >= self.work.gives_up_at;
         if !is_over
@@ -206,7 +206,7 @@ impl Round<'_> {
     }
 
     /// Handles an acceptor's reply, which is `None` if no reply will come.
-    pub fn on_reply(&mut self, from: AcceptorId, reply: Option<Reply>) {
+    pub(crate) fn on_reply(&mut self, from: AcceptorId, reply: Option<Reply>) {
         match reply {
             Some(Reply::Prepared { accepted, value }) => self.on_prepared(from, accepted, value),
             Some(Reply::Accepted) => self.on_accepted(from),

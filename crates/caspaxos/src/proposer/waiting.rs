@@ -93,16 +93,16 @@ impl Pending {
         }
     }
 
-    pub fn with_intent(self, intent: Intent) -> Self {
+    pub(crate) fn with_intent(self, intent: Intent) -> Self {
         Pending { intent, ..self }
     }
 
-    pub fn with_run(self, run: Option<RestoreMark>) -> Self {
+    pub(crate) fn with_run(self, run: Option<RestoreMark>) -> Self {
         Pending { run, ..self }
     }
 
     /// Its deadline, if it is a client's command.
-    pub fn client_deadline(&self) -> Option<Instant> {
+    pub(crate) fn client_deadline(&self) -> Option<Instant> {
         matches!(self.asker, Asker::Client(_)).then_some(self.deadline)
     }
 
@@ -260,13 +260,13 @@ impl Waiting {
         self.0.iter().map(Pending::size_bytes).sum()
     }
 
-    pub fn are_reads(&self) -> bool {
+    pub(crate) fn are_reads(&self) -> bool {
         self.0.iter().all(|pending| pending.submission.is_read())
     }
 
     /// Whether a read could answer the commands if they turn out to change nothing: each comes from
     /// a client, has not been tried, and has no request ID to store.
-    pub fn may_need_no_write(&self) -> bool {
+    pub(crate) fn may_need_no_write(&self) -> bool {
         self.0.iter().all(|pending| {
             matches!(pending.asker, Asker::Client(_))
                 && pending.is_untried()
@@ -275,7 +275,7 @@ impl Waiting {
     }
 
     /// Answers the first `count` commands if none of them would change an absent key.
-    pub fn answer_for_absent_key(&mut self, count: usize, context: &mut Context) -> bool {
+    pub(crate) fn answer_for_absent_key(&mut self, count: usize, context: &mut Context) -> bool {
         self.check_restore_mark(context);
         let mut absent = Version::new(context.floor.record(), None);
         let index = absent.record.modified_index.max(context.index_floor) + 1;
@@ -290,20 +290,20 @@ impl Waiting {
     }
 
     /// Whether a command refreshes a TTL, or comes from the proposer itself, as an expiry does.
-    pub fn has_urgent(&self) -> bool {
+    pub(crate) fn has_urgent(&self) -> bool {
         self.0.iter().any(|pending| {
             !matches!(pending.asker, Asker::Client(_)) || pending.lifetime().is_refresh()
         })
     }
 
     /// The time until the earliest deadline of an unanswered command, if there is one.
-    pub fn until_first_deadline(&self, now: Instant) -> Option<Duration> {
+    pub(crate) fn until_first_deadline(&self, now: Instant) -> Option<Duration> {
         let deadlines = self.0.iter().filter(|pending| !pending.is_answered);
         deadlines.map(|pending| pending.deadline.saturating_sub(now)).min()
     }
 
     /// Extends the commands' deadlines to at least `until`, except for a reconfiguration's.
-    pub fn postpone_deadlines(&mut self, until: Instant) {
+    pub(crate) fn postpone_deadlines(&mut self, until: Instant) {
         let commands = self.0.iter_mut().filter(|it| !matches!(it.asker, Asker::Reconfiguration));
         commands.for_each(|pending| pending.deadline = pending.deadline.max(until));
     }
@@ -319,7 +319,7 @@ impl Waiting {
     }
 
     /// Fails a client's command as if its deadline had passed.
-    pub fn withdraw(&mut self, id: CommandId, context: &mut Context) {
+    pub(crate) fn withdraw(&mut self, id: CommandId, context: &mut Context) {
         let is_meant = |pending: &Pending| matches!(pending.asker, Asker::Client(own) if own == id);
         if is_planted!(context.planted, WithdrawalHidesAttempts) {
             self.0.iter_mut().filter(|it| is_meant(it)).for_each(|it| it.attempts.clear());
@@ -338,7 +338,7 @@ impl Waiting {
     ///
     /// A change function is judged here by its effect on an absent key, for which a full acceptor
     /// would reject the prepare. [`Waiting::apply`] judges it again by the value that is found.
-    pub fn refuse_changes(&mut self, context: &mut Context) {
+    pub(crate) fn refuse_changes(&mut self, context: &mut Context) {
         self.fail(|pending| pending.needs_space(&Version::default()), context);
     }
 
@@ -346,7 +346,7 @@ impl Waiting {
     ///
     /// The restore state is part of the configuration, whose epoch the following accept carries. So
     /// if the state is outdated, the acceptors reject the accept and the next round checks again.
-    pub fn check_restore_mark(&mut self, context: &mut Context) {
+    pub(crate) fn check_restore_mark(&mut self, context: &mut Context) {
         let (mark, planted) = (context.restore_mark, context.planted);
         let is_rejected = |pending: &Pending| {
             !mark.admits(pending.run)
@@ -357,30 +357,30 @@ impl Waiting {
     }
 
     /// Fails the commands that were already tried, with an unknown outcome.
-    pub fn give_up_tried(&mut self, context: &mut Context) {
+    pub(crate) fn give_up_tried(&mut self, context: &mut Context) {
         self.fail(|pending| !pending.is_untried(), context);
     }
 
     /// Adds `count` garbage collection watermarks to the tally of each command that was tried.
-    pub fn note_watermarks(&mut self, count: u64) {
+    pub(crate) fn note_watermarks(&mut self, count: u64) {
         let tried = self.0.iter_mut().filter(|pending| !pending.is_untried());
         tried.for_each(|pending| pending.watermarks = pending.watermarks.saturating_add(count));
     }
 
     /// Fails overdue commands and removes all answered ones. Call it only between rounds.
-    pub fn sweep(&mut self, context: &mut Context) {
+    pub(crate) fn sweep(&mut self, context: &mut Context) {
         self.expire(context);
         self.0.retain(|pending| !pending.is_answered);
     }
 
     /// Gives each waiting read the key's lease, which a round found without writing.
-    pub fn found(&mut self, lease: Option<Lease>) {
+    pub(crate) fn found(&mut self, lease: Option<Lease>) {
         let reads = self.0.iter_mut().filter(|pending| pending.submission.is_read());
         reads.for_each(|pending| pending.note_leases(lease, lease));
     }
 
     /// Answers and removes the first commands, one for each outcome.
-    pub fn answer_first(
+    pub(crate) fn answer_first(
         &mut self,
         outcomes: impl ExactSizeIterator<Item = Outcome>,
         context: &mut Context,

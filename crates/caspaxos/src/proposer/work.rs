@@ -77,18 +77,18 @@ pub struct Work {
 
 impl Work {
     /// When `id` was asked in this round.
-    pub fn asked_at(&self, id: &AcceptorId) -> Instant {
+    pub(crate) fn asked_at(&self, id: &AcceptorId) -> Instant {
         self.asked_rest_at.filter(|_| self.left_out.contains(id)).unwrap_or(self.began_at)
     }
 
     /// Whether the round's accept follows its own prepare, rather than using a cached promise. Only
     /// then does a conflict show that a rival is active right now.
-    pub fn is_accepting_after_prepare(&self) -> bool {
+    pub(crate) fn is_accepting_after_prepare(&self) -> bool {
         matches!(self.phase, Phase::Accepting { .. }) && !self.is_on_cached_promise
     }
 
     /// Whether some acceptors have been left out so far.
-    pub fn is_thrifty(&self) -> bool {
+    pub(crate) fn is_thrifty(&self) -> bool {
         !self.left_out.is_empty() && self.asked_rest_at.is_none()
     }
 }
@@ -133,7 +133,7 @@ impl Reading {
 
     /// Counts an acceptor as a holder if its second reply shows the highest ballot. Rule 10 holds
     /// for any replies that were given during the read.
-    pub fn note_caught_up(&mut self, from: &AcceptorId, accepted: Ballot) {
+    pub(crate) fn note_caught_up(&mut self, from: &AcceptorId, accepted: Ballot) {
         if accepted == self.highest
             && let Some(at) = self.outdated.iter().position(|(_, id)| id == from)
         {
@@ -142,7 +142,7 @@ impl Reading {
     }
 
     /// The read as if only the acceptors that reported this lower ballot had replied.
-    pub fn only(&self, ballot: Ballot, version: Version) -> Reading {
+    pub(crate) fn only(&self, ballot: Ballot, version: Version) -> Reading {
         let holders = self.outdated.iter().filter(|(it, _)| *it == ballot);
         let holders: Acceptors = holders.map(|(_, id)| id.clone()).collect();
         Reading {
@@ -157,7 +157,7 @@ impl Reading {
     }
 
     /// Whether an accept quorum may yet turn out to hold the highest value.
-    pub fn can_still_be_held_by(&self, accept: &Quorum, lost: &[AcceptorId]) -> bool {
+    pub(crate) fn can_still_be_held_by(&self, accept: &Quorum, lost: &[AcceptorId]) -> bool {
         let differs = self.answered.iter().filter(|id| !self.holders.contains(id));
         let without: Vec<AcceptorId> = differs.chain(lost).cloned().collect();
         !accept.is_out_of_reach_without(&without)

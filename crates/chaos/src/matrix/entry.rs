@@ -15,9 +15,9 @@ pub struct Probability(f64);
 
 impl Probability {
     /// Probability 0.
-    pub const NEVER: Probability = Probability(0.0);
+    pub(crate) const NEVER: Probability = Probability(0.0);
     /// Probability 1.
-    pub const ALWAYS: Probability = Probability(1.0);
+    pub(crate) const ALWAYS: Probability = Probability(1.0);
 
     /// Returns the probability as a number.
     pub fn get(self) -> f64 {
@@ -55,9 +55,9 @@ pub struct Delay {
 
 impl Delay {
     /// The maximum delay, before jitter.
-    pub const MAX_MS: u32 = 60_000;
+    const MAX_MS: u32 = 60_000;
     /// No delay.
-    pub const NONE: Delay = Delay { ms: 0, jitter_ms: 0 };
+    pub(crate) const NONE: Delay = Delay { ms: 0, jitter_ms: 0 };
 
     /// Returns the delay for one message. `roll` is a random number from 0 to 1.
     pub(super) fn drawn(self, roll: f64) -> Duration {

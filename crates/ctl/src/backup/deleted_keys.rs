@@ -37,7 +37,7 @@ pub struct DeletedKeys {
 
 impl DeletedKeys {
     /// Saves the keys deleted after revision `first`, up to `last`. `digest` identifies the backup.
-    pub async fn save(
+    pub(crate) async fn save(
         target: &ClusterHandle,
         digest: u64,
         first: i64,
@@ -53,7 +53,7 @@ impl DeletedKeys {
     }
 
     /// Saves the keys that were deleted since the last call in a new file, and prints its path.
-    pub async fn save_up_to(&mut self, last: i64) -> Result<(), ControlError> {
+    pub(crate) async fn save_up_to(&mut self, last: i64) -> Result<(), ControlError> {
         let mut keys = self.read(last).await?.finish().map_err(unspooled)?.peekable();
         if keys.peek().is_none() {
             return Ok(());

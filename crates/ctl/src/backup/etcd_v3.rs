@@ -106,7 +106,7 @@ pub struct EtcdSource {
 
 impl EtcdSource {
     /// Connects with the source's own certificates, and its user name and password if given.
-    pub async fn connect(
+    pub(crate) async fn connect(
         endpoint: &Endpoint,
         security: &Security,
         login: Option<(&str, &str)>,

@@ -82,7 +82,7 @@ pub struct Merges {
 
 impl Merges {
     /// The oldest revision that can be read.
-    pub fn oldest(self) -> i64 {
+    pub(crate) fn oldest(self) -> i64 {
         self.compacted.max(1)
     }
 }
@@ -94,16 +94,16 @@ impl Status {
     }
 
     /// Returns the target's v3 revisions if a revision before the current one is still readable.
-    pub fn history(&self) -> Option<Merges> {
+    pub(crate) fn history(&self) -> Option<Merges> {
         self.merges.filter(|it| it.revision > it.oldest())
     }
 
-    pub fn holds_clients(&self) -> bool {
+    pub(crate) fn holds_clients(&self) -> bool {
         self.awaited || self.unfinished.is_some()
     }
 
     /// Whether the cluster has no keys. After a large delete, the search takes many requests.
-    pub async fn finds_no_key(&self, target: &ClusterHandle) -> Result<bool, ControlError> {
+    pub(crate) async fn finds_no_key(&self, target: &ClusterHandle) -> Result<bool, ControlError> {
         let (mut empty, mut next) = (self.empty, self.next.clone());
         while let Some(key) = &next {
             let after: String = form_urlencoded::byte_serialize(key.as_bytes()).collect();

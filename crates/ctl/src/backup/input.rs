@@ -113,7 +113,7 @@ pub(crate) struct Entries<'a> {
 }
 
 impl Entries<'_> {
-    pub fn into_origin(self) -> Origin {
+    pub(crate) fn into_origin(self) -> Origin {
         self.reader.into_origin()
     }
 }

@@ -23,11 +23,11 @@ pub enum Method {
 }
 
 impl Method {
-    pub fn holds_clients(self) -> bool {
+    pub(crate) fn holds_clients(self) -> bool {
         !matches!(self, Method::Online | Method::OneByOne)
     }
 
-    pub async fn choose(
+    pub(crate) async fn choose(
         target: &ClusterHandle,
         status: Option<&Status>,
         input: &mut Input,

@@ -88,12 +88,12 @@ impl Plan {
         Ok(plan)
     }
 
-    pub fn is_partial(&self) -> bool {
+    pub(crate) fn is_partial(&self) -> bool {
         !self.prefixes.is_empty()
     }
 
     /// The v3 keys that are to be restored.
-    pub fn selection(&self) -> Selection {
+    pub(crate) fn selection(&self) -> Selection {
         if !self.is_partial() {
             return Selection::all();
         }
@@ -102,7 +102,7 @@ impl Plan {
     }
 
     /// Whether `prefixes` selects an entry. A Redis key matches by its Redis name or its v2 name.
-    pub fn selects(&self, entry: &Entry) -> bool {
+    pub(crate) fn selects(&self, entry: &Entry) -> bool {
         let matches = |key: &[u8]| self.prefixes.iter().any(|it| key.starts_with(it.as_bytes()));
         match entry {
             _ if !self.is_partial() => true,
@@ -119,7 +119,7 @@ impl Plan {
 
     /// Whether the backup has users or leases. A cluster accepts those only while it blocks
     /// clients.
-    pub fn needs_hold(&self) -> bool {
+    pub(crate) fn needs_hold(&self) -> bool {
         !self.leases.is_empty() || self.users.entries().next().is_some()
     }
 
@@ -167,7 +167,7 @@ impl Plan {
     }
 
     /// Drops the v3 data, for a target that cannot store it. Fails if that would lose keys.
-    pub fn without_v3(&mut self) -> Result<(), ControlError> {
+    pub(crate) fn without_v3(&mut self) -> Result<(), ControlError> {
         if self.v3_keys > 0 {
             return Err(ControlError::Refused(format!(
                 "the backup has {} v3 keys, which need a gryadka Raft cluster at feature level 2 \
@@ -186,7 +186,7 @@ impl Plan {
     /// alongside the current holder, or a waiter that remembers its old revision could find no key
     /// ahead of its own. With `may_compact`, the warning advises a compaction, after which the
     /// leased keys can be restored.
-    pub fn without_leases(&mut self, may_compact: bool) {
+    pub(crate) fn without_leases(&mut self, may_compact: bool) {
         let advice = if may_compact {
             "To restore them too, run `gryadkactl v3 compact current` before the restore, which \
              ends undo"
@@ -207,7 +207,7 @@ impl Plan {
 
     /// Reduces the plan to what the target can store, and warns of the rest. Fails if expiring keys
     /// would become permanent, because a restored lock would then never be released.
-    pub async fn fit(&mut self, target: &ClusterHandle) -> Result<(), ControlError> {
+    pub(crate) async fn fit(&mut self, target: &ClusterHandle) -> Result<(), ControlError> {
         report(self.lossy, "keys were saved with U+FFFD and may differ from the originals");
         report(self.overlong, &format!("TTLs are shortened to {MAX_TTL_SECONDS} seconds"));
         let has_v3 = self.revision > 0 || !self.leases.is_empty();
@@ -238,7 +238,7 @@ impl Plan {
     }
 
     /// Returns the shortest TTL of `item` and of its parent directories that are not restored.
-    pub fn ttl_of(&self, item: &Item) -> Option<Duration> {
+    pub(crate) fn ttl_of(&self, item: &Item) -> Option<Duration> {
         let inherited = parents(item.key.as_str()).filter_map(|name| *self.flattened.get(name)?);
         inherited.chain(item.ttl).min().map(|ttl| ttl.min(MAX_TTL))
     }

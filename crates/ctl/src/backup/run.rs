@@ -54,7 +54,7 @@ impl Run {
     }
 
     /// Changes the hold's ID to `backup`, which must be greater. Clients stay blocked.
-    pub async fn rename(&mut self, backup: NonZeroU32) -> Result<(), ControlError> {
+    pub(crate) async fn rename(&mut self, backup: NonZeroU32) -> Result<(), ControlError> {
         self.advance(RestoreStep::Rename { run: self.mark, backup }).await
     }
 
@@ -67,7 +67,7 @@ impl Run {
     }
 
     /// Ends the cluster's current run, including a run whose start is still stuck in a hung node.
-    pub async fn abort(mut self) -> Result<(), ControlError> {
+    pub(crate) async fn abort(mut self) -> Result<(), ControlError> {
         let mut mark = self.mark;
         // An attempt fails only if another process has changed the mark meanwhile.
         for _ in 0..3 {
@@ -86,7 +86,7 @@ impl Run {
     }
 
     /// Sends a batch to the nodes in turn, until one takes it or there is no progress for too long.
-    pub async fn load(&mut self, keep: bool, lines: Bytes) -> Result<Value, ControlError> {
+    pub(crate) async fn load(&mut self, keep: bool, lines: Bytes) -> Result<Value, ControlError> {
         let (target, mut is_unknown) = (self.target.clone(), false);
         let send = async |node: &Node| {
             if is_unknown {

@@ -76,7 +76,7 @@ impl Draft {
     }
 
     /// Saves the keys durably in the first directory that takes them.
-    pub fn save(self, name: &str) -> Result<PathBuf, String> {
+    pub(crate) fn save(self, name: &str) -> Result<PathBuf, String> {
         let mut contents = self.finish().map_err(explain)?;
         let mut errors = Vec::new();
         for directory in directories() {

@@ -32,7 +32,7 @@ impl Unfinished {
     }
 
     /// Runs [`Unfinished::finish`] on another thread, because reading the file back blocks.
-    pub async fn finish_in_background(self) -> Result<u64, ControlError> {
+    pub(crate) async fn finish_in_background(self) -> Result<u64, ControlError> {
         tokio::task::spawn_blocking(|| self.finish()).await.expect("finishing does not panic")
     }
 

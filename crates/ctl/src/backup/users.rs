@@ -44,13 +44,13 @@ impl Users {
         Ok(())
     }
 
-    pub fn is_enabled(&self) -> bool {
+    pub(crate) fn is_enabled(&self) -> bool {
         self.state.is_some_and(|(enabled, _)| enabled)
     }
 
     /// Drops the users and roles, with a warning, unless the target accepts them. Unless
     /// `allows_open`, it fails if they have authentication enabled and the target cannot store them.
-    pub fn fit(
+    pub(crate) fn fit(
         &mut self,
         target: Option<Authentication>,
         allows_open: bool,
@@ -76,14 +76,14 @@ impl Users {
     }
 
     /// Drops the users and roles, and says why if there are any.
-    pub fn leave_out(&mut self, why: &str) {
+    pub(crate) fn leave_out(&mut self, why: &str) {
         if std::mem::take(self).entries().next().is_some() {
             warn(format!("warning: the backup's users and roles are left out: {why}"));
         }
     }
 
     /// Returns the entries in the order in which they are sent.
-    pub fn entries(&self) -> impl Iterator<Item = Entry> {
+    pub(crate) fn entries(&self) -> impl Iterator<Item = Entry> {
         let state = self.state.or((!self.entries.is_empty()).then_some((false, 1)));
         let last = state.map(|(enabled, revision)| Entry::Auth { enabled, revision });
         self.entries.iter().cloned().chain(last)

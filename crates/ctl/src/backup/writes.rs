@@ -114,12 +114,12 @@ impl Progress {
         Progress { bar: key_bar(keys), written: 0.into(), skipped: 0.into() }
     }
 
-    pub fn advance(&self, keys: u64, written: u64) {
+    pub(crate) fn advance(&self, keys: u64, written: u64) {
         self.bar.inc(keys);
         self.written.update(|before| before + written);
     }
 
-    pub fn skip(&self, key_and_reason: &str) {
+    pub(crate) fn skip(&self, key_and_reason: &str) {
         self.bar.suspend(|| say(&format!("skipped {key_and_reason}")));
         self.skipped.update(|before| before + 1);
     }

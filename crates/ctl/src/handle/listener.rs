@@ -7,7 +7,7 @@ use client::{Operator, OperatorError};
 
 impl ClusterHandle {
     /// Names a node that is not a listener of this `kind`, and says what it is instead.
-    pub async fn find_wrong_listener(&self, kind: &str) -> Option<String> {
+    pub(crate) async fn find_wrong_listener(&self, kind: &str) -> Option<String> {
         // Connect again, because the command's connections may belong to a runtime that has ended.
         let versions = join_all(self.nodes.iter().map(async |node| match node.hang() {
             Some(error) => Err(error),

@@ -83,7 +83,7 @@ impl Node {
     }
 
     /// Marks the node as hung, and waits in the background for it to respond.
-    pub fn suspect(&self, why: String) {
+    pub(crate) fn suspect(&self, why: String) {
         let error = self.silent(why);
         self.contact.replace(Contact::Hung(error, actix::spawn(wait_for(self.operator.clone()))));
     }

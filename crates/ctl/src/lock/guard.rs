@@ -71,7 +71,7 @@ pub struct Guard {
 
 impl Guard {
     /// Starts the guard. `plan` holds the launcher's arguments.
-    pub fn spawn(
+    pub(crate) fn spawn(
         plan: &[OsString],
         key: &str,
         lease: Lease,
@@ -103,7 +103,7 @@ impl Guard {
     }
 
     /// Sends a signal to the command, unless the command got it as a member of the process group.
-    pub fn forward(&mut self, signal: i32, has_reached_group: bool) {
+    pub(crate) fn forward(&mut self, signal: i32, has_reached_group: bool) {
         self.send(&Message::Forward { signal, has_reached_group });
     }
 
@@ -118,7 +118,7 @@ impl Guard {
     }
 
     /// Waits until no process of the command is left, and returns how the command ended.
-    pub async fn wait(&mut self) -> io::Result<Exit> {
+    pub(crate) async fn wait(&mut self) -> io::Result<Exit> {
         let status = self.child.wait().await?;
         if let Some(code) = status.code() {
             return Ok(Exit::Code(code));

@@ -22,12 +22,12 @@ pub enum Exit {
 }
 
 impl Exit {
-    pub fn of_signal(number: i32) -> Exit {
+    pub(crate) fn of_signal(number: i32) -> Exit {
         NamedSignal::try_from(number).map_or(Exit::Code(128 + number), Exit::Signal)
     }
 
     /// The exit code that a shell reports.
-    pub fn code(self) -> i32 {
+    pub(crate) fn code(self) -> i32 {
         match self {
             Exit::Code(code) => code,
             Exit::Signal(signal) => 128 + signal as i32,

@@ -48,7 +48,7 @@ pub struct Signals {
 
 impl Signals {
     /// Blocks the forwarded signals and starts queueing them. Call it before starting any thread.
-    pub fn block() -> io::Result<Signals> {
+    pub(crate) fn block() -> io::Result<Signals> {
         let caught: SigSet = FORWARDED.into_iter().filter(|signal| is_forwarded(*signal)).collect();
         let inherited = SigSet::thread_get_mask()?;
         caught.thread_block()?;
@@ -73,7 +73,7 @@ impl Signals {
     }
 
     /// Removes a signal that has arrived.
-    pub fn take_any(&mut self) -> Option<Signal> {
+    pub(crate) fn take_any(&mut self) -> Option<Signal> {
         self.read_queue();
         let signal = self.pending.iter().next()?;
         self.pending.remove(signal);
@@ -81,7 +81,7 @@ impl Signals {
     }
 
     /// Removes `signal`, and returns whether it had arrived.
-    pub fn take(&mut self, signal: Signal) -> bool {
+    pub(crate) fn take(&mut self, signal: Signal) -> bool {
         self.read_queue();
         let has_arrived = self.pending.contains(signal);
         self.pending.remove(signal);
@@ -97,7 +97,7 @@ impl Signals {
         }
     }
 
-    pub fn was_received(&self, signal: Signal) -> bool {
+    pub(crate) fn was_received(&self, signal: Signal) -> bool {
         self.received.contains(signal)
     }
 }

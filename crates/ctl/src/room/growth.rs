@@ -22,7 +22,7 @@ impl Change {
         self.history_bytes += written_bytes - live_bytes;
     }
 
-    pub fn total_bytes(self) -> i64 {
+    pub(crate) fn total_bytes(self) -> i64 {
         self.live_bytes + self.history_bytes
     }
 }
@@ -52,16 +52,16 @@ impl Growth {
     }
 
     /// Adds a key of another keyspace, with this many bytes in its name and value.
-    pub fn add_other(&mut self, bytes: usize) {
+    pub(crate) fn add_other(&mut self, bytes: usize) {
         self.other_bytes += STORED_OVERHEAD_BYTES + bytes as i64;
     }
 
     /// Returns the growth of the v3 keyspace alone.
-    pub fn of_v3(self) -> Growth {
+    pub(crate) fn of_v3(self) -> Growth {
         Growth { other_bytes: 0, ..self }
     }
 
-    pub fn is_zero(self) -> bool {
+    pub(crate) fn is_zero(self) -> bool {
         self.of(Resource::Disk).total_bytes() == 0
     }
 

@@ -19,7 +19,7 @@ struct Account {
 impl Member {
     /// Describes the space that the member lacks, if any. The `fit` retention mode frees space by
     /// discarding history, and so does a restore for which `frees_history` is set.
-    pub fn shortage(&self, growth: Growth, frees_history: bool) -> Option<String> {
+    pub(crate) fn shortage(&self, growth: Growth, frees_history: bool) -> Option<String> {
         let has_alarm = self.0.get_where("gryadka_alarm_active", "alarm", "NOSPACE") == Some(1.0);
         if has_alarm && !frees_history && growth.of(Resource::Quota).total_bytes() > 0 {
             return Some("has the alarm NOSPACE".into());
@@ -65,13 +65,13 @@ impl Member {
     }
 
     /// Whether the writes make `fit` discard any history.
-    pub fn discards(&self, growth: Growth) -> bool {
+    pub(crate) fn discards(&self, growth: Growth) -> bool {
         Resource::ALL.into_iter().any(|it| self.kept_after(growth, it).is_some())
     }
 
     /// Explains why the writes would make `fit` discard a revision, if they would. `since` is the
     /// size of the changes after that revision.
-    pub fn pushes_out(&self, growth: Growth, since: Growth) -> Option<String> {
+    pub(crate) fn pushes_out(&self, growth: Growth, since: Growth) -> Option<String> {
         for resource in Resource::ALL {
             let Some(kept) = self.kept_after(growth, resource) else { continue };
             let change = growth.of(resource);

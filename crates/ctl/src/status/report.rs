@@ -25,11 +25,11 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    pub fn is_caspaxos(&self) -> bool {
+    pub(crate) fn is_caspaxos(&self) -> bool {
         self.protocol.as_deref() == Some("caspaxos")
     }
 
-    pub fn to_json(&self) -> Value {
+    pub(crate) fn to_json(&self) -> Value {
         let mut shown = self.shown.clone();
         shown["node"] = json!(self.node);
         self.ready.iter().for_each(|ready| shown["ready"] = json!(ready));

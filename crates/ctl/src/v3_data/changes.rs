@@ -88,7 +88,7 @@ impl Changes {
     }
 
     /// Asks for a response without events, which follows all events up to its revision.
-    pub async fn request_progress(&mut self) -> Result<(), Status> {
+    pub(crate) async fn request_progress(&mut self) -> Result<(), Status> {
         let request_union = Some(RequestUnion::ProgressRequest(WatchProgressRequest {}));
         self.stream.send(WatchRequest { request_union }).await
     }

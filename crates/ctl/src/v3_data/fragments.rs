@@ -39,7 +39,7 @@ pub struct Fragment {
 }
 
 impl Fragment {
-    pub fn events(&self) -> impl Iterator<Item = Result<Event, Status>> {
+    pub(crate) fn events(&self) -> impl Iterator<Item = Result<Event, Status>> {
         let malformed = |_| Status::internal("an event is malformed");
         self.events.iter().map(move |event| Event::decode(event.clone()).map_err(malformed))
     }

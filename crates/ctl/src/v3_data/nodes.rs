@@ -33,7 +33,7 @@ impl Nodes {
     }
 
     /// Reads from the first node that responds within its share of the timeout.
-    pub async fn attempt<T>(
+    pub(crate) async fn attempt<T>(
         &mut self,
         read: impl AsyncFn(&Client) -> Result<T, Status>,
     ) -> Result<T, Status> {
@@ -55,7 +55,7 @@ impl Nodes {
         }
     }
 
-    pub async fn try_read(&mut self, range: &RangeRequest) -> Result<RangeResponse, Status> {
+    pub(crate) async fn try_read(&mut self, range: &RangeRequest) -> Result<RangeResponse, Status> {
         self.attempt(async |client| read_page(client, range.clone()).await).await
     }
 
@@ -85,7 +85,7 @@ impl Nodes {
 
     /// Sends a write once, like [`Self::write`]. The inner error is the node's definite rejection.
     /// The outer one means that no node was usable, or that the outcome is unknown.
-    pub async fn try_write<Q: Unary>(
+    pub(crate) async fn try_write<Q: Unary>(
         &mut self,
         key: &Bytes,
         request: Q,
@@ -115,11 +115,11 @@ impl Nodes {
     }
 
     /// Opens a separate connection to the node in use.
-    pub async fn another_client(&self) -> Result<Client, Status> {
+    pub(crate) async fn another_client(&self) -> Result<Client, Status> {
         Nodes { client: None, ..self.clone() }.client().await
     }
 
-    pub fn url(&self) -> &str {
+    pub(crate) fn url(&self) -> &str {
         self.cluster.nodes()[self.index].url()
     }
 
@@ -132,34 +132,34 @@ impl Nodes {
     }
 
     /// How long one node may take, so that there is time left for others.
-    pub fn share(&self) -> Duration {
+    pub(crate) fn share(&self) -> Duration {
         self.cluster.share_of(self.timeout)
     }
 
     /// Forgets the expected cluster ID, so that the nodes may belong to a new cluster.
-    pub fn unpin(&mut self) {
+    pub(crate) fn unpin(&mut self) {
         self.cluster = self.cluster.with_new_pin();
     }
 
     /// Whether a retry may succeed. If the token was rejected, later connections log in first.
-    pub fn may_retry(&mut self, status: &Status) -> bool {
+    pub(crate) fn may_retry(&mut self, status: &Status) -> bool {
         let has_password = self.client.as_ref().and_then(Client::login).is_some();
         let wants_login = etcd_error(status) == Error::InvalidAuthToken;
         self.needs_login |= wants_login && has_password;
         is_temporary(status) || wants_login && self.needs_login
     }
 
-    pub async fn fail_over(&mut self) {
+    pub(crate) async fn fail_over(&mut self) {
         self.client = None;
         self.index = self.cluster.fail_over(self.index).await;
     }
 
-    pub fn describe(&self, status: &Status) -> String {
+    pub(crate) fn describe(&self, status: &Status) -> String {
         format!("{}: {}", self.url(), explain_call(self.url(), status))
     }
 
     /// The error for a request that changed nothing.
-    pub fn failure(&self, status: &Status) -> KeyError {
+    pub(crate) fn failure(&self, status: &Status) -> KeyError {
         match status.code() {
             Code::InvalidArgument | Code::OutOfRange => KeyError::Arguments(self.describe(status)),
             _ => KeyError::Failed(self.describe(status)),

@@ -46,7 +46,7 @@ impl Spool {
     }
 
     /// The keys, in the order in which they were pushed.
-    pub fn into_keys(mut self) -> io::Result<impl Iterator<Item = io::Result<KeyValue>>> {
+    pub(crate) fn into_keys(mut self) -> io::Result<impl Iterator<Item = io::Result<KeyValue>>> {
         self.write_page()?;
         let mut file = self.file.finish()?;
         file.rewind()?;

@@ -31,16 +31,16 @@ impl Time {
         Time(Timestamp::now().as_millisecond())
     }
 
-    pub fn minus(self, duration: Duration) -> Time {
+    pub(crate) fn minus(self, duration: Duration) -> Time {
         Time(self.0.saturating_sub(duration.as_millis().try_into().unwrap_or(i64::MAX)))
     }
 
-    pub fn plus(self, duration: Duration) -> Time {
+    pub(crate) fn plus(self, duration: Duration) -> Time {
         Time(self.0.saturating_add(duration.as_millis().try_into().unwrap_or(i64::MAX)))
     }
 
     /// Formats the time with milliseconds, so that the printed time of a change selects it.
-    pub fn exact(self) -> String {
+    pub(crate) fn exact(self) -> String {
         self.local().strftime("%Y-%m-%dT%H:%M:%S%.3f%:z").to_string()
     }
 
@@ -50,7 +50,7 @@ impl Time {
     }
 
     /// Rounds up to a whole second, which `Display` shows exactly.
-    pub fn rounded_up(self) -> Time {
+    pub(crate) fn rounded_up(self) -> Time {
         Time(self.0.saturating_add(999) / 1000 * 1000)
     }
 
@@ -59,7 +59,7 @@ impl Time {
         warn(format!("note: {} is revision {revision}", self.with_zone()));
     }
 
-    pub fn with_zone(self) -> String {
+    pub(crate) fn with_zone(self) -> String {
         let time = if self == self.rounded_up() { self.to_string() } else { self.exact() };
         format!("{time} ({})", TimeZone::system().iana_name().unwrap_or("local time"))
     }

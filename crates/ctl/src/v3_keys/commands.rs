@@ -39,22 +39,22 @@ impl V3Keys {
 
     /// Converts `when` to a revision, or to 0 for the current one. The user needs the permission to
     /// read keys that start with `prefix`.
-    pub async fn resolve(&mut self, prefix: Bytes, when: When) -> Result<i64, KeyError> {
+    pub(crate) async fn resolve(&mut self, prefix: Bytes, when: When) -> Result<i64, KeyError> {
         resolve(&mut self.nodes, &prefix_range(prefix).0, when, "").await
     }
 
     /// Lists past changes.
-    pub async fn history(mut self, query: HistoryQuery) -> Result<(), KeyError> {
+    pub(crate) async fn history(mut self, query: HistoryQuery) -> Result<(), KeyError> {
         query.of_cluster(&mut self.nodes, self.format).await
     }
 
     /// Puts keys back as they were.
-    pub async fn revert(mut self, revert: Revert) -> Result<(), KeyError> {
+    pub(crate) async fn revert(mut self, revert: Revert) -> Result<(), KeyError> {
         revert.run(&mut self.nodes).await
     }
 
     /// Prints each leader of an election.
-    pub async fn observe(mut self, name: String) -> Result<(), KeyError> {
+    pub(crate) async fn observe(mut self, name: String) -> Result<(), KeyError> {
         super::lock::observe(&mut self.nodes, &name).await
     }
 
@@ -72,7 +72,7 @@ impl V3Keys {
     }
 
     /// Sets a key, attached to a new lease if it has a TTL.
-    pub async fn put(
+    pub(crate) async fn put(
         mut self,
         key: Bytes,
         value: Bytes,
@@ -89,7 +89,7 @@ impl V3Keys {
     }
 
     /// Deletes a key.
-    pub async fn delete(mut self, key: Bytes) -> Result<(), KeyError> {
+    pub(crate) async fn delete(mut self, key: Bytes) -> Result<(), KeyError> {
         let delete = DeleteRangeRequest { key: key.clone(), ..Default::default() };
         let response = self.nodes.write(&key, delete).await?;
         if response.deleted == 0 {
@@ -100,7 +100,7 @@ impl V3Keys {
     }
 
     /// Deletes the keys with a prefix atomically, and prints their number.
-    pub async fn delete_prefix(
+    pub(crate) async fn delete_prefix(
         mut self,
         prefix: Bytes,
         is_confirmed: bool,
@@ -116,7 +116,7 @@ impl V3Keys {
     }
 
     /// Lists the keys with a prefix, in pages that are all read at one revision.
-    pub async fn list(
+    pub(crate) async fn list(
         mut self,
         prefix: Bytes,
         revision: i64,
@@ -146,7 +146,7 @@ impl V3Keys {
     }
 
     /// Prints `count` events, or all until the output closes. Revision 0 skips past events.
-    pub async fn watch(
+    pub(crate) async fn watch(
         mut self,
         key: Bytes,
         is_prefix: bool,
@@ -161,7 +161,7 @@ impl V3Keys {
     }
 
     /// Discards the history before a revision.
-    pub async fn compact(mut self, when: When) -> Result<(), KeyError> {
+    pub(crate) async fn compact(mut self, when: When) -> Result<(), KeyError> {
         let (revision, response) = compact::before(&mut self.nodes, when).await?;
         self.report(&response, &format!("compacted to revision {revision}"));
         Ok(())

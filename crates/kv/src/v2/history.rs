@@ -19,7 +19,7 @@ pub struct History {
 
 impl History {
     /// How many events are kept, as in etcd.
-    pub const MAX_EVENTS: usize = 1000;
+    const MAX_EVENTS: usize = 1000;
     /// The size limit of all kept events, in bytes. The oldest are dropped to stay below it.
     pub const MAX_BYTES: usize = 16 << 20;
 

@@ -112,7 +112,7 @@ impl Write {
     }
 
     /// Whether it only restarts the TTL of an existing node, and so adds no data.
-    pub fn only_refreshes(&self) -> bool {
+    fn only_refreshes(&self) -> bool {
         use Operation::{CompareAndSwap, Set, Update};
         self.refresh && matches!(self.operation, Set | Update | CompareAndSwap(_))
     }

@@ -40,7 +40,7 @@ impl Etcd3 {
     }
 
     /// Makes reads return the member's local state, which may be stale.
-    pub fn with_stale_reads(self) -> Etcd3 {
+    pub(crate) fn with_stale_reads(self) -> Etcd3 {
         Etcd3 { reads_are_stale: true, ..self }
     }
 

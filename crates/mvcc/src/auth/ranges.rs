@@ -28,7 +28,7 @@ impl End {
 pub struct Ranges(Vec<(Vec<u8>, End)>);
 
 impl Ranges {
-    pub fn union<'a>(permissions: impl Iterator<Item = &'a Permission>) -> Self {
+    pub(crate) fn union<'a>(permissions: impl Iterator<Item = &'a Permission>) -> Self {
         let mut ranges: Vec<_> = permissions
             .map(|it| (first(&it.key).to_vec(), End::of(&it.key, &it.range_end)))
             .collect();
@@ -44,7 +44,7 @@ impl Ranges {
     }
 
     /// The end of the range that contains a key.
-    pub fn end_after(&self, key: &[u8]) -> Option<&End> {
+    pub(crate) fn end_after(&self, key: &[u8]) -> Option<&End> {
         let count = self.0.partition_point(|(start, _)| start.as_slice() <= key);
         self.0[..count].last().map(|(_, end)| end).filter(|end| end.is_after(key))
     }

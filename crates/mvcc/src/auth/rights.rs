@@ -69,7 +69,7 @@ impl<'a> Rights<'a> {
     }
 
     /// Requires write access to every key that the range can hold.
-    pub fn check_write(self, key: &[u8], range_end: &[u8]) -> Result<(), Error> {
+    pub(crate) fn check_write(self, key: &[u8], range_end: &[u8]) -> Result<(), Error> {
         self.check(|role| &role.writable, key, range_end)
     }
 

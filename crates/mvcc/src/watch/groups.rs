@@ -102,7 +102,7 @@ impl Groups {
     }
 
     /// Removes a watcher from group `id`, and removes the group if that was its last watcher.
-    pub fn leave(&mut self, id: GroupId, watcher: (StreamId, WatchId)) {
+    pub(crate) fn leave(&mut self, id: GroupId, watcher: (StreamId, WatchId)) {
         let group = self.by_id.get_mut(&id).expect("a group outlives its watchers");
         group.idle.remove(&watcher);
         group.watchers -= 1;
@@ -127,7 +127,7 @@ impl Groups {
     }
 
     /// Appends an event to the groups that select it, and wakes their idle watchers.
-    pub fn append(&mut self, event: &Event, mut wake: impl FnMut((StreamId, WatchId))) {
+    pub(crate) fn append(&mut self, event: &Event, mut wake: impl FnMut((StreamId, WatchId))) {
         let Some(kv) = &event.kv else { return };
         let mut encodings = [None, None];
         for id in candidates(&self.by_prefix, &kv.key) {
@@ -149,18 +149,18 @@ impl Groups {
     }
 
     /// How much this hub may retain, if all hubs together may retain `max_bytes`.
-    pub fn retention_bytes(&self, max_bytes: usize) -> usize {
+    pub(crate) fn retention_bytes(&self, max_bytes: usize) -> usize {
         self.common.retention_bytes(self.reported_bytes, max_bytes)
     }
 
     /// Reports the bytes that this hub retains to the totals shared by all hubs.
-    pub fn report_retained(&mut self) {
+    pub(crate) fn report_retained(&mut self) {
         self.common.retain(self.reported_bytes, self.retained_bytes);
         self.reported_bytes = self.retained_bytes;
     }
 
     /// Drops the oldest events until the rest fit into `max_bytes`.
-    pub fn evict(&mut self, max_bytes: usize, bug: Option<Bug>) {
+    pub(crate) fn evict(&mut self, max_bytes: usize, bug: Option<Bug>) {
         while self.retained_bytes > max_bytes
             && let Some((id, cost)) = self.retained.pop_front()
         {
@@ -177,7 +177,7 @@ impl Groups {
     }
 
     /// Discards all buffered events, so groups cover only later revisions, and wakes idle watchers.
-    pub fn restart(&mut self, revision: i64, mut wake: impl FnMut((StreamId, WatchId))) {
+    pub(crate) fn restart(&mut self, revision: i64, mut wake: impl FnMut((StreamId, WatchId))) {
         self.evict(0, None);
         self.report_retained();
         for group in self.by_id.values_mut() {

@@ -24,7 +24,7 @@ pub(super) struct Searches(Arc<Mutex<Results>>);
 
 impl Searches {
     /// Returns the changes of a page that includes revision `from`, reusing a cached search if any.
-    pub fn find(
+    pub(crate) fn find(
         &self,
         reader: &Reader,
         selector: &Selector,

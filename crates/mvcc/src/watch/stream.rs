@@ -86,16 +86,16 @@ impl Stream {
         Stream { id, ..Stream::default() }
     }
 
-    pub fn close(self, groups: &mut Groups) {
+    pub(crate) fn close(self, groups: &mut Groups) {
         self.watchers.iter().for_each(|(id, watcher)| groups.leave(watcher.group, (self.id, *id)));
     }
 
-    pub fn lagging(&self) -> usize {
+    pub(crate) fn lagging(&self) -> usize {
         self.lagging.len() + usize::from(matches!(self.fetching, Fetching::For(_)))
     }
 
     /// Adds a watcher, or fails with the reason for [`Self::reject`].
-    pub fn create(
+    pub(crate) fn create(
         &mut self,
         request: &WatchCreateRequest,
         shared: &mut Shared,
@@ -151,7 +151,7 @@ impl Stream {
     }
 
     /// Removes a watcher. As in etcd, an unknown ID is ignored: it may already be canceled.
-    pub fn cancel(&mut self, id: WatchId, compacted: Option<i64>, shared: &mut Shared) {
+    pub(crate) fn cancel(&mut self, id: WatchId, compacted: Option<i64>, shared: &mut Shared) {
         let Some(watcher) = self.watchers.remove(&id) else { return };
         shared.groups.leave(watcher.group, (self.id, id));
         self.pending.remove(&(watcher.next, id));
@@ -168,7 +168,7 @@ impl Stream {
     }
 
     /// Makes a watcher pending, and moves its `next` revision to what `advance` returns for it.
-    pub fn wake(&mut self, id: WatchId, advance: impl FnOnce(i64) -> i64) {
+    pub(crate) fn wake(&mut self, id: WatchId, advance: impl FnOnce(i64) -> i64) {
         let watcher = self.watchers.get_mut(&id).expect("canceled watchers leave their group");
         let next = advance(watcher.next);
         assert!(next >= watcher.next, "a cursor goes back from {} to {next}", watcher.next);
@@ -177,7 +177,7 @@ impl Stream {
     }
 
     /// Resets a watcher's `next` revision. Only a bug that tests plant on purpose calls this.
-    pub fn forget_cursor(&mut self, id: WatchId) {
+    pub(crate) fn forget_cursor(&mut self, id: WatchId) {
         self.watchers.entry(id).and_modify(|watcher| watcher.next = 0);
     }
 
@@ -206,7 +206,7 @@ impl Stream {
     }
 
     /// Reports the revision to the idle watchers that asked for it and had no recent event.
-    pub fn notify_progress(&mut self, shared: &mut Shared) {
+    pub(crate) fn notify_progress(&mut self, shared: &mut Shared) {
         // Notifications must not pile up for a client that does not read.
         if !self.outbox.is_empty() {
             return;
@@ -221,7 +221,7 @@ impl Stream {
         }
     }
 
-    pub fn has_work(&self) -> bool {
+    pub(crate) fn has_work(&self) -> bool {
         if self.split.is_some() {
             return self.fetching == Fetching::Nothing;
         }
@@ -238,7 +238,7 @@ impl Stream {
     /// Takes the next responses. While a revision is `split`, only its watcher advances. Otherwise
     /// this serves the pending watchers and a progress request, and starts a lagging watcher's
     /// read.
-    pub fn deliver(&mut self, shared: &mut Shared) -> Delivery {
+    pub(crate) fn deliver(&mut self, shared: &mut Shared) -> Delivery {
         if let Some((id, rest)) = self.split.clone() {
             let fetch = self.has_work().then(|| self.fetch(id, rest.position.revision, shared));
             let fetch = fetch.map(|fetch| Fetch { part: Some(rest), ..fetch });

@@ -53,7 +53,7 @@ pub enum Subject {
 
 impl Subject {
     /// The same subject from an earlier build. `None` unless this is gryadka's current build.
-    pub fn before(self) -> Option<Subject> {
+    pub(crate) fn before(self) -> Option<Subject> {
         match self {
             Subject::Caspaxos => Some(Subject::CaspaxosBefore),
             Subject::Raft => Some(Subject::RaftBefore),
@@ -149,7 +149,7 @@ pub struct Place {
 
 impl Place {
     /// Returns the systems to measure. If there is an earlier build, it precedes each gryadka one.
-    pub fn with_before(&self, subjects: &[Subject]) -> Vec<Subject> {
+    pub(crate) fn with_before(&self, subjects: &[Subject]) -> Vec<Subject> {
         let before = |now: Subject| now.before().filter(|_| self.before.is_some());
         subjects.iter().flat_map(|now| before(*now).into_iter().chain([*now])).collect()
     }

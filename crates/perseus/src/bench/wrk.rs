@@ -56,7 +56,7 @@ pub struct Figure {
 
 impl Figure {
     /// Successful requests per second.
-    pub fn per_second(&self) -> f64 {
+    pub(crate) fn per_second(&self) -> f64 {
         self.requests as f64 * 1e6 / self.duration_us.max(1) as f64
     }
 }

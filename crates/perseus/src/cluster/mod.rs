@@ -137,17 +137,17 @@ impl Node {
     }
 
     /// Kills the node and its store with SIGKILL.
-    pub fn kill(&mut self) {
+    pub(crate) fn kill(&mut self) {
         self.processes().for_each(Process::kill);
     }
 
     /// The process that writes the node's data to disk.
-    pub fn keeper(&self) -> &Process {
+    pub(crate) fn keeper(&self) -> &Process {
         self.store.as_ref().unwrap_or(&self.process)
     }
 
     /// The node's processes, with the store first.
-    pub fn processes(&mut self) -> impl Iterator<Item = &mut Process> {
+    pub(crate) fn processes(&mut self) -> impl Iterator<Item = &mut Process> {
         self.store.iter_mut().chain([&mut self.process])
     }
 

@@ -71,7 +71,7 @@ impl Process {
     }
 
     /// Closes the standard input, which makes a node exit.
-    pub fn close_stdin(&mut self) {
+    pub(crate) fn close_stdin(&mut self) {
         self.child.as_mut().map(|child| child.stdin.take());
     }
 
@@ -111,7 +111,7 @@ impl Process {
     }
 
     /// The user and system CPU time since the process was started.
-    pub fn processor_time(&self) -> Duration {
+    pub(crate) fn processor_time(&self) -> Duration {
         let Some(stat) = self.read("stat") else { return Duration::ZERO };
         // utime and stime are fields 14 and 15, in hundredths of a second. They follow the name,
         // which may contain any character.

@@ -72,12 +72,12 @@ impl Record {
     }
 
     /// The increments of all clients with a key of their own.
-    pub fn increments(&self) -> Increments {
+    pub(crate) fn increments(&self) -> Increments {
         self.increments.iter().map(|(_, increment)| *increment).collect()
     }
 
     /// The increments of one node's client with its own key.
-    pub fn increments_at(&self, node: usize) -> Increments {
+    pub(crate) fn increments_at(&self, node: usize) -> Increments {
         let increments = self.increments.iter().filter(|(its, _)| *its == node);
         increments.map(|(_, increment)| *increment).collect()
     }
@@ -129,7 +129,7 @@ impl Clients {
     }
 
     /// Whether every node has served an increment since `time`.
-    pub fn are_all_served_since(&self, time: u64) -> bool {
+    pub(crate) fn are_all_served_since(&self, time: u64) -> bool {
         let record = locked(&self.record);
         let since = record.increments.iter().rev().take_while(|(_, it)| it.at >= time);
         since.map(|(node, _)| node).collect::<BTreeSet<_>>().len() == self.nodes

@@ -73,7 +73,7 @@ impl Fault {
     }
 
     /// Starts the fault on the node with the index `victim`.
-    pub async fn begin(self, site: &mut Site, victim: usize) -> Result<(), LabError> {
+    pub(crate) async fn begin(self, site: &mut Site, victim: usize) -> Result<(), LabError> {
         match self {
             // These faults need no setup. `Fault::last` does the flapping and the restarts.
             Fault::None | Fault::Flap | Fault::RollingRestart => {}

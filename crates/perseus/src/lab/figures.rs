@@ -15,7 +15,7 @@ pub struct Window {
 
 impl Window {
     /// The time from the window's start to its end.
-    pub fn length(self) -> Duration {
+    pub(crate) fn length(self) -> Duration {
         Duration::from_nanos(self.to - self.from)
     }
 }
@@ -70,12 +70,12 @@ impl Increments {
     }
 
     /// The average number of increments per second in a window.
-    pub fn per_second(&self, window: Window) -> f64 {
+    pub(crate) fn per_second(&self, window: Window) -> f64 {
         self.within(window).len() as f64 / window.length().as_secs_f64()
     }
 
     /// The longest gap without an increment in a window.
-    pub fn longest_silence(&self, window: Window) -> Duration {
+    pub(crate) fn longest_silence(&self, window: Window) -> Duration {
         let mut last = window.from;
         let mut longest = 0;
         for at in self.within(window).iter().map(|increment| increment.at).chain([window.to]) {
@@ -86,7 +86,7 @@ impl Increments {
     }
 
     /// The time from the start of a window to its first increment, or to its end if it has none.
-    pub fn until_first(&self, window: Window) -> Duration {
+    pub(crate) fn until_first(&self, window: Window) -> Duration {
         let first = self.within(window).first().map_or(window.to, |increment| increment.at);
         Duration::from_nanos(first - window.from)
     }
@@ -105,13 +105,13 @@ impl Increments {
     }
 
     /// The latency of the increments that completed in a window; `None` if there were none.
-    pub fn latency(&self, window: Window) -> Option<Latency> {
+    pub(crate) fn latency(&self, window: Window) -> Option<Latency> {
         let took = self.within(window).iter().map(|increment| increment.at - increment.called);
         Latency::of(took.collect())
     }
 
     /// The number of increments in each tenth of a second of a window.
-    pub fn by_tenth_of_second(&self, window: Window) -> Vec<u32> {
+    pub(crate) fn by_tenth_of_second(&self, window: Window) -> Vec<u32> {
         let mut counts = vec![0; tenths(window)];
         for increment in self.within(window) {
             if let Some(count) = counts.get_mut(((increment.at - window.from) / TENTH) as usize) {
@@ -123,7 +123,7 @@ impl Increments {
 
     /// A latency histogram for each tenth of a second of a window. Its [`CLASSES`] buckets end at
     /// 1 ms, 2 ms, 4 ms and so on, and the last one is unbounded.
-    pub fn by_time_and_latency(&self, window: Window) -> Vec<[u32; CLASSES]> {
+    pub(crate) fn by_time_and_latency(&self, window: Window) -> Vec<[u32; CLASSES]> {
         let mut counts = vec![[0; CLASSES]; tenths(window)];
         for increment in self.within(window) {
             let milliseconds = (increment.at - increment.called) / 1_000_000;

@@ -7,7 +7,7 @@ const PAGE: &str = include_str!("../../assets/report.html");
 
 impl Results {
     /// Renders the results as an HTML page.
-    pub fn html(&self) -> String {
+    pub(crate) fn html(&self) -> String {
         let results = serde_json::to_string(self).expect("numbers and texts");
         // Escape `<`, so that text from a server cannot close the enclosing script element.
         let results = results.replace('<', "\\u003c");

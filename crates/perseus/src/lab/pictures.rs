@@ -16,7 +16,7 @@ const PANEL: (u32, u32) = (460, 200);
 impl Results {
     /// Returns SVG charts with their file names: one per fault, with a typical run of each target,
     /// and one with the distribution of outage lengths for all faults.
-    pub fn pictures(&self) -> Vec<(String, String)> {
+    pub(crate) fn pictures(&self) -> Vec<(String, String)> {
         let mut pictures = Vec::new();
         for fault in &self.faults {
             let runs: Vec<&Run> =

@@ -196,7 +196,7 @@ fn figures(record: &Record, node: usize, windows: [Window; 3], usage: Usage) -> 
 impl Run {
     /// The longest outage at any node other than the victim, in milliseconds, during and after the
     /// fault. If there is no single victim, all nodes count.
-    pub fn others_silence_ms(&self) -> [f64; 2] {
+    pub(crate) fn others_silence_ms(&self) -> [f64; 2] {
         let others = (0..).zip(&self.nodes).filter(|(node, _)| Some(*node) != self.victim);
         others.fold([0.0, 0.0], |[during, after]: [f64; 2], (_, node)| {
             [during.max(node.silence_ms[1]), after.max(node.silence_ms[2])]
@@ -204,7 +204,7 @@ impl Run {
     }
 
     /// The time from the end of the fault until the victim served its client again.
-    pub fn victims_return_ms(&self) -> Option<f64> {
+    pub(crate) fn victims_return_ms(&self) -> Option<f64> {
         Some(self.nodes[self.victim?].return_ms)
     }
 }

@@ -61,7 +61,7 @@ impl Site {
     }
 
     /// Waits until every node serves a read, or passes the product's `ready` script.
-    pub async fn wait_until_all_serve(&mut self) -> Result<(), LabError> {
+    pub(crate) async fn wait_until_all_serve(&mut self) -> Result<(), LabError> {
         let key = Key::try_from("ready").expect("a key");
         let began = Instant::now();
         for (node, url) in self.cluster.urls().into_iter().enumerate() {
@@ -94,12 +94,12 @@ impl Site {
     }
 
     /// The file that fills a node's disk.
-    pub fn filler(&self, node: usize) -> PathBuf {
+    pub(crate) fn filler(&self, node: usize) -> PathBuf {
         self.data(node).join("filler")
     }
 
     /// Removes a target's directory, if it exists.
-    pub fn remove(directory: &Path) -> Result<(), LabError> {
+    pub(crate) fn remove(directory: &Path) -> Result<(), LabError> {
         match fs::remove_dir_all(directory) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 Err(ClusterError::of_file(directory)(error).into())
@@ -109,12 +109,12 @@ impl Site {
     }
 
     /// Sends a signal to all processes of a node.
-    pub fn signal(&mut self, node: usize, signal: &str) {
+    pub(crate) fn signal(&mut self, node: usize, signal: &str) {
         self.cluster.nodes[node].processes().for_each(|process| process.signal(signal));
     }
 
     /// Partitions a node from the others, but not from its clients.
-    pub fn cut_off(&self, node: usize, direction: Direction) -> Result<(), LabError> {
+    pub(crate) fn cut_off(&self, node: usize, direction: Direction) -> Result<(), LabError> {
         let others = (0..self.hosts.len()).filter(|other| *other != node);
         let others = others.map(|other| &self.hosts[other]);
         Ok(self.hosts[node].cut_off(others, direction)?)

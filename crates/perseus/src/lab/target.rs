@@ -57,7 +57,7 @@ impl Target {
     }
 
     /// Returns the target's version. Fails if it is not installed.
-    pub fn version(&self) -> Result<String, LabError> {
+    pub(crate) fn version(&self) -> Result<String, LabError> {
         let ask = |program: &Path, needs: &str| {
             let missing = |why: String| LabError::Missing { target: self.to_string(), why };
             let asked = Command::new(program).arg("--version").output();
@@ -84,7 +84,7 @@ impl Target {
 
     /// Sets up one node on each host, without starting them. Each keeps its data in a subdirectory
     /// of `directory` with the node's name.
-    pub fn prepare(&self, hosts: &[Host], directory: &Path) -> Result<Cluster, LabError> {
+    pub(crate) fn prepare(&self, hosts: &[Host], directory: &Path) -> Result<Cluster, LabError> {
         let addresses: Vec<&str> = hosts.iter().map(|host| &*host.address).collect();
         let protocol = match self {
             Target::Product(product) => return Ok(product.prepare(hosts, directory)?),

@@ -52,7 +52,7 @@ impl Verdict {
     }
 
     /// Whether the history was shown not to be linearizable.
-    pub fn is_wrong(&self) -> bool {
+    pub(crate) fn is_wrong(&self) -> bool {
         matches!(self, Verdict::Wrong(_))
     }
 }

@@ -53,13 +53,13 @@ impl Counts {
     }
 
     /// The number of successful puts, plus the gets that returned a value.
-    pub fn succeeded(&self) -> u64 {
+    pub(crate) fn succeeded(&self) -> u64 {
         self.put_succeed + self.get_succeed
     }
 
     /// Returns the counts with the upstream names, in the upstream order. `correct` adds the number
     /// of correct gets, which is known only at the end of a run.
-    pub fn named(&self, correct: Option<u64>) -> Vec<(&'static str, u64)> {
+    pub(crate) fn named(&self, correct: Option<u64>) -> Vec<(&'static str, u64)> {
         let mut named = vec![
             ("put_succeed_cnt", self.put_succeed),
             ("put_unknown_error_cnt", self.put_unknown_error),

@@ -39,7 +39,7 @@ pub struct SuitePlan {
 
 impl SuitePlan {
     /// The number of rounds.
-    pub fn rounds(&self) -> usize {
+    fn rounds(&self) -> usize {
         match self.condition {
             Condition::Static => 1,
             Condition::Dynamic { rounds } => rounds,

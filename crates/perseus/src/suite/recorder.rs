@@ -116,12 +116,12 @@ impl Recorder {
     }
 
     /// The error of the most recent failed attempt.
-    pub fn last_error(&self) -> Option<&str> {
+    pub(crate) fn last_error(&self) -> Option<&str> {
         self.last_error.as_deref()
     }
 
     /// The history of each key.
-    pub fn histories(&self) -> &BTreeMap<Key, History> {
+    pub(crate) fn histories(&self) -> &BTreeMap<Key, History> {
         &self.histories
     }
 

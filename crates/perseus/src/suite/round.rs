@@ -24,7 +24,7 @@ pub struct Round {
 
 impl Round {
     /// Returns the round as a JSON object.
-    pub fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         let counts = self.counts.named(None).into_iter();
         let mut json: serde_json::Map<String, Value> =
             counts.map(|(name, count)| (name.to_owned(), count.into())).collect();

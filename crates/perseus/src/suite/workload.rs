@@ -51,7 +51,7 @@ impl Workload {
     }
 
     /// Whether every key is written once before the clients start.
-    pub fn needs_keys(self) -> bool {
+    pub(crate) fn needs_keys(self) -> bool {
         match self {
             Workload::Get | Workload::Mix(_) => true,
             Workload::PutsThenGets | Workload::Put | Workload::PutThenGet => false,

@@ -82,7 +82,7 @@ impl<'a> Application<'a> {
 
     /// Whether the batch must be written before the next entry is applied. Deleting a directory
     /// ends the batch, so that all replicas update its keys' request tables at the same log index.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.rows.size_bytes() + self.v3.size_bytes() >= MAX_APPLIED_BYTES
             || self.rows.has_sweep()
             || self.has_skipped
@@ -96,7 +96,7 @@ impl<'a> Application<'a> {
 
     /// Applies the next entry. Returns the ID number and output of each write that this replica
     /// forwarded, as listed in [`claims`](super::forwarded_writes::ForwardedWrites::claims).
-    pub fn apply_claimed(
+    pub(crate) fn apply_claimed(
         &mut self,
         entry: Entry,
         claims: &[(usize, u64)],
@@ -266,7 +266,7 @@ impl<'a> Application<'a> {
     }
 
     /// Returns the summary after these entries, and their changes.
-    pub fn finish(mut self) -> (Summary, Effects, Option<mvcc::Changes>) {
+    pub(crate) fn finish(mut self) -> (Summary, Effects, Option<mvcc::Changes>) {
         self.summary.applied.changes = self.rows.index;
         let mut effects = self.rows.finish();
         let (rows, v3_changes) = self.v3.finish().unzip();

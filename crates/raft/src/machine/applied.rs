@@ -73,7 +73,7 @@ impl Members {
 
     /// Records a starting member's nonce and profile. A member whose nonce has changed is rejected:
     /// it has lost its data, including its votes and acknowledged entries.
-    pub fn publish(&mut self, publication: &Publication) -> Published {
+    pub(crate) fn publish(&mut self, publication: &Publication) -> Published {
         if let Some(refusal) = self.refusal_of(publication) {
             return refusal;
         }
@@ -84,7 +84,10 @@ impl Members {
     }
 
     /// The reason to reject a publication, if there is one.
-    pub fn refusal_of(&self, Publication { id, nonce, .. }: &Publication) -> Option<Published> {
+    pub(crate) fn refusal_of(
+        &self,
+        Publication { id, nonce, .. }: &Publication,
+    ) -> Option<Published> {
         if self.url(*id).is_none() {
             return Some(Published::NotMember);
         }

@@ -25,7 +25,7 @@ pub struct Resident {
 
 impl Resident {
     /// Reads the directories and TTLs of the state with this number.
-    pub fn load(disk: &Disk, state: u32) -> Result<Self, StoreError> {
+    pub(crate) fn load(disk: &Disk, state: u32) -> Result<Self, StoreError> {
         let view = &disk.view();
         let directories = named_rows(view, state, DIRECTORY, "");
         let directories = directories.map(|row| row.map(|(key, it)| (key.as_str().into(), it)));
@@ -43,7 +43,7 @@ impl Resident {
     }
 
     /// Frees all copies.
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.records = Cache::new(CACHE_BYTES);
         self.directories.clear();
         self.directory_bytes = 0;

@@ -52,7 +52,7 @@ pub enum Row {
 
 impl Row {
     /// The key of the row on the disk.
-    pub fn to_bytes(&self) -> Bytes {
+    pub(crate) fn to_bytes(&self) -> Bytes {
         match self {
             Row::Record(key) => Bytes::copy_from_slice(key.as_str().as_bytes()),
             Row::Requests(key) => [&[REQUESTS], key.as_str().as_bytes()].concat().into(),
@@ -62,7 +62,7 @@ impl Row {
     }
 
     /// Builds the error for this row being corrupt.
-    pub fn damaged(&self, why: &str) -> StoreError {
+    pub(crate) fn damaged(&self, why: &str) -> StoreError {
         let what = match self {
             Row::Record(key) => format!("the record of key {key:?}"),
             Row::Requests(key) => format!("the requests on key {key:?}"),

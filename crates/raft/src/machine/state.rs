@@ -44,7 +44,7 @@ pub struct Summary {
 
 impl Summary {
     /// The metadata for a snapshot of this state.
-    pub fn snapshot_meta(&self) -> SnapshotMeta {
+    pub(crate) fn snapshot_meta(&self) -> SnapshotMeta {
         let last_membership = self.members.membership.clone();
         SnapshotMeta { last_log_id: self.applied.last, last_membership }
     }
@@ -141,17 +141,17 @@ impl State {
     }
 
     /// The size of the state and the Raft log on disk, in bytes.
-    pub fn disk_bytes(&self) -> u64 {
+    pub(crate) fn disk_bytes(&self) -> u64 {
         self.disk.size_bytes()
     }
 
     /// Whether the disk has hardly any space left.
-    pub fn is_disk_full(&self) -> bool {
+    pub(crate) fn is_disk_full(&self) -> bool {
         self.disk.is_full()
     }
 
     /// Whether this many bytes can be written, even if the disk is too full for clients' writes.
-    pub fn has_space_for(&self, bytes: u64) -> bool {
+    pub(crate) fn has_space_for(&self, bytes: u64) -> bool {
         self.disk.has_space_for(bytes)
     }
 
@@ -166,7 +166,7 @@ impl State {
     }
 
     /// Changes the summary. The corresponding rows must already be written.
-    pub fn update(&self, change: impl FnOnce(&mut Summary)) {
+    pub(crate) fn update(&self, change: impl FnOnce(&mut Summary)) {
         let mut visible = self.write();
         change(&mut visible.summary);
         self.level.store(visible.summary.level.number(), Ordering::Relaxed);
@@ -275,7 +275,7 @@ impl State {
     }
 
     /// Waits until the entry at an index is applied.
-    pub async fn applied(&self, index: u64) {
+    pub(crate) async fn applied(&self, index: u64) {
         let mut progress = self.progress.subscribe();
         // This cannot fail, because `self` owns the sender.
         progress.wait_until(|applied| *applied >= Some(index)).await;

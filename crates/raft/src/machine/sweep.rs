@@ -34,7 +34,7 @@ impl Sweep {
     }
 
     /// Removes all rows with this prefix that were written so far.
-    pub fn clear(&mut self, prefix: Vec<u8>) {
+    pub(crate) fn clear(&mut self, prefix: Vec<u8>) {
         let range = prefix.clone()..end_of(&prefix);
         self.kept.extract_if(range.clone(), |_| true).for_each(drop);
         if self.prefix_of(&prefix).is_none() {
@@ -44,20 +44,20 @@ impl Sweep {
     }
 
     /// Exempts a row that is being written.
-    pub fn keep(&mut self, row: &[u8]) {
+    pub(crate) fn keep(&mut self, row: &[u8]) {
         if self.prefix_of(row).is_some() {
             self.kept.insert(row.into());
         }
     }
 
     /// The cleared prefix that covers `row`, if there is one.
-    pub fn prefix_of(&self, row: &[u8]) -> Option<&[u8]> {
+    pub(crate) fn prefix_of(&self, row: &[u8]) -> Option<&[u8]> {
         let mut before = self.prefixes.range::<[u8], _>((Bound::Unbounded, Bound::Included(row)));
         before.next_back().map(Vec::as_slice).filter(|prefix| row.starts_with(prefix))
     }
 
     /// Whether a row is logically removed.
-    pub fn removes(&self, row: &[u8]) -> bool {
+    pub(crate) fn removes(&self, row: &[u8]) -> bool {
         self.prefix_of(row).is_some() && !self.kept.contains(row)
     }
 

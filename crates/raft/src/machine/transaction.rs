@@ -92,24 +92,24 @@ impl<'a> Transaction<'a> {
     }
 
     /// The approximate size of the changed rows and the events.
-    pub fn size_bytes(&self) -> usize {
+    pub(crate) fn size_bytes(&self) -> usize {
         self.size_bytes + self.effects.writes.size_bytes()
     }
 
     /// Whether the transaction has cleared a range, whose rows remain to be removed.
-    pub fn has_sweep(&self) -> bool {
+    pub(crate) fn has_sweep(&self) -> bool {
         !self.effects.sweep.is_empty()
     }
 
     /// Starts reading a record that will be needed from the disk.
-    pub fn prefetch(&self, key: &Key) {
+    pub(crate) fn prefetch(&self, key: &Key) {
         if !self.resident.records.contains(key) {
             self.disk.prefetch(self.space(), std::iter::once(key));
         }
     }
 
     /// Ends the transaction. The caller must commit its effects before it begins another.
-    pub fn finish(self) -> Effects {
+    pub(crate) fn finish(self) -> Effects {
         let space = self.space();
         let (mut effects, cache) = (self.effects, &mut self.resident.records);
         cache.resize(self.disk.ledger().cache_bytes(super::resident::CACHE_BYTES));
@@ -140,7 +140,7 @@ impl<'a> Transaction<'a> {
     }
 
     /// Stores or removes a row that is not a record.
-    pub fn set_row(&mut self, row: Vec<u8>, value: Option<impl Serialize>) {
+    pub(crate) fn set_row(&mut self, row: Vec<u8>, value: Option<impl Serialize>) {
         let space = self.space();
         self.effects.needs_isolation = true;
         self.effects.sweep.keep(&row);

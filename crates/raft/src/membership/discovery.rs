@@ -37,7 +37,7 @@ struct Learned {
 }
 
 impl Discovery {
-    pub fn observe(&self, peer: ReplicaId, observation: Observation) {
+    pub(crate) fn observe(&self, peer: ReplicaId, observation: Observation) {
         lock(&self.0).signs.observe(peer, observation);
     }
 
@@ -47,7 +47,7 @@ impl Discovery {
     }
 
     /// Records the members announced by a cluster that lists this replica's URL.
-    pub fn note_announcement(&self, cluster: ClusterId, members: &StoredMembership) {
+    pub(crate) fn note_announcement(&self, cluster: ClusterId, members: &StoredMembership) {
         let since = members.log_id().map(position_of);
         let learned = &mut *lock(&self.0);
         if learned.source.is_none_or(|known| known.0 != cluster || known.1 <= since) {
@@ -58,21 +58,21 @@ impl Discovery {
     }
 
     /// Forgets all that was learned from callers, and ignores this cluster's calls until `until`.
-    pub fn disregard(&self, cluster: ClusterId, until: Instant) {
+    pub(crate) fn disregard(&self, cluster: ClusterId, until: Instant) {
         *lock(&self.0) = Learned { foreign: Some((cluster, until)), ..Learned::default() };
     }
 
     /// The cluster whose calls are ignored.
-    pub fn foreign(&self, now: Instant) -> Option<ClusterId> {
+    pub(crate) fn foreign(&self, now: Instant) -> Option<ClusterId> {
         lock(&self.0).foreign.filter(|(_, until)| now < *until).map(|(cluster, _)| cluster)
     }
 
-    pub fn announced(&self) -> Urls {
+    pub(crate) fn announced(&self) -> Urls {
         lock(&self.0).announced.clone()
     }
 
     /// Records whether no peer responds at the configured URLs. Returns the previous value.
-    pub fn set_flags_outdated(&self, are_outdated: bool) -> bool {
+    pub(crate) fn set_flags_outdated(&self, are_outdated: bool) -> bool {
         std::mem::replace(&mut lock(&self.0).are_flags_outdated, are_outdated)
     }
 
@@ -91,19 +91,19 @@ impl Discovery {
     }
 
     /// Records a membership reported from this replica's cluster, if it is the newest so far.
-    pub fn note_reported(&self, members: StoredMembership) {
+    pub(crate) fn note_reported(&self, members: StoredMembership) {
         let reported = &mut lock(&self.0).reported;
         if members.log_id() > reported.log_id() {
             *reported = members;
         }
     }
 
-    pub fn reported(&self) -> StoredMembership {
+    pub(crate) fn reported(&self) -> StoredMembership {
         lock(&self.0).reported.clone()
     }
 
     /// Drops the reported membership. A replica that participates learns it from its leader.
-    pub fn forget_reported(&self) {
+    pub(crate) fn forget_reported(&self) {
         lock(&self.0).reported = StoredMembership::default();
     }
 }

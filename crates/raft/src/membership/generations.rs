@@ -53,7 +53,7 @@ pub struct ReplicaGenerations {
 
 impl ReplicaGenerations {
     /// Records generations of other members. Returns whether any was new.
-    pub fn note_all(&mut self, announced: &[(ReplicaId, Generation)]) -> bool {
+    pub(crate) fn note_all(&mut self, announced: &[(ReplicaId, Generation)]) -> bool {
         announced.iter().fold(false, |is_new, (id, one)| self.note(*id, *one) | is_new)
     }
 
@@ -67,7 +67,7 @@ impl ReplicaGenerations {
     }
 
     /// Whether `announced` is a later generation than the known one, and continues it.
-    pub fn is_new(&self, member: ReplicaId, announced: Generation) -> bool {
+    pub(crate) fn is_new(&self, member: ReplicaId, announced: Generation) -> bool {
         let known = self.of(member);
         announced != known && announced.continues(known)
     }
@@ -78,13 +78,13 @@ impl ReplicaGenerations {
     }
 
     /// Whether a member could have reached the generation that it announces.
-    pub fn is_plausible(&self, member: ReplicaId, announced: Generation) -> bool {
+    pub(crate) fn is_plausible(&self, member: ReplicaId, announced: Generation) -> bool {
         announced.count <= self.of(member).count.saturating_add(MAX_COUNTS)
     }
 
     /// Returns the store's next generation, if one is due. The random tag stays the same until a
     /// restart, because copies of a store can diverge only when they are opened.
-    pub fn next_mark(&mut self) -> Option<StoredGeneration> {
+    pub(crate) fn next_mark(&mut self) -> Option<StoredGeneration> {
         let is_due = std::mem::take(&mut self.is_mark_due);
         is_due.then(|| StoredGeneration { own: self.own.next(self.own.tag), took_part: true })
     }

@@ -55,7 +55,7 @@ pub enum AppendResponse {
 
 impl AppendResponse {
     /// Whether it is [`AppendResponse::Success`].
-    pub fn is_success(&self) -> bool {
+    pub(crate) fn is_success(&self) -> bool {
         *self == AppendResponse::Success
     }
 
@@ -64,7 +64,7 @@ impl AppendResponse {
     /// # Panics
     ///
     /// If it is a conflict and there is no `prev_log_id`. Every log matches at its start.
-    pub fn into_stream_result(
+    pub(crate) fn into_stream_result(
         self,
         prev_log_id: Option<LogId>,
         last_log_id: Option<LogId>,

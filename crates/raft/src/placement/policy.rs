@@ -117,7 +117,7 @@ impl Voters<'_> {
     }
 
     /// The best follower to lead next. It may be lagging, slow or badly connected, if all are.
-    pub fn successor(&self) -> Option<&Voter> {
+    pub(crate) fn successor(&self) -> Option<&Voter> {
         let rank = |it: &&Voter| {
             let priority = if it.is_caught_up { it.priority } else { 0 };
             (
@@ -178,7 +178,7 @@ impl Incidents {
 impl Policy {
     /// Records the current leader. Every member counts how often each has lost the leadership,
     /// because any of them may lead next.
-    pub fn note_leader(&mut self, now: Instant, leader: ReplicaId) {
+    pub(crate) fn note_leader(&mut self, now: Instant, leader: ReplicaId) {
         if let Some(old) = self.leader.replace(leader).filter(|old| *old != leader)
             && !ShortcutBug::ForgetsFailures.is_planted()
         {
@@ -187,7 +187,7 @@ impl Policy {
         }
     }
 
-    pub fn note_failed_transfer(&mut self, now: Instant, to: ReplicaId) {
+    pub(crate) fn note_failed_transfer(&mut self, now: Instant, to: ReplicaId) {
         self.failed_transfers.retain(|_, failures| failures.count(now) > 0);
         self.failed_transfers.entry(to).or_default().add(now);
     }
@@ -203,7 +203,7 @@ impl Policy {
     }
 
     /// Decides what the leader should do. It is called several times a second.
-    pub fn advise(&mut self, now: Instant, voters: &Voters<'_>) -> Advice {
+    pub(crate) fn advise(&mut self, now: Instant, voters: &Voters<'_>) -> Advice {
         match self.better_connected(now, voters) {
             Some(id) => Advice::HandOver(id, Reason::Reach),
             None if voters.is_pinned => Advice::Stay,

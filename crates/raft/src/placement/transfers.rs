@@ -73,7 +73,7 @@ impl Placement {
     }
 
     /// Hands leadership to the best follower, if this replica leads, and waits for a new leader.
-    pub async fn hand_over(&self, deadline: Instant) {
+    pub(crate) async fn hand_over(&self, deadline: Instant) {
         lock(&self.preferences).note_yield(Instant::now());
         let me = self.id;
         let Some(to) = self.successor(&self.consensus.metrics()) else { return };
@@ -83,7 +83,7 @@ impl Placement {
 
     /// Like [`Placement::transfer_to`], for a leader that an operator chose. For five minutes, that
     /// leader then does not hand over because of priorities or a slow disk.
-    pub async fn transfer_and_pin(&self, to: ReplicaId, deadline: Instant) -> bool {
+    pub(crate) async fn transfer_and_pin(&self, to: ReplicaId, deadline: Instant) -> bool {
         let (me, term) = (self.id, self.consensus.term());
         if to == me {
             self.pin(term);
@@ -123,7 +123,7 @@ impl Placement {
     }
 
     /// The round trip to the nearest majority, at most an election timeout; zero if none responds.
-    pub fn quorum_round_trip(&self) -> Duration {
+    pub(crate) fn quorum_round_trip(&self) -> Duration {
         let members = self.state.members();
         let voters = members.membership.voter_ids();
         let distance = self.quorum.reachability.quorum_distance(Instant::now(), voters);
@@ -140,7 +140,7 @@ impl Placement {
     /// Hands leadership to the [replacement](Placement::replacement). A bad link may keep that
     /// follower from catching up by the deadline. If it still responds then, it is asked to
     /// campaign with the log that it has.
-    pub async fn make_way(&self, deadline: Instant) {
+    pub(crate) async fn make_way(&self, deadline: Instant) {
         let (me, vote) = (self.id, self.consensus.vote());
         let Some(to) = self.replacement() else { return };
         log::warn!(
@@ -153,35 +153,35 @@ impl Placement {
     }
 
     /// Whether the voter that would lead next has the whole log of this leader.
-    pub fn is_successor_caught_up(&self) -> bool {
+    pub(crate) fn is_successor_caught_up(&self) -> bool {
         let metrics = self.consensus.metrics();
         let matched = self.successor(&metrics).and_then(|it| it.matched);
         matched.is_some() && matched == metrics.last_log_index
     }
 
     /// Records a follower's reported priority and connectivity.
-    pub fn note_standing(&self, from: ReplicaId, standing: Standing) {
+    pub(crate) fn note_standing(&self, from: ReplicaId, standing: Standing) {
         lock(&self.preferences).note_standing(Instant::now(), from, standing);
     }
 
     /// Records that an operator has chosen this replica to lead a term.
-    pub fn pin(&self, term: u64) {
+    pub(crate) fn pin(&self, term: u64) {
         lock(&self.preferences).pin(Instant::now(), term);
     }
 
     /// Records where this leader's log ends, by which it judges whether a follower keeps up.
-    pub fn note_last_index(&self, now: Instant) {
+    pub(crate) fn note_last_index(&self, now: Instant) {
         lock(&self.preferences).note_last_index(now, self.consensus.metrics().last_log_index);
     }
 
     /// Returns the policy's advice, or `None` unless this replica leads.
-    pub fn advice(&self, now: Instant, policy: &mut Policy) -> Option<Advice> {
+    pub(crate) fn advice(&self, now: Instant, policy: &mut Policy) -> Option<Advice> {
         let metrics = self.consensus.metrics();
         self.with_voters(&metrics, |voters| policy.advise(now, voters))
     }
 
     /// Probes the successor, because a transfer to a member that has just failed delays writes.
-    pub async fn can_take_over(&self, to: ReplicaId) -> bool {
+    pub(crate) async fn can_take_over(&self, to: ReplicaId) -> bool {
         let Some(url) = self.consensus.url_of(to) else { return false };
         let reply = self.peers.call(to, &url, Lane::Control, Call::Probe, STEP_TIMEOUT).await;
         let Ok(Reply::Probed(said)) = reply else { return false };
@@ -189,7 +189,7 @@ impl Placement {
     }
 
     /// Logs the reason, and transfers leadership. Returns whether `to` has taken over.
-    pub async fn hand_over_because(&self, to: ReplicaId, reason: Reason) -> bool {
+    pub(crate) async fn hand_over_because(&self, to: ReplicaId, reason: Reason) -> bool {
         let (me, now) = (self.id, Instant::now());
         assert_ne!(to, me, "a successor is a follower");
         match reason {
@@ -213,7 +213,7 @@ impl Placement {
     }
 
     /// Sends this follower's `Standing` to the leader, if due. A corrupt member reports priority 0.
-    pub fn report_standing(&self, now: Instant, leader: ReplicaId, is_damaged: bool) {
+    pub(crate) fn report_standing(&self, now: Instant, leader: ReplicaId, is_damaged: bool) {
         // If the round trip to a majority takes half an election timeout, this member's heartbeats
         // would be acknowledged too rarely for it to lead. So it reports all voters as unreached.
         let is_remote = self.quorum_round_trip() >= self.election_timeout / 2;

@@ -133,7 +133,7 @@ impl StoredDoubt {
 
 impl Condition {
     /// The condition after an event. An outdated event changes nothing.
-    pub fn after(&self, event: Event, policy: SelfRepair) -> Condition {
+    pub(crate) fn after(&self, event: Event, policy: SelfRepair) -> Condition {
         use Condition::{CatchingUp, Fenced, Intact, Stopped};
         let stop = |cause, remedy: Option<Remedy>| Stopped {
             cause,
@@ -180,12 +180,12 @@ impl Condition {
         }
     }
 
-    pub fn may_take_part(&self) -> bool {
+    pub(crate) fn may_take_part(&self) -> bool {
         matches!(self, Condition::Intact | Condition::CatchingUp { .. })
     }
 
     /// Whether the replica may vote for a candidate whose log ends at `last`.
-    pub fn may_vote(&self, last: Option<Position>) -> bool {
+    pub(crate) fn may_vote(&self, last: Option<Position>) -> bool {
         match *self {
             Condition::Intact => true,
             Condition::CatchingUp { doubt: Doubt::Torn, floor } => last >= floor,
@@ -194,7 +194,7 @@ impl Condition {
     }
 
     /// Whether the replica's records of other members' nonces and generations can be trusted.
-    pub fn is_witness(&self) -> bool {
+    pub(crate) fn is_witness(&self) -> bool {
         self.may_take_part() || matches!(self, Condition::Fenced(Doubt::Torn | Doubt::Stale))
     }
 }

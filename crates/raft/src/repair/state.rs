@@ -103,17 +103,17 @@ impl Repair {
     }
 
     /// Whether its cluster has the feature level for repairs and comparisons.
-    pub fn has_level(&self) -> bool {
+    pub(crate) fn has_level(&self) -> bool {
         let stamp = self.state.disk().feature_level().unwrap_or_default();
         stamp.max(self.state.feature_level()) >= REPAIR_LEVEL
     }
 
-    pub fn condition(&self) -> Condition {
+    pub(crate) fn condition(&self) -> Condition {
         lock(&self.memory).condition.clone()
     }
 
     /// Why its store is not trusted.
-    pub fn doubt(&self) -> Option<Doubt> {
+    pub(crate) fn doubt(&self) -> Option<Doubt> {
         lock(&self.memory).condition.doubt()
     }
 
@@ -154,33 +154,33 @@ impl Repair {
     }
 
     /// Lets the replica participate (rule 6), unless its store has been distrusted meanwhile.
-    pub fn confirm(&self) -> bool {
+    pub(crate) fn confirm(&self) -> bool {
         let may_take_part = self.condition().may_take_part();
         self.peers.set_confirmed(may_take_part);
         may_take_part
     }
 
     /// Whether its log, which ends at `last`, has changed since the process started.
-    pub fn has_served(&self, last: Option<Position>) -> bool {
+    pub(crate) fn has_served(&self, last: Option<Position>) -> bool {
         last != self.first_last
     }
 
     /// Records the entry that has admitted the new store.
-    pub fn note_admission(&self, entry: Position) {
+    pub(crate) fn note_admission(&self, entry: Position) {
         let memory = &mut *lock(&self.memory);
         memory.admission = Some(entry);
         memory.is_newly_admitted = true;
     }
 
     /// Whether its store has been admitted since the last call.
-    pub fn take_admission(&self) -> bool {
+    pub(crate) fn take_admission(&self) -> bool {
         std::mem::take(&mut lock(&self.memory).is_newly_admitted)
     }
 
     /// Handles an `entry` that admits another store in place of this one: stops the replica, and
     /// returns true. Entries up to this store's own admission are ignored, because a copy that was
     /// made during a repair is admitted again under the nonce that it had.
-    pub fn stop_if_replaced_at(&self, entry: Position) -> bool {
+    pub(crate) fn stop_if_replaced_at(&self, entry: Position) -> bool {
         let is_replaced = Some(entry) > lock(&self.memory).admission;
         if is_replaced {
             self.handle(Event::Rejected(Cause::Replaced));
@@ -189,16 +189,16 @@ impl Repair {
     }
 
     /// Records that the replica resumes from copies, with the members that sent these reports.
-    pub fn note_resumption(&self, reports: &Reports) {
+    pub(crate) fn note_resumption(&self, reports: &Reports) {
         lock(&self.memory).resumed_with.extend(reports.values().map(|it| it.life));
     }
 
-    pub fn resumed_with(&self) -> BTreeSet<u64> {
+    pub(crate) fn resumed_with(&self) -> BTreeSet<u64> {
         lock(&self.memory).resumed_with.clone()
     }
 
     /// Records which cluster is being queried, and drops a member list from any other cluster.
-    pub fn turn_to(&self, cluster: ClusterId) {
+    pub(crate) fn turn_to(&self, cluster: ClusterId) {
         let memory = &mut *lock(&self.memory);
         if memory.roster_cluster.replace(cluster).is_some_and(|before| before != cluster) {
             memory.roster = Roster::default();
@@ -206,46 +206,46 @@ impl Repair {
     }
 
     /// The newest members that others have reported.
-    pub fn roster(&self) -> Roster {
+    pub(crate) fn roster(&self) -> Roster {
         lock(&self.memory).roster.clone()
     }
 
-    pub fn set_roster(&self, roster: Roster) {
+    pub(crate) fn set_roster(&self, roster: Roster) {
         lock(&self.memory).roster = roster;
     }
 }
 
 /// Checks of the store's checksums (scrubs), and [permission](super::turns) to begin a repair.
 impl Repair {
-    pub fn note_scrub(&self, is_running: bool, has_found_damage: bool) {
+    pub(crate) fn note_scrub(&self, is_running: bool, has_found_damage: bool) {
         lock(&self.memory).scrubs.note(self.started.elapsed(), is_running, has_found_damage);
         self.scrub_due.notify_one();
     }
 
     /// Records another member's request for a scrub of this store.
-    pub fn request_scrub(&self, member: ReplicaId) {
+    pub(crate) fn request_scrub(&self, member: ReplicaId) {
         lock(&self.memory).scrubs.request(member);
         self.scrub_due.notify_one();
     }
 
-    pub async fn scrub_wanted(&self) {
+    pub(crate) async fn scrub_wanted(&self) {
         while !lock(&self.memory).scrubs.is_due() {
             self.scrub_due.notified().await;
         }
     }
 
-    pub fn has_found_damage(&self) -> bool {
+    pub(crate) fn has_found_damage(&self) -> bool {
         lock(&self.memory).scrubs.has_found_damage()
     }
 
     /// Whether a scrub has found corruption, or may be about to.
-    pub fn is_suspect(&self) -> bool {
+    pub(crate) fn is_suspect(&self) -> bool {
         lock(&self.memory).scrubs.is_suspect()
     }
 
     /// Grants or extends a follower's permission to be repaired. After a readmission, that member's
     /// next repair needs a new scrub of this store.
-    pub fn give_turn(
+    pub(crate) fn give_turn(
         &self,
         member: ReplicaId,
         is_admission: bool,
@@ -264,16 +264,16 @@ impl Repair {
     }
 
     /// The run ID (`Report::life`) of the leader that this corrupt member has asked for a scrub.
-    pub fn asked_to_scrub(&self) -> Option<u64> {
+    pub(crate) fn asked_to_scrub(&self) -> Option<u64> {
         lock(&self.memory).asked_to_scrub
     }
 
-    pub fn set_asked_to_scrub(&self, leader: Option<u64>) {
+    pub(crate) fn set_asked_to_scrub(&self, leader: Option<u64>) {
         lock(&self.memory).asked_to_scrub = leader;
     }
 
     /// Whether this corrupt leader may try a handover now. If so, records the attempt.
-    pub fn take_handover_attempt(&self, now: Instant) -> bool {
+    pub(crate) fn take_handover_attempt(&self, now: Instant) -> bool {
         let handed_over_at = &mut lock(&self.memory).handed_over_at;
         let is_due = handed_over_at.is_none_or(|at| now - at > HANDOVER_INTERVAL);
         if is_due {
@@ -285,51 +285,51 @@ impl Repair {
 
 /// Comparisons with the other members.
 impl Repair {
-    pub fn set_first_election(&self, election: FirstElection, floor_until: Instant) {
+    pub(crate) fn set_first_election(&self, election: FirstElection, floor_until: Instant) {
         lock(&self.memory).first_election = Some((election, floor_until));
     }
 
     /// Whether a log that ends at `last` has every entry that peers had applied at our start.
-    pub fn is_electable(&self, last: Option<Position>) -> bool {
+    pub(crate) fn is_electable(&self, last: Option<Position>) -> bool {
         let first = lock(&self.memory).first_election;
         first.is_none_or(|(election, until)| last >= election.floor || Instant::now() >= until)
     }
 
     /// The term to enter before the first campaign, if rule 2 in `history.rs` says to skip terms.
-    pub fn first_term(&self) -> Option<u64> {
+    pub(crate) fn first_term(&self) -> Option<u64> {
         lock(&self.memory).first_election.and_then(|(election, _)| election.term)
     }
 
     /// Records that a leader contradicts the applied state. The replica then serves no stale reads
     /// either, until it gets a consistent read index.
-    pub fn note_contradiction(&self) {
+    pub(crate) fn note_contradiction(&self) {
         self.participation.set_caught_up(false);
         lock(&self.memory).suspicions.is_contradicted = true;
     }
 
-    pub fn note_other_cluster(&self, cluster: ClusterId, members: StoredMembership) {
+    pub(crate) fn note_other_cluster(&self, cluster: ClusterId, members: StoredMembership) {
         lock(&self.memory).suspicions.other_cluster = Some((cluster, members));
     }
 
     /// The suspicions that have arisen since the last call.
-    pub fn take_suspicions(&self) -> Suspicions {
+    pub(crate) fn take_suspicions(&self) -> Suspicions {
         std::mem::take(&mut lock(&self.memory).suspicions)
     }
 
     /// The index of the latest digest of its state, and that digest.
-    pub fn digest(&self) -> Option<(u64, u64)> {
+    pub(crate) fn digest(&self) -> Option<(u64, u64)> {
         lock(&self.memory).digest
     }
 
-    pub fn set_digest(&self, digest: (u64, u64)) {
+    pub(crate) fn set_digest(&self, digest: (u64, u64)) {
         lock(&self.memory).digest = Some(digest);
     }
 
-    pub fn comparison(&self) -> Option<(u64, Comparison)> {
+    pub(crate) fn comparison(&self) -> Option<(u64, Comparison)> {
         lock(&self.memory).comparison
     }
 
-    pub fn set_comparison(&self, index: u64, result: Comparison) {
+    pub(crate) fn set_comparison(&self, index: u64, result: Comparison) {
         let memory = &mut *lock(&self.memory);
         assert_eq!(memory.digest.map(|it| it.0), Some(index), "only the latest digest is compared");
         memory.comparison = Some((index, result));

@@ -58,7 +58,7 @@ pub struct Scrubs {
 }
 
 impl Scrubs {
-    pub fn note(&mut self, now: Duration, is_running: bool, has_found_damage: bool) {
+    pub(crate) fn note(&mut self, now: Duration, is_running: bool, has_found_damage: bool) {
         (self.is_running, self.has_found_damage) = (is_running, has_found_damage);
         match is_running {
             true => self.begun += 1,
@@ -72,21 +72,21 @@ impl Scrubs {
     }
 
     /// Forgets a member's request, so that its next repair needs another scrub.
-    pub fn forget(&mut self, member: ReplicaId) {
+    pub(crate) fn forget(&mut self, member: ReplicaId) {
         self.wanted.remove(&member);
     }
 
-    pub fn is_due(&self) -> bool {
+    pub(crate) fn is_due(&self) -> bool {
         !self.is_running && self.wanted.values().any(|number| *number > self.begun)
     }
 
     /// Whether a scrub has found corruption, or may be about to.
-    pub fn is_suspect(&self) -> bool {
+    pub(crate) fn is_suspect(&self) -> bool {
         self.has_found_damage || self.is_running || self.is_due()
     }
 
     /// Whether a scrub has found corruption.
-    pub fn has_found_damage(&self) -> bool {
+    pub(crate) fn has_found_damage(&self) -> bool {
         self.has_found_damage
     }
 

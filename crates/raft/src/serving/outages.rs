@@ -44,7 +44,7 @@ pub struct Outages {
 
 impl Outages {
     /// Records that this member is not leading. It counts as replaced only once another leads.
-    pub fn note_following(&mut self, has_leader: bool) {
+    pub(crate) fn note_following(&mut self, has_leader: bool) {
         let was_replaced = has_leader && std::mem::take(&mut self.has_tried);
         self.times_replaced = MAX_DOUBLINGS.min(self.times_replaced + u32::from(was_replaced));
         (self.repeats_at, self.due_since, self.in_a_row) = (None, None, 0);
@@ -53,7 +53,7 @@ impl Outages {
     /// Whether the leader starts a transfer now. `silence` is the age of the latest heartbeat that
     /// a quorum has acknowledged, and `distance` is the round trip to a quorum. `has_replacement`
     /// says whether a follower can take over, and is called only during and soon after outages.
-    pub fn makes_way(
+    pub(crate) fn makes_way(
         &mut self,
         now: Instant,
         silence: Duration,

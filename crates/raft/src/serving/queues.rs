@@ -69,25 +69,25 @@ impl Queues {
     }
 
     /// The forwarded writes that must not be appended.
-    pub fn revocations(&self) -> MutexGuard<'_, Revocations> {
+    pub(crate) fn revocations(&self) -> MutexGuard<'_, Revocations> {
         lock(&self.revocations)
     }
 
     /// The term and instant at which the latest committed timestamp was added to an entry.
-    pub fn last_time(&self) -> Option<Timed> {
+    pub(crate) fn last_time(&self) -> Option<Timed> {
         *lock(&self.last_time)
     }
 
-    pub fn note_time(&self, committed: Timed) {
+    pub(crate) fn note_time(&self, committed: Timed) {
         let last = &mut *lock(&self.last_time);
         *last = Some(committed).max(*last);
     }
 
-    pub fn push_read(&self, read: WaitingRead) {
+    pub(crate) fn push_read(&self, read: WaitingRead) {
         let _ = self.reads.send(read);
     }
 
-    pub fn push_write(&self, queue: WriteQueue, write: WaitingWrite) {
+    pub(crate) fn push_write(&self, queue: WriteQueue, write: WaitingWrite) {
         let sender = match queue {
             WriteQueue::Commands => {
                 lock(&self.delay).note_arrivals(Instant::now(), write.commands.len());
@@ -99,12 +99,12 @@ impl Queues {
     }
 
     /// Records that an entry with `count` commands has completed, so its clients may write again.
-    pub fn note_answers(&self, count: usize, took: Duration) {
+    pub(crate) fn note_answers(&self, count: usize, took: Duration) {
         lock(&self.delay).note_answers(Instant::now(), count, took);
     }
 
     /// Until when the next entry of commands should wait for further ones, if at all.
-    pub fn delay_until(&self) -> Option<Instant> {
+    pub(crate) fn delay_until(&self) -> Option<Instant> {
         lock(&self.delay).until()
     }
 }

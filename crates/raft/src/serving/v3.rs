@@ -45,7 +45,7 @@ impl Replica {
 
     /// On a leader, the time since a quorum acknowledged it. On a follower, the time since it heard
     /// from the leader, whose heartbeats stop without a quorum. `None` while no leader is known.
-    pub fn since_quorum(&self) -> Option<Duration> {
+    pub(crate) fn since_quorum(&self) -> Option<Duration> {
         let me = self.settings.id;
         if self.leader()? != me {
             return Some(self.leader_contact.silence());

@@ -74,9 +74,9 @@ pub struct InFlight {
 
 impl InFlight {
     /// The limits for the main queue, which has all commands except renewals of leases and TTLs.
-    pub const COMMANDS: InFlight = InFlight { entries: 12, short_entries: 1 };
+    pub(crate) const COMMANDS: InFlight = InFlight { entries: 12, short_entries: 1 };
     /// The limits for renewals: higher, because [`MAX_REWRITES`] small refreshes may fill an entry.
-    pub const RENEWALS: InFlight = InFlight { entries: 512, short_entries: 2 };
+    pub(crate) const RENEWALS: InFlight = InFlight { entries: 512, short_entries: 2 };
 }
 
 /// Passes the queued commands to `append`, one entry at a time, until the queue closes. A partly

@@ -95,7 +95,7 @@ impl Retention {
     }
 
     /// Replaces what is known of the members that may need entries.
-    pub fn note_members(&self, members: impl Iterator<Item = (ReplicaId, Standing)>) {
+    pub(crate) fn note_members(&self, members: impl Iterator<Item = (ReplicaId, Standing)>) {
         let (purged, mut positions) = (self.purged(), lock(&self.positions));
         let position = |(id, standing)| match standing {
             Standing::Has(index) => (id, Some(index)),
@@ -106,7 +106,7 @@ impl Retention {
 
     /// Trims the log as if the store were idle, until the time `end`. Returns whether the log is
     /// large enough for that to free anything.
-    pub fn trim_until(&self, end: Instant) -> bool {
+    pub(crate) fn trim_until(&self, end: Instant) -> bool {
         *lock(&self.trims_until) = Some(end);
         self.is_trimmed()
     }
@@ -118,7 +118,7 @@ impl Retention {
     }
 
     /// Whether the entries between the newest snapshot and `applied` are large enough for another.
-    pub fn is_snapshot_due(&self, applied: Option<u64>) -> bool {
+    pub(crate) fn is_snapshot_due(&self, applied: Option<u64>) -> bool {
         let limit = self.limit(self.snapshot_bytes, FULL_SNAPSHOT_BYTES);
         let limit = if self.is_trimmed() { limit.min(REST_BYTES / 2) } else { limit };
         lock(&self.log).sizes.between(self.newest(), applied) > limit
@@ -139,7 +139,7 @@ impl Retention {
     }
 
     /// The index up to which the log should be purged, or `None` if there is nothing to purge.
-    pub fn purge_upto(&self) -> Option<u64> {
+    pub(crate) fn purge_upto(&self) -> Option<u64> {
         let (newest, purged, state_bytes) = (self.newest()?, self.purged(), self.state_bytes());
         let keep_bytes = self.limit(self.keep_bytes, FULL_KEEP_BYTES);
         let last_beyond = |bytes| lock(&self.log).sizes.last_beyond(newest, bytes);
@@ -161,7 +161,7 @@ impl Retention {
 
     /// Whether a member with the log up to `matched` should get the newest snapshot. It should if
     /// the entries that it lacks are too many, or larger than both `keep_bytes` and the state.
-    pub fn is_snapshot_better(&self, matched: Option<u64>) -> bool {
+    pub(crate) fn is_snapshot_better(&self, matched: Option<u64>) -> bool {
         let rows = self.state.row_count() as u64;
         let max_entries =
             self.keep_entries.max(self.state.catch_up_limits().max_kept_entries(rows));
@@ -173,7 +173,7 @@ impl Retention {
     }
 
     /// Keeps the entries after a snapshot while it is being sent to a member.
-    pub fn note_sending(&self, to: ReplicaId, upto: u64) -> Sending<'_> {
+    pub(crate) fn note_sending(&self, to: ReplicaId, upto: u64) -> Sending<'_> {
         lock(&self.sent).insert(to, upto);
         Sending(self, to)
     }

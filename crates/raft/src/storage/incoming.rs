@@ -53,12 +53,12 @@ impl Incoming {
     }
 
     /// The bytes received of the current snapshot and its total length, or zeros if there is none.
-    pub fn progress(&self) -> (u64, u64) {
+    pub(crate) fn progress(&self) -> (u64, u64) {
         self.progress.get()
     }
 
     /// Writes a chunk if it is the next one. After an error the snapshot must be sent again.
-    pub async fn take(&self, chunk: SnapshotChunk) -> io::Result<Received> {
+    pub(crate) async fn take(&self, chunk: SnapshotChunk) -> io::Result<Received> {
         if !chunk.data.is_empty() {
             let mut progress = self.progress.subscribe();
             let has_turn =
@@ -83,7 +83,7 @@ impl Incoming {
     }
 
     /// Frees the space of a snapshot whose leader has given up.
-    pub async fn remove_abandoned(&self) {
+    pub(crate) async fn remove_abandoned(&self) {
         let Ok(mut transfer) = self.transfer.try_lock() else { return };
         if let Some(abandoned) = transfer.take_if(|it| it.used.elapsed() > KEPT_FOR) {
             self.progress.send_if_different((0, 0));

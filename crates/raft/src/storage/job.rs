@@ -58,7 +58,7 @@ impl Jobs {
     }
 
     /// Queues a job, and waits while the queue is full. Fails if the storage thread has ended.
-    pub async fn send(&self, job: Job) -> io::Result<()> {
+    pub(crate) async fn send(&self, job: Job) -> io::Result<()> {
         self.0.send(job).await.map_err(|_| stopped())
     }
 

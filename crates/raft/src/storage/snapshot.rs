@@ -72,7 +72,7 @@ impl Snapshots {
     }
 
     /// The metadata of the newest snapshot.
-    pub fn newest(&self) -> Option<SnapshotMeta> {
+    pub(crate) fn newest(&self) -> Option<SnapshotMeta> {
         lock(&self.newest).clone()
     }
 
@@ -82,7 +82,7 @@ impl Snapshots {
     }
 
     /// Records the state on the disk as the newest snapshot.
-    pub fn note(&self, meta: SnapshotMeta) {
+    pub(crate) fn note(&self, meta: SnapshotMeta) {
         *lock(&self.newest) = Some(meta);
     }
 

@@ -20,12 +20,12 @@ impl Recent {
     }
 
     /// The shortest duration, which load hardly affects.
-    pub fn shortest(self) -> Option<Duration> {
+    pub(crate) fn shortest(self) -> Option<Duration> {
         self.samples[..self.count.min(SAMPLES)].iter().copied().min()
     }
 
     /// The median, which one or two outliers do not move. `None` until there are three durations.
-    pub fn median(mut self) -> Option<Duration> {
+    pub(crate) fn median(mut self) -> Option<Duration> {
         let samples = &mut self.samples[..self.count.min(SAMPLES)];
         samples.sort_unstable();
         (samples.len() >= MIN_SAMPLES).then(|| samples[samples.len() / 2])

@@ -49,7 +49,7 @@ impl<T> Sender<T> {
     }
 
     /// Replaces the value, and wakes the waiters if it differs.
-    pub fn send_if_different(&self, value: T)
+    pub(crate) fn send_if_different(&self, value: T)
     where
         T: PartialEq,
     {
@@ -61,12 +61,12 @@ impl<T> Sender<T> {
     }
 
     /// Wakes the waiters although the value is the same.
-    pub fn notify(&self) {
+    pub(crate) fn notify(&self) {
         self.modify(|_| true);
     }
 
     /// A receiver that has seen the current value.
-    pub fn subscribe(&self) -> Receiver<T> {
+    pub(crate) fn subscribe(&self) -> Receiver<T> {
         Receiver { value: self.value.subscribe(), changed: self.waiters.0.clone() }
     }
 
@@ -93,7 +93,7 @@ impl<T> Clone for Receiver<T> {
 
 impl<T> Receiver<T> {
     /// Waits for a value that it has not seen. Returns false if all senders are gone instead.
-    pub async fn changed(&mut self) -> bool {
+    pub(crate) async fn changed(&mut self) -> bool {
         loop {
             // Register for the notification before reading the value, so that no change is missed.
             let changed = self.changed.notified();
@@ -110,7 +110,7 @@ impl<T> Receiver<T> {
     }
 
     /// Waits until `fits` returns true for the value. Returns false if all senders are gone first.
-    pub async fn wait_until(&mut self, fits: impl Fn(&T) -> bool) -> bool {
+    pub(crate) async fn wait_until(&mut self, fits: impl Fn(&T) -> bool) -> bool {
         while !fits(&self.value.borrow_and_update()) {
             if !self.changed().await {
                 return false;

@@ -46,7 +46,7 @@ impl Connections {
     }
 
     /// Whether a caller has had connections, and has closed them all.
-    pub fn is_disconnected(&self, caller: ReplicaId) -> bool {
+    pub(crate) fn is_disconnected(&self, caller: ReplicaId) -> bool {
         lock(&self.callers).open.get(&caller) == Some(&0)
     }
 }

@@ -18,7 +18,12 @@ pub struct Moves(Option<(Option<LogId>, Instant)>);
 
 impl Moves {
     /// Whether to switch from a member's old URL, which still responds, to the one in `members`.
-    pub fn is_due(&mut self, now: Instant, members: &StoredMembership, is_voter: bool) -> bool {
+    pub(crate) fn is_due(
+        &mut self,
+        now: Instant,
+        members: &StoredMembership,
+        is_voter: bool,
+    ) -> bool {
         self.0.take_if(|(known, _)| known != members.log_id());
         let (_, since) = *self.0.get_or_insert((*members.log_id(), now));
         // Keep the old URL with two voters: a mistyped new one would block even its own fix.

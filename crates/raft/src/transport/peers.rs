@@ -89,12 +89,12 @@ impl OwnPeers {
 
     /// Whether a quorum has confirmed that this replica's store is not a stale copy (rule 6 in
     /// `lib.rs`). Until then, only preliminary calls are sent, such as announcing its start.
-    pub fn is_confirmed(&self) -> bool {
+    pub(crate) fn is_confirmed(&self) -> bool {
         self.is_confirmed.load(Ordering::Relaxed)
     }
 
     /// Records that a quorum has confirmed this replica's store, or withdraws that confirmation.
-    pub fn set_confirmed(&self, is_confirmed: bool) {
+    pub(crate) fn set_confirmed(&self, is_confirmed: bool) {
         self.is_confirmed.store(is_confirmed, Ordering::Relaxed);
     }
 
@@ -109,7 +109,7 @@ impl OwnPeers {
     }
 
     /// Whether this replica has been signalled to stop.
-    pub fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.ended.borrow().is_some()
     }
 
@@ -131,7 +131,7 @@ impl OwnPeers {
     }
 
     /// Like [`Self::call`], but the message carries the given cluster ID instead of this replica's.
-    pub fn call_in(
+    pub(crate) fn call_in(
         &self,
         cluster: Option<ClusterId>,
         (to, url): (ReplicaId, &str),

@@ -90,7 +90,7 @@ impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
     }
 
     /// Yields the responses in the order of their requests, and ends after the first failure.
-    pub fn answers(self) -> impl Stream<Item = Answer> {
+    pub(crate) fn answers(self) -> impl Stream<Item = Answer> {
         stream::unfold(Some(self), |pipeline| async move {
             let mut pipeline = pipeline?;
             let (sent, response) = pipeline.next_response().await?;

@@ -155,7 +155,7 @@ impl Thrifty {
     }
 
     /// Decides whether a heartbeat waits. Returns when to ask again, or `None` to send it now.
-    pub fn delay_heartbeat(&self, now: Instant, to: ReplicaId) -> Option<Instant> {
+    pub(crate) fn delay_heartbeat(&self, now: Instant, to: ReplicaId) -> Option<Instant> {
         let due = lock(&self.followers).get(&to)?.last_heartbeat? + self.rest;
         // Compare medians, which unlike minimums show that a follower often waits for its disk.
         let replaces = |other: &Follower, spare: &Follower| {
@@ -222,17 +222,17 @@ impl Thrifty {
     }
 
     /// Records whether commands wait for the next entry.
-    pub fn note_queued(&self, is_any: bool) {
+    pub(crate) fn note_queued(&self, is_any: bool) {
         self.has_queued_commands.store(is_any, Ordering::Relaxed);
     }
 
     /// Records that a message is being sent.
-    pub fn note_sent(&self, append: &Append) {
+    pub(crate) fn note_sent(&self, append: &Append) {
         lock(&self.followers).entry(append.to).or_default().entries.owes_since = Some(append.began);
     }
 
     /// Records the response to a message of this size, or that none came.
-    pub fn note_end(
+    pub(crate) fn note_end(
         &self,
         now: Instant,
         append: &Append,
@@ -260,7 +260,7 @@ impl Thrifty {
 
     /// The follower's median latency for acknowledging entries in `term`, or the age of the message
     /// in flight to it, whichever is longer.
-    pub fn append_time(&self, now: Instant, id: ReplicaId, term: u64) -> Option<Duration> {
+    pub(crate) fn append_time(&self, now: Instant, id: ReplicaId, term: u64) -> Option<Duration> {
         let followers = lock(&self.followers);
         let follower = followers.get(&id).filter(|it| it.append_times.0 == term)?;
         let owed = follower.entries.owes_since.map(|since| now.duration_since(since));
@@ -268,14 +268,14 @@ impl Thrifty {
     }
 
     /// Records that a heartbeat is being sent.
-    pub fn note_heartbeat_sent(&self, now: Instant, to: ReplicaId) {
+    pub(crate) fn note_heartbeat_sent(&self, now: Instant, to: ReplicaId) {
         let mut followers = lock(&self.followers);
         let follower = followers.entry(to).or_default();
         (follower.last_heartbeat, follower.heartbeats.owes_since) = (Some(now), Some(now));
     }
 
     /// Records whether the follower has acknowledged the heartbeat.
-    pub fn note_heartbeat_end(&self, now: Instant, to: ReplicaId, is_success: bool) {
+    pub(crate) fn note_heartbeat_end(&self, now: Instant, to: ReplicaId, is_success: bool) {
         let mut followers = lock(&self.followers);
         let Follower { heartbeats: pace, heartbeat_times, .. } = followers.entry(to).or_default();
         pace.took = pace.owes_since.take().filter(|_| is_success).map(|at| now.duration_since(at));
@@ -283,24 +283,24 @@ impl Thrifty {
     }
 
     /// Records a forwarded write. The follower needs its entry, and learns of the commit from the reply.
-    pub fn note_writer(&self, now: Instant, from: ReplicaId) {
+    pub(crate) fn note_writer(&self, now: Instant, from: ReplicaId) {
         let mut followers = lock(&self.followers);
         let follower = followers.entry(from).or_default();
         follower.needs_entries = follower.needs_entries.max(Some(now + SERVES_LATELY));
     }
 
     /// Records a request for a read index. The follower will wait until it has applied that index.
-    pub fn note_reader(&self, now: Instant, from: ReplicaId) {
+    pub(crate) fn note_reader(&self, now: Instant, from: ReplicaId) {
         self.delay_nothing(from, now + SERVES_LATELY);
     }
 
     /// Records that a follower has watchers, which wait for whatever it applies.
-    pub fn note_watcher(&self, now: Instant, from: ReplicaId) {
+    pub(crate) fn note_watcher(&self, now: Instant, from: ReplicaId) {
         self.delay_nothing(from, now + WATCHES_LATELY);
     }
 
     /// Records a leadership transfer, during which writes wait until the successor has all entries.
-    pub fn note_successor(&self, id: ReplicaId, deadline: Instant) {
+    pub(crate) fn note_successor(&self, id: ReplicaId, deadline: Instant) {
         self.delay_nothing(id, deadline);
     }
 

@@ -187,7 +187,7 @@ impl RaftLoop {
     }
 
     /// Runs a command. The command is sent immediately, even if the future is never polled.
-    pub fn execute(
+    pub(crate) fn execute(
         &self,
         command: MachineCommand,
         timeout: Duration,

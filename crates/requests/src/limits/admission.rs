@@ -71,7 +71,7 @@ impl Admitter {
     }
 
     /// Admits a command within `timeout`. The admission carries the remaining time.
-    pub async fn admit_within(
+    pub(crate) async fn admit_within(
         &self,
         bytes: usize,
         timeout: Duration,
@@ -147,7 +147,7 @@ impl Admitter {
         self.is_closed.store(true, Ordering::Relaxed);
     }
 
-    pub fn check_open(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_open(&self) -> Result<(), Refusal> {
         if self.is_closed.load(Ordering::Relaxed) { Err(Refusal::Stopping) } else { Ok(()) }
     }
 

@@ -147,7 +147,7 @@ impl Clocks {
     }
 
     /// The current Unix time in milliseconds on each known replica's clock, this replica's first.
-    pub fn of_replicas(&self, own_id: ReplicaId) -> Vec<(ReplicaId, i64)> {
+    pub(crate) fn of_replicas(&self, own_id: ReplicaId) -> Vec<(ReplicaId, i64)> {
         let (clocks, now) = (lock(&self.others), Instant::now());
         let others = clocks
             .iter()

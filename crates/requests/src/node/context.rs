@@ -139,7 +139,7 @@ impl Context {
     }
 
     /// How long a command with a value of this size may take.
-    pub fn timeout_for(&self, bytes: usize) -> Duration {
+    pub(crate) fn timeout_for(&self, bytes: usize) -> Duration {
         let is_slow = bytes >= LARGE_BYTES && self.distances.has_slow_link();
         let time_per_byte = if is_slow { SLOW_TIME_PER_BYTE } else { TIME_PER_BYTE };
         self.timeout() + time_per_byte * bytes as u32

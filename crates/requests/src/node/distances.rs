@@ -98,7 +98,7 @@ impl Distances {
     }
 
     /// Whether a large value may take long to reach some replica.
-    pub fn has_slow_link(&self) -> bool {
+    pub(crate) fn has_slow_link(&self) -> bool {
         let is_distant = !self.farthest().is_zero();
         self.links()
             .iter()

@@ -144,13 +144,13 @@ impl QuorumMonitor {
     }
 
     /// Whether a quorum has responded recently.
-    pub fn is_serving(&self) -> bool {
+    pub(crate) fn is_serving(&self) -> bool {
         self.passed_at().is_some() && self.outages.borrow().cause.is_none()
     }
 
     /// Whether the node should advertise itself as master to a Sentinel client. Only a probe that
     /// ends after this call can confirm that.
-    pub async fn confirm(&self) -> bool {
+    pub(crate) async fn confirm(&self) -> bool {
         let mut is_late = self.is_late.subscribe();
         if *is_late.borrow_and_update() {
             return false;

@@ -33,13 +33,13 @@ impl Guesses {
         Guesses(Mutex::new(Cache::new(CACHE_BYTES)))
     }
 
-    pub fn take(&self, key: &Key) -> Option<State> {
+    pub(crate) fn take(&self, key: &Key) -> Option<State> {
         let Guess(state, seen_at) = self.lock().take(key)?;
         let age = Some(seen_at.elapsed()).filter(|age| *age < MAX_AGE)?.as_millis() as u64;
         Some(State { ttl_ms: state.ttl_ms.map(|ms| ms.saturating_sub(age).max(1)), ..state })
     }
 
-    pub fn put(&self, key: &Key, state: State) {
+    pub(crate) fn put(&self, key: &Key, state: State) {
         let Some(value) = state.value.filter(|value| value.len() <= MAX_VALUE_BYTES) else {
             return;
         };

@@ -140,7 +140,7 @@ impl Subscriptions {
     }
 
     /// Ends every watcher after its queued events.
-    pub fn close_all(&self) {
+    pub(crate) fn close_all(&self) {
         lock(&self.queues).values().for_each(|queue| lock(queue).close());
     }
 

@@ -68,7 +68,7 @@ impl Pages {
         Pages { context, state, small_reads, large_read }
     }
 
-    pub fn ledger(&self) -> &Ledger {
+    pub(crate) fn ledger(&self) -> &Ledger {
         &self.context.accountant.ledger
     }
 

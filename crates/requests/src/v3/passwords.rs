@@ -74,7 +74,7 @@ impl Passwords {
         }
     }
 
-    pub async fn hash(&self, password: String) -> Result<Bytes, Error> {
+    pub(crate) async fn hash(&self, password: String) -> Result<Bytes, Error> {
         if password.len() > MAX_PASSWORD_BYTES {
             return Err(invalid(format!("a password has at most {MAX_PASSWORD_BYTES} bytes")));
         }

@@ -29,7 +29,7 @@ impl V3 {
     }
 
     /// The data's size in bytes with and without garbage. A quota limits the latter.
-    pub fn sizes(&self) -> (u64, u64) {
+    pub(crate) fn sizes(&self) -> (u64, u64) {
         let (allocated_bytes, used_bytes) = self.replica().state_sizes();
         (allocated_bytes, self.quota_bytes().map_or(used_bytes, |_| self.status().size_bytes))
     }

@@ -44,7 +44,7 @@ impl Tokens {
         Tokens { member, ttl, uses: Mutex::default() }
     }
 
-    pub fn issue(key: &[u8], user: &Principal, (member, unix_ms): Clock) -> String {
+    pub(crate) fn issue(key: &[u8], user: &Principal, (member, unix_ms): Clock) -> String {
         let date = unix_ms + i64::from(tag(member).wrapping_sub(unix_ms as u8));
         let (epoch, issued) = (user.epoch.to_be_bytes(), date.to_be_bytes());
         let claims = [&epoch[..], &issued, user.name.as_bytes()].concat();

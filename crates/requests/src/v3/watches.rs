@@ -82,7 +82,7 @@ impl Watches {
         self.shared.is_stale.store(is_stale, Relaxed);
     }
 
-    pub fn has_watchers(&self) -> bool {
+    pub(crate) fn has_watchers(&self) -> bool {
         lock(&self.hubs).all.iter().any(|it| it.hints.has_watchers.load(Relaxed))
     }
 

@@ -60,14 +60,14 @@ impl V3 {
 
 impl Contender {
     /// Returns a contender for another put of the same call.
-    pub fn again(&self) -> Contender {
+    pub(crate) fn again(&self) -> Contender {
         let registration = self.registration.again(u64::from_le_bytes(self.v3.context().random()));
         Contender { v3: self.v3.clone(), registration, put: Put::NotApplied, holder: self.holder }
     }
 
     /// Puts the key, which keeps its queue position if it exists. Returns the revision, or `None`
     /// if the command is a transaction whose comparison has failed.
-    pub async fn put(&mut self, command: Command) -> Result<Option<i64>, Error> {
+    pub(crate) async fn put(&mut self, command: Command) -> Result<Option<i64>, Error> {
         let proposal = Proposal::new(&command)?.tagged(self.registration.tag)?;
         self.v3.admit_cost(&command)?;
         let revision = self.v3.propose(proposal).await.map(|(output, _)| {
@@ -83,7 +83,7 @@ impl Contender {
 
     /// Removes the key from `queue`, retrying for as long as the cluster is unavailable. The key is
     /// gone at the latest when its lease expires.
-    pub async fn withdraw(mut self, queue: &RangeRequest) {
+    pub(crate) async fn withdraw(mut self, queue: &RangeRequest) {
         // Uses the member's own permissions, because the client may have lost its permission.
         self.v3 = self.v3.as_member();
         let Some(revision) = self.revision().await else { return };

@@ -34,11 +34,11 @@ impl<Tag> Group<Tag> {
         self.request.as_ref()?.key()
     }
 
-    pub fn may_renew(&self) -> bool {
+    pub(crate) fn may_renew(&self) -> bool {
         self.request.as_ref().is_some_and(Request::may_renew)
     }
 
-    pub fn size_bytes(&self) -> usize {
+    pub(crate) fn size_bytes(&self) -> usize {
         let replies = self.parts.iter().filter_map(|(_, reply)| reply.as_ref());
         self.request.as_ref().map_or(0, Request::size_bytes)
             + size_of_val(&self.parts[..])

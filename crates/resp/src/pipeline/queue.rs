@@ -79,17 +79,17 @@ impl<Tag> Queue<Tag> {
     }
 
     /// When the first group arrived.
-    pub fn oldest_arrival(&self) -> Option<Duration> {
+    pub(crate) fn oldest_arrival(&self) -> Option<Duration> {
         Some(self.groups.front()?.group.arrived_at)
     }
 
     /// Whether the first group's attempt must end before the group can be taken.
-    pub fn awaits_attempt(&self) -> bool {
+    pub(crate) fn awaits_attempt(&self) -> bool {
         self.groups.front().is_some_and(|it| matches!(it.progress, Progress::TriedSince(_)))
     }
 
     /// Whether the group with this sequence number is the next to be taken.
-    pub fn is_first(&self, number: u64) -> bool {
+    pub(crate) fn is_first(&self, number: u64) -> bool {
         !self.is_empty() && number == self.first
     }
 
@@ -110,7 +110,7 @@ impl<Tag> Queue<Tag> {
     }
 
     /// Takes the first group, with its result if it has passed the groups before it.
-    pub fn pop(&mut self) -> Option<(Group<Tag>, Option<Passed>)> {
+    pub(crate) fn pop(&mut self) -> Option<(Group<Tag>, Option<Passed>)> {
         let Queued { group, bytes, progress } = self.groups.pop_front()?;
         self.first += 1;
         self.bytes -= bytes;
@@ -147,7 +147,7 @@ impl<Tag> Queue<Tag> {
     }
 
     /// Begins an attempt. Returns its group's number, a copy of its request, and when that arrived.
-    pub fn begin_attempt(&mut self, now: Duration) -> Option<(u64, Request, Duration)> {
+    pub(crate) fn begin_attempt(&mut self, now: Duration) -> Option<(u64, Request, Duration)> {
         // The first group is about to run anyway.
         while self.due.front().is_some_and(|number| *number <= self.first) {
             self.due.pop_front();
@@ -167,7 +167,7 @@ impl<Tag> Queue<Tag> {
     }
 
     /// When the attempt of this group began, if it is in flight.
-    pub fn tried_since(&self, number: u64) -> Option<Duration> {
+    pub(crate) fn tried_since(&self, number: u64) -> Option<Duration> {
         match self.groups.get(number.checked_sub(self.first)? as usize)?.progress {
             Progress::TriedSince(began) => Some(began),
             Progress::Waiting | Progress::Passed(_) => None,
@@ -175,7 +175,7 @@ impl<Tag> Queue<Tag> {
     }
 
     /// Ends an attempt. Unless it certainly had no effect, its result is the group's.
-    pub fn end_attempt(&mut self, number: u64, ended: Ended, took: Duration) {
+    pub(crate) fn end_attempt(&mut self, number: u64, ended: Ended, took: Duration) {
         self.attempts -= 1;
         self.node.weight.fetch_sub(1, Relaxed);
         let queued = &mut self.groups[(number - self.first) as usize];

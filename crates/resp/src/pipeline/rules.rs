@@ -165,7 +165,7 @@ impl Rules {
 
     /// Sets the current input's send time as a command starts. Input that waited through a process
     /// pause counts as sent at the pause's end, since no request can start during a pause.
-    pub fn on_input(&mut self, now: Duration) {
+    pub(crate) fn on_input(&mut self, now: Duration) {
         if self.sent_at.is_none() {
             let pause = self.shared.node.clock.latest_pause(now);
             let pause = pause.filter(|_| self.fresh_since(now).is_none());
@@ -175,19 +175,19 @@ impl Rules {
 
     /// Whether `WAIT` must reply 0 because a write has an unknown outcome. The next write after
     /// that reply clears the condition, because a pooled connection may have a new user by then.
-    pub fn report_unknown_outcome(&mut self) -> bool {
+    pub(crate) fn report_unknown_outcome(&mut self) -> bool {
         self.reported = self.shared.order.latest_unknown();
         self.reported > self.left_behind
     }
 
     /// Whether a write is canceled without reading its key: it is stale, and cannot set a TTL.
-    pub fn withdraws_unseen(&self, request: &Request, now: Duration) -> bool {
+    pub(crate) fn withdraws_unseen(&self, request: &Request, now: Duration) -> bool {
         self.fresh_since(now).is_none() && !request.may_set_ttl()
     }
 
     /// Attaches the rules to a write, so each evaluation decides whether it runs, waits or is
     /// canceled. Returns its place in the write order if the connection's keys commit concurrently.
-    pub fn govern(
+    pub(crate) fn govern(
         &mut self,
         request: &mut Request,
         number: u64,
@@ -209,7 +209,12 @@ impl Rules {
     }
 
     /// Makes a write that is tried ahead of its turn run only if it is a renewal.
-    pub fn govern_attempt(&self, request: &mut Request, arrived_at: Duration, now: Duration) {
+    pub(crate) fn govern_attempt(
+        &self,
+        request: &mut Request,
+        arrived_at: Duration,
+        now: Duration,
+    ) {
         let write = self.describe(request, arrived_at, now);
         request.is_attempt = true;
         request.decide_with(move |effect| write.verdict_ahead_of_turn(effect));
@@ -227,21 +232,26 @@ impl Rules {
         }
     }
 
-    pub fn on_write_ended(&self, number: u64, turn: Option<&Turn>, refusal: Option<&Refusal>) {
+    pub(crate) fn on_write_ended(
+        &self,
+        number: u64,
+        turn: Option<&Turn>,
+        refusal: Option<&Refusal>,
+    ) {
         match turn {
             Some(turn) => turn.end(refusal),
             None => self.shared.order.note_outcome(number, refusal),
         }
     }
 
-    pub fn on_reply(&mut self, result: &Result<Reply, Refusal>, took: Duration) {
+    pub(crate) fn on_reply(&mut self, result: &Result<Reply, Refusal>, took: Duration) {
         let has_failed = result.as_ref().map_or(true, |reply| *reply == WITHDRAWN);
         if has_failed && took >= self.shared.node.clock.timeout_for(0) / 2 {
             self.fresh_since = None;
         }
     }
 
-    pub fn on_reply_to_write(
+    pub(crate) fn on_reply_to_write(
         &mut self,
         number: u64,
         result: &Result<Reply, Refusal>,
@@ -255,7 +265,7 @@ impl Rules {
 
     /// Updates the bounds on when new input was sent, as the connection is about to wait for input.
     /// Returns the time until the client is assumed to know of an unknown outcome, if one is due.
-    pub fn on_waiting(&mut self, has_input: impl Fn() -> bool) -> Option<Duration> {
+    pub(crate) fn on_waiting(&mut self, has_input: impl Fn() -> bool) -> Option<Duration> {
         let now = self.shared.node.clock.now();
         let is_fresh = self.fresh_since(now).is_some() || !has_input();
         self.fresh_since = is_fresh.then_some(now);
@@ -272,11 +282,11 @@ impl Rules {
         None
     }
 
-    pub fn on_client_gone(&self) {
+    pub(crate) fn on_client_gone(&self) {
         self.shared.has_client_gone.store(true, Relaxed);
     }
 
-    pub fn has_client_gone(&self) -> bool {
+    pub(crate) fn has_client_gone(&self) -> bool {
         self.shared.has_client_gone.load(Relaxed)
     }
 }

@@ -83,7 +83,7 @@ impl Window {
         movers <= self.max_movers && (total <= MIN_WEIGHT || total <= MAX_WEIGHT && !is_node_busy())
     }
 
-    pub fn on_started(&mut self, weight: &mut Weight, now: Duration) {
+    pub(crate) fn on_started(&mut self, weight: &mut Weight, now: Duration) {
         if self.own == 0 && now.saturating_sub(self.ended_at) >= IDLE_TIME {
             self.max_movers = FIRST_MOVERS;
         }

@@ -19,7 +19,7 @@ pub(crate) enum Abort {
 }
 
 impl Abort {
-    pub fn reply_too_large() -> Abort {
+    pub(crate) fn reply_too_large() -> Abort {
         Abort::Refused(Reply::error(format!(
             "ERR the reply would be larger than {MAX_REPLY_BYTES} bytes; nothing was changed"
         )))
@@ -44,12 +44,12 @@ impl Meter {
         self.abort.take();
     }
 
-    pub fn instructions_left(&self) -> u64 {
+    pub(crate) fn instructions_left(&self) -> u64 {
         self.instructions.get()
     }
 
     /// Charges instructions. A failure lasts until the next request, even if the script catches it.
-    pub fn charge(&self, instructions: u64) -> Result<(), Abort> {
+    pub(crate) fn charge(&self, instructions: u64) -> Result<(), Abort> {
         self.check()?;
         let Some(left) = self.instructions.get().checked_sub(instructions) else {
             return Err(self.stop(Abort::Exhausted("instruction")));
@@ -61,7 +61,7 @@ impl Meter {
         Ok(())
     }
 
-    pub fn charge_bytes(&self, bytes: usize) -> Result<(), Abort> {
+    pub(crate) fn charge_bytes(&self, bytes: usize) -> Result<(), Abort> {
         self.charge((bytes / BYTES_PER_INSTRUCTION) as u64)
     }
 
@@ -70,7 +70,7 @@ impl Meter {
     }
 
     /// Ends the request because of something that Redis has and this server lacks.
-    pub fn refuse(&self, why: &str) -> Abort {
+    pub(crate) fn refuse(&self, why: &str) -> Abort {
         self.stop(Abort::Refused(Reply::error(format!("ERR {why}; nothing was changed"))))
     }
 

@@ -36,18 +36,18 @@ impl Digest {
     }
 
     /// Replaces the fingerprint of a key.
-    pub fn replace(&mut self, key: &Key, old: u64, new: u64) {
+    pub(crate) fn replace(&mut self, key: &Key, old: u64, new: u64) {
         let (difference, bucket) = (new.wrapping_sub(old), &mut self.buckets[bucket(key)]);
         self.sum = self.sum.wrapping_add(difference);
         *bucket = bucket.wrapping_add(difference as u32);
     }
 
-    pub fn may_differ_in(&self, other: &Digest, key: &Key) -> bool {
+    pub(crate) fn may_differ_in(&self, other: &Digest, key: &Key) -> bool {
         self.buckets[bucket(key)] != other.buckets[bucket(key)]
     }
 
     /// Whether the digest belongs to the directory `name`, and its buckets add up to its sum.
-    pub fn is_of(&self, name: &str) -> bool {
+    pub(crate) fn is_of(&self, name: &str) -> bool {
         let empty = Digest::empty(name).sum as u32;
         self.buckets.into_iter().fold(empty, u32::wrapping_add) == self.sum as u32
     }
@@ -67,7 +67,7 @@ impl State {
         Arc::new(State { digest, age, text: OnceLock::new() })
     }
 
-    pub fn cursor(&self) -> Cursor {
+    pub(crate) fn cursor(&self) -> Cursor {
         let render = || {
             let buckets = self.digest.buckets.map(|sum| format!("{sum:x}")).join(".");
             let text = format!("{:x}.{:x}.{buckets}", self.age.0, self.digest.sum);
@@ -76,7 +76,7 @@ impl State {
         self.text.get_or_init(render).clone()
     }
 
-    pub fn parse(cursor: &Cursor) -> Option<Arc<State>> {
+    pub(crate) fn parse(cursor: &Cursor) -> Option<Arc<State>> {
         let mut numbers = cursor.as_str().split('.').map(|it| u64::from_str_radix(it, 16).ok());
         let (age, sum) = (Age(numbers.next()??), numbers.next()??);
         let buckets: Vec<u32> = numbers.map(|sum| sum?.try_into().ok()).collect::<Option<_>>()?;

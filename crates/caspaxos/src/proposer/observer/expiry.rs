@@ -167,7 +167,7 @@ impl Expiry {
     }
 
     /// When the TTL ends on this clock, without the margin for drift.
-    pub fn ends_at(&self, key: &Key, lease: Lease) -> Option<Instant> {
+    pub(crate) fn ends_at(&self, key: &Key, lease: Lease) -> Option<Instant> {
         let mut candidates = self.keys.get(key)?.candidates.iter();
         let candidate = candidates.find(|each| each.has_countdown_of(lease))?;
         let ends_at = candidate.overdue_at.saturating_sub(self.margin(lease));
@@ -179,18 +179,18 @@ impl Expiry {
         })
     }
 
-    pub fn first_due(&self) -> Option<Instant> {
+    pub(crate) fn first_due(&self) -> Option<Instant> {
         self.timers.iter().filter_map(|timers| Some(timers.first()?.0)).min()
     }
 
     /// Whether a key may be overdue by the next poll.
-    pub fn expires_soon(&self, now: Instant) -> bool {
+    pub(crate) fn expires_soon(&self, now: Instant) -> bool {
         let horizon = now + self.settings.takeover * 2 + self.settings.poll;
         !self.running.is_empty() || self.first_due().is_some_and(|due| due <= horizon)
     }
 
     /// The leases of a key that have run out.
-    pub fn overdue(&self, key: &Key, context: &Context) -> Vec<Lease> {
+    pub(crate) fn overdue(&self, key: &Key, context: &Context) -> Vec<Lease> {
         let has_run_out = |candidate: &Candidate, lease| {
             let ignores_drift = is_planted!(context.planted, OverdueIgnoresDrift);
             let early = if ignores_drift { self.margin(lease) } else { Duration::ZERO };
@@ -201,7 +201,7 @@ impl Expiry {
     }
 
     /// How often to poll the feeds: fast around an expiry, to notice another proposer's delete.
-    pub fn poll_interval(&self, now: Instant) -> Duration {
+    pub(crate) fn poll_interval(&self, now: Instant) -> Duration {
         match self.first_due() {
             Some(due) if due <= now + self.settings.poll => self.settings.fast_poll,
             Some(_) => self.settings.poll,
@@ -210,12 +210,12 @@ impl Expiry {
     }
 
     /// Forgets which acceptors hold each version: their votes do not count in a new configuration.
-    pub fn forget_holders(&mut self) {
+    pub(crate) fn forget_holders(&mut self) {
         let candidates = self.keys.values_mut().flat_map(|tracked| &mut tracked.candidates);
         candidates.for_each(|candidate| candidate.holders = 0);
     }
 
-    pub fn on_hint(&mut self, from: &AcceptorId, hint: Hint, context: &mut Context) {
+    pub(crate) fn on_hint(&mut self, from: &AcceptorId, hint: Hint, context: &mut Context) {
         let Hint { key, accepted, index, lease } = hint;
         let Some(new) = self.candidate(&key, index, lease, context) else { return };
         let quorum = &context.configuration.accept;
@@ -237,7 +237,7 @@ impl Expiry {
         });
     }
 
-    pub fn on_chosen(
+    pub(crate) fn on_chosen(
         &mut self,
         key: &Key,
         index: u64,
@@ -253,7 +253,7 @@ impl Expiry {
 
     /// Takes the time that a majority's clocks have reached, and sets the timers of the deadlines
     /// that are near. Returns whether there were any.
-    pub fn on_majority_time(&mut self, now: Instant, time: Duration) -> bool {
+    pub(crate) fn on_majority_time(&mut self, now: Instant, time: Duration) -> bool {
         let near = self.deadlines.read(now, time);
         for (deadline, key) in &near {
             let at = self.deadlines.timer_for(*deadline, &self.settings).expect("it is near");
@@ -304,7 +304,7 @@ impl Expiry {
 
     /// Starts the deletes that are due, while the proposer works on `works` keys. Returns when the
     /// next delete is due.
-    pub fn start_due(
+    pub(crate) fn start_due(
         &mut self,
         works: usize,
         commands: &mut Commands,
@@ -330,7 +330,7 @@ impl Expiry {
     }
 
     /// Starts the deletes that must precede a client's command, unless they are in flight.
-    pub fn start_overdue(
+    pub(crate) fn start_overdue(
         &mut self,
         key: &Key,
         deadline: Instant,
@@ -357,7 +357,7 @@ impl Expiry {
     }
 
     /// Handles the end of a delete. `has_changed` is `None` if it failed, and it is then retried.
-    pub fn on_ended(&mut self, id: u64, has_changed: Option<bool>, now: Instant) {
+    pub(crate) fn on_ended(&mut self, id: u64, has_changed: Option<bool>, now: Instant) {
         let Some((key, lease)) = self.running.remove(&id) else { return };
         self.expired += u64::from(has_changed == Some(true));
         let window = match has_changed {

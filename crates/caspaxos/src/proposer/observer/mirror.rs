@@ -31,7 +31,7 @@ pub enum Scope {
 
 impl Scope {
     /// The entries of a map that are in this scope, in key order.
-    pub fn select<'a, V>(
+    pub(crate) fn select<'a, V>(
         &self,
         map: &'a BTreeMap<Key, V>,
     ) -> impl Iterator<Item = (&'a Key, &'a V)> + use<'a, V> {
@@ -68,7 +68,7 @@ pub struct Change {
 
 impl Change {
     /// Synthesizes the deletion of a key last seen at `index`, whose tombstone has been collected.
-    pub fn collected(key: Key, index: u64) -> Change {
+    pub(crate) fn collected(key: Key, index: u64) -> Change {
         let record = Record { value: None, created_index: index, modified_index: index + 1 };
         Change { key, before: None, after: Version::new(record, None), fingerprint: 0 }
     }

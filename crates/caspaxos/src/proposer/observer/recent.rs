@@ -23,18 +23,18 @@ impl<K: Clone + Eq + Hash, V> Recent<K, V> {
         self.entries.get(key).map(|(_, value)| value)
     }
 
-    pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+    pub(crate) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         self.entries.get_mut(key).map(|(_, value)| value)
     }
 
-    pub fn remove(&mut self, key: &K) -> Option<V> {
+    pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
         let (serial, value) = self.entries.remove(key)?;
         self.bytes -= self.order.remove(&serial).map_or(0, |(_, bytes)| bytes);
         Some(value)
     }
 
     /// Inserts the newest entry, which owns `heap_bytes`.
-    pub fn insert(&mut self, key: K, value: V, heap_bytes: usize) {
+    pub(crate) fn insert(&mut self, key: K, value: V, heap_bytes: usize) {
         self.remove(&key);
         let bytes = heap_bytes + 2 * size_of::<(u64, K, K, V)>();
         let serial = self.order.last_key_value().map_or(0, |(serial, _)| serial + 1);

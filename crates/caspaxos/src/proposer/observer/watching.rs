@@ -81,7 +81,7 @@ impl Watching {
         }
     }
 
-    pub fn demand(&self) -> Demand {
+    pub(crate) fn demand(&self) -> Demand {
         match self.watchers.is_empty() {
             _ if self.mirror.is_empty() || self.learning.is_overloaded() => Demand::None,
             true => Demand::Lingering,
@@ -119,7 +119,7 @@ impl Watching {
         }
     }
 
-    pub fn remove(&mut self, id: WatcherId, now: Instant) {
+    pub(crate) fn remove(&mut self, id: WatcherId, now: Instant) {
         self.barriers.remove(&id);
         let Some(watcher) = self.watchers.remove(&id) else { return };
         if let Some(view) = self.mirror.views.get_mut(&watcher.scope) {
@@ -151,14 +151,14 @@ impl Watching {
         self.notices.push(Notice::Started(id, Box::new(Err(why))));
     }
 
-    pub fn on_hint(&mut self, hint: Hint, context: &Context) {
+    pub(crate) fn on_hint(&mut self, hint: Hint, context: &Context) {
         let known = || self.mirror.keys.get(&hint.key).map_or(0, |change| change.after.index());
         if self.mirror.covers(&hint.key) && hint.index > known() {
             self.learning.on_hint(hint.key, hint.index, context.now);
         }
     }
 
-    pub fn on_gap(&mut self, at: &AcceptorId, feeds: &mut Following, context: &Context) {
+    pub(crate) fn on_gap(&mut self, at: &AcceptorId, feeds: &mut Following, context: &Context) {
         if context.is_planted(Bug::IgnoresFeedGaps) {
             return;
         }
@@ -168,7 +168,7 @@ impl Watching {
         live.for_each(|(key, _)| self.learning.read(key.clone(), context.now));
     }
 
-    pub fn on_chosen(&mut self, key: Key, version: Version) {
+    pub(crate) fn on_chosen(&mut self, key: Key, version: Version) {
         self.learning.on_chosen(&key, version.index());
         if !self.mirror.covers(&key) {
             return;
@@ -195,16 +195,16 @@ impl Watching {
     }
 
     /// Schedules a check of the watches that wait to start. A batch of replies shares one check.
-    pub fn check_soon(&mut self) {
+    pub(crate) fn check_soon(&mut self) {
         self.should_check = !self.barriers.is_empty();
     }
 
-    pub fn next_tick(&self, now: Instant) -> Option<Instant> {
+    pub(crate) fn next_tick(&self, now: Instant) -> Option<Instant> {
         self.should_check.then_some(now)
     }
 
     /// Starts the waiting watches whose keys are now mirrored, and rejects those that timed out.
-    pub fn on_tick(&mut self, feeds: &mut Following, context: &Context) {
+    pub(crate) fn on_tick(&mut self, feeds: &mut Following, context: &Context) {
         self.should_check = false;
         for (id, mut barrier) in std::mem::take(&mut self.barriers) {
             if self.pass(id, &mut barrier, feeds, context) && self.try_start(id, true, context) {

@@ -26,7 +26,7 @@ pub struct Chain {
 
 impl Chain {
     /// Groups sorted files into chains, oldest first.
-    pub fn split(files: &[FileName]) -> Vec<Chain> {
+    pub(crate) fn split(files: &[FileName]) -> Vec<Chain> {
         let mut chains = unlinked_chains(files);
         let mut linked = linked_chains(files);
         chains.retain(|old| {
@@ -80,27 +80,27 @@ impl Chain {
         self.segments.iter().chain(&self.fulls).chain(&self.idle)
     }
 
-    pub fn first(&self) -> &FileName {
+    pub(crate) fn first(&self) -> &FileName {
         self.files().next().expect("a chain has a file")
     }
 
     /// The file that holds the chain's last revision.
-    pub fn tip(&self) -> &FileName {
+    pub(crate) fn tip(&self) -> &FileName {
         self.segments.last().or(self.fulls.last()).unwrap_or(self.first())
     }
 
     /// The link for the next file to continue: the last file's, with the newest full backup's ID.
-    pub fn link(&self) -> Link {
+    pub(crate) fn link(&self) -> Link {
         let full = self.files().map(|file| file.link().full).max().unwrap_or(0);
         Link { full, ..self.tip().link() }
     }
 
     /// The random ID of the chain's archive; 0 if the archive began in format 1.
-    pub fn history(&self) -> u64 {
+    pub(crate) fn history(&self) -> u64 {
         self.first().link().history
     }
 
-    pub fn timeline(&self) -> u32 {
+    pub(crate) fn timeline(&self) -> u32 {
         self.first().timeline
     }
 
@@ -114,7 +114,7 @@ impl Chain {
     }
 
     /// The latest time at which the chain's last revision is known to have been current.
-    pub fn end_time(&self) -> Time {
+    pub(crate) fn end_time(&self) -> Time {
         let idle = self.idle.iter().filter(|file| file.last == self.last());
         let full =
             self.fulls.last().filter(|full| full.last == self.last() || self.fulls.len() == 1);
@@ -122,23 +122,23 @@ impl Chain {
     }
 
     /// Finds two format 1 segments that share a revision, which a single follower never writes.
-    pub fn overlap(&self) -> Option<&[FileName]> {
+    pub(crate) fn overlap(&self) -> Option<&[FileName]> {
         self.segments.windows(2).find(|pair| pair[1].after < pair[0].last)
     }
 
     /// Whether this chain and `later` are from different archives, or branches of one timeline.
-    pub fn conflicts_with(&self, later: &Chain) -> bool {
+    pub(crate) fn conflicts_with(&self, later: &Chain) -> bool {
         self.history() != later.history()
             || self.timeline() == later.timeline() && later.first().after <= self.last()
     }
 
     /// The segments with the changes after revision `after`, up to and including revision `last`.
-    pub fn between(&self, after: i64, last: i64) -> impl Iterator<Item = &FileName> {
+    pub(crate) fn between(&self, after: i64, last: i64) -> impl Iterator<Item = &FileName> {
         self.segments.iter().filter(move |it| after < last && it.last > after && it.after < last)
     }
 
     /// The files that were written after the last full backup, in a safe order for deletion.
-    pub fn after_last_full(&self) -> Vec<FileName> {
+    pub(crate) fn after_last_full(&self) -> Vec<FileName> {
         let full = self.fulls.last();
         let is_after = |it: &&FileName| {
             full.is_none_or(|full| it.last > full.last && it.link().fulls() >= full.link().fulls())
@@ -157,12 +157,12 @@ impl Chain {
 
     /// Whether this chain's data was lost, given the first full backup after it: that comes from
     /// another cluster, or from one that has gone back.
-    pub fn is_lost(&self, next: &FileName, is_same_cluster: bool) -> bool {
+    pub(crate) fn is_lost(&self, next: &FileName, is_same_cluster: bool) -> bool {
         !is_same_cluster || next.last < self.last()
     }
 
     /// The full backups whose successor is missing, as shown by a gap in their sequence numbers.
-    pub fn before_missing_fulls(&self) -> impl Iterator<Item = &FileName> {
+    pub(crate) fn before_missing_fulls(&self) -> impl Iterator<Item = &FileName> {
         let numbers = self.fulls.iter().skip(1).map(|it| it.link().fulls());
         let pairs = self.fulls.iter().zip(numbers.chain([self.link().fulls() + 1]));
         pairs.filter(|(full, next)| *next > full.link().fulls() + 1).map(|(full, _)| full)

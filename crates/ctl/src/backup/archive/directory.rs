@@ -46,7 +46,7 @@ impl Directory {
     }
 
     /// Creates the archive if necessary, and locks out other writers until the `File` is dropped.
-    pub fn open_for_writing(path: &Path) -> Result<(Directory, File), ControlError> {
+    pub(crate) fn open_for_writing(path: &Path) -> Result<(Directory, File), ControlError> {
         let invalid = |error: io::Error| Directory(path.into()).invalid(&error.to_string());
         DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(invalid)?;
         let lock = File::open(path).map_err(invalid)?;
@@ -67,11 +67,11 @@ impl Directory {
         Ok((Directory::open(path)?, lock))
     }
 
-    pub fn root(&self) -> &Path {
+    pub(crate) fn root(&self) -> &Path {
         &self.0
     }
 
-    pub fn path(&self, name: &FileName) -> PathBuf {
+    pub(crate) fn path(&self, name: &FileName) -> PathBuf {
         self.0.join(name.to_string())
     }
 
@@ -80,7 +80,7 @@ impl Directory {
     }
 
     /// Lists the archive's files, sorted.
-    pub fn list(&self) -> Result<Vec<FileName>, ControlError> {
+    pub(crate) fn list(&self) -> Result<Vec<FileName>, ControlError> {
         let mut files = Vec::from_iter(self.names()?.iter().filter_map(|it| FileName::parse(it)));
         files.sort_unstable();
         Ok(files)
@@ -94,7 +94,7 @@ impl Directory {
     }
 
     /// Reads the parts of a segment. The segment is intact only if none of them is an error.
-    pub fn read_segment(
+    pub(crate) fn read_segment(
         &self,
         name: &FileName,
     ) -> impl Iterator<Item = Result<Segment, ControlError>> + use<> {
@@ -130,7 +130,7 @@ impl Directory {
     }
 
     /// Creates an empty temporary file, which is deleted unless it is [added](Directory::add).
-    pub fn stage(&self) -> Result<tempfile::TempPath, ControlError> {
+    pub(crate) fn stage(&self) -> Result<tempfile::TempPath, ControlError> {
         let file = tempfile::Builder::new().prefix(TEMPORARY).tempfile_in(&self.0);
         Ok(file.map_err(unwritten(&self.0))?.into_temp_path())
     }
@@ -141,18 +141,18 @@ impl Directory {
         renamed.and_then(|()| File::open(&self.0)?.sync_all()).map_err(unwritten(&self.0))
     }
 
-    pub fn remove(&self, names: &[FileName]) -> Result<(), ControlError> {
+    pub(crate) fn remove(&self, names: &[FileName]) -> Result<(), ControlError> {
         let removed = names.iter().try_for_each(|name| fs::remove_file(self.path(name)));
         removed.map_err(unwritten(&self.0))
     }
 
     /// The path of the empty file which records that `full` is a lost cluster's last full backup.
-    pub fn lost_marker(&self, full: &FileName) -> PathBuf {
+    pub(crate) fn lost_marker(&self, full: &FileName) -> PathBuf {
         self.path(full).with_extension("lost")
     }
 
     /// Removes the partial files that a crash has left behind.
-    pub fn remove_temporary_files(&self) -> Result<(), ControlError> {
+    pub(crate) fn remove_temporary_files(&self) -> Result<(), ControlError> {
         // The `tempfile` crate appends six random characters.
         let is_ours =
             |name: &String| name.starts_with(TEMPORARY) && name.len() == TEMPORARY.len() + 6;

@@ -50,7 +50,7 @@ impl Link {
     }
 
     /// The sequence number of the timeline's newest full backup, not counting those in format 1.
-    pub fn fulls(self) -> u64 {
+    pub(crate) fn fulls(self) -> u64 {
         self.full >> RANDOM_BITS
     }
 

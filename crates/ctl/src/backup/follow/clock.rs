@@ -54,7 +54,7 @@ impl Clock {
     }
 
     /// Reads the members' clocks, unless it has just done so.
-    pub async fn refresh(&self) {
+    pub(crate) async fn refresh(&self) {
         if self.readings.borrow().iter().any(|it| it.instant.elapsed() < READ_INTERVAL) {
             return;
         }
@@ -77,7 +77,7 @@ impl Clock {
     }
 
     /// Reads the members' clocks, unless one has been read before. Warns once if that fails.
-    pub async fn ensure_set(&self) {
+    pub(crate) async fn ensure_set(&self) {
         if !self.is_set() {
             self.refresh().await;
         }
@@ -90,7 +90,7 @@ impl Clock {
         }
     }
 
-    pub fn note_change(&self, time: Time) {
+    pub(crate) fn note_change(&self, time: Time) {
         self.change.set(Some((Instant::now(), time)));
     }
 
@@ -105,7 +105,7 @@ impl Clock {
 
     /// A time that has passed on both the cluster's clock and this host's. `None` until the cluster
     /// has reported a time.
-    pub fn certainly_passed(&self) -> Option<Time> {
+    pub(crate) fn certainly_passed(&self) -> Option<Time> {
         let cluster = if self.is_set() {
             self.now()
         } else {

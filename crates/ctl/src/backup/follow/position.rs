@@ -33,7 +33,7 @@ impl Head {
     }
 
     /// The head of a new timeline that follows `chain`, or that begins a new archive if `None`.
-    pub fn after(chain: Option<&Chain>, revision: i64) -> Head {
+    pub(crate) fn after(chain: Option<&Chain>, revision: i64) -> Head {
         let link = Link::start(chain.map_or_else(rand::random, Chain::history), rand::random());
         Head { timeline: chain.map_or(1, |it| it.timeline().saturating_add(1)), link, revision }
     }
@@ -92,7 +92,7 @@ impl Position {
 
     /// Fails if the cluster's timestamp or keys at the last archived revision differ from `time` or
     /// `digest`. The archived change `witness` is checked later, by the watch.
-    pub async fn compare(&self, client: &Client) -> Result<(), Stop> {
+    pub(crate) async fn compare(&self, client: &Client) -> Result<(), Stop> {
         let revision = self.head.revision;
         if let Some(time) = self.time
             && let Some(mark) = TimeCursor::default().mark_of(client, revision).await?
@@ -116,7 +116,7 @@ impl Position {
 
     /// Whether a watch can replay the last archived revision, to look for the change `witness`. If
     /// a compaction prevents that, reads the witness's key instead, and fails if it differs.
-    pub async fn has_events(&self, client: &Client) -> Result<bool, Stop> {
+    pub(crate) async fn has_events(&self, client: &Client) -> Result<bool, Stop> {
         let Some(witness) = &self.witness else { return Ok(false) };
         let read = async |revision, count_only| {
             let range =
@@ -137,7 +137,7 @@ impl Position {
         }
     }
 
-    pub fn contradicted(&self) -> Stop {
+    pub(crate) fn contradicted(&self) -> Stop {
         Stop::Broken(format!("the cluster has another revision {}", self.head.revision))
     }
 }

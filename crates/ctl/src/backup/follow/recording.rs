@@ -89,7 +89,7 @@ impl<'a> Recording<'a> {
         }
     }
 
-    pub fn cluster_id(&self) -> u64 {
+    pub(crate) fn cluster_id(&self) -> u64 {
         self.start.cluster_id
     }
 
@@ -106,15 +106,15 @@ impl<'a> Recording<'a> {
         self.is_confirmed.get() && self.revision() >= revision
     }
 
-    pub fn has_advanced(&self) -> bool {
+    pub(crate) fn has_advanced(&self) -> bool {
         self.revision() > self.start.head.revision
     }
 
-    pub fn is_restorable(&self) -> bool {
+    pub(crate) fn is_restorable(&self) -> bool {
         self.is_restorable.get()
     }
 
-    pub fn add_full(&self, staged: TempPath, full: Full) -> Result<FileName, ControlError> {
+    pub(crate) fn add_full(&self, staged: TempPath, full: Full) -> Result<FileName, ControlError> {
         if self.users.is_outdated() {
             // Record how long the previous backup's users are known to have held.
             self.add_idle();
@@ -128,7 +128,7 @@ impl<'a> Recording<'a> {
 
     /// Writes an idle file, which records that nothing had changed by `idle_at`. Errors are
     /// ignored, because they only shorten the restorable period.
-    pub fn add_idle(&self) {
+    pub(crate) fn add_idle(&self) {
         if let Some(time) = self.idle_at.take() {
             let name = self.head.get().name(Kind::Idle, self.revision(), time, 0);
             let _ = self.directory.stage().and_then(|staged| self.add(staged, &name));

@@ -18,7 +18,11 @@ pub struct Source<'a> {
 
 impl Source<'_> {
     /// Saves a full backup to `path`.
-    pub async fn save(&self, recording: &Recording<'_>, path: &Path) -> Result<Full, ControlError> {
+    pub(crate) async fn save(
+        &self,
+        recording: &Recording<'_>,
+        path: &Path,
+    ) -> Result<Full, ControlError> {
         let archived = recording.revision();
         let reported = recording.users.read_version().await.map_err(|status| {
             ControlError::NotNow(format!("{}: {}", self.url, status.message()))

@@ -29,7 +29,7 @@ pub enum Origin {
 
 impl Source {
     /// Warns if a file does not seem to come from this cluster.
-    pub fn check_origin(&self, present: ResponseHeader) {
+    pub(crate) fn check_origin(&self, present: ResponseHeader) {
         let Origin::File(cluster_id) = self.origin else { return };
         let why = match cluster_id {
             Some(id) if id != present.cluster_id => {
@@ -46,12 +46,12 @@ impl Source {
 
     /// Whether the target revision must stay in the history during the revert. A resumed revert
     /// does not need it: its keys are saved, and it must be able to finish.
-    pub fn needs_history(&self) -> bool {
+    pub(crate) fn needs_history(&self) -> bool {
         matches!(&self.origin, Origin::History { has_begun: false, .. })
     }
 
     /// Saves the copy of the past keys, if there is one, so that an interrupted revert can resume.
-    pub fn keep(&mut self, to: Option<When>) {
+    pub(crate) fn keep(&mut self, to: Option<When>) {
         if let Origin::History { kept, copy, .. } = &mut self.origin
             && let Some(copy) = copy.take()
         {

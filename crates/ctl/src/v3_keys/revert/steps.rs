@@ -23,7 +23,7 @@ pub struct Counts {
 }
 
 impl Counts {
-    pub fn total(&self) -> u64 {
+    pub(crate) fn total(&self) -> u64 {
         self.creations + self.changes + self.deletions
     }
 }
@@ -70,7 +70,7 @@ impl Plan {
     }
 
     /// Plans the writes up to and including the key `present`. Call it in key order.
-    pub fn compare(&mut self, present: KeyValue) -> io::Result<()> {
+    pub(crate) fn compare(&mut self, present: KeyValue) -> io::Result<()> {
         let is_due =
             |past: &io::Result<KeyValue>| !past.as_ref().is_ok_and(|it| it.key > present.key);
         while let Some(past) = self.past.next_if(is_due).transpose()? {

@@ -36,7 +36,7 @@ impl Grpc {
     }
 
     /// One call for each key or page.
-    pub fn calls(self) -> Vec<Call> {
+    pub(crate) fn calls(self) -> Vec<Call> {
         let small = (0..KEYS).map(|number| Bytes::from(format!("k{number}")));
         let objects = (0..OBJECTS).map(|it| Bytes::from(format!("/registry/pods/default/{it:08}")));
         let write = |request: PutRequest| Call::new("Put", &request, 1..usize::MAX);

@@ -88,7 +88,7 @@ pub const ROWS: &[Row] = &[
 
 impl Row {
     /// The name that selects all rows of this row's API.
-    pub fn group(&self) -> &'static str {
+    pub(crate) fn group(&self) -> &'static str {
         match self.requests {
             Requests::Grpc(_) => "grpc",
             Requests::V2(_) => "v2",
@@ -97,12 +97,12 @@ impl Row {
         }
     }
 
-    pub fn has_slow_disk(&self) -> bool {
+    pub(crate) fn has_slow_disk(&self) -> bool {
         matches!(self.requests, Requests::Pipeline(_))
     }
 
     /// The server that ours are compared with.
-    pub fn reference(&self) -> Server {
+    pub(crate) fn reference(&self) -> Server {
         match self.requests {
             Requests::Grpc(_) => Server::of(Subject::EtcdV3),
             Requests::V2(_) => Server::of(Subject::EtcdV2),
@@ -110,7 +110,7 @@ impl Row {
         }
     }
 
-    pub fn runs_on(&self, server: Server) -> bool {
+    pub(crate) fn runs_on(&self, server: Server) -> bool {
         let is_ours = |subject: Subject| match self.requests {
             Requests::Grpc(_) => subject.now() == Subject::Raft,
             Requests::V2(_) => matches!(subject.now(), Subject::Raft | Subject::Caspaxos),

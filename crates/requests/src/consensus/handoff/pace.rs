@@ -61,14 +61,14 @@ impl Pace {
     }
 
     /// Records that a batch is taken, and returns how many requests the next batch waits for.
-    pub fn next_size(&mut self) -> usize {
+    pub(crate) fn next_size(&mut self) -> usize {
         self.peak = self.in_flight.count().max(self.peak - self.peak.div_ceil(DECAY_DIVISOR));
         if self.peak < MIN_IN_FLIGHT { 1 } else { MAX_SIZE.min(self.peak * 3 / 4) }
     }
 
     /// Resets the pace after a batch did not fill in time. The requests in flight are slow or their
     /// clients have left, so they must not delay another batch.
-    pub fn forget(&mut self) {
+    pub(crate) fn forget(&mut self) {
         self.peak = 0;
         self.in_flight.restart();
     }

@@ -71,13 +71,13 @@ impl Growth {
     }
 
     /// Undoes [`Growth::add`].
-    pub fn subtract(&self, connection: &Added, bytes: u64) {
+    pub(crate) fn subtract(&self, connection: &Added, bytes: u64) {
         [&self.total, connection].into_iter().for_each(|added| added.subtract(bytes));
     }
 
     /// Whether a connection that has been open for `age` may add `bytes`. Several programs on one
     /// host may count as one client, so a heavy client's quiet connections may still write.
-    pub fn admits(
+    pub(crate) fn admits(
         &self,
         allowance: Allowance,
         connection: &Added,

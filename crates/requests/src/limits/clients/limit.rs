@@ -31,22 +31,22 @@ pub struct Rejected;
 
 impl Limit {
     /// The default queue length. It exceeds one gRPC connection's calls, so that a burst fits.
-    pub const MAX_WAITING: usize = 16_384;
+    pub(crate) const MAX_WAITING: usize = 16_384;
 
     pub fn new(capacity: usize) -> Limit {
         Limit::with_queue(capacity, Limit::MAX_WAITING)
     }
 
-    pub fn with_queue(capacity: usize, max_waiting: usize) -> Limit {
+    pub(crate) fn with_queue(capacity: usize, max_waiting: usize) -> Limit {
         Limit(Arc::new(Mutex::new(Scheduler::new(capacity, max_waiting))))
     }
 
     /// Creates a limit that never rejects a waiting request. The caller must bound their number.
-    pub fn with_unbounded_queue(capacity: usize) -> Limit {
+    pub(crate) fn with_unbounded_queue(capacity: usize) -> Limit {
         Limit::with_queue(capacity, usize::MAX)
     }
 
-    pub fn used(&self) -> usize {
+    pub(crate) fn used(&self) -> usize {
         lock(&self.0).used()
     }
 
@@ -118,7 +118,7 @@ impl Limit {
 
     /// Closes the connections whose slow transfers keep the first queued request waiting. With
     /// `spares_own`, the connections of that request's own client stay open.
-    pub fn evict_slow_holders(
+    pub(crate) fn evict_slow_holders(
         &self,
         clients: &Registry,
         unit_bytes: usize,
@@ -160,13 +160,13 @@ impl Drop for Place<'_> {
 }
 
 impl Grant {
-    pub fn amount(&self) -> usize {
+    pub(crate) fn amount(&self) -> usize {
         self.amount
     }
 
     /// Tries to grow to at least `amount` without waiting. A failure changes nothing.
     #[must_use]
-    pub fn try_grow_to(&mut self, amount: usize) -> bool {
+    pub(crate) fn try_grow_to(&mut self, amount: usize) -> bool {
         let more = amount.saturating_sub(self.amount);
         let has_grown = more == 0 || lock(&self.limit.0).try_take(self.holder, more);
         self.amount += if has_grown { more } else { 0 };
@@ -175,7 +175,7 @@ impl Grant {
 
     /// Like `try_grow_to`, but may use a reserve beyond the limit: see [`Scheduler::try_borrow`].
     #[must_use]
-    pub fn try_borrow_to(&mut self, amount: usize, reserve: usize) -> bool {
+    pub(crate) fn try_borrow_to(&mut self, amount: usize, reserve: usize) -> bool {
         let more = amount.saturating_sub(self.amount);
         let has_grown = lock(&self.limit.0).try_borrow(self.holder, more, reserve);
         if has_grown {

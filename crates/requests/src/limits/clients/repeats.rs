@@ -39,7 +39,7 @@ impl Repeats {
 
     /// Returns how many rejections of each kind got no line of their own. In the next period, those
     /// kinds are only counted, from their first rejection on.
-    pub fn end_period(&mut self) -> Vec<(Kind, u64)> {
+    pub(crate) fn end_period(&mut self) -> Vec<(Kind, u64)> {
         self.0.retain(|_, count| *count > MAX_LISTED);
         let unlisted = |count: &mut u64| std::mem::replace(count, MAX_LISTED) - MAX_LISTED;
         self.0.iter_mut().map(|(kind, count)| (kind.clone(), unlisted(count))).collect()

@@ -39,7 +39,7 @@ pub enum Claim {
 
 impl Claim {
     /// The largest capacity that stays within `total` units when `claim` adds its two 10% reserves.
-    pub fn capacity_within(total: u64) -> u64 {
+    pub(crate) fn capacity_within(total: u64) -> u64 {
         total / 12 * 10
     }
 }

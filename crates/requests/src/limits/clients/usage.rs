@@ -74,16 +74,16 @@ impl Usage {
     }
 
     /// Adds the duration of the request that was counted last.
-    pub fn add_time(&mut self, took: Duration) {
+    pub(crate) fn add_time(&mut self, took: Duration) {
         self.current.time += took;
     }
 
-    pub fn note_eviction(&mut self, now: Instant) {
+    pub(crate) fn note_eviction(&mut self, now: Instant) {
         (self.rejections, self.evicted_at) = (self.rejections + 1, Some(now));
     }
 
     /// Records that a lease has this many seconds left. Zero or less means that it has ended.
-    pub fn note_lease(&mut self, now: Instant, id: i64, seconds: i64) {
+    pub(crate) fn note_lease(&mut self, now: Instant, id: i64, seconds: i64) {
         if seconds <= 0 {
             self.leases.remove(&id);
         } else if self.leases.len() < MAX_LEASES || self.leases.contains_key(&id) {
@@ -91,7 +91,7 @@ impl Usage {
         }
     }
 
-    pub fn describe(&mut self, now: Instant) -> Value {
+    pub(crate) fn describe(&mut self, now: Instant) -> Value {
         self.advance(now);
         let earlier = self.previous.map_or(Duration::ZERO, |_| PERIOD);
         let seconds = (now.saturating_duration_since(self.period_began) + earlier).as_secs_f64();
@@ -140,14 +140,14 @@ impl Pace {
         Pace { transfers: 0, pinned_bytes: 0, step_began: now, step_bytes: 0 }
     }
 
-    pub fn begin(&mut self, now: Instant) {
+    pub(crate) fn begin(&mut self, now: Instant) {
         if self.transfers == 0 {
             *self = Pace::new(now);
         }
         self.transfers += 1;
     }
 
-    pub fn advance(&mut self, now: Instant, bytes: usize) {
+    pub(crate) fn advance(&mut self, now: Instant, bytes: usize) {
         self.step_bytes += bytes;
         if self.step_bytes >= Pace::STEP_BYTES {
             (self.step_began, self.step_bytes) = (now, 0);
@@ -158,7 +158,7 @@ impl Pace {
         self.transfers -= 1;
     }
 
-    pub fn is_slow(&self, now: Instant) -> bool {
+    pub(crate) fn is_slow(&self, now: Instant) -> bool {
         self.transfers > 0 && now > self.step_began + Pace::STEP_TIME
     }
 }

@@ -94,7 +94,7 @@ impl Budget {
     }
 
     /// Keeps a sixteenth for small messages, so that they do not wait behind large ones.
-    pub fn with_room_for_small(self) -> Budget {
+    pub(crate) fn with_room_for_small(self) -> Budget {
         Budget { has_room_for_small: true, ..self }
     }
 
@@ -311,7 +311,7 @@ impl Budget {
     }
 
     /// Undoes [`Budget::charge`].
-    pub fn refund(&self, bytes: usize) {
+    pub(crate) fn refund(&self, bytes: usize) {
         self.charged_bytes.fetch_sub(bytes, Relaxed);
     }
 
@@ -320,7 +320,7 @@ impl Budget {
         self.queue.reject()
     }
 
-    pub fn describe(&self) -> Value {
+    pub(crate) fn describe(&self) -> Value {
         json!({
             "limitBytes": self.limit_bytes(),
             "usedBytes": self.used_bytes(),

@@ -45,7 +45,7 @@ impl Meter {
 
     /// The `used_bytes` of the result are 0 if the system does not show them. `None` if a source
     /// that has worked before fails, as it does while the process has no free descriptor.
-    pub fn measure(&mut self) -> Option<Measurement> {
+    pub(crate) fn measure(&mut self) -> Option<Measurement> {
         let measurement = self.read()?;
         let available_bytes = measurement.limit_bytes - measurement.others_bytes;
         if measurement.used_bytes < available_bytes / 100 * Stage::Low.percent() {

@@ -38,13 +38,13 @@ impl Queue {
     }
 
     /// Counts and logs a rejection for lack of the resource, and returns the request's error.
-    pub fn reject(&self) -> Refusal {
+    pub(crate) fn reject(&self) -> Refusal {
         self.rejected.fetch_add(1, Relaxed);
         clients::note_rejection(&self.resource);
         Refusal::Overloaded
     }
 
-    pub fn waiting(&self) -> usize {
+    pub(crate) fn waiting(&self) -> usize {
         self.waiting.load(Relaxed)
     }
 

@@ -51,7 +51,7 @@ impl Expiry {
     }
 
     /// Starts a timer from a peer's report, or shortens this proposer's timer for the same lease.
-    pub fn on_countdown(&mut self, countdown: Countdown, context: &mut Context) {
+    pub(crate) fn on_countdown(&mut self, countdown: Countdown, context: &mut Context) {
         let Countdown { key, mut lease, left } = countdown;
         if is_planted!(context.planted, LearnsCountdownByKey) {
             let known = self.keys.get(&key).and_then(|it| it.candidates.last()?.lease);

@@ -32,12 +32,16 @@ pub(super) struct Deadlines {
 
 impl Deadlines {
     /// When a deadline passes on the proposer's clock, without the margin for drift.
-    pub fn passes_at(&self, deadline: Duration) -> Option<Instant> {
+    pub(crate) fn passes_at(&self, deadline: Duration) -> Option<Instant> {
         self.reading.map(|reading| reading.at + deadline.saturating_sub(reading.time))
     }
 
     /// When a deadline has certainly passed, if it is near.
-    pub fn timer_for(&self, deadline: Duration, settings: &ObserverSettings) -> Option<Instant> {
+    pub(crate) fn timer_for(
+        &self,
+        deadline: Duration,
+        settings: &ObserverSettings,
+    ) -> Option<Instant> {
         let reading = self.reading.filter(|reading| deadline <= reading.time + NEAR)?;
         let left = deadline.saturating_sub(reading.time);
         Some(reading.at + left + settings.margin(left))
@@ -50,7 +54,7 @@ impl Deadlines {
         near.take(MAX_KEYS_PER_READING).cloned().collect()
     }
 
-    pub fn replace(&mut self, key: &Key, before: Option<Duration>, after: Option<Duration>) {
+    pub(crate) fn replace(&mut self, key: &Key, before: Option<Duration>, after: Option<Duration>) {
         if before != after {
             if let Some(before) = before {
                 self.distant.remove(&(before, key.clone()));
