@@ -28,7 +28,9 @@ DIFFERENCE_PERCENT = 20
 
 class LimitedCluster(Cluster):
     def __init__(self, kind: str, parent: Path, groups: list[Path]) -> None:
-        super().__init__(kind, parent, serves_redis=kind == "caspaxos")
+        # With the default order, the flood's one Redis connection is too slow to fill the memory.
+        settings = {"redis_order": "key"}
+        super().__init__(kind, parent, settings=settings, serves_redis=kind == "caspaxos")
         # A member that is full of versions has a gigabyte to fetch and to load.
         self.start_seconds = 900
         self.wrapper = lambda node: entering(groups[node])
