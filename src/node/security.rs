@@ -73,11 +73,8 @@ pub fn check_security(deployment: &Deployment, name: &str) -> Result<Vec<String>
     let tls = tls_files(deployment).map(Tls::load).transpose().map_err(unusable)?;
     let users = read_users(deployment)?;
     let Some(tls) = tls else { return Ok(Vec::new()) };
-    tls.set_names(
-        users.names(),
-        Vec::from_iter(users.removed()),
-        certificate::node_names(deployment),
-    );
+    tls.set_removed_users(Vec::from_iter(users.removed()));
+    tls.set_names(users.names(), certificate::node_names(deployment));
     let mut warnings = certificate::require(&tls, deployment, name).map_err(unusable)?;
     warnings.extend(tls.expires().and_then(expiry_warning));
     Ok(warnings)
@@ -250,7 +247,9 @@ impl Security {
         let Some(tls) = &self.tls else { return };
         let users = self.users.as_ref().map(|(_, users)| users.names());
         let (current, removed) = users.unwrap_or_default();
-        tls.set_names(current, removed, self.nodes.clone());
+        // In this order, a user who has just been removed is in one of the lists throughout.
+        tls.set_removed_users(removed);
+        tls.set_names(current, self.nodes.clone());
     }
 
     /// Logs the certificate's expiry and updates its metric.

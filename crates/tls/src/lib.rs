@@ -133,14 +133,24 @@ impl Tls {
         self.0.loaded().chain().is_some_and(|chain| AltNames::of(chain.leaf).has(name))
     }
 
-    /// Sets the known users, removed users and nodes. A certificate that names a user of either
-    /// kind and no node does not pass as a node, even if it lists `serverAuth`. One without
-    /// extendedKeyUsage passes only if it names a node and no user.
-    pub fn set_names(&self, users: Vec<String>, removed_users: Vec<String>, nodes: Vec<String>) {
+    /// Sets the known users and nodes. A certificate that names a user and no node does not pass
+    /// as a node, even if it lists `serverAuth`. One without extendedKeyUsage passes only if it
+    /// names a node and no user.
+    pub fn set_names(&self, users: Vec<String>, nodes: Vec<String>) {
         let loaded = self.0.loaded();
         let has_one_name = loaded.chain().is_some_and(|it| AltNames::of(it.leaf).count() == 1);
-        let names = Names { users, removed_users, nodes, has_one_name };
-        *self.0.names.write().expect(UNPOISONED) = Arc::new(names);
+        self.change_names(|names| Names { users, nodes, has_one_name, ..names });
+    }
+
+    /// Sets the removed users, whose certificates do not pass as nodes either.
+    pub fn set_removed_users(&self, removed_users: Vec<String>) {
+        self.change_names(|names| Names { removed_users, ..names });
+    }
+
+    fn change_names(&self, change: impl FnOnce(Names) -> Names) {
+        let mut names = self.0.names.write().expect(UNPOISONED);
+        *names = Arc::new(change(Names::clone(&names)));
+        drop(names);
         self.0.generation.send_modify(|generation| *generation += 1);
     }
 

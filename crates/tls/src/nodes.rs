@@ -11,7 +11,7 @@ pub(crate) const LOOPBACK_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 ///
 /// A caller need not be among the nodes: a node that was down while others were added must still
 /// accept their calls, and a removed node must get a response that tells it so.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Names {
     pub users: Vec<String>,
     pub removed_users: Vec<String>,

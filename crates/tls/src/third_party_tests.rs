@@ -53,7 +53,8 @@ fn with_host(params: &mut CertificateParams) {
 /// Node p1, which knows node p2, the user ann and the removed user eve.
 fn node(directory: &Path) -> Tls {
     let node = load(directory, Some("p1"));
-    node.set_names(vec!["ann".into()], vec!["eve".into()], vec!["p1".into(), "p2".into()]);
+    node.set_removed_users(vec!["eve".into()]);
+    node.set_names(vec!["ann".into()], vec!["p1".into(), "p2".into()]);
     node.require(Purpose::Peer, vec!["p1".into()]).unwrap();
     node
 }
@@ -187,7 +188,7 @@ fn an_unknown_node_needs_a_host_unless_the_nodes_are_named_after_theirs() {
 
     issue(directory, "p1", "ca", with_host);
     let (caller, node) = (load(directory, Some("p3")), node(directory));
-    node.set_names(Vec::new(), Vec::new(), vec!["p1".into()]);
+    node.set_names(Vec::new(), vec!["p1".into()]);
     let caller = connect(&caller, &node, Callers::Certified, "p1").unwrap().unwrap();
     assert!(caller.is_any_node(), "a cluster without users has none to exclude");
 }
@@ -224,7 +225,7 @@ fn a_reload_distrusts_only_the_affected_connections() {
     let context = &mut Context::from_waker(Waker::noop());
     node.reload().unwrap();
     assert!(bob.as_mut().poll(context).is_pending());
-    node.set_names(vec!["bob".into()], Vec::new(), Vec::new());
+    node.set_names(vec!["bob".into()], Vec::new());
     assert!(bob.poll(context).is_ready(), "it passed as a node until now");
     assert!(ann.as_mut().poll(context).is_pending());
     issue(directory, "ca", "ca", as_ca);

@@ -404,7 +404,7 @@ fn a_server_with_a_user_certificate_is_not_a_node() {
     });
     let directory = &cluster.dir.path().to_owned();
     let tls = Tls::load(Files { authorities: directory.join("certs/ca.pem"), own: None }).unwrap();
-    tls.set_names(vec!["ann".into()], Vec::new(), Vec::new());
+    tls.set_names(vec!["ann".into()], Vec::new());
     let host = cluster.url(0).replace("https://", "");
     let server = "extendedKeyUsage=serverAuth";
     for (name, usages, is_node) in [("p1", "", false), ("ann", server, false), ("p1", server, true)]
