@@ -120,8 +120,7 @@ impl ClientState {
     }
 
     /// Fails if a restore is running. Call this after a request completes, because a lagging node
-    /// may have learned of the restore only while serving the request. That covers reads, and
-    /// writes that a leader of an older release let through.
+    /// may have learned of the restore only while serving the request.
     pub(crate) fn check_no_restore_began(&self, is_read: bool) -> Result<(), Refusal> {
         let refusal = if is_read { Refusal::Failed } else { Refusal::Unknown };
         self.check_mark(self.service.restore_mark()).map_err(refusal)

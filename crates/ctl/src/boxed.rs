@@ -49,15 +49,15 @@ boxed! {
     list_registers(control: &'a AcceptorControl, acceptor: &'a str, is_deleted: bool)
         -> Done = AcceptorControl::list;
     wipe(control: &'a AcceptorControl, acceptor: &'a str) -> Done = AcceptorControl::wipe;
-    back_up(cluster: &'a ClusterHandle, path: &'a Path) -> Counted = crate::backup::back_up_in;
+    back_up(cluster: &'a ClusterHandle, path: &'a Path) -> Counted = crate::backup::back_up;
     back_up_listed(endpoint: &'a Endpoint, path: &'a Path) -> Counted = crate::back_up_listed;
     export_etcd(cluster: &'a ClusterHandle, path: &'a Path)
         -> Result<i64, ControlError> = crate::backup::export_etcd;
-    restore_at(path: &'a Path, are_lines: bool, at: Option<When>, cluster: &'a ClusterHandle,
-        options: RestoreOptions) -> Counted = crate::backup::restore_at;
+    restore(path: &'a Path, are_lines: bool, at: Option<When>, cluster: &'a ClusterHandle,
+        options: RestoreOptions) -> Counted = crate::backup::restore;
     follow(cluster: &'a ClusterHandle, path: &'a Path, retention: Retention, health: &'a ArchiveHealth)
         -> Done = crate::backup::follow;
-    abort_restore(cluster: &'a ClusterHandle) -> Done = crate::backup::abort_restore_in;
+    abort_restore(cluster: &'a ClusterHandle) -> Done = crate::backup::abort_restore;
     import(import: Import, cluster: &'a ClusterHandle, timeout: Duration) -> Done = Import::perform;
     connect_to_etcd(endpoint: &'a Endpoint, security: &'a Security, login: Option<(&'a str,
         &'a str)>) -> Result<EtcdSource, ControlError> = EtcdSource::connect;

@@ -9,7 +9,7 @@
 //! - [`Layout`] has the addresses of acceptors and proposers, from the cluster file.
 //! - [`ChaosControl`] installs connection matrices and kills nodes.
 //! - [`Keys`] runs the v2 key commands.
-//! - [`back_up`] saves all keys to a file, and [`restore`] writes them back.
+//! - [`boxed::back_up`] saves all keys to a file, and [`boxed::restore`] writes them back.
 //! - [`show_store`] shows what a stopped node has on its disk.
 //! - [`recover()`] bootstraps a new cluster from one node's data, after a majority is lost.
 //! - [`RebuildPlan`] replaces a member of a Raft cluster with an empty one.
@@ -60,10 +60,7 @@ mod watch;
 
 pub use backup::commit_backup;
 pub use backup::{ArchiveHealth, RestoreOptions, Retention, verify_archive};
-pub use backup::{
-    EtcdSource, Merge, abort_restore, back_up, back_up_listed, how_to_go_on, restore,
-    restore_with_bump, verify as verify_backup,
-};
+pub use backup::{EtcdSource, Merge, back_up_listed, how_to_go_on, verify as verify_backup};
 pub use certificates::reload_certificates;
 pub use chaos::ChaosControl;
 pub use clients::{CLIENTS_PATH, merge_clients, sort_clients};

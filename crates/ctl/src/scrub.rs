@@ -14,7 +14,7 @@ use super::status::{Report, endpoint, summary};
 use client::{Operator, OperatorError};
 
 const PATH: &str = "/v2/admin/scrub";
-/// The text of the error from a node that has no store to scrub. Released nodes send it with the
+/// The text of the error from a node that has no store to scrub. Nodes send it with the
 /// same status as for an unknown route, so only the text distinguishes the two.
 const NO_STORE: &str = "no store of its own";
 const ACCEPTORS_SERVE: &str = "it has no store of its own to verify, and all acceptors serve";

@@ -202,11 +202,6 @@ impl Disk {
         &self.0
     }
 
-    /// Whether another directory uses the same disk space as the store.
-    pub fn shares_disk_with(&self, other: &Path) -> bool {
-        self.0.shares_disk_with(other)
-    }
-
     /// The space that is kept free, in addition to the reserve, for compacting a segment.
     pub fn cleaning_bytes(&self) -> u64 {
         self.0.cleaning_bytes()

@@ -1,6 +1,6 @@
 //! The rejection messages that determine which error a client gets.
 //!
-//! `Refusal` is a released type that carries only text, and so do the replies of older peers. So
+//! `Refusal` carries only text, and so do the replies of peers that run release 0.9.0. So
 //! `classify` recognizes a message by how it begins, and those beginnings must not change.
 
 macro_rules! reasons {

@@ -244,7 +244,7 @@ pub fn run_restore(restore: Restore) -> ! {
         }
         let cluster =
             if dry_run { settings.handle().await } else { settings.open_destructive().await? };
-        let written = boxed::restore_at(&file, lines, at, &cluster, options).await?;
+        let written = boxed::restore(&file, lines, at, &cluster, options).await?;
         if !dry_run {
             say(&format!("{written} keys written"));
         }

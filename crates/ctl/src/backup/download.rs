@@ -14,13 +14,9 @@ use client::{Operator, OperatorError};
 /// The backup route on client and admin listeners.
 pub const ROUTE: &str = "/v2/admin/backup";
 
-/// Saves all keys to a file, from the first of these admin or client listeners that provides
+/// Saves all keys to a file, from the first of the cluster's listeners that provides
 /// them. Returns the number of keys.
-pub async fn back_up(admins: &[String], path: &Path) -> Result<u64, ControlError> {
-    back_up_in(&ClusterHandle::at(admins).checked().await?, path).await
-}
-
-pub async fn back_up_in(cluster: &ClusterHandle, path: &Path) -> Result<u64, ControlError> {
+pub async fn back_up(cluster: &ClusterHandle, path: &Path) -> Result<u64, ControlError> {
     if cluster.nodes().is_empty() {
         let why = "the cluster file has no admin or client listener";
         return Err(ControlError::Arguments(why.into()));

@@ -163,11 +163,7 @@ pub async fn begin(
 
 /// Aborts an unfinished restore, merge or import. None of its batches takes effect afterwards, and
 /// the cluster serves clients with the keys written so far.
-pub async fn abort_restore(endpoints: &[Endpoint]) -> Result<(), ControlError> {
-    abort_restore_in(&ClusterHandle::open(endpoints).await?).await
-}
-
-pub async fn abort_restore_in(target: &ClusterHandle) -> Result<(), ControlError> {
+pub async fn abort_restore(target: &ClusterHandle) -> Result<(), ControlError> {
     let status = Status::parse(target.ask(ROUTE, None).await?)?;
     status.run(target).abort().await?;
     say(match status.holds_clients() {

@@ -45,42 +45,11 @@ pub struct RestoreOptions {
     pub allows_open: bool,
 }
 
-impl RestoreOptions {
-    pub(super) fn new(merge: Option<Merge>, bump: Option<u64>) -> RestoreOptions {
-        RestoreOptions { merge, bump, ..RestoreOptions::default() }
-    }
-}
-
-/// Restores all keys of a backup, and returns the number written. The cluster must be empty unless
-/// `merge` is given. Nothing is written if the backup is corrupt. With `are_lines`, the file has
-/// only key lines, without checksums. If the cluster rejects some keys, they are printed and the
-/// result is an error.
+/// Restores all keys of a backup file, or of an archive directory as of `at` (default: its end).
+/// Returns the number written. The cluster must be empty unless the options ask for a merge.
+/// Nothing is written if the backup is corrupt. With `are_lines`, the file has only key lines,
+/// without checksums. If the cluster rejects some keys, they are printed and the result is an error.
 pub async fn restore(
-    path: &Path,
-    are_lines: bool,
-    endpoints: &[Endpoint],
-    merge: Option<Merge>,
-) -> Result<u64, ControlError> {
-    let target = ClusterHandle::new(endpoints, Timeouts::default());
-    restore_at(path, are_lines, None, &target, RestoreOptions::new(merge, None)).await
-}
-
-/// Restores a backup as [`restore`] does. The cluster's v2 indices and v3 revisions then continue
-/// at least `bump` above the backup's highest, or with the default at the clock's. 0 keeps them.
-pub async fn restore_with_bump(
-    path: &Path,
-    are_lines: bool,
-    endpoints: &[Endpoint],
-    merge: Option<Merge>,
-    bump: u64,
-) -> Result<u64, ControlError> {
-    let target = ClusterHandle::new(endpoints, Timeouts::default());
-    restore_at(path, are_lines, None, &target, RestoreOptions::new(merge, Some(bump))).await
-}
-
-/// Restores a backup file as [`restore_with_bump`] does, or an archive directory as of `at`
-/// (default: the archive's end).
-pub async fn restore_at(
     path: &Path,
     are_lines: bool,
     at: Option<When>,

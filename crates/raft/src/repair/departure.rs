@@ -3,8 +3,7 @@
 //!
 //! The member still serves, and its repair will read all of the leader's data. If that is corrupt
 //! too, a second member would be lost. So the member leaves only as a follower, after a clean scrub
-//! of the leader, and with the leader's permission (the [turn](super::turns)). A leader of release
-//! 0.4.0 grants the turn without checking the other conditions, so the member checks them too.
+//! of the leader, and with the leader's permission (the [turn](super::turns)).
 
 use futures::future::LocalBoxFuture;
 use tokio::time::Instant;

@@ -21,7 +21,7 @@ use crate::ControlError;
 use crate::backup::archive::catalog::Chain;
 use crate::backup::archive::name::{FileName, Kind};
 use crate::backup::archive::{origin, parse_id};
-use crate::backup::download::back_up_in;
+use crate::backup::download::back_up;
 use crate::backup::input::unspooled;
 use crate::backup::output::unwritten;
 use crate::handle::ClusterHandle;
@@ -185,7 +185,7 @@ impl Follower<'_> {
         }
         let staged = self.directory.stage()?;
         // A restore may have replaced the cluster since the last backup.
-        let save = async { back_up_in(&cluster.with_new_pin().checked().await?, &staged).await };
+        let save = async { back_up(&cluster.with_new_pin().checked().await?, &staged).await };
         save.await.map_err(|error| self.stop_for(error))?;
         let Summary { cluster_id, revision, .. } =
             Summary::read(staged.to_path_buf(), false).await?;
