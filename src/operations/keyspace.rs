@@ -49,10 +49,12 @@ impl ProposerKeyspace {
     /// Creates the keyspace, and tells the first shard to expire keys and serve watches.
     pub fn start(acceptors: AcceptorAdmin, own_acceptor: Option<AcceptorId>) -> Self {
         let (shards, published) = (acceptors.shards().proposers, Arc::<Published>::default());
-        let mut settings = ObserverSettings::default();
-        // Add no drift margin here, because the proposer's clock already allows for drift.
-        settings.drift_ppm = 0;
-        settings.is_notified = own_acceptor.is_some() && shards.len() == 1;
+        let settings = ObserverSettings {
+            // Add no drift margin here, because the proposer's clock already allows for drift.
+            drift_ppm: 0,
+            is_notified: own_acceptor.is_some() && shards.len() == 1,
+            ..ObserverSettings::default()
+        };
         shards[0].do_send(StartObserving { settings, own_acceptor, published: published.clone() });
         let handoffs = acceptors.shards().open_inboxes().into();
         ProposerKeyspace { acceptors, handoffs, published }

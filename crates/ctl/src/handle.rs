@@ -99,11 +99,6 @@ impl ClusterHandle {
         }
     }
 
-    /// A [checked](Self::check) handle with the default timeouts.
-    pub(crate) async fn open(endpoints: &[Endpoint]) -> Result<ClusterHandle, ControlError> {
-        ClusterHandle::new(endpoints, Timeouts::default()).checked().await
-    }
-
     pub async fn checked(self) -> Result<ClusterHandle, ControlError> {
         self.check().await.map_err(ControlError::Refused)?;
         Ok(self)

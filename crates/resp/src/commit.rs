@@ -32,7 +32,7 @@ pub trait Register {
     /// Reads the key's state linearizably.
     fn read(&self) -> impl Future<Output = Result<State, Refusal>>;
 
-    /// Applies [`Batch::change`] atomically. Returns the states before and after.
+    /// Applies [`Batch::change_at`] atomically. Returns the states before and after.
     fn change(&self, batch: &Batch) -> impl Future<Output = Result<(State, State), Refusal>>;
 
     /// Writes if the key has the modified index `expected`, or is absent if that is `None`.

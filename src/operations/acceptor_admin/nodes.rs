@@ -36,7 +36,7 @@ impl AcceptorAdmin {
     }
 
     /// Returns the page of keys after `after` with their remaining TTLs, and the key to continue
-    /// after. As in [`AcceptorAdmin::records`], deleted keys are included without a value.
+    /// after. Deleted keys are included without a value.
     pub async fn nodes(&self, after: Option<Key>) -> Result<(Vec<Node>, Option<Key>), RescanError> {
         let (registers, end) = self.scan("", after).await?;
         let (mut nodes, mut undecided) = (Vec::with_capacity(registers.len()), Vec::new());

@@ -35,9 +35,7 @@ pub struct Settings {
 
 impl Settings {
     pub fn options(self) -> EtcdOptions {
-        let mut options = EtcdOptions::default();
-        options.quota_bytes = self.quota_bytes;
-        options
+        EtcdOptions { quota_bytes: self.quota_bytes, ..EtcdOptions::default() }
     }
 }
 

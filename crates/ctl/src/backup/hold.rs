@@ -15,7 +15,7 @@ use super::users::Authentication;
 use crate::ControlError;
 use crate::handle::ClusterHandle;
 use crate::output::say;
-use client::{Endpoint, OperatorError};
+use client::OperatorError;
 use identity::RestoreMark;
 
 /// Whether a restore keeps the cluster's v3 history.

@@ -23,11 +23,10 @@ use super::writes::{Merge, Progress, connect, unread_id};
 use super::{access, directories, lineage, one_by_one};
 use crate::ControlError;
 use crate::floor::{Counter, floor, revision_floor};
-use crate::handle::{ClusterHandle, Timeouts};
+use crate::handle::ClusterHandle;
 use crate::output::warn;
 use crate::upgrade::raise_index_floor;
 use crate::v3_data::when::When;
-use client::Endpoint;
 use kv::DEFAULT_INDEX_BUMP;
 
 /// What a restore writes, and how.

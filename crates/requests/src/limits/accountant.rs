@@ -95,7 +95,7 @@ impl Accountant {
         current.max(previous) == Some(false) && self.account().limits_clients()
     }
 
-    /// Admits a write to a raw, v2 or Redis key, and returns the cost for [`Accountant::settle`].
+    /// Admits a write to a raw, v2 or Redis key, and returns the cost for `settle`.
     /// Every CASPaxos command passes here.
     ///
     /// The exact cost depends on the key's state, which takes a round trip to read. So `exact` is

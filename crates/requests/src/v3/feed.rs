@@ -40,8 +40,7 @@ pub struct FeedSettings {
 
 impl FeedSettings {
     pub fn new(options: &EtcdOptions) -> FeedSettings {
-        let mut watch_limits = Limits::default();
-        watch_limits.watchers = MAX_WATCHERS;
+        let watch_limits = Limits { watchers: MAX_WATCHERS, ..Limits::default() };
         let interval = options.watch_progress_interval.unwrap_or(PROGRESS_INTERVAL);
         let progress_interval = interval.max(MIN_PROGRESS_INTERVAL);
         let lease_clock = Clock::default();

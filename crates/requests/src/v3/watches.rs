@@ -198,10 +198,8 @@ mod tests {
         let put = |mod_revision| {
             let (key, value) = ("k".into(), Bytes::from_owner(value.clone()));
             let kv = Some(KeyValue { key, value, mod_revision, ..KeyValue::default() });
-            let mut changes = Changes::default();
-            changes.revision = mod_revision;
-            changes.events = Some(vec![Event { kv, ..Event::default() }]);
-            watches.publish(changes);
+            let events = Some(vec![Event { kv, ..Event::default() }]);
+            watches.publish(Changes { revision: mod_revision, events, ..Changes::default() });
         };
         let mut stream = watches.open(Encoding::Protobuf);
         // The hub runs only while this task waits.

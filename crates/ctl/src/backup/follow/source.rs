@@ -8,6 +8,7 @@ use super::users::Saved;
 use crate::ControlError;
 use crate::backup::download::back_up;
 use crate::backup::etcd_snapshot;
+use crate::handle::ClusterHandle;
 use client::v3::Client;
 
 pub struct Source<'a> {
@@ -29,7 +30,7 @@ impl Source<'_> {
         })?;
         match &self.etcd {
             Some(client) => etcd_snapshot::save(client, recording.cluster_id(), path).await?,
-            None => drop(back_up(&[self.url.into()], path).await?),
+            None => drop(back_up(&ClusterHandle::at([self.url]).checked().await?, path).await?),
         }
         let time = recording.now();
         let Summary { cluster_id, revision, users, .. } = Summary::read(path.into(), false).await?;

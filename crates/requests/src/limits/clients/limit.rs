@@ -199,7 +199,7 @@ impl Grant {
     }
 
     /// Adds one unit of a long-held resource, such as a watcher, or returns false. This may close
-    /// the connection that holds the most: see [`Scheduler::claim`]. `resource` is for the log.
+    /// the connection that holds the most: see `Scheduler::claim`. `resource` is for the log.
     #[must_use]
     pub fn claim(&mut self, clients: &Registry, resource: &str) -> bool {
         let claim = lock(&self.limit.0).claim(self.holder);
