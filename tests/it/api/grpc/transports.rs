@@ -109,7 +109,7 @@ fn the_gateway_maps_messages_and_errors(cluster: &Cluster) {
     for (header, status) in [(("origin", "http://other.test"), 403), (("if-match", "\"9\""), 400)] {
         assert_eq!(post(cluster, "/v3/kv/deleterange", &[header], key).status, status);
     }
-    for path in ["/v3/kv/range", "/v3beta/kv/range"] {
+    for path in ["/v3/kv/range", "/v3beta/kv/range", "/v3alpha/kv/range"] {
         assert_eq!(post(cluster, path, &[], key).json()["kvs"], expected);
     }
     for (path, body, status, field, code) in [

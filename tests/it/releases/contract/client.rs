@@ -25,6 +25,12 @@ fn settings(path: PathBuf) -> Result<(), Box<dyn Error>> {
     let files = TlsFiles { authorities: path.clone(), own: Some((path.clone(), path)) };
     let tls: Tls = Tls::load(files)?;
     let _: Result<(), TlsError> = tls.reload();
+    let _: Result<(), TlsError> = tls.require(gryadka::tls::Purpose::Server, vec![String::new()]);
+    let _: (bool, u64, Option<std::time::SystemTime>) =
+        (tls.has_name(""), tls.generation(), tls.expires());
+    tls.set_names(vec![String::new()], vec![String::new()]);
+    let _ = (tls.client(), tls.server(gryadka::tls::Callers::All), tls.server_with_http2());
+    let _ = (tls.caller(&[]), tls.distrusted(&[]));
     secure(Security { tls: Some(tls), token: Some(String::new()) });
     let _: [Security; 2] = [Security::from_environment()?, Security::default()];
     http_client(Bounds { connections: 1, connect: TIME, handshake: TIME, idle: TIME });
