@@ -188,6 +188,7 @@ fn an_unknown_node_needs_a_host_unless_the_nodes_are_named_after_theirs() {
 
     issue(directory, "p1", "ca", with_host);
     let (caller, node) = (load(directory, Some("p3")), node(directory));
+    node.set_removed_users(Vec::new());
     node.set_names(Vec::new(), vec!["p1".into()]);
     let caller = connect(&caller, &node, Callers::Certified, "p1").unwrap().unwrap();
     assert!(caller.is_any_node(), "a cluster without users has none to exclude");

@@ -49,6 +49,7 @@ impl World {
     pub fn put_aside(&self, index: usize, name: &str) {
         self.clear(&self.path(name));
         if self.data(index).exists() {
+            fs::create_dir_all(self.path(name)).unwrap();
             fs::rename(self.data(index), self.path(name)).unwrap();
         }
     }

@@ -86,17 +86,18 @@ fn health_is_shown_as_text(page: &Browser) {
 }
 
 fn full_members_still_form_a_quorum(page: &Browser) {
-    let verdict = |silent_seconds: u32| {
+    let verdict = |serves_reads: u8, cause: &str| {
         page.run(&format!(
             r#"const metrics = ['gryadka_fault_tolerance -1', 'gryadka_member_full{{member="2"}} 1',
-                 'gryadka_replica_silent_seconds{{replica="2"}} {silent_seconds}'].join('\n');
+                 'gryadka_serves_reads {serves_reads}', 'gryadka_serves_writes 0',
+                 'gryadka_health_fault{{cause="{cause}"}} 1'].join('\n');
                takeIn([{{ node: own.name, url: '', metrics }}]);
                return [$('tolerance').innerText, $('nodes').rows[1].cells[1].innerText, readsLocally()]"#
         ))
     };
     let full = "memory or disks are full, so new data is rejected";
-    assert_eq!(verdict(0), json!([full, "◐ no room", false]));
-    assert_eq!(verdict(9), json!(["no quorum", "○ no quorum", true]));
+    assert_eq!(verdict(1, "others_full"), json!([full, "◐ no room", false]));
+    assert_eq!(verdict(0, "no_quorum"), json!(["no quorum", "○ no quorum", true]));
 }
 
 #[test]

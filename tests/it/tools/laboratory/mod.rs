@@ -77,7 +77,7 @@ fn gryadka_etcd_loses_its_leader_and_failed_requests_are_counted() {
     let run = &Results::read(directory.path()).unwrap().runs[0];
     assert!(run.hit_the_leader, "{run:?}");
     let report = String::from_utf8(output.stdout).unwrap();
-    let row = report.split_once("Failed requests").and_then(|(_, table)| table.lines().last());
+    let row = report.split_once("Failed requests").and_then(|(_, table)| table.lines().nth(4));
     let failed = row.and_then(|row| row.split('|').nth(2)?.trim().parse::<usize>().ok());
     // The killed node's clients fail too, and are left out.
     assert!(failed.is_some_and(|failed| failed < run.failures.values().sum::<usize>()), "{report}");
