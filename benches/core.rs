@@ -7,18 +7,18 @@
 use std::hint::black_box;
 use std::time::Duration;
 
-use divan::Bencher;
-use gryadka::caspaxos::acceptor::{self, Register};
-use gryadka::caspaxos::{
+use caspaxos::acceptor::Register;
+use caspaxos::{
     AcceptorId, Age, Ballot, Call, Configuration, Effect, Epoch, Event, Proposer, ProposerId,
-    RegisterRequest, RegisterValue, Reply, Request, Settings,
+    RegisterRequest, RegisterValue, Reply, Request, Settings, acceptor,
 };
-use gryadka::identity::ClusterId;
-use gryadka::kv::{Command, Key, Record, apply};
-use gryadka::rpc::{Batch, BatchCalls, decode, encode};
+use divan::Bencher;
+use identity::ClusterId;
+use kv::{Command, Key, Record, apply};
+use peer::{Batch, BatchCalls, decode, encode};
 
 #[global_allocator]
-static ALLOCATOR: system::Allocator = system::Allocator;
+static ALLOCATOR: os::allocator::Allocator = os::allocator::Allocator;
 
 const VALUE: [u8; 100] = [b'v'; 100];
 

@@ -9,7 +9,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use gryadka::client::{Connection, Endpoint, Security, secure};
+use client::{Connection, Endpoint, Security, secure};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 

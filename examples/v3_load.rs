@@ -10,9 +10,9 @@
 use std::error::Error;
 use std::time::{Duration, Instant};
 
+use client::Security;
+use client::v3::{Client, Status};
 use futures::future::try_join_all;
-use gryadka::client::Security;
-use gryadka::client::v3::{Client, Status};
 
 const KEYS: u32 = 1_000;
 const CALLS_PER_CONNECTION: usize = 8;

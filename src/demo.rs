@@ -7,10 +7,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::client::Endpoint;
-use crate::config::{EXIT_BAD_CONFIG, LoadFormat};
-use crate::perseus::cluster::{Cluster, ClusterError, Node, Protocol, cluster_file};
-use crate::perseus::load::{LoadGenerator, LoadPlan, LoadReport};
+use client::Endpoint;
+use config::{EXIT_BAD_CONFIG, LoadFormat};
+use load::cluster::{Cluster, ClusterError, Node, Protocol, cluster_file};
+use load::{LoadGenerator, LoadPlan, LoadReport};
 
 /// The demo's settings.
 #[derive(Debug, Clone)]

@@ -48,32 +48,27 @@
 //! `tests/contract/layers.rs` checks imports against this table. Nine more crates lie below all
 //! of it. Two of them make a member's decisions, without I/O:
 //!
-//! - `crates/room` decides whether a command fits the memory, disk and quota (`admission.rs`), and
+//! - `crates/health/src/capacity` decides whether a command fits the memory, disk and quota (`admission.rs`), and
 //!   how much history the compaction mode `fit` keeps (`history.rs`). [`requests`] supplies the
-//!   measurements (`limits/survey.rs`), and compacts the history (`v3/fitting.rs`).
-//! - `crates/health` decides whether a member is serving (`facts.rs`). `src/serving/health.rs` uses
+//!   measurements (`crates/service/src/limits/measurement.rs`), and compacts the history (`crates/service/src/v3/compaction/fit.rs`).
+//! - `crates/health` decides whether a member is serving (`facts.rs`). `src/frontend/health.rs` uses
 //!   its verdict for all probes and reports.
 //!
-//! The others are `crates/log` (the storage engine), `crates/packed` (compact indexes),
-//! `crates/system` (all unsafe code), `crates/address` (server addresses), `crates/node-status`
-//! (a node's status), `crates/etcd-proto` (etcd v3's messages) and `crates/util` (helpers for
+//! The others are `crates/storage/src/engine` (the storage engine), `crates/kv/src/packed` (compact indexes),
+//! `crates/os/src/system.rs` (all unsafe code), `crates/os/src/address.rs` (server addresses), `crates/health/src/status`
+//! (a node's status), `crates/etcd-proto` (etcd v3's messages) and `crates/os` (helpers for
 //! mutexes, logs and tasks). `crates/migrate` is a separate tool.
 
-pub use ::{
-    backup, caspaxos, chaos, client, config, ctl, identity, kv, linearizability, perseus, raft,
-    store, tls,
-};
-pub use ::identity::generation;
 pub use operations::Location;
 
 pub mod actors;
 pub mod demo;
+mod frontend;
 pub mod grpc;
 pub mod http;
+mod log_output;
 pub mod node;
-mod operations;
-mod output;
+pub mod operations;
 pub mod process;
+pub mod recovery;
 pub mod redis;
-pub mod rpc;
-mod serving;

@@ -6,13 +6,13 @@
 use std::fmt::Display;
 use std::io;
 
+use acceptor_store::{AcceptorStore, StoreError};
 use actix::fut::{self, ActorFutureExt};
 use actix::{Actor, Addr, Arbiter, AsyncContext, Context, Handler};
-use requests::context::context;
-
-use crate::caspaxos::{AcceptorId, Reply};
-use crate::rpc::{RepeatedWarning, ServeAcceptor};
-use crate::store::{AcceptorStore, StoreError};
+use caspaxos::{AcceptorId, Reply};
+use peer::ServeAcceptor;
+use service::RepeatedWarning;
+use service::node::context::context;
 
 /// An acceptor that is embedded in this node, or stored in a Redis server that this node drives.
 pub struct Acceptor {
@@ -131,8 +131,8 @@ pub fn end_with_broken_disk(whose: impl Display, error: impl Display) -> ! {
         "{whose}: {error}. The store can no longer be trusted, so this process exits; check \
          the disk and restart it"
     );
-    super::damage::repair_if_damaged(false);
-    crate::output::exit(74)
+    super::corruption::repair_if_damaged(false);
+    crate::log_output::exit(74)
 }
 
 /// Starts an event loop on a new thread of the current node.

@@ -8,18 +8,18 @@ use std::sync::{Arc, RwLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use acceptor_store::StoredConfiguration;
 use actix::{Message, Recipient};
-use disk::{Directory, RealDirectory, replace_json_in};
+use caspaxos::{
+    AcceptorAddress, AcceptorId, Configuration, ConfigurationStep, Epoch, ReconfigurationError,
+    Reply, Request,
+};
+use identity::{ClusterId, FeatureLevel, OwnCluster, RestoreMark};
+use storage::{Directory, RealDirectory, replace_json_in};
 use tokio::sync::oneshot;
 
 use super::acceptor::end_with_broken_disk;
 use super::store_problems::StoreProblems;
-use crate::caspaxos::{
-    AcceptorAddress, AcceptorId, Configuration, ConfigurationStep, Epoch, ReconfigurationError,
-    Reply, Request,
-};
-use crate::identity::{ClusterId, FeatureLevel, OwnCluster, RestoreMark};
-use crate::store::StoredConfiguration;
 
 /// Performs one step of a configuration change.
 #[derive(Message)]

@@ -5,10 +5,9 @@ use std::io;
 use std::time::Duration;
 
 use actix::Arbiter;
+use client::Endpoint;
+use config::LoadActor;
 use load::{LoadGenerator, LoadHandle, LoadPlan};
-
-use crate::client::Endpoint;
-use crate::config::LoadActor;
 
 /// Starts a load generator on its own arbiter, so that a slow reader of its output blocks nothing
 /// else.
@@ -20,7 +19,7 @@ pub fn start_load(load: &LoadActor) -> LoadHandle {
     plan.connections = load.connections.get() as usize;
     plan.duration = load.duration_seconds.map(|seconds| Duration::from_secs(seconds.get()));
     plan.format = load.format;
-    if let Some(timeout) = requests::context::context().settings.request_timeout.get() {
+    if let Some(timeout) = service::node::context::context().settings.request_timeout.get() {
         plan.request_timeout = *timeout;
     }
     LoadGenerator::start_on(&Arbiter::new().handle(), plan)

@@ -1,4 +1,4 @@
-//! The actors of a node, and their messages. Start reading at `proposer.rs` or `replica.rs`.
+//! The actors of a node, and their messages. Start reading at `proposer/mod.rs` or `replica/mod.rs`.
 //!
 //! | actor | from clients | from other nodes | from operators |
 //! |---|---|---|---|
@@ -24,7 +24,7 @@
 
 mod acceptor;
 pub(crate) mod admin;
-pub(crate) mod damage;
+pub(crate) mod corruption;
 mod load;
 pub(crate) mod proposer;
 mod replica;
@@ -35,11 +35,11 @@ pub use acceptor::{Acceptor, end_with_broken_disk};
 pub use admin::{ConfigurationKeeper, ProposerView, Siblings};
 pub(crate) use load::start_load;
 pub(crate) use proposer::countdowns::Countdowns;
-pub(crate) use proposer::overhearing::overhear;
+pub(crate) use proposer::rival_calls::overhear;
 pub use proposer::{LinkTo, Preempted, Proposer};
 pub use replica::Replica;
 pub use replica::storage::start_replica_storage;
-pub use requests::{
+pub use service::{
     ChangeMembers, List, LocalView, MemberView, Permit, Service, Submit, V3, shard_of, v3_error,
 };
 pub(crate) use store_problems::StoreProblems;

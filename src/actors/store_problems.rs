@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use node_status::Repair;
-
-use crate::caspaxos::readiness::{OwnAcceptor, Reach};
-use crate::caspaxos::{AcceptorId, Call, Reply};
-use crate::identity::ClusterId;
-use crate::store::{AcceptorStore, Disk, StoreError};
+use acceptor_store::{AcceptorStore, StoreError};
+use caspaxos::repair::readiness::{OwnAcceptor, Reach};
+use caspaxos::{AcceptorId, Call, Reply};
+use health::status::Repair;
+use identity::ClusterId;
+use storage::Disk;
 
 /// How long a rejected write is reported if no other write follows to confirm or refute it.
 const REJECTION_LIFETIME: Duration = Duration::from_secs(60);
@@ -40,10 +40,10 @@ impl StoreProblems {
     /// Says whether the disk or the memory is full, or the data directory is gone.
     fn of_disk(disk: &Disk) -> Option<&'static str> {
         if disk.is_displaced() {
-            return Some(disk::DISPLACED);
+            return Some(storage::DISPLACED);
         }
         match disk.account().shortage()? {
-            room::Shortage::Disk => Some("its disk is full"),
+            health::capacity::Shortage::Disk => Some("its disk is full"),
             _ => Some("its memory is full"),
         }
     }

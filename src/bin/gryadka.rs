@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use gryadka::config::{Deployment, EXIT_BAD_CONFIG, LoadFormat, Threads};
+use config::{Deployment, EXIT_BAD_CONFIG, LoadFormat, Threads};
 use gryadka::{demo, process};
 use structopt::StructOpt;
 
 #[global_allocator]
-static ALLOCATOR: system::Allocator = system::Allocator;
+static ALLOCATOR: os::allocator::Allocator = os::allocator::Allocator;
 
 /// Run a node of the gryadka replicated key-value store. Without a deployment file, run a demo:
 /// three local nodes under an increment workload, with throughput printed every second.

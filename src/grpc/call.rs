@@ -6,18 +6,18 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use config::{Role, Users};
 use etcd_proto::request_op::Request;
 use etcd_proto::{Code, Error, ResponseHeader, TxnRequest};
 use futures::stream::LocalBoxStream;
-use requests::V3;
-use requests::v3::v3_error;
+use service::V3;
+use service::v3::v3_error;
 
 use super::codec::{Format, offload};
 use super::error::Result;
 use super::identity::{Grant, is_within};
-use crate::config::{Role, Users};
-use crate::serving::ClientState;
-use crate::serving::credentials::BOTH_KINDS_OF_USERS;
+use crate::frontend::ClientState;
+use crate::frontend::credentials::BOTH_KINDS_OF_USERS;
 
 /// The requests or responses of a stream. An error ends it.
 pub type Messages<T> = LocalBoxStream<'static, Result<T>>;

@@ -8,10 +8,10 @@ use etcd_proto::{Code, Error};
 use futures::future::LocalBoxFuture;
 use mvcc::RequestLimits;
 use prost::Message;
-use requests::context::context;
-use requests::memory::{Reservation, Reserved};
-use requests::v3::decoding::{Request, from_json, from_protobuf};
 use serde::{Serialize, Serializer};
+use service::memory::{Reservation, Reserved};
+use service::node::context::context;
+use service::v3::decoding::{Request, from_json, from_protobuf};
 
 use super::error::Result;
 

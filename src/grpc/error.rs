@@ -1,9 +1,9 @@
 //! Maps the errors of code shared with the HTTP APIs to gRPC codes.
 
 use etcd_proto::{Code, Error};
-use requests::v3_error;
+use service::v3_error;
 
-use crate::serving::ApiError;
+use crate::frontend::ApiError;
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 

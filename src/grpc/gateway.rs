@@ -13,26 +13,27 @@ use etcd_proto::request_op::Request;
 use etcd_proto::{Code, Error, PutRequest, TxnRequest};
 use futures::{StreamExt, TryStreamExt, stream};
 use mvcc::RequestLimits;
-use requests::clients::{self, Grant};
-use requests::context::context;
-use requests::memory::{Outgoing, Reservation};
-use requests::v3::decoding::{from_json, malformed};
 use serde::de::IgnoredAny;
 use serde_json::{Deserializer, json};
+use service::clients;
+use service::clients::Grant;
+use service::memory::{Outgoing, Reservation};
+use service::node::context::context;
+use service::v3::decoding::{from_json, malformed};
 use tokio::time::timeout;
 
 use super::call::{Messages, Requests};
 use super::codec::Format;
-use super::deadline::Deadline;
 use super::error::{Result, api_error};
 use super::identity::IdentityCache;
 use super::method::{REQUEST_TIMEOUT, Shape};
 use super::metrics::RECEIVED_BYTES;
-use super::requests::too_large;
 use super::server::{Endpoint, Metadata, Reply, Server};
-use super::unsent;
-use crate::serving::connection::activity::{UNBUFFERED, withdraw_if_abandoned};
-use crate::serving::{ApiError, Connections, body, guard};
+use super::transport::deadline::Deadline;
+use super::transport::requests::too_large;
+use super::transport::slow_readers;
+use crate::frontend::connection::activity::{UNBUFFERED, withdraw_if_abandoned};
+use crate::frontend::{ApiError, Connections, body, cross_site};
 
 /// Returns the path after `/v3/` for a gateway request. Only a POST is one: with any other HTTP
 /// method, such a path names a key of the raw API.
@@ -69,7 +70,7 @@ async fn wait_for_turn(server: &Server) -> Result<Option<Grant>> {
 }
 
 async fn read(request: &mut ServiceRequest, max_bytes: usize) -> Result<(Bytes, Reservation)> {
-    guard::check_json(request.headers()).map_err(api_error)?;
+    cross_site::check_json(request.headers()).map_err(api_error)?;
     let payload = request.extract::<web::Payload>().await.map_err(malformed)?;
     let base64_bytes = max_bytes / 3 * 4;
     let body = body::read_reserved(request.headers(), payload, base64_bytes).await;
@@ -129,7 +130,8 @@ async fn call(
         Reply::Message(message, None) => response.body(message),
         Reply::Message(message, Some(memory)) => {
             let length = message.len() as u64;
-            let chunks = Outgoing::new(context(), message, memory).into_chunks(unsent::CHUNK_BYTES);
+            let chunks =
+                Outgoing::new(context(), message, memory).into_chunks(slow_readers::CHUNK_BYTES);
             response.body(SizedStream::new(length, chunks))
         }
         Reply::Stream(lines) => {
@@ -173,7 +175,7 @@ fn counted(lines: Messages<Bytes>) -> Messages<Bytes> {
         drop(previous);
         let Some(line) = lines.try_next().await? else { return Ok(None) };
         let memory = context().memory().read_responses.nothing_unpooled();
-        let memory = unsent::reserve(memory, line.len()).await?;
+        let memory = slow_readers::reserve(memory, line.len()).await?;
         Ok(Some((line, (lines, memory))))
     }))
 }

@@ -4,11 +4,11 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
+use config::{Role, User, Users};
 use etcd_proto::Error;
+use net::tls::Caller;
 
-use crate::config::{Role, User, Users};
-use crate::serving::credentials;
-use crate::tls::Caller;
+use crate::frontend::credentials;
 
 /// An authenticated user, as the users file described it at the time.
 pub struct Identity {
@@ -129,8 +129,9 @@ pub fn ranges_within(directory: &str) -> Vec<(Vec<u8>, Vec<u8>)> {
 
 #[cfg(test)]
 mod tests {
+    use config::Token;
+
     use super::*;
-    use crate::config::Token;
 
     #[test]
     fn a_range_must_lie_wholly_within_the_directory() {

@@ -9,20 +9,20 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::{Role, Users};
 use etcd_proto::{Code, Error};
 use futures::future::LocalBoxFuture;
-use requests::V3;
-use requests::context::context;
-use requests::quorum_monitor::QuorumMonitor;
+use os::spawn_background;
+use raft::Lag;
+use service::V3;
+use service::node::context::context;
+use service::node::quorum_monitor::QuorumMonitor;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
-use util::spawn_background;
 
 use super::call::Call;
 use super::method::{Access, Method, Shape};
-use crate::config::{Role, Users};
-use crate::raft::Lag;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The initial delay before a new watch checks for a leader again. Later delays are longer.

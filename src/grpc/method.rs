@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use config::Role;
 use etcd_proto::{Code, Error};
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
-use requests::clients;
-use requests::v3::Requirement;
-use requests::v3::decoding::{Request, malformed};
+use service::clients;
+use service::v3::Requirement;
+use service::v3::decoding::{Request, malformed};
 
 use super::call::{Call, Messages, Requests};
 use super::codec::{Format, Response, decode};
 use super::subjects;
-use crate::config::Role;
 
 /// How long a client may take to send a large request, or the only request of a call.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use config::Role::{Read, Write};
 use etcd_proto::{Code, Error};
-use requests::context::context;
-use requests::memory::Budget;
-use requests::v3::Requirement;
+use service::memory::Budget;
+use service::node::context::context;
+use service::v3::Requirement;
 
 use super::method::Access::{AnyUser, Anyone, Keys, Operator};
 use super::method::{Method, duplex, server_stream, unary};
@@ -13,7 +14,6 @@ use super::services::{
     auth, cluster, election, health, history, kv, lease, lock, maintenance, range_stream, snapshot,
     watch,
 };
-use crate::config::Role::{Read, Write};
 
 #[rustfmt::skip]
 pub fn all() -> Vec<Method> {

@@ -11,12 +11,13 @@ use prometheus::{
     Histogram, HistogramVec, IntCounter, IntCounterVec, register_histogram_vec,
     register_int_counter, register_int_counter_vec,
 };
-use requests::clients::{self, Ended};
+use service::clients;
+use service::clients::Ended;
 
 use super::call::Requests;
-use super::deadline;
 use super::method::{Access, Method, Shape};
-use crate::serving::{ClientState, Metrics};
+use super::transport::deadline;
+use crate::frontend::{ClientState, Metrics};
 
 const LABELS: [&str; 4] = ["grpc_type", "grpc_service", "grpc_method", "grpc_code"];
 

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!  http2 (protobuf) ─┐
-//!                    ├─▶ server ─▶ methods ─▶ services ─▶ requests::V3
+//!                    ├─▶ server ─▶ methods ─▶ services ─▶ transport::requests::V3
 //!  gateway (JSON) ───┘
 //! ```
 //!
@@ -23,31 +23,21 @@
 //! | `metrics` | counts calls by method and outcome |
 //! | `error` | maps errors shared with the HTTP APIs to gRPC codes |
 
-mod authority;
 mod call;
 mod codec;
-mod deadline;
 mod error;
 pub(crate) mod gateway;
-mod gzip;
-pub(crate) mod http2;
 mod identity;
 mod interrupts;
-pub(crate) mod keepalive;
 mod method;
 mod methods;
 mod metrics;
 mod range;
-mod requests;
-mod responses;
 mod server;
 mod services;
-mod socket;
 mod subjects;
-mod turns;
-mod unsent;
-
-pub(crate) use authority::authority_of;
+pub(crate) mod transport;
 
 pub(crate) use identity::{is_within, ranges_within};
 pub(crate) use server::{Api, Server};
+pub(crate) use transport::authority::authority_of;

@@ -9,31 +9,31 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
+use config::{Role, Users};
 use etcd_proto::{Code, Error};
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt, stream};
-use requests::V3;
-use requests::clients::{self, Limit};
-use requests::context::context;
-use requests::memory::{Encoding, Reservation};
-use requests::v3::Login;
+use net::tls::Caller;
+use service::clients::Limit;
+use service::memory::{Encoding, Reservation};
+use service::node::context::context;
+use service::v3::Login;
+use service::{V3, clients};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::call::{Call, Messages, Node, Requests};
 use super::codec::{Format, Output, Response};
-use super::deadline::Deadline;
 use super::error::api_error;
 use super::identity::{Grant, IdentityCache};
 use super::interrupts::Interrupts;
-use super::keepalive::Keepalive;
 use super::method::{Access, Method, Responses, Shape};
 use super::methods;
 use super::metrics::{Measurement, MethodMetrics, SENT_BYTES};
-use super::unsent::reserve;
-use crate::config::{Role, Users};
-use crate::serving::ClientState;
-use crate::tls::Caller;
+use super::transport::deadline::Deadline;
+use super::transport::keepalive::Keepalive;
+use super::transport::slow_readers::reserve;
+use crate::frontend::ClientState;
 
 /// The v3 API of a node. Any thread may hold a clone.
 #[derive(Clone)]

@@ -6,9 +6,9 @@ use etcd_proto as pb;
 use etcd_proto::request_op::Request;
 use etcd_proto::response_op::Response;
 use etcd_proto::{TxnRequest, TxnResponse};
-use requests::clients::audit::Action::{Delete, Write};
-use requests::clients::audit::{Effect, Entry};
-use requests::clients::{note_key, note_login_attempt, update_audit};
+use service::clients::audit::Action::{Delete, Write};
+use service::clients::audit::{Effect, Entry};
+use service::clients::{note_key, note_login_attempt, update_audit};
 
 use super::call::Call;
 
@@ -30,7 +30,7 @@ pub fn note(call: &Call, request: &dyn Any) {
         }
     } else if let Some(txn) = request.downcast_ref::<TxnRequest>() {
         note_key(first_key(txn).unwrap_or_default());
-        if requests::clients::audit::is_on() && !mvcc::is_read_only(txn) {
+        if service::clients::audit::is_on() && !mvcc::is_read_only(txn) {
             update_audit(|entry| add_txn(entry, txn, Effect::Planned));
         }
     } else if let Some(delete) = request.downcast_ref::<pb::DeleteRangeRequest>() {

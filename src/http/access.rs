@@ -11,15 +11,15 @@ use actix_web::HttpMessage;
 use actix_web::dev::ServiceRequest;
 use actix_web::http::Method;
 use actix_web::http::header::AUTHORIZATION;
+use config::{Role, User, Users};
+use net::tls::Caller;
 
 use super::ApiError;
 use super::admin::viewer::{MayGet, Viewer};
 use super::api::v2;
 use super::request::authorization::Authorization;
 use super::routes::{RAW_KEYS, Route, V2_KEYS, is_balancer_check};
-use crate::config::{Role, User, Users};
-use crate::serving::{body, credentials};
-use crate::tls::Caller;
+use crate::frontend::{body, credentials};
 
 /// Clients read these paths to fail over, so users who are limited to some keys may read them too.
 pub(super) const DISCOVERY: [&str; 4] =
@@ -48,13 +48,13 @@ impl Access {
         let caller = request.conn_data::<Caller>();
         let Some((name, user)) = user(request, &users)?.or_else(|| named(caller, &users)) else {
             // Any node may read these paths, because its dashboard shows the other nodes' data.
-            let is_shown = ["/metrics", ctl::CLIENTS_PATH].contains(&path);
+            let is_shown = ["/metrics", health::status::CLIENTS_PATH].contains(&path);
             return match is_shown && caller.is_some_and(Caller::is_any_node) {
                 true => Ok(()),
                 false => Err(ApiError::Unauthorized("Authentication is required.")),
             };
         };
-        requests::clients::identify(name);
+        service::clients::identify(name);
         if user.role < needed {
             let why = format!("{} {path} needs the role {needed:?}", request.method());
             return Err(ApiError::Forbidden(why.to_lowercase()));
@@ -137,9 +137,9 @@ mod tests {
     use actix_web::test::TestRequest;
     use base64::Engine;
     use base64::engine::general_purpose::STANDARD;
+    use config::Token;
 
     use super::*;
-    use crate::config::Token;
     use crate::http::{ADMIN_ROUTES, CLIENT_ROUTES};
 
     fn access(routes: &'static [Route]) -> Access {

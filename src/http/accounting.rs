@@ -6,12 +6,13 @@ use actix_web::body::{BodySize, MessageBody};
 use actix_web::dev::{ServiceRequest, ServiceResponse};
 use actix_web::http::header::{AUTHORIZATION, ETAG};
 use actix_web::http::{Method, StatusCode};
-use requests::clients::audit::{self, Action, Entry};
-use requests::clients::{self, Ended};
+use service::clients;
+use service::clients::audit::{Action, Entry};
+use service::clients::{Ended, audit};
 
 use super::access;
 use super::routes::{RAW_KEYS, Route, V2_KEYS};
-use crate::serving::outcome::Outcome;
+use crate::frontend::outcome::Outcome;
 
 /// A request in flight. If it is dropped before its end, its outcome is unknown.
 pub(crate) struct Accounting {

@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix_web::{HttpResponse, web};
-use etcd_bootstrap::cluster_match::Roster;
+use identity::OwnCluster;
+use kv::Refusal;
+use peer::{FOUNDING_PATH, MEMBERS_PATH};
+use raft::bootstrap::etcd::cluster_match::Roster;
+use raft::{Replica, ReplicaId};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::ApiResult;
-use super::api::v2_answer::with_cluster;
+use super::api::v2::response::with_cluster;
 use super::resources::readable;
-use crate::identity::OwnCluster;
-use crate::kv::Refusal;
-use crate::raft::{Replica, ReplicaId};
-use crate::rpc::{FOUNDING_PATH, MEMBERS_PATH};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 

@@ -1,5 +1,5 @@
 //! The HTTP APIs: `api` for clients, `admin` and `monitoring` for operators, and `peer` for other
-//! nodes. Read `routes.rs` first, whose `Route` tables map paths to handlers and roles.
+//! nodes. Read `routes/mod.rs` first, whose `Route` tables map paths to handlers and roles.
 //!
 //! A handler parses the request, sends one message to the protocol actor, and responds.
 //! [`ApiError`] is the one place that maps failures to HTTP.
@@ -10,21 +10,21 @@ pub(crate) mod admin;
 pub(crate) mod api;
 pub(crate) mod member_list;
 mod monitoring;
-mod peer;
+pub(crate) mod peer;
 pub(crate) mod request;
 mod resources;
 pub(crate) mod root_access;
 pub(crate) mod routes;
 
 pub use access::Access;
-pub use api::v2_answer::refuse;
+pub use api::v2::response::refuse;
 pub use peer::PeerState;
-pub(crate) use peer::{connections::CallingReplica, inquiries};
+pub(crate) use peer::connections::CallingReplica;
 pub(crate) use request::authorization::Authorization;
 pub use routes::{ADMIN_ROUTES, CLIENT_ROUTES, Route, add_all as add_routes, peer_routes};
 
-pub use crate::serving::backup::provenance;
-pub use crate::serving::{
+pub use crate::frontend::backup::provenance;
+pub use crate::frontend::{
     Activity, ApiError, ClientState, Configurations, Connections, Guard, Metrics, Portions,
     Protocol, SEND_TIMEOUT, Stream,
 };

@@ -8,8 +8,8 @@ use actix_web::{FromRequest, Handler, HttpRequest, Resource, Responder, web};
 
 use super::ApiError;
 use super::request::write_options;
-use crate::serving::guard;
-pub use crate::serving::guard::JSON;
+use crate::frontend::cross_site;
+pub use crate::frontend::cross_site::JSON;
 
 /// A handler whose arguments are `A`, and whose output actix can send.
 pub trait Respond<A>: Handler<A, Output: Responder + 'static> {}
@@ -50,7 +50,7 @@ pub fn editable<R: FromRequest + 'static, W: FromRequest + 'static>(
 /// Wraps `route` so that it rejects write conditions, and browser requests that are not JSON.
 pub fn json(route: actix_web::Route) -> actix_web::Route {
     route.wrap(from_fn(|request: ServiceRequest, next: Next<BoxBody>| async move {
-        let checked = guard::check_json(request.headers())
+        let checked = cross_site::check_json(request.headers())
             .and_then(|()| write_options::check_unconditional(request.request()));
         match checked {
             Ok(()) => next.call(request).await,

@@ -10,18 +10,18 @@ use actix_web::http::header::{AUTHORIZATION, HeaderValue};
 use actix_web::middleware::Next;
 use actix_web::{HttpMessage, HttpRequest, web};
 use etcd_proto::{Code, Error};
-use requests::V3;
-use requests::context::context;
-use requests::raft_loop::Task;
-use requests::v3::{Login, Requirement};
+use kv::Refusal;
+use net::tls::Caller;
+use service::V3;
+use service::consensus::raft_loop::Task;
+use service::node::context::context;
+use service::v3::{Login, Requirement};
 
 use super::access::DISCOVERY;
 use super::admin::viewer::{self, LoginRights};
-use super::api::v2_answer::refuse;
+use super::api::v2::response::refuse;
 use super::routes::{Route, is_balancer_check};
 use super::{ApiError, ClientState};
-use crate::kv::Refusal;
-use crate::tls::Caller;
 
 const UNAUTHORIZED: &str = "etcd's authentication is enabled, and this needs a user with the role \
                             root. TOKEN is NAME:PASSWORD, or the result of a v3 login.";

@@ -5,38 +5,39 @@ use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use acceptor_store::{
+    AcceptorIdentity, AcceptorStore, ConfigurationFileError, EmbeddedStore, Protected, RedisError,
+    RedisStore, StoreError, read_configuration,
+};
 use actix::{Addr, Arbiter, ArbiterHandle, Recipient};
-use disk::DataDirectory;
+use caspaxos::{AcceptorAddress, AcceptorId, Configuration, Settings};
+use config::{AcceptorPlace, AcceptorRef, Deployment, ProposerActor};
+use identity::Nonce;
+use identity::start::Flags;
+use kv::Consistency;
+use net::chaos::Chaos;
+use os::spawn_background;
+use peer::{
+    AcceptorDestination, AcceptorLink, AcceptorRoute, InquiryClient, PeerClient, ServeAcceptor,
+};
 use rand::seq::IndexedRandom;
-use requests::context::context;
-use requests::{Service, clocks};
-use util::spawn_background;
+use service::Service;
+use service::node::clocks;
+use service::node::context::context;
+use storage::{DataDirectory, OpenError};
 
-use super::acceptor_repair::{Followed, StandIn};
-use super::disk::NodeDisk;
 use super::error::StartError;
-use super::repair::Repair;
-use super::safety_copies::SafetyCopies;
+use super::store::acceptor_repair::{Followed, StandIn};
+use super::store::disk::NodeDisk;
+use super::store::repair::Repair;
+use super::store::safety_copies::SafetyCopies;
 use crate::actors::{
     Acceptor, ConfigurationKeeper, Countdowns, LinkTo, Preempted, Proposer, ProposerView, Siblings,
     StoreProblems, start_arbiter,
 };
-use crate::caspaxos::{AcceptorAddress, AcceptorId, Configuration, Settings};
-use crate::chaos::Chaos;
-use crate::config::{AcceptorPlace, AcceptorRef, Deployment, ProposerActor};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
-use crate::identity::Nonce;
-use crate::identity::start::Flags;
-use crate::kv::Consistency;
-use crate::operations::health_checks::repair_after_scrubs;
+use crate::operations::scrub::repair_after_scrubs;
 use crate::operations::{AcceptorAdmin, Collector, CollectorView, Location, ProposerKeyspace};
-use crate::rpc::{
-    AcceptorDestination, AcceptorLink, AcceptorRoute, InquiryClient, PeerClient, ServeAcceptor,
-};
-use crate::store::{
-    AcceptorIdentity, AcceptorStore, ConfigurationFileError, EmbeddedStore, OpenError, Protected,
-    RedisError, RedisStore, StoreError, read_configuration,
-};
 
 /// Starts this node's acceptor on a dedicated event loop.
 pub fn start_own_acceptor(
@@ -180,7 +181,7 @@ pub fn start_proposer(
         Collector::new(acceptors.clone(), proposer.collection, collector.clone()).run(),
     );
     for url in deployment.peers.values() {
-        spawn_background(resolver::keep_fresh(url.host().to_owned()));
+        spawn_background(net::dns::keep_fresh(url.host().to_owned()));
     }
     if deployment.self_repair {
         spawn_background(acceptors.clone().repair());

@@ -4,10 +4,11 @@ use std::io;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 
-use crate::caspaxos::AcceptorId;
-use crate::config::OldData;
-use crate::raft::{self, ReplicaId};
-use crate::store::{ConfigurationFileError, OpenError, RedisError, StoreError};
+use acceptor_store::{ConfigurationFileError, RedisError, StoreError};
+use caspaxos::AcceptorId;
+use config::OldData;
+use raft::ReplicaId;
+use storage::OpenError;
 
 /// The exit code for a disk that has failed (`EX_IOERR` of sysexits).
 pub(super) const DISK_STATUS: i32 = 74;

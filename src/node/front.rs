@@ -4,10 +4,12 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::host_rule::{HostNames, is_loopback};
-use crate::config::{EtcdOptions, HttpUrl};
-use crate::identity::ClusterId;
-use crate::tls::Tls;
+use config::EtcdOptions;
+use identity::ClusterId;
+use net::tls::Tls;
+use os::address::HttpUrl;
+
+use super::listeners::host_rule::{HostNames, is_loopback};
 
 /// Replaces the listeners, certificates and users of a deployment.
 #[derive(Clone, Debug, Default)]

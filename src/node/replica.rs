@@ -6,34 +6,35 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Recipient};
-use requests::context::context;
-use requests::raft_keyspace::{Feed, ReplicaKeyspace};
-use requests::raft_loop::RaftLoop;
-use requests::v3::{FeedSettings, V3Feed};
-use requests::{Service, V3};
-use serde_json::json;
-use util::{lock, spawn_background};
-
-use super::disk::NodeDisk;
-use super::error::StartError;
-use super::front::EtcdFront;
-use super::initial_members::InitialMembers;
-use super::repair::Repair;
-use crate::actors::{self, start_replica_storage};
-use crate::chaos::Chaos;
-use crate::config::{Deployment, EtcdOptions, HttpUrl, RaftActor, ReadDefault};
-use crate::http::{ClientState, Configurations, Metrics, Protocol};
-use crate::identity::start::Flags;
-use crate::identity::{ClusterId, Nonce, OwnCluster};
-use crate::kv::Consistency;
-use crate::operations::health_checks::repair_after_scrubs;
-use crate::operations::track_learner;
-use crate::raft::{
+use config::{Deployment, EtcdOptions, RaftActor, ReadDefault};
+use identity::start::Flags;
+use identity::{ClusterId, Nonce, OwnCluster};
+use kv::Consistency;
+use net::chaos::Chaos;
+use os::address::HttpUrl;
+use os::{lock, spawn_background};
+use peer::{OtherReplicas, ReplicaLinks, ServeReplica, raised};
+use raft::{
     Blocking, Doubt, Jobs, Options, Profile, Replica, ReplicaId, SelfRepair, Settings, Snapshots,
     Store,
 };
-use crate::rpc::{OtherReplicas, ReplicaLinks, ServeReplica, raised};
-use crate::store::{ReplicaIdentity, claim};
+use serde_json::json;
+use service::consensus::raft_loop::RaftLoop;
+use service::node::context::context;
+use service::v2::raft_keyspace::{Feed, ReplicaKeyspace};
+use service::v3::{FeedSettings, V3Feed};
+use service::{Service, V3};
+use storage::{ReplicaIdentity, claim};
+
+use super::error::StartError;
+use super::front::EtcdFront;
+use super::monitors::initial_members::InitialMembers;
+use super::store::disk::NodeDisk;
+use super::store::repair::Repair;
+use crate::actors::{self, start_replica_storage};
+use crate::http::{ClientState, Configurations, Metrics, Protocol};
+use crate::operations::scrub::repair_after_scrubs;
+use crate::operations::track_learner;
 
 /// How often idle peer connections are used to keep them open. It is below their idle timeout.
 const KEEP_INTERVAL: Duration = Duration::from_secs(5);
@@ -126,7 +127,7 @@ pub async fn start_replica(
         None => InitialMembers::ById(actor.members.clone()),
     };
     spawn_background(initial.warn_of_unknown(replica.clone(), deployment.node.clone()));
-    let has_tls = etcd.is_etcd && crate::client::tls_generation().is_some();
+    let has_tls = etcd.is_etcd && client::tls_generation().is_some();
     spawn_background(keep_connections(replica.clone(), has_tls));
     if let Some(disk) = disk.opened() {
         spawn_background(track_learner(replica.clone(), id, disk));
@@ -200,7 +201,7 @@ fn open_store(
     claim(&opened, disk.directory(), identity.into()).map_err(unopened)?;
     let store = Store::open(opened, Nonce(rand::random()), None);
     let store = store.map_err(|error| StartError::ReplicaData { id, error })?;
-    store.state().set_memory_budget(super::memory::catch_up_bytes());
+    store.state().set_memory_budget(super::monitors::memory::catch_up_bytes());
     // A new cluster's store holds only its members, in term 0. A converted one also has keys.
     let has_entries = lock(store.log()).last.is_some_and(|id| **id.committed_leader_id() > 0);
     disk.had_data |= has_entries || store.state().v3_status().revision > 1;

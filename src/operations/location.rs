@@ -3,8 +3,9 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::caspaxos::AcceptorAddress;
-use crate::config::{HttpUrl, RedisAddress};
+use caspaxos::AcceptorAddress;
+use config::RedisAddress;
+use os::address::HttpUrl;
 
 /// Where an acceptor is, written as `http://HOST:PORT`, `redis://HOST:PORT` or
 /// `redis://HOST:PORT?isTransient=true`.

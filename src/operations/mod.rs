@@ -11,17 +11,18 @@
 //! | `upgrade` | raises the feature level and the index floor |
 
 mod acceptor_admin;
-mod collector;
+pub mod chaos;
 mod election_timeout;
-pub(crate) mod health_checks;
+mod garbage_collector;
 mod keyspace;
 mod location;
 mod replica_view;
+pub(crate) mod scrub;
 mod standby;
 mod upgrade;
 
 pub use acceptor_admin::{AcceptorAdmin, RescanError, WipeError};
-pub use collector::{Collector, CollectorView};
+pub use garbage_collector::{Collector, CollectorView};
 pub(crate) use keyspace::ProposerKeyspace;
 pub use location::Location;
 pub(crate) use standby::track_learner;

@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-use node_status::{Contact, LogStatus, Progress, ReplicaStatus};
-use requests::context::context;
-use requests::{LocalView, MemberView, distances};
+use health::status::{Contact, LogStatus, Progress, ReplicaStatus};
+use identity::FeatureLevel;
+use kv::v2::Node;
+use kv::{Answer, Key, Listed, Refusal, Scope};
 use serde_json::{Value, json};
+use service::node::context::context;
+use service::node::round_trips;
+use service::{LocalView, MemberView};
 
 use super::{election_timeout, standby};
 use crate::actors::Replica;
-use crate::identity::FeatureLevel;
-use crate::kv::v2::Node;
-use crate::kv::{Answer, Key, Listed, Refusal, Scope};
 
 impl LocalView for Replica {
     fn get(&self, key: &Key) -> Result<Answer, Refusal> {
@@ -93,8 +94,10 @@ impl LocalView for Replica {
             generations.known.iter().map(|(id, known)| (id.to_string(), known.count)).collect();
         let contacts =
             self.0.contacts().into_iter().map(|(id, raft::Contact { silence, round_trip })| {
-                let silence =
-                    distances::unexplained(silence, round_trip.min(context().distances.farthest()));
+                let silence = round_trips::unexplained(
+                    silence,
+                    round_trip.min(context().distances.farthest()),
+                );
                 let silent_ms = milliseconds(silence);
                 (id.to_string(), Contact { silent_ms, round_trip_ms: milliseconds(round_trip) })
             });

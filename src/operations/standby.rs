@@ -6,13 +6,13 @@
 
 use std::time::{Duration, SystemTime};
 
-use requests::context::context;
+use acceptor_store::CompleteUntil;
+use os::lock;
+use raft::Replica;
+use service::node::context::context;
+use storage::Disk;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
-use util::lock;
-
-use crate::raft::Replica;
-use crate::store::{CompleteUntil, Disk};
 
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 /// A read may wait this long for its entries, so that a learner that lags still advances.

@@ -1,16 +1,16 @@
 //! Reads and raises two cluster-wide numbers, on either protocol: the feature level, which says
 //! which data formats are in use, and the index floor, which the index of any later change exceeds.
 
+use caspaxos::{Configuration, ReconfigurationError};
 use futures::future::join_all;
-use requests::Service;
+use identity::{FeatureLevel, Raise};
+use kv::{Command, Key, Refusal};
+use peer::{Batch, BatchCalls, PeerClient};
+use raft::ChangeError;
+use service::Service;
 
 use super::acceptor_admin::AcceptorAdmin;
 use super::location::Location;
-use crate::caspaxos::{Configuration, ReconfigurationError};
-use crate::identity::{FeatureLevel, Raise};
-use crate::kv::{Command, Key, Refusal};
-use crate::raft::{self, ChangeError};
-use crate::rpc::{Batch, BatchCalls, PeerClient};
 
 /// A handle for reading and raising the cluster's feature level and index floor.
 pub(crate) struct Upgrader<'a> {

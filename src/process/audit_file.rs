@@ -6,9 +6,9 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use requests::clients::audit;
+use service::clients::audit;
 
-use crate::output::RotatedFile;
+use crate::log_output::RotatedFile;
 
 /// The bounds on the disk space kept free for the store's growth, normally a tenth of the disk.
 const MIN_GROWTH_BYTES: u64 = 32 << 20;

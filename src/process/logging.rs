@@ -7,16 +7,16 @@ use std::path::Path;
 use std::str::FromStr;
 use std::time::SystemTime;
 
-use ctl::journal::{is_journal, with_priority};
+use config::EXIT_BAD_CONFIG;
 use env_logger::{Target, WriteStyle};
 use log::Level;
-use requests::clients::audit;
+use os::journal::{is_journal, with_priority};
 use serde_json::{Value, json};
+use service::clients::audit;
 
 use super::audit_file::AuditFile;
 use super::{fail, log_tracing_events};
-use crate::config::EXIT_BAD_CONFIG;
-use crate::output::Output;
+use crate::log_output::Output;
 
 /// A log filter that quiets the libraries. It hides openraft's harmless error that another leader
 /// must finish a membership change, but keeps the warning that a follower has lost entries.

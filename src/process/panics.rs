@@ -8,8 +8,8 @@ use std::process::{abort, exit};
 use std::thread;
 use std::time::Duration;
 
+use crate::log_output;
 use crate::node::BROKEN_STATUS;
-use crate::output;
 
 /// How long flushing the logs and reporting a panic may take.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,11 +21,11 @@ const GUARDED_SOURCES: [&str; 9] = [
     "crates/raft/src/",
     "/openraft-",
     "crates/mvcc/src/",
-    "crates/tree/src/",
-    "crates/store/src/",
-    "crates/disk/src/",
-    "crates/log/src/",
-    "crates/packed/src/",
+    "crates/kv/src/tree/",
+    "crates/acceptor-store/src/",
+    "crates/storage/src/",
+    "crates/storage/src/engine/",
+    "crates/kv/src/packed/",
 ];
 
 /// Makes a panic on any thread exit the process. Each binary of this package calls this first.
@@ -40,11 +40,11 @@ pub fn end_on_panic() {
             thread::sleep(REPORT_TIMEOUT);
             end()
         });
-        output::flush();
+        log_output::flush();
         // Repeat the message as an error, because the journal logs the standard report as ordinary
         // output.
-        if ctl::journal::is_journal(std::io::stderr()) {
-            ctl::report_error(panic);
+        if os::journal::is_journal(std::io::stderr()) {
+            os::terminal::report_error(panic);
         }
         report(panic);
         end();
@@ -57,14 +57,14 @@ mod tests {
     use std::path::Path;
     use std::process::Command;
 
+    use caspaxos::{AcceptorId, Configuration, Epoch, Event, Proposer, Settings};
+    use identity::Nonce;
+    use kv::Key;
+    use raft::{Job, Store, Vote};
+    use storage::{Disk, Space, Writes};
     use tokio::sync::oneshot;
 
     use super::*;
-    use crate::caspaxos::{AcceptorId, Configuration, Epoch, Event, Proposer, Settings};
-    use crate::identity::Nonce;
-    use crate::kv::{self, Key};
-    use crate::raft::{Job, Store, Vote};
-    use crate::store::{Disk, Space, Writes};
 
     const CASE: &str = "GRYADKA_TEST_PANIC";
 

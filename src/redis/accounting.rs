@@ -4,14 +4,15 @@ use std::cell::Cell;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use requests::clients::audit::{self, Action};
-use requests::clients::{self, Ended, RedisState, Session, slow_log};
-use requests::context::context;
-use resp::{KEY_PREFIX, KeyChange, Observer, Request};
-use util::lock;
+use kv::Key;
+use os::lock;
+use redis_commands::{KEY_PREFIX, KeyChange, Observer, Request};
+use service::clients;
+use service::clients::audit::Action;
+use service::clients::{Ended, RedisState, Session, audit, slow_log};
+use service::node::context::context;
 
-use crate::kv::Key;
-use crate::serving::outcome::Outcome;
+use crate::frontend::outcome::Outcome;
 
 /// A command's name and key, kept until its outcome is recorded. Dropping it earlier records a
 /// write as having an unknown outcome.
@@ -48,7 +49,7 @@ impl Subject {
 
     /// The database number and the key, as the client wrote them.
     fn key(&self) -> Option<(u8, Vec<u8>)> {
-        resp::locate_key(self.register.as_ref()?.as_str())
+        redis_commands::locate_key(self.register.as_ref()?.as_str())
     }
 
     fn end(&self, outcome: Outcome, took: Duration) {

@@ -7,13 +7,13 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use net::tls::Tls;
 use rand::seq::IndexedRandom;
-use requests::Service;
-use resp::{Reply, Sentinel};
+use redis_commands::{Reply, Sentinel};
+use service::Service;
 
 use super::peers::{Address, Announcement, Peers};
-use crate::serving::Stream;
-use crate::tls::Tls;
+use crate::frontend::Stream;
 
 /// The master names that `SENTINEL MASTERS` lists besides the cluster's name. `mymaster` is Redis's
 /// own default.

@@ -1,9 +1,9 @@
 //! The replies for requests that the node rejects or cannot finish.
 
-use resp::Reply;
+use kv::Refusal;
+use redis_commands::Reply;
 
-use crate::kv::Refusal;
-use crate::serving::outcome::Outcome;
+use crate::frontend::outcome::Outcome;
 
 pub(super) const REVOKED: &str = "NOAUTH this connection's user was removed or its token replaced";
 

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use prometheus::proto::{Metric, MetricFamily};
-use resp::{REDIS_VERSION, Reply};
+use redis_commands::{REDIS_VERSION, Reply};
 
 use super::discovery::Identity;
 use super::server::Api;

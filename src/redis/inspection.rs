@@ -4,14 +4,15 @@ use std::fmt::Write;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use requests::clients::slow_log::SlowCommand;
-use requests::clients::{self, RedisState, Session};
-use requests::context::context;
-use resp::{ClientFilter, Inspection, Reply};
-use util::lock;
+use os::lock;
+use redis_commands::{ClientFilter, Inspection, Reply};
+use service::clients;
+use service::clients::slow_log::SlowCommand;
+use service::clients::{RedisState, Session};
+use service::node::context::context;
 
 use super::accounting::end_command;
-use crate::serving::outcome::Outcome;
+use crate::frontend::outcome::Outcome;
 
 /// Redis's user name for a client that has not logged in.
 const DEFAULT_USER: &str = "default";

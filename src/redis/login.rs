@@ -2,11 +2,10 @@
 //!
 //! Rights are looked up for every command, so a reload of the users applies to open connections.
 
-use resp::{Reply, Request};
-
-use crate::config::{Role, Token, User, Users};
-use crate::kv::Key;
-use crate::tls::Caller;
+use config::{Role, Token, User, Users};
+use kv::Key;
+use net::tls::Caller;
+use redis_commands::{Reply, Request};
 
 /// The name that clients send when they have only a password.
 const DEFAULT_USER: &[u8] = b"default";
@@ -64,7 +63,8 @@ pub(super) fn may_use(user: &User, register: &Key) -> bool {
         let rest = key.strip_prefix(own.as_bytes());
         rest.is_some_and(|rest| matches!(rest.first(), None | Some(b'/' | b':')))
     };
-    user.may_use(register.as_str()) || resp::locate_key(register.as_str()).is_some_and(is_own)
+    user.may_use(register.as_str())
+        || redis_commands::locate_key(register.as_str()).is_some_and(is_own)
 }
 
 #[cfg(test)]
@@ -88,7 +88,7 @@ mod tests {
             ("shop", b"", false),
             ("redis", b"anything", true),
         ] {
-            let register = resp::escape_key(key).unwrap();
+            let register = redis_commands::escape_key(key).unwrap();
             assert_eq!(may_use(&user(own, ""), &register), expected, "{own} {register:?}");
         }
     }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use foldhash::HashMap;
 use prometheus::Histogram;
 
-use crate::serving::Metrics;
-use crate::serving::outcome::Outcome;
+use crate::frontend::Metrics;
+use crate::frontend::outcome::Outcome;
 
 /// The histograms that one thread has used, by command and outcome.
 pub(super) struct CommandMetrics {

@@ -8,15 +8,15 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use requests::Service;
-use resolver::Responder;
+use client::{Bounds, http_client_to, tls_generation};
+use net::dns::Responder;
+use net::tcp::destination::Destination;
+use os::address::HttpUrl;
+use os::spawn_background;
 use serde::Deserialize;
+use service::Service;
 use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::timeout;
-use util::spawn_background;
-
-use crate::client::{Bounds, Destination, http_client_to, tls_generation};
-use crate::config::HttpUrl;
 
 /// How often a peer is polled while this node has subscribers, or until the peer first responds.
 const INTERVAL: Duration = Duration::from_millis(500);

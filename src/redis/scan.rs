@@ -6,14 +6,14 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 
-use requests::Service;
-use requests::clients::{self, Crowd, Traits};
-use resp::{Reply, Scan};
+use config::User;
+use kv::v2::{Failure, Page, PageRequest};
+use kv::{Consistency, Refusal};
+use redis_commands::{Reply, Scan};
+use service::clients::{Crowd, Traits};
+use service::{Service, clients};
 
 use super::login::may_use;
-use crate::config::User;
-use crate::kv::v2::{Failure, Page, PageRequest};
-use crate::kv::{Consistency, Refusal};
 
 const MAX_CURSORS: usize = 4096;
 /// The smallest page to request. A smaller one would cost the acceptors just as much.
@@ -91,7 +91,7 @@ impl Scans {
             let registers = page.nodes.into_iter().filter(|node| !node.dir).map(|node| node.key);
             let keys = registers
                 .filter(|register| user.as_ref().is_none_or(|user| may_use(user, register)))
-                .filter_map(|register| resp::locate_key(register.as_str()))
+                .filter_map(|register| redis_commands::locate_key(register.as_str()))
                 .filter(|(_, key)| scan.selects(key));
             (keys.map(|(_, key)| Reply::bulk(key)).collect(), page.next)
         };

@@ -5,19 +5,19 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use requests::Service;
-use requests::redis::RedisQueues;
-use resp::Session;
-use resp::pipeline::Node;
-use util::Throttle;
+use config::{RedisOrder, Users};
+use os::Throttle;
+use redis_commands::Session;
+use redis_commands::pipeline::Node;
+use service::Service;
+use service::redis::RedisQueues;
 
 use super::discovery::{Discovery, Identity};
 use super::metrics::CommandMetrics;
 use super::peers::Peers;
 use super::scan::Scans;
-use crate::config::{RedisOrder, Users};
+use crate::frontend::{ClientState, Metrics};
 use crate::operations::AcceptorAdmin;
-use crate::serving::{ClientState, Metrics};
 
 pub(crate) struct Api {
     pub(super) service: Service,

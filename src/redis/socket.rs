@@ -11,20 +11,20 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut, BytesMut};
 use futures::FutureExt;
-use requests::Service;
-use requests::clients::{self, Transfer};
-use requests::context::context;
-use requests::memory::{Reservation, SMALL_BYTES};
-use resp::{MAX_REQUEST_BYTES, Protocol, Reply};
+use kv::Refusal;
+use redis_commands::{MAX_REQUEST_BYTES, Protocol, Reply};
+use service::clients::Transfer;
+use service::memory::{Reservation, SMALL_BYTES};
+use service::node::context::context;
+use service::{Service, clients};
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout};
 
-use crate::kv::Refusal;
-use crate::serving::body::MEMORY_TIMEOUT;
-use crate::serving::connection::portions::{reset_if_evicted, tcp};
-use crate::serving::connection::presence::has_closed;
-use crate::serving::{SEND_TIMEOUT, Stream};
+use crate::frontend::body::MEMORY_TIMEOUT;
+use crate::frontend::connection::chunked_reads::{reset_if_evicted, tcp};
+use crate::frontend::connection::client_gone::has_closed;
+use crate::frontend::{SEND_TIMEOUT, Stream};
 
 /// The size of an idle connection's input buffer.
 const INPUT_BYTES: usize = 2 << 10;

@@ -9,7 +9,7 @@
 # Each run starts three hosts with `perseus up`, and the fault hits the first, which has Redis's master.
 # Each host runs a CASPaxos node, or a Redis server and a Sentinel, on an in-memory file system. Redis has
 # appendfsync always, a Sentinel quorum of 2, down-after-milliseconds 1000 and failover-timeout 2000
-# (crates/perseus/assets/redis-sentinel.json).
+# (crates/lab/assets/redis-sentinel.json).
 #
 # The clients are redis-py with Sentinel discovery, 250 ms timeouts and no resending. Three can always
 # reach all hosts. One more runs on each host, so that a partition traps a client with the old master.

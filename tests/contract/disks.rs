@@ -1,12 +1,12 @@
 //! The promise of every disk: commits are whole and survive in order, views
 //! stand still, states come and go.
 
-use gryadka::store::{
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+use storage::{
     Disk, DiskView, Durability, OpenError, Pair, ReplicaIdentity, SimulatedDirectory, Space,
     Writes, claim,
 };
-use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
 use tempfile::TempDir;
 
 const STATE: Space = Space::State(1);

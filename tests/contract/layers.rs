@@ -121,7 +121,7 @@ fn absolute(path: &str, module: &ItemPath, code: &str) -> ItemPath {
 /// The module that has an item, whoever else shows it; `None` when it is of no crate
 /// here.
 fn home<'a>(path: &[String], modules: &'a Modules) -> Option<&'a ItemPath> {
-    // `gryadka::kv` is the crate `kv`.
+    // `kv` is the crate `kv`.
     let is_crate = path.len() > 1 && path[0] == "gryadka" && modules.contains_key(&path[1..2]);
     let path = if is_crate { &path[1..] } else { path };
     let lengths = (1..=path.len()).rev();

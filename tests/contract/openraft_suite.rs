@@ -3,18 +3,18 @@
 
 use std::path::Path;
 
-use gryadka::identity::{ClusterId, Nonce, OwnCluster};
-use gryadka::kv::{Command, Key};
-use gryadka::raft::{
-    Blocking, Call, Entry, Job, Jobs, LogId, LogStore, Message, Request, Runtime, Snapshots,
-    StateMachine, Store, Types, Vote,
-};
-use gryadka::rpc::{Batch, BatchCalls, decode_batch, encode};
-use gryadka::store::{Disk, SimulatedDirectory};
+use identity::{ClusterId, Nonce, OwnCluster};
+use kv::{Command, Key};
 use openraft::raft::AppendEntriesRequest;
 use openraft::storage::IOFlushed;
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::{EntryPayload, RaftLogReader, StorageError};
+use peer::{Batch, BatchCalls, decode_batch, encode};
+use raft::{
+    Blocking, Call, Entry, Job, Jobs, LogId, LogStore, Message, Request, Runtime, Snapshots,
+    StateMachine, Store, Types, Vote,
+};
+use storage::{Disk, SimulatedDirectory};
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 use tokio::task::LocalSet;

@@ -1,12 +1,12 @@
 //! A snapshot that is streamed from one disk into another.
 
 use bytes::Bytes;
-use disk::{
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+use storage::{
     Disk, Durability, Pair, Pairs, RESERVE_BYTES, SimulatedDirectory, SnapshotError, SnapshotSink,
     SnapshotSource, Space, Staged, Writes,
 };
-use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
 
 fn disk(directory: &SimulatedDirectory) -> Disk {
     let disk = Disk::simulated(directory, 1 << 20);

@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use config::HttpUrl;
-use etcd_bootstrap::agreement::{Candidate, Charter, PeerStatus, Step};
-use etcd_bootstrap::cluster_match::Roster;
-use etcd_bootstrap::lookout::Lookout;
-use etcd_bootstrap::origin::Origin;
-use identity::signs::Observation;
+use identity::bootstrap_evidence::Observation;
 use identity::start::Flags;
 use identity::{ClusterId, Nonce};
+use os::address::HttpUrl;
+use raft::bootstrap::etcd::agreement::{Candidate, Charter, PeerStatus, Step};
+use raft::bootstrap::etcd::cluster_match::Roster;
+use raft::bootstrap::etcd::origin::Origin;
+use raft::bootstrap::etcd::peer_discovery::Lookout;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 

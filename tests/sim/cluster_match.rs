@@ -6,13 +6,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ::caspaxos::bootstrap_guard::BootstrapGuard;
-use ::caspaxos::{
+use caspaxos::acceptor::bootstrap_guard::BootstrapGuard;
+use caspaxos::{
     AcceptorId, Age, Call, Configuration, Epoch, Fence, Membership, MembershipRequest, Request,
 };
-use ::raft::cluster_match::{Evidence, Match, Testimony};
-use etcd_bootstrap::cluster_match::{self as etcd, InitialCluster, Roster};
 use identity::ClusterId;
+use raft::bootstrap::cluster_match::{Evidence, Match, Testimony};
+use raft::bootstrap::etcd::cluster_match as etcd;
+use raft::bootstrap::etcd::cluster_match::{InitialCluster, Roster};
 
 /// The ID and the host of each member. The empty member is 1, at host 1.
 type Members = &'static [(u64, u64)];

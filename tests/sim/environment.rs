@@ -1,17 +1,18 @@
 //! The clocks, the randomness and the blocking threads of a simulated node.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
 use config::MemoryBudget;
+use health::capacity::Measurement;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use requests::admission::Admitter;
-use requests::context::Context;
-use requests::environment::Environment;
-use resp::pipeline::Pause;
-use room::Measurement;
+use redis_commands::pipeline::Pause;
+use service::limits::admission::Admitter;
+use service::node::context::Context;
+use service::node::environment::Environment;
 
 /// The true time since 1970 when a run begins.
 pub const EPOCH: Duration = Duration::from_secs(1_800_000_000);

@@ -8,11 +8,11 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use health::capacity::{Account, Measurement};
 use rand::Rng;
 use rand::rngs::SmallRng;
-use requests::clients::Session;
-use requests::context::Context;
-use room::{Account, Measurement};
+use service::clients::Session;
+use service::node::context::Context;
 
 use crate::environment::Simulated;
 

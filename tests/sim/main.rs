@@ -12,4 +12,4 @@ mod timing;
 
 /// As in the programs; simulated clusters allocate much.
 #[global_allocator]
-static ALLOCATOR: system::Allocator = system::Allocator;
+static ALLOCATOR: os::allocator::Allocator = os::allocator::Allocator;

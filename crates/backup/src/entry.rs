@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use etcd_proto::{KeyValue, Role, User};
+use kv::{Key, MAX_VALUE_BYTES};
 use mvcc::AuthData;
 use prost::Message;
 use serde::de::IgnoredAny;
@@ -11,7 +12,6 @@ use xxhash_rust::xxh3::xxh3_128_with_seed;
 use super::auth::{SavedAuth, SavedRole, SavedUser};
 use super::item::{Item, Saved};
 use super::v3::{Count, LeaseId, SavedKey, SavedLease, SavedRevision};
-use kv::{Key, MAX_VALUE_BYTES};
 
 /// A data line of a backup: any line except the header and the checksum lines.
 #[derive(Clone, PartialEq, Debug, derive_more::Display)]

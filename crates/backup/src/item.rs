@@ -7,11 +7,10 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use serde::de::IgnoredAny;
-use serde::{Deserialize, Serialize};
-
 use kv::Key;
 use kv::v2::Node;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 
 /// The version of the format.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -35,10 +35,12 @@
 
 mod auth;
 mod batch;
+mod compression;
 mod entry;
-mod etcd_heading;
+pub mod etcd;
 mod item;
 mod reader;
+pub mod replace;
 mod segment;
 #[cfg(test)]
 mod tests;
@@ -49,10 +51,10 @@ mod writer;
 use serde::{Deserialize, Serialize};
 
 pub use self::batch::{Batch, Loaded};
+pub use self::compression::{ZSTD_MAGIC, decompressed};
 pub use self::entry::Entry;
-pub use self::etcd_heading::EtcdHeading;
-pub use self::item::Format;
-pub use self::item::Item;
+pub use self::etcd::metadata::EtcdHeading;
+pub use self::item::{Format, Item};
 pub use self::reader::{BackupError, Origin, Reader};
 pub use self::segment::{ARCHIVE_FORMAT, Segment};
 pub use self::trailer::Trailer;

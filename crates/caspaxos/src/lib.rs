@@ -25,7 +25,7 @@
 //! # The cluster
 //!
 //! The set of acceptors changes in steps while the cluster serves ([`Event::Reconfigure`], §2.3).
-//! Garbage collection removes deleted registers from all acceptors (`proposer/sweeping.rs`, §3.1).
+//! Garbage collection removes deleted registers from all acceptors (`proposer/garbage_collection/mod.rs`, §3.1).
 //! Both rely on the [`Fence`], with which an acceptor rejects proposers that missed such a step.
 //!
 //! The paper assumes that acceptors never lose data. Here an acceptor serves only after two
@@ -34,7 +34,7 @@
 //!
 //! # Where to start
 //!
-//! Read [`acceptor`] first, then `proposer/round.rs`.
+//! Read [`acceptor`] first, then `proposer/round/mod.rs`.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -53,58 +53,40 @@
 //! The same code runs in the server and in the simulator (`tests/sim/caspaxos`).
 
 pub mod acceptor;
-mod annotation;
 mod ballot;
-pub mod bootstrap_guard;
-mod change_function;
-mod configuration;
-mod error;
-mod event;
-mod feed;
-mod fence;
-mod lineage;
-mod listing;
-mod membership;
+pub mod configuration;
 mod message;
-mod page;
-pub mod plan;
 mod planted;
 mod proposer;
-pub mod readiness;
-mod register;
-mod registers;
 pub mod repair;
-mod resumption;
-pub mod safety_copy;
-mod store_version;
-mod torn_tail;
-
-pub use {identity, kv};
+mod value;
 
 pub use acceptor::MemoryAcceptor;
-pub use annotation::{Annotation, Lease, Leases, Lifetime, Version};
+pub use acceptor::feed::{Coverage, FeedPosition, Hint, Observe, Observed};
+pub use acceptor::fence::{Age, CollectedKeys, Fence, TombstoneFloor};
+pub use acceptor::membership::{MAX_LEAP, Membership};
+pub use acceptor::page::{KeyRange, ListEntry, ListKind, ListPage, ListRequest, PageBuilder};
+pub use acceptor::register::RegisterValue;
+pub use acceptor::registers::{MemoryRegisters, Registers};
+pub use acceptor::store_version::{StoreClaim, StoreVersion};
 pub use ballot::{BadProposerId, Ballot, Incarnation, ProposerId};
-pub use change_function::ChangeFunction;
 pub use configuration::{
     AcceptorAddress, AcceptorId, Configuration, ConfigurationStep, Epoch, MAX_ACCEPTORS, Quorum,
     UnsafeConfiguration,
 };
-pub use error::{Failure, ReconfigurationError, Unidentified};
-pub use event::{Collected, CommandId, Effect, Event, Instant, OldCopy, Token};
-pub use feed::{Coverage, FeedPosition, Hint, Observe, Observed};
-pub use fence::{Age, CollectedKeys, Fence, TombstoneFloor};
-pub use lineage::{Change, Fate, Lineage};
-pub use listing::{Listing, ListingError};
-pub use membership::{MAX_LEAP, Membership};
+pub use identity;
+pub use kv;
 pub use message::{
     AcceptorStatus, Call, Caller, MembershipRequest, RegisterRequest, Reply, Request,
 };
-pub use page::{KeyRange, ListEntry, ListKind, ListPage, ListRequest, PageBuilder};
-pub use planted::Bug;
-pub use planted::Planted;
-pub use proposer::Countdown;
-pub use proposer::skipping::WATERMARK_LEAP;
-pub use proposer::{Counts, Load, Notice, ObserverSettings, Proposer, Settings, WatcherId};
-pub use register::RegisterValue;
-pub use registers::{MemoryRegisters, Registers};
-pub use store_version::{StoreClaim, StoreVersion};
+pub use planted::{Bug, Planted};
+pub use proposer::error::{Failure, ReconfigurationError, Unidentified};
+pub use proposer::event::{Collected, CommandId, Effect, Event, Instant, OldCopy, Token};
+pub use proposer::listing::{Listing, ListingError};
+pub use proposer::round::ballot_floor::WATERMARK_LEAP;
+pub use proposer::{
+    Countdown, Counts, Load, Notice, ObserverSettings, Proposer, Settings, WatcherId,
+};
+pub use value::annotation::{Annotation, Lease, Leases, Lifetime, Version};
+pub use value::change_function::ChangeFunction;
+pub use value::lineage::{Change, Fate, Lineage};

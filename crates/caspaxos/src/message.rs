@@ -2,18 +2,18 @@
 //!
 //! An *epoch* is the version of a configuration, and an *age* is the number of a garbage
 //! collection. An acceptor's *fence* is the lowest epoch and age that it serves. A *store version*
-//! shows whether an acceptor runs on a stale copy of its data (`proposer/confirmation.rs`).
+//! shows whether an acceptor runs on a stale copy of its data (`proposer/cluster/confirmation.rs`).
 
 use std::collections::BTreeMap;
 
+use identity::{ClusterId, Nonce};
+use kv::{Key, Record, Weighed};
 use serde::{Deserialize, Serialize};
 
 use super::{
     AcceptorId, Age, Ballot, Epoch, Fence, ListEntry, ListPage, ListRequest, Observe, Observed,
     RegisterValue, StoreClaim, StoreVersion,
 };
-use identity::{ClusterId, Nonce};
-use kv::{Key, Record, Weighed};
 
 /// One request to an acceptor.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -1,4 +1,4 @@
-//! Clients for etcd's v2 keys API and its v3 API. Read `connection.rs` first.
+//! Clients for etcd's v2 keys API and its v3 API. Read `connection/mod.rs` first.
 //!
 //! A [`Connection`] is one TCP connection that sends one request at a time. An error closes it, and
 //! the next request opens a new one. Responses are typed: a [`KeyNode`], a [`Conflict`], "not
@@ -19,32 +19,27 @@
 
 #![warn(missing_docs)]
 
-mod answer;
-mod cluster;
+mod cluster_pin;
 mod connection;
-mod destination;
-mod distance;
 mod endpoint;
 mod entry;
 mod error;
 mod operator;
-mod peer_stream;
-mod progress;
+mod response;
 mod retries;
 mod security;
-mod tcp_info;
 pub mod v3;
 
-pub use ::tls::{Files as TlsFiles, Tls, TlsError};
-pub use answer::{Conflict, ConflictReason, KeyNode, Written};
-pub use cluster::ClusterPin;
+pub use cluster_pin::ClusterPin;
 pub use connection::{
     Change, ChangeKind, Connection, Expected, Leader, Lease, Lock, LockLost, Pages, Watcher,
 };
 pub use endpoint::{BadEndpoint, Endpoint};
 pub use entry::Entry;
 pub use error::{ClientError, ErrorKind, StatedOutcome};
+pub use net::tls::{Files as TlsFiles, Tls, TlsError};
 pub use operator::{Operator, OperatorError};
+pub use response::{Conflict, ConflictReason, KeyNode, Written};
 pub use retries::Retries;
 pub use security::{
     Bounds, Security, TOKEN_VARIABLE, http_client, peer_url, secure, tls_generation,
@@ -52,10 +47,7 @@ pub use security::{
 #[doc(hidden)]
 pub use {
     connection::{Moment, Tenure},
-    destination::Destination,
-    peer_stream::{Io, PeerStream},
-    progress::Progress,
-    security::{http_client_to, keep_peer_schemes},
+    security::{handshake_settings, http_client_to, keep_peer_schemes},
 };
 
 /// The maximum size of a response, in bytes. The response to a write has the new and the previous

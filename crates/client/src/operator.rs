@@ -6,11 +6,12 @@ use awc::http::Method;
 use awc::http::header::{AUTHORIZATION, DATE, HttpDate};
 use bytes::Bytes;
 use futures::StreamExt;
+use net::tcp::progress::unless_stalled;
 use serde_json::Value;
 
-use super::cluster::{self, ClusterPin};
+use super::cluster_pin;
+use super::cluster_pin::ClusterPin;
 use super::error::ErrorKind;
-use super::progress::unless_stalled;
 use super::security::{Bounds, Credentials, Security};
 
 /// The maximum size of a response, in bytes: a listing of 32 MiB, where JSON may escape each byte
@@ -87,7 +88,8 @@ impl Operator {
         &self,
         timeout: Duration,
     ) -> Result<(Option<String>, Value), OperatorError> {
-        let probe = cluster::probe(&self.client, &self.url, self.authorization.as_deref(), timeout);
+        let probe =
+            cluster_pin::probe(&self.client, &self.url, self.authorization.as_deref(), timeout);
         let (id, version) = probe.await.map_err(|kind| self.silent(kind))?;
         self.check_cluster(id.as_deref())?;
         Ok((id, version))
@@ -232,7 +234,7 @@ impl Operator {
     ) -> Result<Value, OperatorError> {
         let answer = async {
             let mut response = sent.await.map_err(|error| self.silent(ErrorKind::from(error)))?;
-            self.check_cluster(cluster::id_in(response.headers()))?;
+            self.check_cluster(cluster_pin::id_in(response.headers()))?;
             let body = response.body().limit(MAX_BYTES).await;
             Ok((response.status(), body.map_err(|error| self.silent(error))?))
         };

@@ -10,27 +10,23 @@ use std::time::Duration;
 
 use actix_service::fn_service;
 use actix_tls::connect::{ConnectInfo, Connection};
-use address::Address;
 use awc::http::Uri;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use tls::{Files, Tls, TlsError, ipv6_alias};
-
-use super::destination::Destination;
-use super::distance;
-use super::progress::WatchedSocket;
+use net::tcp::connect_timeout;
+use net::tcp::destination::Destination;
+use net::tcp::progress::WatchedSocket;
+use net::tls::{Files, Tls, TlsError, ipv6_alias};
+use os::address::Address;
 
 /// The environment variable that names the PEM file of the trusted CAs.
-pub(super) const AUTHORITIES_VARIABLE: &str = "GRYADKA_CACERT";
+pub(crate) const AUTHORITIES_VARIABLE: &str = "GRYADKA_CACERT";
 const CERTIFICATE_VARIABLE: &str = "GRYADKA_CERT";
 const KEY_VARIABLE: &str = "GRYADKA_KEY";
 /// The environment variable with the user's token.
 pub const TOKEN_VARIABLE: &str = "GRYADKA_TOKEN";
 /// With the value 1, tokens are also sent over plain HTTP to other hosts.
 const PLAINTEXT_VARIABLE: &str = "GRYADKA_PLAINTEXT_TOKEN";
-/// The longest wait for a DNS lookup, whatever the connect timeout is.
-const MAX_LOOKUP_WAIT: Duration = Duration::from_secs(60);
-
 /// Credentials, for the whole process ([`secure`]) or for one connection
 /// ([`Connection::with_security`](crate::Connection::with_security)).
 #[derive(Clone, Debug, Default)]
@@ -85,11 +81,11 @@ fn prepared() -> impl Deref<Target = Prepared> {
 
 /// The credentials of one client. The default uses the process-wide credentials.
 #[derive(Clone, Default)]
-pub(super) struct Credentials(Option<Arc<Prepared>>);
+pub(crate) struct Credentials(Option<Arc<Prepared>>);
 
 impl Credentials {
     /// Credentials that do not fall back on the process-wide credentials.
-    pub(super) fn own(security: &Security) -> Self {
+    pub(crate) fn own(security: &Security) -> Self {
         Credentials(Some(Arc::new(security.clone().into())))
     }
 
@@ -100,13 +96,13 @@ impl Credentials {
         }
     }
 
-    pub(super) fn tls(&self) -> Option<Arc<rustls::ClientConfig>> {
+    pub(crate) fn tls(&self) -> Option<Arc<rustls::ClientConfig>> {
         self.read(|prepared| prepared.tls.clone())
     }
 
     /// The `Authorization` header for a URL. The token is sent only over TLS or loopback, unless
     /// the environment allows plain text.
-    pub(super) fn authorization(&self, url: &str) -> Option<String> {
+    pub(crate) fn authorization(&self, url: &str) -> Option<String> {
         self.read(|prepared| {
             let token = prepared.token.as_ref().filter(|_| Security::may_send_token_to(url))?;
             Some(if basic_login(token).is_some() {
@@ -117,7 +113,7 @@ impl Credentials {
         })
     }
 
-    pub(super) fn http_client(&self, bounds: Bounds) -> awc::Client {
+    pub(crate) fn http_client(&self, bounds: Bounds) -> awc::Client {
         self.tcp_client(bounds, Destination::default(), None)
     }
 
@@ -129,14 +125,16 @@ impl Credentials {
         destination: Destination,
         nearby_limit: Option<Duration>,
     ) -> awc::Client {
-        let lookup_limit = lookup_limit(nearby_limit.unwrap_or(bounds.connect));
+        let lookup_limit = connect_timeout::lookup_limit(nearby_limit.unwrap_or(bounds.connect));
         let connect = fn_service(move |target: ConnectInfo<Uri>| {
             let destination = destination.clone();
             async move {
                 let (host, port) = (target.hostname(), target.port());
                 let connecting = destination.connect(host, port, lookup_limit);
                 let socket = match nearby_limit {
-                    Some(limit) => distance::connect_within(limit, host, port, connecting).await?,
+                    Some(limit) => {
+                        connect_timeout::connect_within(limit, host, port, connecting).await?
+                    }
                     None => connecting.await?,
                 };
                 Ok(Connection::new(for_handshake(target.request()), WatchedSocket::new(socket)))
@@ -207,7 +205,7 @@ impl Security {
 }
 
 /// The `NAME:PASSWORD` in a [`Security::login_token`].
-pub(super) fn basic_login(token: &str) -> Option<String> {
+pub(crate) fn basic_login(token: &str) -> Option<String> {
     let decoded = STANDARD.decode(token.strip_prefix("Basic ")?).ok()?;
     String::from_utf8(decoded).ok().filter(|login| login.contains(':'))
 }
@@ -234,17 +232,18 @@ pub fn http_client(bounds: Bounds) -> awc::Client {
 #[doc(hidden)]
 pub fn http_client_to(destination: &Destination, bounds: Bounds) -> awc::Client {
     let nearby_limit = Some(bounds.connect);
-    let bounds = Bounds { connect: bounds.connect + distance::LONGEST_LIMIT, ..bounds };
+    let bounds = Bounds { connect: bounds.connect + connect_timeout::LONGEST_LIMIT, ..bounds };
     Credentials::default().tcp_client(bounds, destination.clone(), nearby_limit)
 }
 
-/// The DNS timeout: just below the connect timeout, so that a slow lookup is reported as such.
-pub(super) fn lookup_limit(connect_limit: Duration) -> Duration {
-    connect_limit.min(MAX_LOOKUP_WAIT).mul_f32(0.9)
+/// The process's TLS settings, and the server name for a handshake with `target`.
+pub fn handshake_settings(target: &Uri) -> Option<(Arc<rustls::ClientConfig>, String)> {
+    let name = for_handshake(target).host().unwrap_or_default().to_owned();
+    Some((Credentials::default().tls()?, name))
 }
 
 /// A URI whose host can be the server name of a TLS handshake with `target`.
-pub(super) fn for_handshake(target: &Uri) -> Uri {
+pub(crate) fn for_handshake(target: &Uri) -> Uri {
     let bracketed = target.host().and_then(|host| host.strip_prefix('['));
     // Certificates do not contain zone IDs.
     let address = bracketed.and_then(|host| host.split([']', '%']).next()?.parse().ok());
@@ -264,7 +263,7 @@ fn stays_secret(url: &str) -> bool {
 }
 
 /// The scheme for an address that has none.
-pub(super) fn usual_scheme() -> &'static str {
+pub(crate) fn usual_scheme() -> &'static str {
     match env::var_os(AUTHORITIES_VARIABLE).is_some_and(|path| !path.is_empty()) {
         true => "https",
         false => "http",

@@ -1,12 +1,11 @@
-//! Parses the addresses of a node's listeners, of other nodes, and of Redis servers.
+//! Parses the addresses of a node's listeners and of Redis servers.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::str::FromStr;
-use std::sync::atomic::{AtomicBool, Ordering};
 
-use ::address::Address;
+use os::address::{Address, check_host, write_authority};
 use serde::de::{Deserializer, Error};
 use serde::{Deserialize, Serialize};
 
@@ -59,19 +58,6 @@ fn host<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> 
     Ok(host)
 }
 
-fn check_host(host: &str) -> Result<(), String> {
-    match host.parse::<IpAddr>().is_ok() || is_host_name(host) {
-        true => Ok(()),
-        false => Err(format!("{host:?} is not a host; write an IP address or a host name")),
-    }
-}
-
-/// Whether the text has RFC 1123's characters and length. `_` is allowed for container networks.
-fn is_host_name(text: &str) -> bool {
-    let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-    (1..=253).contains(&text.len()) && text.bytes().all(allowed) && !text.starts_with(['-', '.'])
-}
-
 /// Where a Redis server listens.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with host and port")]
@@ -118,143 +104,9 @@ impl fmt::Display for RedisAddress {
     }
 }
 
-fn write_authority(f: &mut fmt::Formatter<'_>, host: &str, port: u16) -> fmt::Result {
-    match host.contains(':') {
-        true => write!(f, "[{host}]:{port}"),
-        false => write!(f, "{host}:{port}"),
-    }
-}
-
-/// The URL of another node: `http://host:port` or `https://host:port`, without a path.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct HttpUrl {
-    is_tls: bool,
-    /// Whether `HOST:PORT` names a Unix socket in the working directory ([`HttpUrl::allow_unix`]).
-    is_unix: bool,
-    host: String,
-    port: u16,
-}
-
-static ALLOWS_UNIX: AtomicBool = AtomicBool::new(false);
-
-/// The error for a string that is not an [`HttpUrl`].
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not http://HOST:PORT; write it like http://127.0.0.1:8101, without a path")]
-pub struct BadUrl(String);
-
-impl FromStr for HttpUrl {
-    type Err = BadUrl;
-
-    fn from_str(text: &str) -> Result<Self, BadUrl> {
-        parse_url(text).ok_or_else(|| BadUrl(text.to_owned()))
-    }
-}
-
-fn parse_url(text: &str) -> Option<HttpUrl> {
-    let Address { scheme, host, port, .. } = Address::parse(text)?;
-    let (is_tls, is_unix) = match scheme.as_str() {
-        "http" => (false, false),
-        "https" => (true, false),
-        "unix" | "unixs" if ALLOWS_UNIX.load(Ordering::Relaxed) => (scheme == "unixs", true),
-        _ => return None,
-    };
-    (port != 0 && check_host(&host).is_ok()).then_some(HttpUrl { is_tls, is_unix, host, port })
-}
-
-impl HttpUrl {
-    pub(super) fn new(is_tls: bool, host: String, port: u16) -> HttpUrl {
-        HttpUrl { is_tls, is_unix: false, host, port }
-    }
-
-    /// From now on, this process also accepts etcd's schemes `unix` and `unixs`.
-    pub fn allow_unix() {
-        ALLOWS_UNIX.store(true, Ordering::Relaxed);
-    }
-
-    /// The name or address of its host.
-    pub fn host(&self) -> &str {
-        &self.host
-    }
-
-    /// Whether its scheme is https.
-    pub fn is_tls(&self) -> bool {
-        self.is_tls
-    }
-
-    /// The host's IP address, or `None` if the host is a name.
-    pub(super) fn ip(&self) -> Option<IpAddr> {
-        self.host.parse().ok()
-    }
-
-    /// Whether the host is `localhost`, in any letter case.
-    pub(super) fn is_localhost(&self) -> bool {
-        self.host.eq_ignore_ascii_case("localhost")
-    }
-
-    /// Its port, never 0.
-    pub fn port(&self) -> u16 {
-        self.port
-    }
-
-    pub(super) fn with_port(&self, port: u16) -> HttpUrl {
-        HttpUrl { port, ..self.clone() }
-    }
-}
-
-impl TryFrom<String> for HttpUrl {
-    type Error = BadUrl;
-
-    fn try_from(text: String) -> Result<Self, BadUrl> {
-        text.parse()
-    }
-}
-
-impl From<HttpUrl> for String {
-    fn from(url: HttpUrl) -> String {
-        url.to_string()
-    }
-}
-
-impl fmt::Display for HttpUrl {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.is_unix { "unix" } else { "http" })?;
-        f.write_str(if self.is_tls { "s://" } else { "://" })?;
-        write_authority(f, &self.host, self.port)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn urls_are_a_host_and_a_port() {
-        for good in ["http://127.0.0.1:8101", "https://[::1]:1", "http://node-1.example_net:65535"]
-        {
-            assert_eq!(good.parse::<HttpUrl>().unwrap().to_string(), good);
-        }
-        for bad in [
-            "",
-            "127.0.0.1:8101",
-            "ftp://h:1",
-            "HTTP://h:1",
-            "http://h",
-            "http://h:0",
-            "http://h:65536",
-            "http://h:+1",
-            "http://h:1/",
-            "http://h:1/path",
-            "http://u@h:1",
-            "http://:1",
-            "http://::1:1",
-            "http://[h]:1",
-            "http://h h:1",
-        ] {
-            let message = bad.parse::<HttpUrl>().unwrap_err().to_string();
-            assert!(message.contains("write it like http://127.0.0.1:8101"), "{message}");
-        }
-    }
 
     #[test]
     fn redis_addresses_are_checked() {

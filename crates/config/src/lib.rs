@@ -1,4 +1,4 @@
-//! Parses and validates cluster files and deployment files. Read `deployment.rs` first.
+//! Parses and validates cluster files and deployment files. Read `deployment/mod.rs` first.
 //!
 //! There are two kinds of file, both JSON:
 //!
@@ -15,7 +15,7 @@
 //! 2. *fields*: each field has its type, and leaves such as addresses and
 //!    names are well formed; no field is unknown;
 //! 3. *consistency*: quorums intersect, names resolve, and no address is used twice. The rules of
-//!    one node are in `check.rs` and `check_raft.rs`; a cluster is expanded into its nodes, which
+//!    one node are in `deployment/validation/mod.rs` and `deployment/validation/raft.rs`; a cluster is expanded into its nodes, which
 //!    obey the same rules, in `expand.rs` and `replicas.rs`.
 //!
 //! So a loaded [`Deployment`] or [`Cluster`] has passed all three. The command line of `raftkvd`
@@ -25,47 +25,34 @@
 //! what the actors do with them. Its only I/O is reading and writing these files.
 
 mod address;
-mod auto_compaction;
-mod chaos;
-mod check;
-mod check_cluster;
-mod check_raft;
 mod cluster;
-mod cluster_file;
-mod collection;
-mod deploy;
 mod deployment;
 mod error;
 mod etcd;
-mod expand;
+mod gryadka_js;
 mod json;
-mod listen;
 mod load;
-mod memory_budget;
-mod names;
-mod nodes;
 mod old_data;
-mod omission;
-mod original;
-mod raft;
 pub mod raftkv;
-mod redis_conf;
-mod redis_order;
-mod replicas;
-mod reported_version;
 mod secret;
 #[cfg(test)]
 mod tests;
-mod threads;
 mod users;
 
-pub use address::{BadUrl, HttpUrl, RedisAddress};
-pub use auto_compaction::AutoCompaction;
-pub use chaos::ChaosAccess;
-pub use check_cluster::check_together;
+pub use address::RedisAddress;
 pub use cluster::Cluster;
-pub use collection::CollectionSettings;
-pub use deploy::{DeployError, write_deployment};
+pub use cluster::deploy::{DeployError, write_deployment};
+pub use cluster::validation::check_together;
+pub use deployment::auto_compaction::AutoCompaction;
+pub use deployment::chaos::ChaosAccess;
+pub use deployment::garbage_collection::CollectionSettings;
+pub use deployment::listen::Listen;
+pub use deployment::memory_budget::MemoryBudget;
+pub use deployment::names::parse_acceptor_id;
+pub use deployment::raft::{ElectionTimes, RaftActor, RaftSettings, ReadDefault};
+pub use deployment::redis_order::RedisOrder;
+pub use deployment::reported_version::ReportedVersion;
+pub use deployment::threads::Threads;
 pub use deployment::{
     AcceptorActor, AcceptorPlace, AcceptorRef, Actors, ChaosNode, Deployment, LoadActor,
     LoadFormat, LocalStorage, ProposerActor, QuorumSizes, Serving, TlsFiles,
@@ -73,14 +60,7 @@ pub use deployment::{
 pub use error::{ConfigError, EXIT_BAD_CONFIG};
 pub use etcd::EtcdOptions;
 pub use json::wrong_beginning;
-pub use listen::Listen;
 pub use load::Described;
-pub use memory_budget::MemoryBudget;
-pub use names::parse_acceptor_id;
 pub use old_data::OldData;
-pub use raft::{ElectionTimes, RaftActor, RaftSettings, ReadDefault};
-pub use redis_order::RedisOrder;
-pub use reported_version::ReportedVersion;
 pub use secret::secret_text;
-pub use threads::Threads;
 pub use users::{Role, Token, User, Users};

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::cluster::Cluster;
 use super::deployment::Deployment;
 use super::error::{ConfigError, Problem};
-use super::{json, original};
+use super::{gryadka_js, json};
 
 /// What a configuration file describes.
 pub enum Described {
@@ -39,7 +39,7 @@ impl Deployment {
     pub(super) fn read(text: &[u8]) -> Result<Deployment, Problem> {
         let keys = json::top_level_keys(text)?;
         if keys.contains("quorum") && keys.contains("acceptors") {
-            return original::read_proposer(text);
+            return gryadka_js::read_proposer(text);
         }
         if keys.contains("proposers") || keys.contains("replicas") {
             let message = "is a cluster file; write its nodes' files with `gryadkactl deploy FILE`";

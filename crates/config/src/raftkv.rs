@@ -6,12 +6,12 @@ use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 
 use identity::ReplicaId;
+use os::address::{BadUrl, HttpUrl};
 
-use super::address::{BadUrl, HttpUrl};
+use super::deployment::listen::Listen;
+use super::deployment::raft::{RaftActor, RaftSettings, parse_replica_id};
 use super::deployment::{Actors, Deployment, RAFTKV_CLUSTER, TlsFiles};
 use super::error::{ConfigError, Problem, listed};
-use super::listen::Listen;
-use super::raft::{RaftActor, RaftSettings, parse_replica_id};
 
 /// Parses `--id`. As with the other parsers here, the error says what is wrong.
 pub fn parse_id(text: &str) -> Result<ReplicaId, String> {
@@ -20,7 +20,7 @@ pub fn parse_id(text: &str) -> Result<ReplicaId, String> {
 
 /// Parses `--name`, which may have letters, digits, `.`, `_`, `-` and `:`.
 pub fn parse_name(text: &str) -> Result<String, String> {
-    super::names::check(text).map(|()| text.to_owned())
+    super::deployment::names::check(text).map(|()| text.to_owned())
 }
 
 /// Parses `--host`, which must be an IP address.

@@ -7,9 +7,10 @@ use serde::de::{Deserializer, Error};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::deploy::{DeployError, replace};
+use super::cluster::deploy::{DeployError, replace};
+use super::deployment::names;
 use super::error::{ConfigError, Problem};
-use super::{json, names};
+use super::json;
 
 /// What a user may do. Each role includes the permissions of the roles before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

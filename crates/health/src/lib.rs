@@ -3,11 +3,13 @@
 //! [`Facts::assess`] decides that for both protocols, without I/O. The probes, the alarm list, the
 //! metrics, `gryadkactl status`, the dashboard, systemd and the log only render its result. Another
 //! member's trouble counts only as far as it stops requests through this one. How many members may
-//! still fail is a separate value, `node_status::Redundancy`. Read `facts.rs` first.
+//! still fail is a separate value, `status::Redundancy`. Read `facts.rs` first.
 
+pub mod capacity;
 mod cause;
 mod facts;
 mod start;
+pub mod status;
 
 use serde::{Deserialize, Serialize};
 

@@ -4,14 +4,13 @@
 //! protocol decides when a store begins its next generation. `FeatureLevel` and `RestoreMark` are
 //! cluster-wide numbers that only rise. Start reading at `cluster.rs`.
 
+pub mod bootstrap_evidence;
 mod cluster;
 mod feature_level;
 pub mod generation;
 mod raise;
 pub mod reasons;
-mod restore_mark;
-mod restore_step;
-pub mod signs;
+mod restore;
 pub mod start;
 
 pub use cluster::{BadClusterId, ClusterId, Founding, Nonce, OwnCluster};
@@ -21,5 +20,5 @@ pub use raise::Raise;
 /// The name of a replica, unique in its cluster for all time: the id of a
 /// member that was removed is never used again.
 pub type ReplicaId = u64;
-pub use restore_mark::RestoreMark;
-pub use restore_step::RestoreStep;
+pub use restore::mark::RestoreMark;
+pub use restore::step::RestoreStep;

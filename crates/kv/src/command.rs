@@ -1,7 +1,7 @@
 //! The commands that operate on a single key.
 
 use bytes::Bytes;
-use room::{Cost, Effect};
+use health::capacity::{Cost, Effect};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 

@@ -7,20 +7,20 @@
 //!
 //! Start reading at `apply.rs`. The `v2` module has the types of etcd's v2 API.
 
-mod answer;
 mod apply;
 mod apply_once;
 mod cache;
 mod command;
+pub mod floor;
 mod key;
+pub mod packed;
 mod record;
 mod request;
 mod request_table;
+mod response;
+pub mod tree;
 pub mod v2;
 
-pub use answer::{
-    Answer, BadConsistency, Consistency, Listed, LogPosition, Refusal, SILENT, Scope,
-};
 pub use apply::{Outcome, Verdict, apply};
 pub use apply_once::{Applied, apply_once};
 pub use cache::{Cache, Weighed};
@@ -29,6 +29,9 @@ pub use key::{BadKey, Key};
 pub use record::Record;
 pub use request::{BadRequestId, RequestId, Submission};
 pub use request_table::RequestTable;
+pub use response::{
+    Answer, BadConsistency, Consistency, Listed, LogPosition, Refusal, SILENT, Scope,
+};
 
 /// The longest value that a client may store, in bytes. Checking it when a request arrives is
 /// enough, because no command stores a longer value than the request contains.

@@ -39,15 +39,15 @@
 mod history;
 mod indices;
 mod search;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{HashSet, VecDeque};
 use std::fmt;
 
-use kv::{Key, Record};
-
 pub use history::{End, History, IndexOrder, Observation, Operation, OperationId, Seen};
-
 use indices::find_clash;
+use kv::{Key, Record};
 use search::{Move, SearchState};
 
 /// The search of one key gives up after visiting this many states, plus one for each operation.
@@ -271,6 +271,3 @@ impl Search<'_> {
         });
     }
 }
-
-#[cfg(test)]
-mod tests;

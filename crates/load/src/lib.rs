@@ -15,6 +15,8 @@
 //! Think time, other value sizes and fixed rates are not supported. The clients are closed loops,
 //! like the upstream ones, so a slow node gets less load.
 
+pub mod charts;
+pub mod cluster;
 pub mod counters;
 pub mod driver;
 mod generator;
@@ -22,10 +24,12 @@ pub mod increments;
 mod iteration;
 mod lines;
 mod perform;
-mod picture;
 mod plan;
+mod plot;
 mod report;
 mod tally;
+
+use std::time::Duration;
 
 pub use generator::{LoadGenerator, LoadHandle};
 pub use iteration::{Cause, Failure, FailureLabel, Iteration, Step, Success};
@@ -33,8 +37,6 @@ pub use perform::perform;
 pub use plan::LoadPlan;
 pub use report::{Counts, Latency, LoadReport, RowReport};
 pub use tally::{SharedTally, Tally};
-
-use std::time::Duration;
 
 /// How long a client waits after an error, so that it does not retry a dead or rejecting node in a
 /// tight loop. There is no pause after a timeout, because the client has already waited.

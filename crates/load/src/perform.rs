@@ -2,7 +2,6 @@
 
 use client::{ClientError, Conflict, ConflictReason, Connection, Expected, KeyNode, Written};
 use kv::{Command, Compare, Key, Verdict};
-
 use linearizability::{IndexOrder, Observation, Seen};
 
 /// Runs a command on a server. Panics if the v2 API lacks the command. `order` is how the server

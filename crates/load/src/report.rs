@@ -194,9 +194,8 @@ fn aligned(table: &[Vec<String>]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Cause, Step, Success, Tally};
-
     use super::*;
+    use crate::{Cause, Step, Success, Tally};
 
     fn report() -> LoadReport {
         let conflict = Cause::Conflict { key: "key1".to_owned() };

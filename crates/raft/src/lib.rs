@@ -15,9 +15,9 @@
 //!
 //! # Where to start
 //!
-//! [`Replica`] is the entry point, and `run.rs` starts it. To follow a write, read
-//! `serving/clients.rs`, `serving/batches.rs`, `serving/writes.rs`, `storage/store.rs` and
-//! `machine/application.rs`, in that order.
+//! [`Replica`] is the entry point, and `replica/startup.rs` starts it. To follow a write, read
+//! `serving/clients.rs`, `write/batches.rs`, `write/entries.rs`, `storage/store/mod.rs` and
+//! `state_machine/apply.rs`, in that order.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -50,7 +50,7 @@
 //!    together with the data, so no entry is applied twice.
 //! 2. A client gets its response after its entry is committed and applied. If the leader is lost
 //!    meanwhile, a follower finds the outcome of a forwarded write in its own log
-//!    (`machine/forwarded_writes.rs`); otherwise it is unknown. A request that can never be
+//!    (`state_machine/forwarded_writes.rs`); otherwise it is unknown. A request that can never be
 //!    committed is sent again, or has failed.
 //! 3. A linearizable read waits for a read index whose term a quorum confirmed after the read
 //!    began (§8; §6.4 of the dissertation). Reads never rely on a leader lease, which would
@@ -61,7 +61,7 @@
 //!    members readmit that member (`repair/mod.rs`).
 //! 6. A replica participates only after a quorum, itself included, has recorded the generation of
 //!    its store, and only if no responding member knows a later generation. This excludes a stale
-//!    copy of the store, which has forgotten votes and entries. `membership/announcing.rs` lists
+//!    copy of the store, which has forgotten votes and entries. `membership/stale_store.rs` lists
 //!    the stale copies that this check misses.
 //!
 //! # Where we depart from openraft
@@ -69,7 +69,7 @@
 //! Each of these optimizations depends on the behavior of the pinned release of openraft, so check
 //! them when you upgrade it. Each has planted bugs, which the tests in `tests/sim/raft/` find.
 //!
-//! 1. **A follower treats the leader's reply as a commit notice** (`serving/following.rs`). The
+//! 1. **A follower treats the leader's reply as a commit notice** (`replication/commit_notice.rs`). The
 //!    reply to a forwarded write proves that its entry is committed. The follower then passes
 //!    openraft a synthetic heartbeat, and openraft commits by log position. The follower has the
 //!    same entry at that position if its log comes from the leader of the entry's term, and it has
@@ -83,13 +83,13 @@
 //!    may have overtaken another. openraft sees it as lost, which Raft tolerates.
 //!    Bug: `ReportsEarlyConflicts`.
 //! 4. **A waiting message without entries is replaced by the next message**
-//!    (`transport/thrifty.rs`). openraft lets a transport merge messages. The newer one has the
+//!    (`transport/thrifty/mod.rs`). openraft lets a transport merge messages. The newer one has the
 //!    same vote, and a commit index that is no lower. Bug: `SendsOlderMessage`, which a unit test
 //!    finds.
 //! 5. **A follower ends the lease of a dead leader** (`failover.rs`). It passes openraft a
 //!    synthetic leadership transfer to another member. openraft then never renews that lease, so
 //!    the follower rejects pre-votes itself if the leader returns. Bug: `TrustsOneWitness`.
-//! 6. **A snapshot that the log covers is treated as a commit notice** (`serving/receiving.rs`).
+//! 6. **A snapshot that the log covers is treated as a commit notice** (`replication/install_snapshot.rs`).
 //!    The follower passes openraft a synthetic heartbeat that names the snapshot's last entry. If
 //!    that entry matches, so do all before it (§5.3), and the follower keeps its state and its log.
 //!    Bug: `SkipsSnapshot`.
@@ -100,92 +100,83 @@
 //!    openraft keeps leading until it sees the successor's term, so a failed transfer needs no
 //!    election. No read relies on the lease that the successor overrides. Bug: `TransfersBlindly`.
 //! 9. **Granted pre-votes are held back while a rival with a lower ID campaigns**
-//!    (`transport/precedence.rs`). openraft drops its own round of pre-votes when it grants the
+//!    (`transport/election_order.rs`). openraft drops its own round of pre-votes when it grants the
 //!    rival's vote, and then ignores the late grants. Bug: `CampaignsBesideRival`.
 //!
 //! # Not implemented
 //!
 //! Lease-based reads and witness members.
 
+pub mod bootstrap;
 mod consensus;
-mod envelope;
-mod failover;
+mod expiry;
+pub mod feature_levels;
 mod format;
-mod machine;
+mod leadership;
 mod membership;
 pub mod message;
-mod placement;
 mod planted;
 mod repair;
 mod replica;
-mod run;
+mod replication;
 mod serving;
-mod settings;
+mod state_machine;
 mod storage;
 mod support;
 mod transport;
 mod types;
+mod write;
 
-pub use machine::command::{ClientWrite, LeadershipCall, UnsignedWrite};
-pub use machine::command::{
-    Command as MachineCommand, Observer, Output as MachineOutput, RestoreBatch,
-};
-pub use machine::hashing::StateHash;
-pub use machine::rows::TREE_LEVEL;
-pub use machine::state::{Applied, Members, State};
-pub use machine::state_machine::StateMachine;
+pub use bootstrap::cluster_match;
+pub use expiry::leases::LeaseTimers;
+pub use feature_levels::{AUTH_LEVEL, LEARNER_LEVEL, LEVEL_6, OVERSIZE_LEVEL};
+pub use format::{Formatted, decode_entry};
+pub use identity::ReplicaId;
 pub use membership::admission::{Admission, MAX_LEARNERS, MemberRequest};
 pub use membership::generations::{KnownGenerations, ReplicaGenerations};
+pub use message::envelope::Envelope;
 pub use message::{
-    Announcement, Call, ChangeError, Changed, Identity, Lane, MemberChange, Message, Reply,
-    SnapshotChunk, SnapshotReply,
+    Announcement, AppendResponse, Call, ChangeError, Changed, Identity, Lane, MemberChange,
+    Message, Reply, SnapshotChunk, SnapshotReply, VoteRequest,
 };
-pub use planted::Bug;
+pub use mvcc::Reader as V3Reader;
 #[cfg(feature = "planted-bugs")]
 pub use planted::ReplyBug;
-pub use planted::ShortcutBug;
-pub use repair::{
-    cause::Cause,
-    condition::Remedy,
-    reports::{Comparison, Doubt, RepairCall, RepairReply, Report, Roster, SelfRepair},
-};
+pub use planted::{Bug, ShortcutBug};
+pub use repair::cause::Cause;
+pub use repair::condition::Remedy;
+pub use repair::reports::{Comparison, Doubt, RepairCall, RepairReply, Report, Roster, SelfRepair};
 pub use replica::Replica;
-pub use run::StartError;
-pub use serving::gathering::gather;
-pub use serving::leases::LeaseTimers;
-pub use serving::progress::Lag;
-pub use serving::raising::MAX_INDEX_FLOOR;
-pub use serving::writes::MAX_ENTRY_BYTES;
-pub use serving::{batches::CommandBatch, clients::to_event, serve::to_answer, v3::to_v3_output};
-pub use settings::Options;
-pub use settings::Settings;
+pub use replica::settings::{Options, Settings};
+pub use replica::startup::StartError;
+pub use replication::progress::Lag;
+pub use serving::clients::to_event;
+pub use serving::peer_calls::to_answer;
+pub use serving::v3::to_v3_output;
+pub use state_machine::adapter::StateMachine;
+pub use state_machine::command::{
+    ClientWrite, Command as MachineCommand, LeadershipCall, Observer, Output as MachineOutput,
+    RestoreBatch, UnsignedWrite,
+};
+pub use state_machine::hash::StateHash;
+pub use state_machine::rows::TREE_LEVEL;
+pub use state_machine::state::{Applied, Members, State};
 pub use storage::job::{Job, Jobs};
 pub use storage::log::{Belonging, SharedLog};
 pub use storage::log_store::LogStore;
 pub use storage::snapshot::{Blocking, Snapshots};
-pub use storage::store::Store;
-pub use storage::store::{Remains, Seeding, Syncer};
+pub use storage::store::{Remains, Seeding, Store, Syncer};
 pub use support::clock::Clock;
-pub use support::levels::{AUTH_LEVEL, LEARNER_LEVEL};
-pub use support::levels::{LEVEL_6, OVERSIZE_LEVEL};
 pub use support::runtime::Runtime;
 pub use transport::connections::Connection;
 pub use transport::lag::{ReplicationLag, STALL_TIME};
 pub use transport::peers::{End, OwnPeers, Peers, RpcError};
-pub use transport::reachability::Contact;
-pub use transport::reachability::DISTANT;
+pub use transport::reachability::{Contact, DISTANT};
 pub use types::{
-    Entry, LogId, Member, Profile, Publication, Published, Request, Response, SnapshotMeta,
-    StoredMembership, Types, Vote,
+    AppendRequest, Entry, LogId, Member, Membership, Payload, Profile, Publication, Published,
+    Request, Response, SnapshotMeta, StoredMembership, TransferRequest, Types, Vote, VoteResponse,
 };
-
-pub use {
-    envelope::Envelope,
-    format::{Formatted, decode_entry},
-    membership::cluster_match,
-    message::{AppendResponse, VoteRequest},
-    types::{AppendRequest, Membership, Payload, TransferRequest, VoteResponse},
-};
-
-pub use identity::ReplicaId;
-pub use mvcc::Reader as V3Reader;
+pub use write::batches::CommandBatch;
+pub use write::entries::MAX_ENTRY_BYTES;
+pub use write::gathering::gather;
+pub use write::raise::MAX_INDEX_FLOOR;

@@ -4,18 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use derive_more::Display;
+use identity::{FeatureLevel, Nonce, Raise, ReplicaId};
+use kv::{Key, Outcome, Submission};
 use openraft::async_runtime::Instant as _;
 use openraft::type_config::alias;
 use serde::{Deserialize, Serialize};
 
 use super::support::runtime::Runtime;
-use crate::machine::command::{Command, Output};
-use crate::machine::rows::TREE_LEVEL;
+use crate::feature_levels::LEARNER_LEVEL;
 use crate::membership::admission::Admission;
 use crate::repair::reports::Position;
-use crate::support::levels::LEARNER_LEVEL;
-use identity::{FeatureLevel, Nonce, Raise, ReplicaId};
-use kv::{Key, Outcome, Submission};
+use crate::state_machine::command::{Command, Output};
+use crate::state_machine::rows::TREE_LEVEL;
 
 openraft::declare_raft_types!(
     /// The type configuration for openraft.
@@ -124,7 +124,7 @@ impl Member {
     /// certificates use TLS, whichever scheme a member was added with.
     pub fn is_at(&self, url: &str) -> bool {
         let authority = |url: &str| {
-            address::Address::parse(url).map_or_else(|| url.to_owned(), |url| url.authority())
+            os::address::Address::parse(url).map_or_else(|| url.to_owned(), |url| url.authority())
         };
         authority(&self.peer_url) == authority(url)
     }
@@ -245,10 +245,11 @@ pub enum Published {
 
 #[cfg(test)]
 mod tests {
+    use kv::{Command, RequestId};
+    use storage::{decode, encode};
+
     use super::*;
     use crate::format::{Formatted, decode_entry};
-    use disk::{decode, encode};
-    use kv::{Command, RequestId};
 
     /// Running members have these bytes on disk. If the format changes, add a feature level.
     #[test]

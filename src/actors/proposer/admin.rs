@@ -1,21 +1,21 @@
 //! Handles operators' messages to a proposer, and logs problems with the cluster's membership.
 
 use actix::{Context, Handler, MessageResult};
-use node_status::{AcceptorLink, ProposerStatus};
-use serde_json::json;
-
-use super::super::admin::{
-    Describe, FindObstacles, Follow, Inquire, Obstacles, Reconfigure, Siblings,
-};
-use super::sweeps::Raised;
-use super::{Operator, Proposer};
-use crate::caspaxos::{
+use caspaxos::{
     AcceptorId, Collected, CommandId, Configuration, Epoch, Event, Fence, OldCopy,
     ReconfigurationError, Reply, Unidentified,
 };
-use crate::identity::ClusterId;
-use crate::rpc::CallId;
-use crate::rpc::RepeatedWarning;
+use health::status::{AcceptorLink, ProposerStatus};
+use identity::ClusterId;
+use peer::CallId;
+use serde_json::json;
+use service::RepeatedWarning;
+
+use super::sweeps::Raised;
+use super::{Operator, Proposer};
+use crate::actors::admin::{
+    Describe, FindObstacles, Follow, Inquire, Obstacles, Reconfigure, Siblings,
+};
 
 /// The advice for an acceptor that has lost data.
 const ADVICE: &str =

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use actix::{AsyncContext, Context, Handler, StreamHandler};
-use requests::pauses::Moment;
-use requests::registers::Operation;
-use requests::{Submit, handoff};
+use caspaxos::Event;
+use service::Submit;
+use service::consensus::handoff;
+use service::node::pauses::Moment;
+use service::redis::registers::Operation;
 
 use super::messages::{OpenInbox, SubmitTimed};
 use super::{Client, Proposer, Responder};
-use crate::caspaxos::Event;
 
 /// The minimum time between two checks for writes whose clients have disconnected.
 const WITHDRAWAL_INTERVAL: Duration = Duration::from_millis(25);

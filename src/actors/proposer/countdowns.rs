@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use actix::{Addr, Context, Handler};
+use kv::Key;
+use peer::{CountdownPage, InquiryClient};
 
 use super::Proposer;
 use super::messages::{LearnCountdowns, ListCountdowns};
 use super::shards::Shards;
-use crate::kv::Key;
-use crate::rpc::{CountdownPage, InquiryClient};
 
 const FIRST_RETRY: Duration = Duration::from_millis(100);
 const LONGEST_RETRY: Duration = Duration::from_secs(10);

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use caspaxos::{AcceptorId, Failure, Unidentified};
+use kv::Refusal;
+
 use super::Proposer;
-use crate::caspaxos::{AcceptorId, Failure, Unidentified};
-use crate::kv::Refusal;
 
 /// An acceptor is unresponsive after this long, which is less than any request's timeout.
 pub(super) const MAX_SILENCE: Duration = Duration::from_millis(500);

@@ -3,15 +3,14 @@
 use std::time::Duration;
 
 use actix::{Context, Handler};
-use requests::List;
-use requests::Permit;
-use requests::context::context;
+use caspaxos::{AcceptorId, Call, Listing, ListingError, Observed, Reply};
+use kv::{Listed, Refusal, Scope};
+use peer::CallId;
+use service::node::context::context;
+use service::{List, Permit};
 
 use super::messages::{ListNodes, Lister};
 use super::{ListingUnderWay, Proposer};
-use crate::caspaxos::{AcceptorId, Call, Listing, ListingError, Observed, Reply};
-use crate::kv::{Listed, Refusal, Scope};
-use crate::rpc::CallId;
 
 /// The delay before restarting a listing to which too few acceptors have responded.
 const RETRY_AFTER: Duration = Duration::from_millis(50);

@@ -5,17 +5,16 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use actix::Message;
-use requests::Permit;
-use requests::admission::Admission;
-use requests::handoff::Inbox;
-use requests::registers::Operation;
-use requests::subscription::Sink;
+use caspaxos::{Countdown, Lease, Leases, ObserverSettings};
+use kv::v2::{Failure, Indexed, Node, Ttl, Watch};
+use kv::{Answer, Key, Listed, Refusal};
+use peer::CountdownPage;
+use service::Permit;
+use service::consensus::handoff::Inbox;
+use service::limits::admission::Admission;
+use service::redis::registers::Operation;
+use service::v2::subscription::Sink;
 use tokio::sync::oneshot;
-
-use crate::caspaxos::{Countdown, Lease, Leases, ObserverSettings};
-use crate::kv::v2::{Failure, Indexed, Node, Ttl, Watch};
-use crate::kv::{Answer, Key, Listed, Refusal};
-use crate::rpc::CountdownPage;
 
 /// A command that may set a TTL, and whose client wants to know the key's TTL.
 #[derive(Message)]
@@ -56,7 +55,7 @@ pub(crate) struct Published {
 #[rtype(result = "()")]
 pub(crate) struct StartObserving {
     pub settings: ObserverSettings,
-    pub own_acceptor: Option<crate::caspaxos::AcceptorId>,
+    pub own_acceptor: Option<caspaxos::AcceptorId>,
     pub published: Arc<Published>,
 }
 

@@ -5,20 +5,21 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use actix::{Addr, Handler, Message};
-use requests::admission::Admission;
-use requests::context::context;
-use requests::handoff::{self, Handoff};
-use requests::registers::Operation;
-use requests::shard_of;
+use caspaxos::{Lease, Leases, Lifetime};
+use identity::RestoreMark;
+use kv::v2::{Error, ErrorCode, Event, Failure, Indexed, Node, Ttl, Write};
+use kv::{Answer, Command, Key, Refusal, Submission, Verdict};
+use service::consensus::handoff;
+use service::consensus::handoff::Handoff;
+use service::limits::admission::Admission;
+use service::node::context::context;
+use service::redis::registers::Operation;
+use service::shard_of;
 use tokio::sync::oneshot;
 
 use super::Proposer;
 use super::commands::ClientCommand;
 use super::messages::{OpenInbox, Overdue, Published, Remaining, SubmitTimed, TimeLeases};
-use crate::caspaxos::{Lease, Leases, Lifetime};
-use crate::identity::RestoreMark;
-use crate::kv::v2::{Error, ErrorCode, Event, Failure, Indexed, Node, Ttl, Write};
-use crate::kv::{Answer, Command, Key, Refusal, Submission, Verdict};
 
 pub(crate) const STOPPED: &str = identity::reasons::STOPPED_BEFORE_END;
 

@@ -4,13 +4,13 @@
 use std::time::Duration;
 
 use actix::{Context, Handler};
+use caspaxos::{AcceptorId, Call, Token};
+use peer::CallId;
+use raft::STALL_TIME;
 
 use super::Proposer;
 use super::failures::MAX_SILENCE;
 use crate::actors::admin::IsTransferring;
-use crate::caspaxos::{AcceptorId, Call, Token};
-use crate::raft::STALL_TIME;
-use crate::rpc::CallId;
 
 /// How long an acceptor may take to reply over a link congested by other proposers' values.
 pub(super) const MAX_CONGESTED_SILENCE: Duration = Duration::from_secs(3);

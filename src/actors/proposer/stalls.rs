@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use crate::caspaxos::{AcceptorId, Call, Configuration, RegisterRequest, Reply, Request};
-use crate::raft::STALL_TIME;
+use caspaxos::{AcceptorId, Call, Configuration, RegisterRequest, Reply, Request};
+use raft::STALL_TIME;
 
 /// An acceptor's unanswered calls are forgotten once it has been sent no write for this long.
 const FORGET_AFTER: Duration = Duration::from_secs(30);
@@ -100,8 +100,9 @@ impl WriteStalls {
 
 #[cfg(test)]
 mod tests {
+    use caspaxos::{Ballot, Epoch};
+
     use super::*;
-    use crate::caspaxos::{Ballot, Epoch};
 
     #[test]
     fn acceptors_block_writes_only_while_the_others_are_no_quorum() {

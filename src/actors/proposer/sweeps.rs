@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use actix::{Context, Handler, Message};
+use caspaxos::{Collected, TombstoneFloor};
+use kv::Key;
 use tokio::sync::oneshot;
 
 use super::{Operator, Proposer};
-use crate::caspaxos::{Collected, TombstoneFloor};
-use crate::kv::Key;
 
 /// Raises the *watermark*, the lowest ballot that acceptors serve, to at least `floor`. Once a
 /// watermark has stood for `retain`, tombstones below it may go. A failure drops `answer`.

@@ -5,10 +5,9 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use requests::context::context;
-
-use crate::caspaxos::{AcceptorId, Effect, Proposer};
-use crate::raft::Clock;
+use caspaxos::{AcceptorId, Effect, Proposer};
+use raft::Clock;
+use service::node::context::context;
 
 /// The minimum time between two readings. A reading is only taken while handling other events.
 const INTERVAL: Duration = Duration::from_millis(50);

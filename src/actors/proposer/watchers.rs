@@ -6,14 +6,15 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use actix::{AsyncContext, Context, Handler, Message};
-use requests::context::context;
-use requests::subscription::Notification;
+use caspaxos::{Event, Notice, WatcherId};
+use identity::FeatureLevel;
+use kv::v2;
+use kv::v2::Cursor;
+use service::node::context::context;
+use service::v2::subscription::Notification;
 
 use super::Proposer;
 use super::messages::{Overdue, Remaining, StartObserving, StartWatch, TimeLeases, Watcher};
-use crate::caspaxos::{Event, Notice, WatcherId};
-use crate::identity::FeatureLevel;
-use crate::kv::v2::{self, Cursor};
 
 /// How soon a watcher whose queue is full is tried again.
 const RETRY_AFTER: Duration = Duration::from_millis(20);

@@ -3,10 +3,10 @@
 use std::io;
 use std::thread::JoinHandle;
 
+use raft::{Job, Store};
 use tokio::sync::mpsc::Receiver;
 
 use crate::actors::acceptor::end_with_broken_disk;
-use crate::raft::{Job, Store};
 
 const MAX_GROUP_JOBS: usize = 256;
 

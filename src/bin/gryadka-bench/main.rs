@@ -1,5 +1,5 @@
 //! `gryadka-bench`: benchmarks the server against a real etcd. This file parses the arguments and
-//! writes the results; start at `main`. The benchmarks are in `crates/perseus/src/bench/mod.rs`.
+//! writes the results; start at `main`. The benchmarks are in `crates/lab/src/bench/mod.rs`.
 
 use std::future::Future;
 use std::io::{Write, stderr, stdout};
@@ -8,18 +8,18 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
-use gryadka::ctl::{FileKind, is_stream};
-use gryadka::perseus::bench::{
+use cli::{FileKind, is_stream};
+use gryadka::process::{self, LogFormat, fail, named_path, parse_duration, start_log};
+use lab::bench::{
     Accumulation, BenchError, Dimension, GrowthOptions, Options, Place, RowResults, Scale,
     Selection, SoakOptions, Subject, boxed,
 };
-use gryadka::process::{self, LogFormat, fail, named_path, parse_duration, start_log};
 use serde::Serialize;
 use structopt::StructOpt;
 use structopt::clap::AppSettings;
 
 #[global_allocator]
-static ALLOCATOR: system::Allocator = system::Allocator;
+static ALLOCATOR: os::allocator::Allocator = os::allocator::Allocator;
 
 const EXAMPLES: &str = "EXAMPLES:
     bin/bench

@@ -1,124 +1,309 @@
-//! Interprets the `initial-*` settings, which apply to a member that has no data yet.
+//! The network side of the [bootstrap](etcd_bootstrap) of a cluster; start at `agree`. A
+//! *candidate* is a member that has no cluster yet, and the *charter* is the initial state on which
+//! a majority of candidates agrees. A `Lookout` collects the peers' reports and chooses each step.
 
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
 
-use etcd_bootstrap::cluster_match::InitialCluster;
-use gryadka::config::HttpUrl;
-use gryadka::identity::ReplicaId;
-use sha1::{Digest, Sha1};
+use actix_web::http::StatusCode;
+use futures::future::join_all;
+use gryadka::node::{self, EtcdFront};
+use health::Start;
+use identity::bootstrap_evidence::Observation;
+use identity::start::Flags;
+use os::address::HttpUrl;
+use peer::{FOUNDING_PATH, Inquirer, discover};
+use raft::bootstrap::etcd::agreement::{
+    Candidate, Charter, PeerStatus, Statuses, Step, candidates,
+};
+use raft::bootstrap::etcd::cluster_match::InitialCluster;
+use raft::bootstrap::etcd::directory::Identity;
+use raft::bootstrap::etcd::peer_discovery::{ClusterCall, Lookout, MAX_URLS};
+use service::RepeatedWarning;
+use tokio::sync::{mpsc, watch};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, timeout};
 
-use crate::addresses::peer_url;
-use crate::given::{Given, invalid};
-use crate::settings::{NO_DISCOVERY, Treatment};
+const STEP_PAUSE: Duration = Duration::from_millis(20);
+const ASK_PAUSE: Duration = Duration::from_millis(50);
+const SILENCE_PAUSE: Duration = Duration::from_millis(200);
+/// The minimum time that a majority waits for the other voters.
+const MIN_WAIT: Duration = Duration::from_secs(1);
+const QUEUED_CALLS: usize = 64;
 
-const CLUSTER: &str = "initial-cluster";
-/// The most URLs in `--initial-cluster`. A deployment file has the same limit on members.
-const MAX_MEMBERS: usize = 100;
-
-#[derive(Debug, PartialEq, Eq)]
-pub enum Bootstrap {
-    /// The member bootstraps a new cluster with these members.
-    New(InitialCluster),
-    /// The member joins a running cluster. It asks the peers at `others` for the member ID that is
-    /// registered under one of its `own` peer URLs.
-    Existing { own: Vec<HttpUrl>, others: Vec<HttpUrl> },
+/// A member that is looking for its cluster.
+pub struct Bootstrapping<'a> {
+    pub front: &'a EtcdFront,
+    pub election_timeout: Duration,
+    /// The members from `--initial-cluster`. Empty unless the flags describe a new cluster.
+    pub initial: InitialCluster,
+    /// The peers to ask if this member's etcd data does not list the member itself, which happens
+    /// if it had only begun to join the etcd cluster.
+    pub initial_urls: Vec<HttpUrl>,
+    pub flags: Flags,
+    /// Whether an operator has asked for a restore. `flags.replaces_cluster` cannot show that,
+    /// because the Helm chart passes `--await-restore` automatically.
+    pub awaits_restore: bool,
+    /// The URLs at which earlier starts have seen members of a cluster.
+    pub member_urls: Vec<HttpUrl>,
+    /// Persists this member's bootstrap state, together with the latest `member_urls`.
+    pub save: &'a Save<'a>,
 }
 
-impl Bootstrap {
-    /// The peer URLs to contact.
-    pub fn urls(&self) -> Vec<HttpUrl> {
-        match self {
-            Bootstrap::New(initial) => initial.urls.values().flatten().cloned().collect(),
-            Bootstrap::Existing { others, .. } => others.clone(),
+type Save<'a> = dyn Fn(&Candidate, &[HttpUrl]) -> Result<(), String> + 'a;
+
+/// How a member has found its cluster.
+pub enum Outcome {
+    Bootstrap(Box<Charter>),
+    /// The member has lost its data, and rejoins to be repaired.
+    Rejoin(Identity),
+}
+
+impl Bootstrapping<'_> {
+    /// Waits until the member has a cluster. `prepare` builds its bootstrap state first, on another
+    /// thread, while the listeners report to peers that the member is converting.
+    pub fn run(
+        &self,
+        prepare: impl FnOnce() -> Result<Candidate, String> + Send + 'static,
+    ) -> Result<(Candidate, Outcome), String> {
+        actix::System::new().block_on(async {
+            let (shown, status) = watch::channel(json(&PeerStatus::Converting));
+            let (caller, calls) = mpsc::channel(QUEUED_CALLS);
+            let _listeners = node::listen_for_bootstrap(self.front, status, caller)
+                .map_err(|it| it.to_string())?;
+            let mut me = spawn_blocking(prepare).await.map_err(|error| error.to_string())??;
+            let outcome = self.agree(&mut me, &shown, calls).await?;
+            Ok((me, outcome))
+        })
+    }
+
+    /// Polls the peers and takes the protocol's steps, until this member has a cluster or must
+    /// exit. Each promise or acceptance is saved before the peers see it through `shown`.
+    async fn agree(
+        &self,
+        me: &mut Candidate,
+        shown: &watch::Sender<String>,
+        mut calls: mpsc::Receiver<ClusterCall>,
+    ) -> Result<Outcome, String> {
+        let lookout = Rc::new(RefCell::new(Lookout::remembering(&self.member_urls)));
+        lookout.borrow_mut().awaits_restore = self.awaits_restore;
+        lookout.borrow_mut().initial =
+            Some(self.initial.clone()).filter(|it| self.heeds_signs(me) && it.own == me.id);
+        let (inquirer, mut saved) = (Rc::<Inquirer>::default(), self.member_urls.clone());
+        let (mut asked, mut warning) = (BTreeSet::new(), RepeatedWarning::default());
+        let (began, (waits, latest_wait)) = (Instant::now(), watch::channel(None));
+        actix::spawn(announce_wait(latest_wait));
+        // `count` is the number of other candidates. `since` is when it last grew or `me` changed.
+        let (mut since, mut count) = (began, 0);
+        shown.send_replace(json(&PeerStatus::Candidate(me.clone().into())));
+        loop {
+            let (step, members) = {
+                let seen = &mut *lookout.borrow_mut();
+                while let Ok(call) = calls.try_recv() {
+                    seen.note_call(me, call);
+                }
+                let members = seen.urls_to_remember(me, self.flags);
+                for url in self.urls(me, &seen.heard).into_iter().chain(members.clone()) {
+                    if asked.len() < MAX_URLS && asked.insert(url.clone()) {
+                        actix::spawn(keep_asking(
+                            url,
+                            inquirer.clone(),
+                            lookout.clone(),
+                            self.max_wait(),
+                            began,
+                        ));
+                    }
+                }
+                let now = candidates(&seen.heard).count();
+                if std::mem::replace(&mut count, now) < now {
+                    since = Instant::now();
+                }
+                let is_settled = since.elapsed() >= self.max_wait();
+                // There is no step until every known URL has been polled once.
+                let step = || seen.next(me, self.flags, began.elapsed(), is_settled);
+                ((seen.tried == asked).then(step), members)
+            };
+            if members != saved {
+                (self.save)(me, &members)?;
+                saved = members;
+            }
+            if matches!(step, Some(Step::Wait(_) | Step::Exit(_)))
+                && let Some(identity) = self.find_itself(me, &lookout).await
+            {
+                return Ok(Outcome::Rejoin(identity));
+            }
+            match step {
+                Some(Step::Enter(charter)) => return Ok(Outcome::Bootstrap(charter.into())),
+                Some(step @ (Step::Promise(_) | Step::Accept(..))) => me.take(step),
+                Some(Step::Exit(why)) => {
+                    // Wait before exiting, so the others see this member and log the reason too.
+                    sleep(MIN_WAIT).await;
+                    return Err(refusal(me, &why));
+                }
+                Some(Step::Wait(why)) if began.elapsed() >= self.max_wait() => {
+                    let why = format!("no cluster yet: {why}");
+                    warning.say(&why);
+                    let own = me.origin.members.get(&me.id).cloned().unwrap_or_default();
+                    let peers = asked.iter().filter(|url| !own.contains(url)).cloned().collect();
+                    waits.send_replace(Some(Wait { me: me.clone(), why, peers }));
+                    sleep(STEP_PAUSE).await;
+                    continue;
+                }
+                Some(Step::Wait(_)) | None => {
+                    sleep(STEP_PAUSE).await;
+                    continue;
+                }
+            }
+            (self.save)(me, &saved)?;
+            shown.send_replace(json(&PeerStatus::Candidate(me.clone().into())));
+            since = Instant::now();
         }
     }
 
-    /// Returns one peer URL for each member that is known to be distinct. It takes only one of
-    /// `others`, because all of them may belong to the same member.
-    pub fn one_url_each(&self) -> Vec<HttpUrl> {
-        let members = match self {
-            Bootstrap::New(initial) => Vec::from_iter(initial.urls.values()),
-            Bootstrap::Existing { own, others } => vec![own, others],
+    fn max_wait(&self) -> Duration {
+        self.election_timeout.max(MIN_WAIT)
+    }
+
+    /// Whether to watch for signs of an existing cluster: this member has no data, and was not told
+    /// to replace a cluster.
+    fn heeds_signs(&self, me: &Candidate) -> bool {
+        me.origin.data.is_none() && !self.flags.replaces_cluster
+    }
+
+    /// Looks up the identity of a member that has lost its data in the running cluster. The ID
+    /// derived from its flags would be wrong after a URL change, or a restore with another token.
+    async fn find_itself(&self, me: &Candidate, lookout: &RefCell<Lookout>) -> Option<Identity> {
+        // Ask only the peers that have responded, because the rest may belong to another cluster.
+        let mut peers = lookout.borrow().member_urls();
+        peers.retain(|url| lookout.borrow().heard.contains_key(url));
+        if !self.flags.self_repair || me.origin.data.is_some() || peers.is_empty() {
+            return None;
+        }
+        let found = discover(me.origin.members.get(&me.id)?, &peers, Duration::ZERO).await;
+        let (id, members) = match found {
+            Ok(found) => found,
+            // The lookup fails without a leader, or if the URL is spelled differently. If a peer
+            // shows that this member has lost its data, take the identity from the flags.
+            Err(_)
+                if me.origin.members.len() > 1 && me.has_lost_its_data(&lookout.borrow().heard) =>
+            {
+                let first = |(id, urls): (&u64, &Vec<HttpUrl>)| Some((*id, urls.first()?.clone()));
+                (me.id, me.origin.members.iter().filter_map(first).collect())
+            }
+            Err(_) => {
+                sleep(SILENCE_PAUSE).await;
+                return None;
+            }
         };
-        members.into_iter().filter_map(|urls| urls.first()).cloned().collect()
+        // Rejoin only if the cluster has recorded another nonce (a store's random ID) for this
+        // member. An initial member that merely starts late has lost nothing, and bootstraps.
+        lookout.borrow().knows_other_store(id, me.nonce).then_some(Identity {
+            id,
+            members,
+            join: true,
+        })
+    }
+
+    /// The peer URLs to poll. A member that lagged in etcd learns of newer members from the others.
+    /// A member with several URLs also polls itself, to find out which of them work.
+    fn urls(&self, me: &Candidate, heard: &Statuses) -> Vec<HttpUrl> {
+        let cluster = |it: &Candidate| it.origin.data.as_ref().map(|data| data.cluster);
+        let others = candidates(heard).map(|(_, it)| it);
+        let others = others.filter(|it| cluster(me).is_some() && cluster(it) == cluster(me));
+        let members = others.chain([me]).flat_map(|it| &it.origin.members);
+        let members = members.filter(|(id, urls)| **id != me.id || urls.len() > 1);
+        let initial = self.initial_urls.iter().filter(|_| !me.origin.members.contains_key(&me.id));
+        members.flat_map(|(_, urls)| urls).chain(initial).cloned().collect()
     }
 }
 
-/// Decides whether the member bootstraps or joins. `advertised` is this member's peer URLs.
-pub fn plan(given: &Given, name: &str, advertised: &[HttpUrl]) -> Result<Bootstrap, String> {
-    let joins = given.choice("initial-cluster-state", &[("new", false), ("existing", true)])?;
-    let token = given.text("initial-cluster-token");
-    let mut members = members(given)?;
-    if members.is_empty() {
-        let discovers = |treatment| matches!(treatment, Treatment::Discovery);
-        if let Some((it, _)) =
-            given.iter().find(|(it, _)| discovers(it.treatment) && given.has(it.name))
-        {
-            return Err(invalid(it.name, NO_DISCOVERY));
+#[derive(Clone)]
+struct Wait {
+    me: Candidate,
+    why: String,
+    peers: Vec<HttpUrl>,
+}
+
+/// Reports to systemd why the member is waiting, until the start is reported as successful.
+async fn announce_wait(mut waits: watch::Receiver<Option<Wait>>) {
+    let (inquirer, mut reports) = (Inquirer::default(), node::SystemdReports::default());
+    while node::systemd_listens() && waits.changed().await.is_ok() {
+        let Some(Wait { me, why, peers }) = waits.borrow().clone() else { continue };
+        let probe = async |url: &HttpUrl| {
+            (url.to_string(), node::probe_peer(&inquirer, url, Some(&me)).await)
+        };
+        let peers = join_all(peers.iter().map(probe)).await;
+        if reports.announce_start(Start { obstacle: Some(why), peers, ..Start::default() }) {
+            return reports.show("not serving: it has no cluster yet");
         }
-        members.insert(name.to_owned(), advertised.to_vec());
+        sleep(SILENCE_PAUSE).await;
     }
-    if joins {
-        let mut own = advertised.to_vec();
-        // Also use the URLs in `--initial-cluster`, as the member list may spell the host that way.
-        let listed = members.get(name).into_iter().flatten();
-        own.extend(
-            listed.filter(|url| is_among(url, advertised) && !advertised.contains(url)).cloned(),
-        );
-        let others: Vec<_> =
-            members.into_values().flatten().filter(|it| !own.contains(it)).collect();
-        if others.is_empty() {
-            let why =
-                "lists no other member to join; use the value that `etcdctl member add` printed";
-            return Err(invalid(CLUSTER, why));
+}
+
+async fn keep_asking(
+    url: HttpUrl,
+    inquirer: Rc<Inquirer>,
+    lookout: Rc<RefCell<Lookout>>,
+    max_wait: Duration,
+    started: Instant,
+) {
+    let observe = |seen| lookout.borrow_mut().observe(&url, seen);
+    loop {
+        // A peer is not absent just because the name server is slow.
+        let resolve = || net::dns::resolve(url.host(), url.port(), SILENCE_PAUSE);
+        while resolve().await.is_err_and(|error| error.is_pending()) {
+            observe(Observation::Unresponsive);
         }
-        return Ok(Bootstrap::Existing { own, others });
-    }
-    let own =
-        members.get(name).ok_or_else(|| invalid(CLUSTER, format!("lacks --name {name:?}")))?;
-    if let Some(url) = own.iter().find(|url| !is_among(url, advertised)) {
-        let why = format!("has {url} for {name:?}, which --initial-advertise-peer-urls lacks");
-        return Err(invalid(CLUSTER, why));
-    }
-    let by_id = members.iter().map(|(name, urls)| (member_id(urls, token), name, urls));
-    Ok(Bootstrap::New(InitialCluster {
-        own: member_id(own, token),
-        urls: by_id.clone().map(|(id, _, urls)| (id, urls.clone())).collect(),
-        names: by_id.map(|(id, name, _)| (id, name.clone())).collect(),
-        has_token: !["", "etcd-cluster"].contains(&token),
-    }))
-}
-
-/// Parses `--initial-cluster` into each member name's peer URLs, sorted as text.
-fn members(given: &Given) -> Result<BTreeMap<String, Vec<HttpUrl>>, String> {
-    let (pairs, mut members) = (given.list(CLUSTER), BTreeMap::<_, Vec<_>>::new());
-    if pairs.len() > MAX_MEMBERS {
-        return Err(invalid(CLUSTER, format!("lists more than {MAX_MEMBERS} URLs")));
-    }
-    for pair in &pairs {
-        let malformed = || invalid(CLUSTER, format!("{pair:?} is not NAME=URL"));
-        let (name, text) = pair.split_once('=').ok_or_else(malformed)?;
-        let url = peer_url(CLUSTER, text.trim())?;
-        if members.values().flatten().any(|other| *other == url) {
-            return Err(invalid(CLUSTER, format!("lists {url} twice")));
+        // If the request is slow, try a bare connection, to tell a hung process from a dead host.
+        let probe = async {
+            sleep(SILENCE_PAUSE).await;
+            let accepts = net::dns::connect(url.host(), url.port(), max_wait).await.is_ok();
+            observe(if accepts { Observation::Unresponsive } else { Observation::Absent });
+            std::future::pending().await
+        };
+        let began = Instant::now();
+        let status = tokio::select! {
+            status = ask(&inquirer, &url, 2 * max_wait) => status,
+            never = probe => never,
+        };
+        if status.is_none() && began.elapsed() < max_wait {
+            observe(Observation::Absent);
         }
-        members.entry(name.to_owned()).or_default().push(url);
+        let pause = if status.is_some() { ASK_PAUSE } else { SILENCE_PAUSE };
+        lookout.borrow_mut().note_response(&url, status, started.elapsed());
+        sleep(pause).await;
     }
-    members.values_mut().for_each(|urls| urls.sort_by_key(HttpUrl::to_string));
-    Ok(members)
 }
 
-/// Whether `url` matches one of `others`. etcd resolves host names to compare URLs; here a host
-/// name matches any IP address with the same port.
-pub fn is_among(url: &HttpUrl, others: &[HttpUrl]) -> bool {
-    let has_name = |url: &HttpUrl| url.host().parse::<std::net::IpAddr>().is_err();
-    others.iter().any(|it| it == url || it.port() == url.port() && has_name(it) != has_name(url))
+async fn ask(inquirer: &Inquirer, url: &HttpUrl, limit: Duration) -> Option<PeerStatus> {
+    let response = timeout(limit, inquirer.get(url, FOUNDING_PATH, "")).await.ok()?;
+    match response.inspect_err(|why| log::debug!("{url}: {why}")).ok()? {
+        (StatusCode::OK, body) => {
+            Some(serde_json::from_slice(&body).unwrap_or(PeerStatus::Foreign))
+        }
+        (StatusCode::NOT_FOUND, _) => Some(PeerStatus::Foreign),
+        _ => None,
+    }
 }
 
-/// The ID that etcd gives the same member. Members with different tokens disagree on all IDs, and
-/// so never form a cluster.
-fn member_id(urls: &[HttpUrl], token: &str) -> ReplicaId {
-    let text: String = urls.iter().map(HttpUrl::to_string).chain([token.to_owned()]).collect();
-    let digest = Sha1::digest(text);
-    u64::from_be_bytes(digest[..8].try_into().expect("a digest has 20 bytes")).max(1)
+fn json(status: &PeerStatus) -> String {
+    serde_json::to_string(status).expect("numbers and text")
+}
+
+fn refusal(Candidate { id, origin, .. }: &Candidate, why: &str) -> String {
+    let first = match origin.data {
+        None => "restore its data directory, start it with self-repair on",
+        Some(_) => "stop all members and restore one snapshot on each",
+    };
+    format!("member {id:x} cannot take part: {why}; {first}, or {}", replacement(*id))
+}
+
+/// Instructions for replacing a member, for error messages.
+pub fn replacement(id: u64) -> String {
+    format!(
+        "replace it: `etcdctl member remove {id:x}` if it is listed, delete member/, `etcdctl \
+         member add`, and start it with the settings that this prints"
+    )
 }

@@ -8,7 +8,7 @@ use gryadka::process::{LIBRARY_LOG_FILTER, LogWriter, log_target, log_tracing_ev
 use log::{LevelFilter, Record};
 use serde_json::Value;
 
-use crate::given::{Given, invalid};
+use crate::flags::raw_settings::{Given, invalid};
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Logging {

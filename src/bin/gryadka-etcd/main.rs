@@ -15,31 +15,14 @@
 //! | `undo` | `undo-conversion` |
 //! | `help` | `--help` and `--version` |
 
-mod action;
-mod addresses;
 mod bootstrap;
-mod bootstrapping;
-mod certificates;
 mod check;
-mod conversion;
-mod forced_recovery;
-mod gates;
-mod given;
-mod help;
-mod identity;
-mod layout;
+mod data_directory;
+mod flags;
 mod logging;
-mod plan;
-mod settings;
 mod snapshots;
-mod sources;
-mod start;
-mod survey;
 #[cfg(test)]
 mod tests;
-mod undo;
-mod values;
-mod yaml;
 
 use std::env;
 use std::error::Error;
@@ -49,20 +32,21 @@ use std::io::{Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use gryadka::config::{EXIT_BAD_CONFIG, HttpUrl};
-use gryadka::identity::ReplicaId;
+use config::EXIT_BAD_CONFIG;
 use gryadka::node::{self, EtcdFront, StartError};
-use gryadka::{client, process, rpc};
+use gryadka::process;
+use identity::ReplicaId;
+use os::address::HttpUrl;
 
-use self::action::Action;
-use self::bootstrap::Bootstrap;
-use self::certificates::Certificates;
-use self::given::Given;
-use self::plan::Plan;
-use self::sources::Request;
+use self::flags::action::Action;
+use self::flags::certificates::Certificates;
+use self::flags::initial_cluster::Bootstrap;
+use self::flags::plan::Plan;
+use self::flags::raw_settings::Given;
+use self::flags::sources::Request;
 
 #[global_allocator]
-static ALLOCATOR: system::Allocator = system::Allocator;
+static ALLOCATOR: os::allocator::Allocator = os::allocator::Allocator;
 
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
@@ -82,7 +66,7 @@ fn main() {
                 std::process::exit(1)
             }
         },
-        Action::UndoConversion => undo::undo_conversion(&plan().member),
+        Action::UndoConversion => data_directory::undo::undo_conversion(&plan().member),
         Action::Save(file) => snapshots::save(&plan().member, &file),
         Action::Restore { file, drops_later_writes } => {
             snapshots::restore(&plan().member, &file, drops_later_writes)
@@ -98,9 +82,9 @@ fn fail(status: i32, why: impl Display) -> ! {
 fn read_arguments() -> Result<(Action, Given), String> {
     let mut words = Vec::from_iter(env::args_os().skip(1));
     let action = Action::take(&mut words)?;
-    match sources::read(words, env::vars_os(), read_file)? {
-        Request::Help => process::show(&help::help()),
-        Request::Version(reported) => process::show(&help::version(reported)),
+    match flags::sources::read(words, env::vars_os(), read_file)? {
+        Request::Help => process::show(&flags::help::help()),
+        Request::Version(reported) => process::show(&flags::help::version(reported)),
         Request::Serve(given) => Ok((action, given)),
     }
 }
@@ -142,7 +126,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
         );
         return Err(why.into());
     }
-    layout::create_private(&layout.data_dir)?;
+    data_directory::layout::create_private(&layout.data_dir)?;
     let _lock = layout.lock()?;
 
     let mut front = EtcdFront {
@@ -161,31 +145,32 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     };
     client::secure(client::Security { tls: front.peer_tls.clone(), token: None });
     if plan.peers_need_tls() {
-        rpc::prefer_tls();
+        peer::prefer_tls();
     }
-    rpc::wait_at_least(member.election_timeout());
+    peer::wait_at_least(member.election_timeout());
 
     let mut forces_new_cluster = plan.forces_new_cluster;
     if forces_new_cluster {
-        front.advice_without_quorum = Some(forced_recovery::advice(layout));
-        if let Some(why) = forced_recovery::why_ignored(member)? {
+        front.advice_without_quorum = Some(data_directory::forced_recovery::advice(layout));
+        if let Some(why) = data_directory::forced_recovery::why_ignored(member)? {
             log::warn!("ignoring --force-new-cluster, because {why}");
             forces_new_cluster = false;
         }
     }
-    let (mut identity, has_data) = start::prepare(plan, &front, forces_new_cluster)?;
-    let (id, charter) = (identity.id, start::charter(layout));
+    let (mut identity, has_data) =
+        data_directory::prepare::prepare(plan, &front, forces_new_cluster)?;
+    let (id, charter) = (identity.id, data_directory::prepare::charter(layout));
     front.charter = serde_json::to_value(&charter)?;
     let began_empty = charter.filter(|charter| charter.origin.data.is_none());
     front.empty_cluster = began_empty.map(|charter| charter.cluster);
-    front.replacement = bootstrapping::replacement(id);
+    front.replacement = bootstrap::replacement(id);
     // Use the URL from the flags, because the directory may come from another member.
     identity.members.insert(id, member.peer_url.clone());
     let mut deployment = member.deployment(identity);
     if forces_new_cluster && has_data {
-        forced_recovery::recover(&mut deployment, &member.peer_url)?;
+        data_directory::forced_recovery::recover(&mut deployment, &member.peer_url)?;
     }
-    forced_recovery::record(layout, plan.forces_new_cluster)?;
+    data_directory::forced_recovery::record(layout, plan.forces_new_cluster)?;
     let ended = process::run_as_etcd(deployment, front, stop);
     ended.map_err(|error| with_etcds_remedy(error, id, member.self_repair))
 }
@@ -193,7 +178,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
 fn with_etcds_remedy(error: StartError, id: ReplicaId, self_repair: bool) -> Box<dyn Error> {
     match (error.damage(), error) {
         (Some(damage), _) => {
-            let replacement = bootstrapping::replacement(id);
+            let replacement = bootstrap::replacement(id);
             let repair = if self_repair { "" } else { "start it with self-repair on, or " };
             format!(
                 "member {id:x}: {damage}; if its data is damaged, {repair}{replacement}; without other members, restore a snapshot"

@@ -1,49 +1,23 @@
 //! `gryadkactl`: the operator's tool. These files parse the command line, and the `ctl` crate does
 //! the work. Start at `Command` below; `nodes` decides which cluster a command addresses.
 
-mod acceptors;
-mod address;
-mod backup;
-mod certificates;
-mod chaos;
 mod chart;
-mod check;
-mod clients;
-mod cluster_file;
-mod coordination;
-mod credentials;
-mod deploy;
+mod commands;
+mod connection;
 mod etcdctl;
-mod follow;
-mod hints;
-mod import;
-mod import_etcd;
-mod inspect;
-mod keys;
-mod log;
-mod nodes;
-mod recover;
 mod runtime;
-mod scrub;
-mod settings;
-mod undo;
-mod upgrade;
-mod user;
-mod v3;
-mod v3_options;
-mod variables;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use gryadka::config::EXIT_BAD_CONFIG;
-use gryadka::ctl::{KeyCommand, is_stream, say};
+use cli::{KeyCommand, is_stream, say};
+use config::EXIT_BAD_CONFIG;
 use gryadka::process::{self, fail, input_path, named_path};
 use structopt::StructOpt;
 use structopt::clap::{AppSettings, Shell};
 
 #[global_allocator]
-static ALLOCATOR: system::Allocator = system::Allocator;
+static ALLOCATOR: os::allocator::Allocator = os::allocator::Allocator;
 
 /// Command-line client and administration tool for gryadka clusters.
 #[derive(StructOpt)]
@@ -114,15 +88,15 @@ enum Command {
         out: Option<PathBuf>,
     },
     Chart(chart::Arguments),
-    Check(check::Arguments),
-    Certs(certificates::Certificates),
-    User(user::Arguments),
-    Status(inspect::Status),
-    Top(inspect::Top),
+    Check(commands::check::Arguments),
+    Certs(commands::certificates::Certificates),
+    User(commands::user::Arguments),
+    Status(commands::status::Status),
+    Top(commands::status::Top),
     /// Get the value of a key
     Get {
         #[structopt(flatten)]
-        options: keys::KeyOptions,
+        options: commands::keys::KeyOptions,
         /// The key
         #[structopt(name = "KEY")]
         key: String,
@@ -144,7 +118,7 @@ enum Command {
     date | gryadkactl put now -")]
     Put {
         #[structopt(flatten)]
-        options: keys::KeyOptions,
+        options: commands::keys::KeyOptions,
         /// The key
         #[structopt(name = "KEY")]
         key: String,
@@ -152,7 +126,7 @@ enum Command {
         #[structopt(name = "VALUE")]
         value: String,
         /// Delete the key after this time, in whole seconds (default: never)
-        #[structopt(long, value_name = "TIME", parse(try_from_str = coordination::parse_ttl))]
+        #[structopt(long, value_name = "TIME", parse(try_from_str = commands::coordination::parse_ttl))]
         ttl: Option<Duration>,
     },
     /// Compare-and-swap: set KEY to NEW if its current value is OLD
@@ -161,7 +135,7 @@ enum Command {
     #[structopt(setting = AppSettings::AllowNegativeNumbers)]
     Cas {
         #[structopt(flatten)]
-        options: keys::KeyOptions,
+        options: commands::keys::KeyOptions,
         /// The key
         #[structopt(name = "KEY")]
         key: String,
@@ -175,7 +149,7 @@ enum Command {
     /// Delete a key
     Del {
         #[structopt(flatten)]
-        options: keys::KeyOptions,
+        options: commands::keys::KeyOptions,
         /// The key
         #[structopt(name = "KEY")]
         key: String,
@@ -191,7 +165,7 @@ enum Command {
     /// Directories that are empty or have a TTL are listed too, with a trailing slash.
     Ls {
         #[structopt(flatten)]
-        options: keys::KeyOptions,
+        options: commands::keys::KeyOptions,
         /// The directory (default: all keys)
         #[structopt(name = "DIRECTORY")]
         directory: Option<String>,
@@ -207,19 +181,19 @@ enum Command {
     /// Like put without --ttl, this removes the key's TTL.
     Incr {
         #[structopt(flatten)]
-        options: keys::KeyOptions,
+        options: commands::keys::KeyOptions,
         /// The key
         #[structopt(name = "KEY")]
         key: String,
     },
-    Watch(coordination::Watch),
-    Lock(coordination::Lock),
-    Elect(coordination::Elect),
-    V3(v3::Command),
-    History(undo::History),
+    Watch(commands::coordination::Watch),
+    Lock(commands::coordination::Lock),
+    Elect(commands::coordination::Elect),
+    V3(commands::v3::Command),
+    History(commands::undo::History),
     #[structopt(usage = "gryadkactl revert [FLAGS] [OPTIONS] --prefix <PREFIX>... --to <WHEN>
     gryadkactl revert [FLAGS] [OPTIONS] <KEY> --to <WHEN>")]
-    Revert(undo::Revert),
+    Revert(commands::undo::Revert),
     /// Print a node's internal state as JSON
     #[structopt(after_help = "EXAMPLES:
     gryadkactl debug all --cluster configs/gryadka-cluster.json
@@ -232,21 +206,21 @@ enum Command {
         #[structopt(name = "VARIABLE")]
         variable: String,
         #[structopt(flatten)]
-        options: keys::DebugOptions,
+        options: commands::keys::DebugOptions,
     },
-    Acceptors(acceptors::Acceptors),
-    Chaos(chaos::Chaos),
-    Log(log::Log),
-    Import(import::Arguments),
-    ImportEtcd(import_etcd::Arguments),
-    ExportEtcd(backup::ExportEtcd),
-    Backup(backup::Backup),
-    Restore(backup::Restore),
-    AbortRestore(backup::AbortRestore),
-    Recover(recover::Arguments),
-    Clients(clients::Arguments),
-    Scrub(scrub::Arguments),
-    Upgrade(upgrade::Command),
+    Acceptors(commands::acceptors::Acceptors),
+    Chaos(commands::chaos::Chaos),
+    Log(commands::log::Log),
+    Import(commands::import::Arguments),
+    ImportEtcd(commands::import_etcd::Arguments),
+    ExportEtcd(commands::backup::ExportEtcd),
+    Backup(commands::backup::Backup),
+    Restore(commands::backup::Restore),
+    AbortRestore(commands::backup::AbortRestore),
+    Recover(commands::recover::Arguments),
+    Clients(commands::clients::Arguments),
+    Scrub(commands::scrub::Arguments),
+    Upgrade(commands::upgrade::Command),
     /// Generate a shell completion script
     #[structopt(after_help = "EXAMPLES:
     gryadkactl completions bash > /etc/bash_completion.d/gryadkactl
@@ -262,7 +236,7 @@ enum Command {
 
 impl Command {
     /// Whether `main` must set up this command's credentials. The other commands get theirs from
-    /// [`nodes::Nodes::settings`], or need none.
+    /// [`connection::nodes::Nodes::settings`], or need none.
     fn connects_without_nodes(&self) -> bool {
         use Command::{Acceptors, Chaos, Check, Debug, Recover};
         matches!(self, Acceptors(_) | Chaos(_) | Check(_) | Debug { .. } | Recover(_))
@@ -271,75 +245,87 @@ impl Command {
 
 fn main() {
     gryadka::process::end_on_panic();
-    gryadka::ctl::run_if_lock_guard();
+    cli::run_if_lock_guard();
     let words = etcdctl::with_command_first(std::env::args_os().collect());
     if let Some(error) = etcdctl::redirection(&words) {
         fail(EXIT_BAD_CONFIG, error);
     }
-    let words = coordination::with_lossy_command(words);
-    let command: Command = process::arguments_from(words, v3::binary_key);
+    let words = commands::coordination::with_lossy_command(words);
+    let command: Command = process::arguments_from(words, commands::v3::binary_key);
     if command.connects_without_nodes() {
         process::secure_connections();
     }
     match command {
         Command::Deploy { cluster, names, out } => {
-            deploy::run(cluster, &names, out.unwrap_or_else(|| "deployment".into()));
+            commands::deploy::run(cluster, &names, out.unwrap_or_else(|| "deployment".into()));
         }
         Command::Chart(arguments) => chart::run(arguments),
-        Command::Check(arguments) => check::run(arguments),
-        Command::Certs(arguments) => certificates::run(arguments),
-        Command::User(arguments) => user::run(arguments),
-        Command::Status(arguments) => inspect::status(arguments),
-        Command::Top(arguments) => inspect::top(arguments),
+        Command::Check(arguments) => commands::check::run(arguments),
+        Command::Certs(arguments) => commands::certificates::run(arguments),
+        Command::User(arguments) => commands::user::run(arguments),
+        Command::Status(arguments) => commands::status::status(arguments),
+        Command::Top(arguments) => commands::status::top(arguments),
         Command::Get { options, key, output: Some(path) } if is_stream(&path) => {
-            keys::perform(&options.raw(), KeyCommand::Get(key));
+            commands::keys::perform(&options.raw(), KeyCommand::Get(key));
         }
         Command::Get { options, key, output: Some(path) } => {
-            keys::perform(&options, KeyCommand::Save(key, path));
+            commands::keys::perform(&options, KeyCommand::Save(key, path));
         }
         Command::Get { options, key, output: None } => {
-            keys::perform(&options, KeyCommand::Get(key));
+            commands::keys::perform(&options, KeyCommand::Get(key));
         }
         Command::Put { options, key, value, ttl } => {
-            let put = KeyCommand::Put(key, keys::value("VALUE", &value));
-            keys::perform_with_ttl(&options, put, ttl)
+            let put = KeyCommand::Put(key, commands::keys::value("VALUE", &value));
+            commands::keys::perform_with_ttl(&options, put, ttl)
         }
         Command::Cas { options, key, old, new } => {
             if old == "-" && new == "-" {
                 fail(EXIT_BAD_CONFIG, "error: only one of OLD and NEW can read standard input");
             }
-            let (old, new) = (keys::value("OLD", &old), keys::value("NEW", &new));
-            keys::perform(&options, KeyCommand::Swap(key, old, new));
+            let (old, new) =
+                (commands::keys::value("OLD", &old), commands::keys::value("NEW", &new));
+            commands::keys::perform(&options, KeyCommand::Swap(key, old, new));
         }
         Command::Del { options, key, recursive: true, yes } => {
-            keys::perform(&options, KeyCommand::DeleteAll { directory: key, is_confirmed: yes });
+            commands::keys::perform(
+                &options,
+                KeyCommand::DeleteAll { directory: key, is_confirmed: yes },
+            );
         }
-        Command::Del { options, key, .. } => keys::perform(&options, KeyCommand::Delete(key)),
+        Command::Del { options, key, .. } => {
+            commands::keys::perform(&options, KeyCommand::Delete(key))
+        }
         Command::Ls { options, directory, all, limit } => {
             let directory = directory.unwrap_or_default();
-            keys::perform(&options, KeyCommand::List { directory, all, limit });
+            commands::keys::perform(&options, KeyCommand::List { directory, all, limit });
         }
-        Command::Incr { options, key } => keys::perform(&options, KeyCommand::Increment(key)),
-        Command::Watch(arguments) => coordination::watch(arguments),
-        Command::Lock(arguments) => coordination::lock(arguments, coordination::Keyspace::V2),
-        Command::Elect(arguments) => coordination::elect(arguments, coordination::Keyspace::V2),
-        Command::V3(command) => v3::run(command),
-        Command::History(arguments) => undo::history(arguments),
-        Command::Revert(arguments) => undo::revert(arguments),
-        Command::Debug { variable, options } => keys::debug(&options, &variable),
-        Command::Acceptors(command) => acceptors::run(command),
-        Command::Chaos(command) => chaos::run(command),
-        Command::Log(command) => log::run(command),
-        Command::Import(arguments) => import::run(arguments),
-        Command::ExportEtcd(arguments) => backup::run_export(arguments),
-        Command::Backup(arguments) => backup::run(arguments),
-        Command::Restore(arguments) => backup::run_restore(arguments),
-        Command::AbortRestore(arguments) => backup::run_abort(arguments),
-        Command::ImportEtcd(arguments) => import_etcd::run(arguments),
-        Command::Clients(arguments) => clients::run(arguments),
-        Command::Scrub(arguments) => scrub::run(arguments),
-        Command::Upgrade(command) => upgrade::run(command),
-        Command::Recover(arguments) => recover::run(arguments),
+        Command::Incr { options, key } => {
+            commands::keys::perform(&options, KeyCommand::Increment(key))
+        }
+        Command::Watch(arguments) => commands::coordination::watch(arguments),
+        Command::Lock(arguments) => {
+            commands::coordination::lock(arguments, commands::coordination::Keyspace::V2)
+        }
+        Command::Elect(arguments) => {
+            commands::coordination::elect(arguments, commands::coordination::Keyspace::V2)
+        }
+        Command::V3(command) => commands::v3::run(command),
+        Command::History(arguments) => commands::undo::history(arguments),
+        Command::Revert(arguments) => commands::undo::revert(arguments),
+        Command::Debug { variable, options } => commands::keys::debug(&options, &variable),
+        Command::Acceptors(command) => commands::acceptors::run(command),
+        Command::Chaos(command) => commands::chaos::run(command),
+        Command::Log(command) => commands::log::run(command),
+        Command::Import(arguments) => commands::import::run(arguments),
+        Command::ExportEtcd(arguments) => commands::backup::run_export(arguments),
+        Command::Backup(arguments) => commands::backup::run(arguments),
+        Command::Restore(arguments) => commands::backup::run_restore(arguments),
+        Command::AbortRestore(arguments) => commands::backup::run_abort(arguments),
+        Command::ImportEtcd(arguments) => commands::import_etcd::run(arguments),
+        Command::Clients(arguments) => commands::clients::run(arguments),
+        Command::Scrub(arguments) => commands::scrub::run(arguments),
+        Command::Upgrade(command) => commands::upgrade::run(command),
+        Command::Recover(arguments) => commands::recover::run(arguments),
         Command::Completions { shell } => {
             let mut script = Vec::new();
             Command::clap().gen_completions_to("gryadkactl", shell, &mut script);

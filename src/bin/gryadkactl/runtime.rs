@@ -2,12 +2,12 @@
 
 use std::fmt::Display;
 
+use cli::output_failure;
 use futures::future::LocalBoxFuture;
 use futures::{FutureExt, TryFutureExt};
-use gryadka::ctl::output_failure;
 use gryadka::process::{self, fail};
 
-use super::hints;
+use super::connection::hints;
 
 const INTERRUPTED: i32 = 130;
 
@@ -33,7 +33,7 @@ pub fn run_boxed(command: LocalBoxFuture<'_, Result<(), (i32, String)>>, interru
     let command = command
         .or_else(async |(status, error)| Err((status, hints::with_hints(status, error).await)));
     let result = system.block_on(async {
-        actix::spawn(gryadka::ctl::reload_certificates());
+        actix::spawn(cli::reload_certificates());
         tokio::select! {
             biased;
             Ok(()) = tokio::signal::ctrl_c() => Err(true),
@@ -45,9 +45,9 @@ pub fn run_boxed(command: LocalBoxFuture<'_, Result<(), (i32, String)>>, interru
         Ok(Ok(())) => end(),
         Ok(Err((status, error))) => fail(status, error),
         Err(is_sigint) => {
-            gryadka::ctl::warn(interrupted);
+            os::terminal::warn(interrupted);
             if is_sigint {
-                gryadka::ctl::pass_on_ctrl_c();
+                cli::pass_on_ctrl_c();
             }
             std::process::exit(INTERRUPTED)
         }

@@ -6,8 +6,8 @@ use std::io::Read;
 use std::path::Path;
 use std::process::ExitCode;
 
-use gryadka::linearizability::{CheckError, End, History, IndexOrder, check_numbered};
-use gryadka::perseus::jepsen;
+use lab::jepsen;
+use linearizability::{CheckError, End, History, IndexOrder, check_numbered};
 
 use super::errors::bad_arguments;
 

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, ExitStatus};
 use std::time::Duration;
 
-use gryadka::ctl::FileKind;
-use gryadka::perseus::lab::{Experiment, Fault, LabError, Plan, Results, Target, Victim, isolated};
+use cli::FileKind;
 use gryadka::process::{named_path, parse_duration, told_to_stop};
+use lab::faults::{Experiment, Fault, LabError, Plan, Results, Target, Victim, isolated};
 use structopt::StructOpt;
 use structopt::clap::AppSettings;
 

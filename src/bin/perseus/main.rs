@@ -14,20 +14,19 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use gryadka::client::Endpoint;
-use gryadka::config::{Cluster, LoadFormat};
-use gryadka::perseus::driver::Api;
-use gryadka::perseus::load::{LoadGenerator, LoadPlan, LoadReport};
+use client::Endpoint;
+use config::{Cluster, LoadFormat};
+use errors::{bad_arguments, count, failed};
 use gryadka::process;
 use gryadka::process::{input_path, parse_duration};
+use lab::driver::Api;
+use load::{LoadGenerator, LoadPlan, LoadReport};
+use plot::{Plot, draw, open_plot, report_output};
 use structopt::StructOpt;
 use structopt::clap::AppSettings;
 
-use errors::{bad_arguments, count, failed};
-use plot::{Plot, draw, open_plot, report_output};
-
 #[global_allocator]
-static ALLOCATOR: system::Allocator = system::Allocator;
+static ALLOCATOR: os::allocator::Allocator = os::allocator::Allocator;
 
 const MAX_COUNT: usize = 1024;
 

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
-use gryadka::perseus::lab::{LabError, Playground, Target, tell};
 use gryadka::process::told_to_stop;
+use lab::faults::{LabError, Playground, Target, tell};
 use structopt::StructOpt;
 
 use super::errors::failed;

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 use std::path::Path;
 
-use gryadka::ctl::{FileKind, is_stream};
+use cli::{FileKind, is_stream};
 
 /// Where a plot is written.
 pub type Plot = Box<dyn Write>;

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use gryadka::perseus::lab::{LabError, Regions, Target};
 use gryadka::process::{named_path, parse_duration, told_to_stop};
+use lab::faults::{LabError, Regions, Target};
 use structopt::StructOpt;
 
 use super::experiment::{go_inside, shown};

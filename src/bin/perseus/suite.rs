@@ -6,11 +6,11 @@ use std::process::ExitCode;
 use std::str::FromStr;
 use std::time::Duration;
 
-use gryadka::perseus::suite::{
+use gryadka::process::{input_path, parse_duration};
+use lab::suite::{
     Condition, Layout, MAX_CLIENTS, MAX_REQUESTS, Ratio, Suite, SuiteError, SuitePlan, SuiteReport,
     Workload, plot,
 };
-use gryadka::process::{input_path, parse_duration};
 use structopt::StructOpt;
 use structopt::clap::AppSettings;
 use tokio::signal::unix::{SignalKind, signal};

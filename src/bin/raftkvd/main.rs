@@ -8,18 +8,18 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 
-use gryadka::config::raftkv::{self, CommandLine};
-use gryadka::config::{
-    AutoCompaction, Deployment, EXIT_BAD_CONFIG, ElectionTimes, HttpUrl, Listen, MemoryBudget,
-    Threads, TlsFiles,
+use config::raftkv::CommandLine;
+use config::{
+    AutoCompaction, Deployment, EXIT_BAD_CONFIG, ElectionTimes, Listen, MemoryBudget, Threads,
+    TlsFiles, raftkv,
 };
-use gryadka::ctl;
 use gryadka::node::preflight;
 use gryadka::process;
+use os::address::HttpUrl;
 use structopt::StructOpt;
 
 #[global_allocator]
-static ALLOCATOR: system::Allocator = system::Allocator;
+static ALLOCATOR: os::allocator::Allocator = os::allocator::Allocator;
 
 /// Run a member of a Raft cluster.
 ///
@@ -91,7 +91,7 @@ struct Arguments {
     yes_i_lose: bool,
     /// Skip at least N indices and revisions, even if the clock requires fewer; with 0, nothing is
     /// skipped and fencing tokens may be reused
-    #[structopt(long, value_name = "N", requires = "force-new-cluster", parse(try_from_str = gryadka::ctl::parse_index_bump))]
+    #[structopt(long, value_name = "N", requires = "force-new-cluster", parse(try_from_str = gryadka::recovery::parse_index_bump))]
     bump_index: Option<u64>,
     /// Reject clients until `gryadkactl restore` has finished. Give it to every node of a new
     /// cluster; it has no effect once the cluster is restored
@@ -244,10 +244,10 @@ fn main() {
         deployment = tuned(rebuilt.unwrap_or_else(|error| process::fail(1, error)));
     }
     if arguments.force_new_cluster && arguments.yes_i_lose {
-        let bump = arguments.bump_index.unwrap_or(gryadka::kv::DEFAULT_INDEX_BUMP);
+        let bump = arguments.bump_index.unwrap_or(kv::DEFAULT_INDEX_BUMP);
         let found = actix::System::new().block_on(async {
             preflight(&deployment)?;
-            ctl::recover(&deployment, bump)
+            gryadka::recovery::recover(&deployment, bump)
         });
         let (cluster, others) = found.unwrap_or_else(|error| process::fail(1, error));
         let others = if others.is_empty() { "none".into() } else { others.join(", ") };
@@ -255,7 +255,7 @@ fn main() {
             "this is now the only member of the new cluster {cluster}; removed members: {others}; \
              start it without --force-new-cluster"
         );
-        ctl::describe_loss(&deployment).iter().for_each(|loss| log::warn!("{loss}"));
+        gryadka::recovery::describe_loss(&deployment).iter().for_each(|loss| log::warn!("{loss}"));
         // Exit instead of serving. A restart with these flags would lose any writes served now.
         return;
     }

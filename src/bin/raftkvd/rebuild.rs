@@ -4,16 +4,18 @@
 use std::error::Error;
 use std::io;
 
-use gryadka::client::Operator;
-use gryadka::config::raftkv::{self, CommandLine};
-use gryadka::config::{Deployment, HttpUrl};
-use gryadka::ctl::{RebuildPlan, lock_own_store, write_members};
-use gryadka::identity::ReplicaId;
+use client::Operator;
+use config::raftkv::CommandLine;
+use config::{Deployment, raftkv};
 use gryadka::node::{
     check_directories, check_security, is_volume, secure_connections, try_addresses,
 };
-use gryadka::store::StoppedStore;
-use gryadka::tls::Tls;
+use gryadka::recovery::lock_own_store;
+use gryadka::recovery::rebuild::{RebuildPlan, write_members};
+use identity::ReplicaId;
+use net::tls::Tls;
+use os::address::HttpUrl;
+use storage::StoppedStore;
 
 /// Replaces this member, and returns its successor's deployment. `cluster` is the client URL of
 /// another member.

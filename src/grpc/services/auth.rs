@@ -8,13 +8,13 @@ use bytes::Bytes;
 use etcd_proto as pb;
 use etcd_proto::{Code, Error, ResponseHeader, User};
 use mvcc::{Auth, AuthChange};
-use requests::clients;
-use requests::v3::decoding::malformed;
+use raft::AUTH_LEVEL;
+use service::clients;
+use service::v3::decoding::malformed;
 
+use crate::frontend::credentials;
 use crate::grpc::call::Call;
 use crate::grpc::error::{Result, api_error};
-use crate::raft::AUTH_LEVEL;
-use crate::serving::credentials;
 
 /// Logs a user in, and returns a token. With a users file the token holds the name and password,
 /// which every node can verify, so there are no sessions to replicate or expire.

@@ -12,18 +12,17 @@ use etcd_proto::{
     MemberListResponse, MemberPromoteRequest, MemberPromoteResponse, MemberRemoveRequest,
     MemberRemoveResponse, MemberUpdateRequest, MemberUpdateResponse,
 };
-use requests::context::context;
-use requests::raft_loop::Task;
-
-use crate::client;
-use crate::grpc::call::Call;
-use crate::grpc::error::{Result, api_error};
-use crate::identity::FeatureLevel;
-use crate::raft::{
+use identity::FeatureLevel;
+use raft::{
     Admission, ChangeError, LEARNER_LEVEL, MAX_LEARNERS, MemberChange, MemberRequest, Members,
     ReplicaId, TREE_LEVEL,
 };
-use crate::serving::body::{MAX_URL_BYTES, peer_url};
+use service::consensus::raft_loop::Task;
+use service::node::context::context;
+
+use crate::frontend::body::{MAX_URL_BYTES, peer_url};
+use crate::grpc::call::Call;
+use crate::grpc::error::{Result, api_error};
 
 pub async fn list(call: Call, request: MemberListRequest) -> Result<MemberListResponse> {
     let members = if request.linearizable { current(&call).await? } else { known(&call) };

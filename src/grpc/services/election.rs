@@ -11,7 +11,8 @@ use etcd_proto::{
 };
 use futures::StreamExt;
 use futures::stream::try_unfold;
-use requests::v3::{WatchStream, queue};
+use service::v3::WatchStream;
+use service::v3::locks::queue;
 
 use super::{kv, lock};
 use crate::grpc::call::{Call, Messages};

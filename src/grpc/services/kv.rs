@@ -1,15 +1,15 @@
 //! The KV service, which checks permissions and passes each request on. The `_reserved` handlers
 //! return their response together with the memory that was reserved for it.
 
+use config::Role::{Read, Write};
 use etcd_proto::times::{TimesRequest, TimesResponse};
 use etcd_proto::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
     PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
 };
-use requests::clients::amend_audit;
-use requests::memory::Reserved;
+use service::clients::amend_audit;
+use service::memory::Reserved;
 
-use crate::config::Role::{Read, Write};
 use crate::grpc::call::Call;
 use crate::grpc::codec::WithMemory;
 use crate::grpc::error::Result;

@@ -1,6 +1,7 @@
 //! The Lease service.
 
 use bytes::Bytes;
+use config::Role;
 use etcd_proto::{
     Error, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
     LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus,
@@ -8,12 +9,12 @@ use etcd_proto::{
 };
 use futures::{StreamExt, stream};
 use mvcc::{Reader, Rights};
-use requests::clients;
-use requests::clients::audit::{self, Action};
-use requests::memory::Reserved;
-use requests::v3::{V3, v3_error};
+use service::clients;
+use service::clients::audit;
+use service::clients::audit::Action;
+use service::memory::Reserved;
+use service::v3::{V3, v3_error};
 
-use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
 use crate::grpc::codec::{WithMemory, offload};
 use crate::grpc::error::Result;

@@ -1,14 +1,14 @@
 //! The Lock service.
 
 use bytes::Bytes;
+use config::Role;
 use etcd_proto::{
     DeleteRangeRequest, LockRequest, LockResponse, ResponseHeader, TxnRequest, UnlockRequest,
     UnlockResponse,
 };
-use requests::v3::queue;
+use service::v3::locks::queue;
 
 use super::kv;
-use crate::config::Role;
 use crate::grpc::call::Call;
 use crate::grpc::error::Result;
 

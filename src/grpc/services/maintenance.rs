@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ::health::Cause;
+use config::Role;
 use etcd_proto::alarm_request::AlarmAction;
 use etcd_proto::{
     AlarmMember, AlarmRequest, AlarmResponse, AlarmType, Code, CompactionRequest,
@@ -11,18 +11,18 @@ use etcd_proto::{
     HashKvRequest, HashKvResponse, HashRequest, HashResponse, MoveLeaderRequest,
     MoveLeaderResponse, StatusRequest,
 };
+use health::Cause;
+use kv::SILENT;
 use mvcc::Command;
-use requests::V3;
-use requests::context::context;
-use requests::distances::unexplained;
-use requests::raft_loop::Task;
-use requests::v3::decoding::malformed;
+use raft::AUTH_LEVEL;
+use service::V3;
+use service::consensus::raft_loop::Task;
+use service::node::context::context;
+use service::node::round_trips::unexplained;
+use service::v3::decoding::malformed;
 
-use crate::config::Role;
 use crate::grpc::call::Call;
 use crate::grpc::error::{Result, api_error};
-use crate::kv::SILENT;
-use crate::raft::AUTH_LEVEL;
 
 pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusResponse> {
     let replica = call.v3().replica();
@@ -140,7 +140,7 @@ pub async fn defragment(call: Call, _: DefragmentRequest) -> Result<DefragmentRe
     if v3.quota_bytes().is_some() {
         v3.try_catch_up().await?;
     }
-    if context().accountant.account().stage > room::Stage::Ample {
+    if context().accountant.account().stage > health::capacity::Stage::Ample {
         free_deleted_names(v3).await?;
     }
     v3.reclaimed(v3.status().compacted).await?;
@@ -159,7 +159,7 @@ async fn free_deleted_names(v3: &V3) -> Result<()> {
         return Ok(());
     }
     // Skip the write if it would raise NOSPACE. The compaction mode `fit` has no such alarm.
-    let write = ctl::passing_write();
+    let write = mvcc::passing_write(rand::random());
     let write_bytes = 2 * prost::Message::encoded_len(&write) as u64;
     let quota_bytes = v3.quota_bytes().filter(|_| !v3.fits_history());
     let fits = || quota_bytes.is_none_or(|it| v3.status().size_bytes + write_bytes < it);

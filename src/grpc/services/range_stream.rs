@@ -1,11 +1,11 @@
 //! RangeStream: a range of any size, one part at a time.
 
+use config::Role;
 use etcd_proto::{RangeRequest, RangeStreamResponse};
 use futures::{StreamExt, stream};
 use mvcc::RangeCursor;
-use requests::memory::Reserved;
+use service::memory::Reserved;
 
-use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
 use crate::grpc::error::Result;
 

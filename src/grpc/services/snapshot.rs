@@ -13,9 +13,9 @@ use etcd_proto::{Code, Error, SnapshotRequest, SnapshotResponse};
 use futures::{StreamExt, TryStreamExt, stream};
 use sha2::{Digest, Sha256};
 
+use crate::frontend::backup::{Local, stream as stream_backup, stream_etcd};
 use crate::grpc::call::{Call, Messages};
 use crate::grpc::error::Result;
-use crate::serving::backup::{Local, stream as stream_backup, stream_etcd};
 
 const SECTOR_BYTES: usize = 512;
 const SKIPPABLE_FRAME: u32 = 0x184d_2a50;

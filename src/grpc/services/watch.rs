@@ -1,15 +1,15 @@
 //! The Watch service.
 
+use config::Role;
 use etcd_proto::watch_request::RequestUnion;
 use etcd_proto::{Code, Error, WatchCancelRequest, WatchRequest};
 use futures::StreamExt;
 use futures::stream::{Fuse, try_unfold};
-use requests::clients;
-use requests::v3::WatchStream;
+use service::clients;
+use service::v3::WatchStream;
 use tokio::sync::watch::Receiver;
 
 use super::watchers::Watchers;
-use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
 use crate::grpc::codec::{Output, Response};
 use crate::grpc::error::Result;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use etcd_proto::{Error, WatchCreateRequest, WatchResponse};
 use mvcc::{Auth, KeyRange, Principal};
-use requests::clients::Grant;
-use requests::context::context;
+use service::clients::Grant;
+use service::node::context::context;
 
 use crate::grpc::error::Result;
 

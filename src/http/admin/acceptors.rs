@@ -2,18 +2,18 @@
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, web};
+use caspaxos::{AcceptorAddress, AcceptorId, AcceptorStatus, ListKind};
+use config::parse_acceptor_id;
+use identity::ClusterId;
+use kv::Key;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::configuration::{PostedNode, check_known, node};
-use crate::caspaxos::{AcceptorAddress, AcceptorId, AcceptorStatus, ListKind};
-use crate::config::parse_acceptor_id;
-use crate::http::api::gryadka::{Refused, refuse};
+use crate::frontend::body;
+use crate::http::api::gryadka_js::{Refused, refuse};
 use crate::http::{ApiError, ApiResult, ClientState, Configurations, State};
-use crate::identity::ClusterId;
-use crate::kv::Key;
 use crate::operations::{AcceptorAdmin, RescanError, WipeError};
-use crate::serving::body;
 
 /// The largest body that names an acceptor: a host name has up to 253 bytes.
 const MAX_NODE_BYTES: usize = 4 << 10;

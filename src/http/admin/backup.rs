@@ -6,9 +6,9 @@
 use actix_web::{HttpRequest, HttpResponse};
 use futures::{StreamExt, stream};
 
+use crate::frontend::backup::{Local, stream, stream_etcd};
 use crate::http::request::authorization::Authorization;
 use crate::http::{ApiError, ApiResult, ClientState, State};
-use crate::serving::backup::{Local, stream, stream_etcd};
 
 /// Streams a backup once a quorum has responded: as lines, or as an etcd snapshot if `format` asks
 /// for one. A later read error truncates the response.

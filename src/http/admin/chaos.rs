@@ -3,15 +3,16 @@
 
 use actix_web::http::header::AUTHORIZATION;
 use actix_web::{HttpRequest, HttpResponse, web};
+use client::OperatorError;
+use kv::Refusal;
+use net::chaos::{Chaos, ChaosError, ConnectionMatrix};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, json};
 
-use crate::chaos::{Chaos, ChaosError, ConnectionMatrix};
-use crate::ctl::{ChaosControl, ControlError};
+use crate::frontend::body;
 use crate::http::{ApiError, ApiResult, ClientState, State};
-use crate::kv::Refusal;
-use crate::serving::body;
+use crate::operations::chaos::{ChaosControl, ControlError};
 
 /// The body limit for a matrix. The largest valid matrix is far smaller.
 const MAX_MATRIX_BYTES: usize = 1 << 20;
@@ -32,11 +33,13 @@ impl From<ChaosError> for ApiError {
 impl From<ControlError> for ApiError {
     fn from(error: ControlError) -> Self {
         match error {
-            ControlError::NotNow(why) => Refusal::Failed(why).into(),
-            ControlError::File(_) | ControlError::Arguments(_) => {
-                ApiError::Malformed(error.to_string())
+            ControlError::Arguments(why) => ApiError::Malformed(why),
+            ControlError::Node(OperatorError::Refused { message, .. }) => {
+                ApiError::Forbidden(message)
             }
-            ControlError::Refused(why) => ApiError::Forbidden(why),
+            ControlError::Node(OperatorError::Silent { .. }) | ControlError::Unavailable(_) => {
+                Refusal::Failed(error.to_string()).into()
+            }
         }
     }
 }

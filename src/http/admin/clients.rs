@@ -4,17 +4,17 @@ use std::net::IpAddr;
 
 use actix_web::http::header::AUTHORIZATION;
 use actix_web::{HttpMessage, HttpRequest, HttpResponse, web};
+use client::Security;
 use futures::future::join_all;
-use requests::context::context;
-use requests::{V3, clients};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use service::node::context::context;
+use service::{V3, clients};
 
-use super::page::{fetch, node_client};
-use crate::client::Security;
+use super::dashboard::{fetch, node_client};
+use crate::frontend::body;
 use crate::http::api::members;
 use crate::http::{ApiError, ApiResult, ClientState, State};
-use crate::serving::body;
 
 /// The most clients that a node reports. Those with the highest load come first.
 const MAX_CLIENTS: usize = 1000;
@@ -23,7 +23,7 @@ const MAX_REQUEST_BYTES: usize = 4096;
 fn describe(state: &ClientState) -> Value {
     let node = state.service.context();
     let mut all = clients::describe(&node.clients, &node.watchers);
-    ctl::sort_clients(&mut all);
+    health::status::sort_clients(&mut all);
     let omitted = all.split_off(all.len().min(MAX_CLIENTS)).len();
     json!({ "node": state.node, "clients": all, "omitted": omitted })
 }
@@ -35,7 +35,7 @@ async fn describe_off_the_loop(state: State) -> Result<Value, String> {
 
 /// `GET /v2/admin/clients`: this node's clients, heaviest first.
 pub async fn of_node(state: State) -> ApiResult {
-    let report = describe_off_the_loop(state).await.map_err(crate::kv::Refusal::Failed)?;
+    let report = describe_off_the_loop(state).await.map_err(kv::Refusal::Failed)?;
     Ok(HttpResponse::Ok().json(report))
 }
 
@@ -56,7 +56,7 @@ pub async fn of_cluster(request: HttpRequest, state: State) -> HttpResponse {
         if node == state.node {
             return (node, describe_off_the_loop(state.clone()).await);
         }
-        let mut asked = client.get(format!("{url}{}", ctl::CLIENTS_PATH));
+        let mut asked = client.get(format!("{url}{}", health::status::CLIENTS_PATH));
         if let Some(authorization) = authorization {
             asked = asked.insert_header((AUTHORIZATION, authorization.clone()));
         }
@@ -70,7 +70,7 @@ pub async fn of_cluster(request: HttpRequest, state: State) -> HttpResponse {
         let text = fetch(asked).await;
         (node, text.and_then(|text| serde_json::from_str(&text).map_err(|error| error.to_string())))
     });
-    HttpResponse::Ok().json(ctl::merge_clients(join_all(reports).await))
+    HttpResponse::Ok().json(health::status::merge_clients(join_all(reports).await))
 }
 
 #[derive(Deserialize)]

@@ -6,20 +6,21 @@ use std::collections::BTreeMap;
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, web};
-use requests::context::context;
-use serde::Deserialize;
-use serde_json::{Value, json};
-use util::spawn_background;
-
-use crate::caspaxos::{
+use caspaxos::{
     AcceptorAddress, AcceptorId, Configuration, ConfigurationStep, Epoch, MAX_ACCEPTORS, Quorum,
     ReconfigurationError, UnsafeConfiguration,
 };
-use crate::config::{HttpUrl, RedisAddress, parse_acceptor_id};
-use crate::http::api::gryadka::{Refused, refuse};
+use config::{RedisAddress, parse_acceptor_id};
+use os::address::HttpUrl;
+use os::spawn_background;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use service::node::context::context;
+
+use crate::frontend::body;
+use crate::http::api::gryadka_js::{Refused, refuse};
 use crate::http::{ApiResult, ClientState, Configurations, State};
 use crate::operations::{AcceptorAdmin, Location};
-use crate::serving::body;
 
 /// The largest body of `POST /configuration`: two lists of [`MAX_ACCEPTORS`], each
 /// with its name and a host name of 253 bytes.

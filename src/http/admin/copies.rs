@@ -2,12 +2,12 @@
 //! It helps operators find a member that is behind.
 
 use actix_web::{HttpResponse, web};
+use kv::{Consistency, Key, Record};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::http::{ApiResult, Configurations, State};
-use crate::kv::{Consistency, Key, Record};
 
 #[derive(Deserialize)]
 pub struct Asked {

@@ -1,18 +1,18 @@
 //! Routes that operate the cluster, and the dashboard (`page`). Each file handles one group of
-//! routes. Read `routes.rs` in the parent folder first, which maps paths to handlers.
+//! routes. Read `http/routes/mod.rs` in the parent folder first, which maps paths to handlers.
 
 pub mod acceptors;
-mod awaiting;
+mod await_restore;
 pub mod backup;
 pub mod chaos;
-pub(super) mod clients;
+pub(crate) mod clients;
 pub mod configuration;
 pub mod copies;
-pub mod load;
-mod load_keys;
-pub mod page;
+pub mod dashboard;
 pub mod restore;
+pub mod restore_batch;
+mod restore_keys;
 mod root_user;
 pub mod scrub;
 pub mod upgrade;
-pub(super) mod viewer;
+pub(crate) mod viewer;

@@ -5,16 +5,16 @@
 use std::num::NonZeroU32;
 
 use actix_web::{HttpRequest, HttpResponse, web};
+use identity::{Raise, RestoreMark, RestoreStep};
+use kv::v2::{Page, PageRequest};
+use kv::{Consistency, Refusal};
+use raft::{AUTH_LEVEL, LEVEL_6};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::upgrade::read;
 use crate::http::request::authorization::Authorization;
 use crate::http::{ApiError, ApiResult, ClientState, State};
-use crate::identity::{Raise, RestoreMark, RestoreStep};
-use crate::kv::v2::{Page, PageRequest};
-use crate::kv::{Consistency, Refusal};
-use crate::raft::{AUTH_LEVEL, LEVEL_6};
 
 /// The body of a `POST`.
 #[derive(Deserialize)]

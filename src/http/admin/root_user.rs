@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use etcd_proto::{AuthUserGrantRoleRequest, Error, User};
 use mvcc::AuthChange;
-use requests::V3;
-use util::spawn_background;
+use os::spawn_background;
+use raft::AUTH_LEVEL;
+use service::{RepeatedWarning, V3};
 
 use crate::http::ClientState;
-use crate::raft::AUTH_LEVEL;
-use crate::rpc::RepeatedWarning;
 
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 const ROOT: &str = "root";

@@ -2,13 +2,13 @@
 //! `/v2/admin/index-floor` raises the *index floor*, which all later changes' indices exceed.
 
 use actix_web::{HttpResponse, web};
+use identity::{FeatureLevel, Raise};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::frontend::body;
 use crate::http::{ApiError, ApiResult, State};
-use crate::identity::{FeatureLevel, Raise};
-use crate::serving::body;
 
 const MAX_BODY_BYTES: usize = 1024;
 

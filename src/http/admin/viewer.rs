@@ -8,11 +8,11 @@ use actix_web::http::header::CACHE_CONTROL;
 use actix_web::{HttpMessage, HttpRequest, HttpResponse};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use requests::V3;
+use config::User;
 use serde_json::{Map, Value, json};
+use service::V3;
 
-use super::page::accepts_writes;
-use crate::config::User;
+use super::dashboard::accepts_writes;
 use crate::grpc::{is_within, ranges_within};
 use crate::http::State;
 use crate::http::api::members;

@@ -2,10 +2,10 @@
 
 use actix_web::http::header::{HeaderName, HeaderValue};
 use actix_web::{HttpResponse, HttpResponseBuilder};
+use kv::v2::{Error, Indexed};
+use kv::{Answer, LogPosition};
 
 use crate::http::Protocol;
-use crate::kv::v2::{Error, Indexed};
-use crate::kv::{Answer, LogPosition};
 
 const ETCD_INDEX: HeaderName = HeaderName::from_static("x-etcd-index");
 const RAFT_INDEX: HeaderName = HeaderName::from_static("x-raft-index");

@@ -2,18 +2,17 @@
 
 use actix_web::http::Method;
 use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
-use requests::MemberView;
+use raft::{Changed, MemberChange, ReplicaId};
 use serde::Deserialize;
+use service::MemberView;
 
 use super::members::Member;
-use super::v2_answer::{Answerer, EtcdError, with_cluster};
-use crate::client;
+use super::v2::response::{Answerer, EtcdError, with_cluster};
+use crate::frontend::body::{MAX_URL_BYTES, peer_url};
+use crate::frontend::{body, cross_site};
 use crate::http::request::write_options;
 use crate::http::resources::not_here;
 use crate::http::{ApiError, ApiResult, ClientState, State};
-use crate::raft::{Changed, MemberChange, ReplicaId};
-use crate::serving::body::{self, MAX_URL_BYTES, peer_url};
-use crate::serving::guard;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -84,7 +83,7 @@ fn parse_id(text: &str) -> ApiResult<ReplicaId> {
 }
 
 fn parse_address(request: &HttpRequest, body: &[u8]) -> ApiResult<String> {
-    guard::check_json(request.headers())?;
+    cross_site::check_json(request.headers())?;
     let malformed = |error| ApiError::Malformed(format!("send {{\"peerURLs\":[URL]}}: {error}"));
     match &serde_json::from_slice::<Addresses>(body).map_err(malformed)?.peer_urls[..] {
         [url] => Ok(client::peer_url(&peer_url(url.as_bytes())?)),

@@ -5,20 +5,20 @@ use std::collections::BTreeMap;
 
 use actix_web::http::Method;
 use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
-use requests::MemberView;
+use kv::Refusal;
+use raft::{Changed, MemberChange, ReplicaId};
 use serde::Serialize;
 use serde_json::json;
+use service::MemberView;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::v2_answer::{Answerer, EtcdError, with_cluster};
-use super::v2_json::line;
-use crate::client;
+use super::v2::json::line;
+use super::v2::response::{Answerer, EtcdError, with_cluster};
+use crate::frontend::body;
+use crate::frontend::body::{MAX_URL_BYTES, peer_url};
 use crate::http::request::write_options;
 use crate::http::resources::not_here;
 use crate::http::{ApiError, ApiResult, ClientState, State};
-use crate::kv::Refusal;
-use crate::raft::{Changed, MemberChange, ReplicaId};
-use crate::serving::body::{self, MAX_URL_BYTES, peer_url};
 
 /// A member in etcd 3.4's format. `isLearner` comes from etcd's v3 API, and is omitted for voters.
 #[derive(Serialize)]

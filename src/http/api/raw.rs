@@ -2,18 +2,19 @@
 
 use actix_web::http::{Method, StatusCode};
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
+use kv::v2::{ErrorCode, Failure, Write};
+use kv::{Answer, Command, Consistency, Key, MAX_VALUE_BYTES, Submission, Verdict};
 use serde_json::json;
 
 use super::indices::Indices;
-use super::{members, v2_answer};
+use super::members;
+use super::v2::response;
+use crate::frontend::body;
+use crate::frontend::connection::sending;
+use crate::frontend::idempotency::request_id;
 use crate::http::request::condition::Condition;
 use crate::http::request::etag;
 use crate::http::{ApiError, ApiResult, ClientState, State};
-use crate::kv::v2::{ErrorCode, Failure, Write};
-use crate::kv::{Answer, Command, Consistency, Key, MAX_VALUE_BYTES, Submission, Verdict};
-use crate::serving::body;
-use crate::serving::connection::sending;
-use crate::serving::idempotency::request_id;
 
 /// The response to `GET /`, for a visitor who knows only the address.
 const GUIDE: &str = "a gryadka node: PUT and GET /KEY, etcd's v2 API at /v2/keys/, \
@@ -92,7 +93,7 @@ async fn put_with_ttl(state: &ClientState, write: Write) -> ApiResult {
         ErrorCode::NodeExists => PRESENT,
         ErrorCode::CompareFailed => DIFFERENT,
         code => {
-            let message = v2_answer::message(code as u16);
+            let message = response::message(code as u16);
             return Err(ApiError::Conflict(format!("{message}: {}", error.cause)));
         }
     };

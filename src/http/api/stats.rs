@@ -3,11 +3,11 @@
 use std::time::SystemTime;
 
 use actix_web::{HttpRequest, HttpResponse};
-use node_status::ReplicaStatus;
+use health::status::ReplicaStatus;
 use serde_json::{Map, Value, json};
 
 use super::members::{answer, check_read, leaderless};
-use super::v2_json::timestamp;
+use super::v2::json::timestamp;
 use crate::http::{ApiResult, ClientState, State};
 
 /// `GET /v2/stats/self`: this member's name, ID, Raft role, start time and leader.

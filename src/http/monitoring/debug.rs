@@ -5,20 +5,20 @@ use std::time::Duration;
 
 use actix_web::{HttpResponse, web};
 use etcd_proto::AlarmType;
-use node_status::{
+use health::status::{
     Alarms, DiskStatus, NodeStatus, Progress, Redundancy, Repair, ReplicaStatus, Room, V3Status,
     read,
 };
-use requests::V3;
-use requests::context::context;
+use kv::{Consistency, Listed};
 use serde_json::{Map, Value, json};
+use service::V3;
+use service::node::context::context;
+use storage::Usage;
 
 use super::redundancy;
 use crate::http::admin::configuration;
 use crate::http::{ApiError, ApiResult, ClientState, Configurations, State};
-use crate::kv::{Consistency, Listed};
-use crate::operations::health_checks;
-use crate::store::Usage;
+use crate::operations::scrub;
 
 /// The variable that shows keys and values. `GET /debug` omits them, since they need a full scan.
 const LOG: &str = "log";
@@ -109,14 +109,14 @@ async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStat
         chaos_in_force: state.chaos.is_in_force(),
         restoring: state.is_restoring(),
         under_way: state.service.under_way(),
-        address_problems: resolver::problems(),
+        address_problems: net::dns::problems(),
         clock_lead_ms: context().clocks.leads(state.etcd().is_etcd),
         memory: context().memory().describe(),
         disk: describe_disk(state),
         memory_use: context().accountant.describe(),
         room: describe_room(state),
         redundancy,
-        repair: health_checks::describe(state.service.v3().as_ref()),
+        repair: scrub::describe(state.service.v3().as_ref()),
         v3: state.service.v3().map(|v3| describe_v3(&v3, state)),
         ..NodeStatus::default()
     };
@@ -250,8 +250,9 @@ pub async fn replica_hash(state: State) -> ApiResult {
 
 #[cfg(test)]
 mod tests {
+    use kv::{Key, Record};
+
     use super::*;
-    use crate::kv::{Key, Record};
 
     #[test]
     fn pairs_are_bounded_in_number_and_in_bytes() {

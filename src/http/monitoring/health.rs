@@ -1,16 +1,16 @@
 //! A node's liveness, readiness and version.
 
 use actix_web::{HttpRequest, HttpResponse};
-use node_status::Redundancy;
-use requests::context::context;
+use health::status::Redundancy;
+use kv::Refusal;
+use raft::TREE_LEVEL;
 use serde_json::{Value, json};
+use service::node::context::context;
+use storage::Disk;
 
 use super::redundancy;
+use crate::frontend::health::quorum_timeout;
 use crate::http::{ClientState, State};
-use crate::kv::Refusal;
-use crate::raft::TREE_LEVEL;
-use crate::serving::health::quorum_timeout;
-use crate::store::Disk;
 
 /// `GET /health`: whether clients can read and write through this node. `GET /readyz`: whether they
 /// can read, and this node's store counts towards quorums. `?verbose` lists one check per line.
@@ -112,7 +112,7 @@ pub fn version(state: State, listener: &str) -> HttpResponse {
         "etcdserver": server,
         "etcdcluster": cluster,
         "gryadka": env!("CARGO_PKG_VERSION"),
-        "wire": crate::rpc::WIRE_VERSION,
+        "wire": peer::WIRE_VERSION,
         "cluster": state.cluster,
         "clusterId": state.cluster_id.get(),
         "node": state.node,

@@ -2,7 +2,7 @@
 //! builds the `NodeStatus` from which most metrics are read.
 
 pub mod debug;
-pub mod figures;
 pub mod health;
+pub mod metrics;
 pub mod probes;
 mod redundancy;

@@ -7,13 +7,13 @@ use std::fmt::Write;
 
 use ::health::Cause;
 use actix_web::{HttpRequest, HttpResponse, web};
-use requests::Service;
-use requests::v3::COUNTERS;
+use kv::Key;
 use serde_json::json;
+use service::Service;
+use service::v3::COUNTERS;
 
 use super::health;
 use crate::http::{ApiError, ApiResult, ClientState, State};
-use crate::kv::Key;
 
 const LIVENESS: &[Check] = &[Check::SerializableRead];
 const READINESS: &[Check] =

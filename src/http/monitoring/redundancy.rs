@@ -5,15 +5,15 @@
 
 use std::collections::BTreeMap;
 
+use caspaxos::AcceptorStatus;
 use futures::future::join_all;
-use node_status::{AcceptorLink, Member, ProposerStatus, Redundancy, ReplicaStatus, read};
-use requests::context::context;
+use health::status::{AcceptorLink, Member, ProposerStatus, Redundancy, ReplicaStatus, read};
+use identity::ClusterId;
+use kv::SILENT;
+use service::node::context::context;
 use tokio::time::timeout;
 
-use crate::caspaxos::AcceptorStatus;
 use crate::http::ClientState;
-use crate::identity::ClusterId;
-use crate::kv::SILENT;
 use crate::operations::AcceptorAdmin;
 
 const UNCONFIRMED: &str = "its data is not confirmed to be current";

@@ -3,8 +3,7 @@
 use std::cell::RefCell;
 
 use actix_web::HttpRequest;
-
-use crate::raft::{Connection, Replica, ReplicaId};
+use raft::{Connection, Replica, ReplicaId};
 
 /// The replica that calls on a connection, if any. It is dropped with the connection.
 #[derive(Default)]

@@ -1,17 +1,17 @@
 //! Responds to other nodes' inquiries outside consensus: free space, TTLs and reachability.
 
 use actix_web::{FromRequest, HttpRequest, HttpResponse, Resource, ResponseError, web};
-use requests::context::context;
+use net::tls::Caller;
+use peer::{BATCH_CONTENT_TYPE, COUNTDOWNS_PATH, REACH_PATH, ROOM_PATH, decode, encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use service::node::context::context;
 
 use super::{NOT_A_NODE, PeerState, SharedState};
 use crate::actors::Countdowns;
+use crate::frontend::body;
 use crate::http::resources::{Respond, otherwise};
 use crate::operations::AcceptorAdmin;
-use crate::rpc::{BATCH_CONTENT_TYPE, COUNTDOWNS_PATH, REACH_PATH, ROOM_PATH, decode, encode};
-use crate::serving::body;
-use crate::tls::Caller;
 
 /// An inquiry carries at most a key and the name of a cluster, which fit in this size.
 const MAX_REQUEST_BYTES: usize = 64 << 10;

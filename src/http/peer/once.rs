@@ -3,8 +3,7 @@
 use actix_web::http::StatusCode;
 use actix_web::web::Bytes;
 use actix_web::{HttpRequest, HttpResponse};
-
-use crate::rpc::{Arrival, SESSION_HEADER, Sessions, TOO_SLOW, Ticket};
+use peer::{Arrival, SESSION_HEADER, Sessions, TOO_SLOW, Ticket};
 
 /// A status and a body.
 pub type Response = (StatusCode, Bytes);

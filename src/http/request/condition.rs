@@ -5,13 +5,13 @@
 
 use actix_web::HttpRequest;
 use actix_web::http::header::{IF_MATCH, IF_NONE_MATCH};
+use kv::Compare;
+use kv::v2::{MAX_TTL_SECONDS, Operation};
 
 use super::etag::Tags;
 use super::form::{parse_flag, parse_number, parse_pair, parse_ttl};
 use super::write_options;
 use crate::http::ApiError;
-use crate::kv::Compare;
-use crate::kv::v2::{MAX_TTL_SECONDS, Operation};
 
 /// The parameters that state a condition.
 pub const PARAMETERS: [&str; 3] = ["prevExist", "prevIndex", "prevValue"];

@@ -1,10 +1,10 @@
 //! Parameters of the v2 API, from the query and from a form body.
 
 use bytes::Bytes;
+use kv::v2::MAX_TTL_SECONDS;
 
+use crate::frontend::body::percent_decode;
 use crate::http::ApiError;
-use crate::kv::v2::MAX_TTL_SECONDS;
-use crate::serving::body::percent_decode;
 
 /// The most parameters in a request. The API has about twenty, but a body has room for a million,
 /// each of which takes a hundred bytes of memory.

@@ -1,6 +1,7 @@
 //! The routes of `gryadka-etcd`, the drop-in replacement for etcd. It has no raw API.
 
 use actix_web::web;
+use config::Role::Admin;
 
 use super::Handlers::{At, Custom};
 use super::{
@@ -8,14 +9,13 @@ use super::{
     V2_ADMIN, V2_BACKUP, V2_CLIENTS, V2_MEMBERS, V2_OTHERS, V2_RESTORE, VERSION, VIEWER, open,
     route, with_v2_admin,
 };
-use crate::config::Role::Admin;
 use crate::http::ApiError;
 use crate::http::api::members;
-use crate::http::monitoring::figures;
+use crate::http::monitoring::metrics;
 use crate::http::resources::readable;
 
 /// Metrics need no login, even with etcd's authentication enabled.
-const METRICS: Route = open("/metrics", At(|path| readable(path, figures::all)));
+const METRICS: Route = open("/metrics", At(|path| readable(path, metrics::all)));
 
 /// The part of `/v2` that `gryadkactl` needs when the v2 API is off: `/members` and `/admin`.
 const V2_TOOLS: Route = route("/v2/*", Admin, Admin, Custom(add_v2_tools));

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{Either, LocalBoxFuture};
-use requests::clients::{Crowd, Traits};
+use os::spawn_background;
+use service::clients::{Crowd, Traits};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet, yield_now};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
-use util::spawn_background;
 
 use super::caps::{Cap, CountedSocket};
 use super::dispatch::{Entrance, Server};

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use requests::subscription::MAX_WATCHERS;
+use service::v2::subscription::MAX_WATCHERS;
 
 use crate::http::{Connections, Metrics};
 

@@ -10,8 +10,12 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
-use requests::clients::{self, Session};
-use requests::context::context;
+use net::chaos::Chaos;
+use net::tls;
+use net::tls::{Caller, Callers, Tls};
+use service::clients::Session;
+use service::node::context::context;
+use service::{RepeatedWarning, clients};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -24,14 +28,11 @@ use tokio_rustls::rustls::{Error as TlsError, ServerConfig};
 use super::caps::Cap;
 use super::hosts;
 use super::relay::{Http1, Relay};
-use crate::chaos::Chaos;
+use crate::frontend::connection::chunked_reads::tcp;
+use crate::frontend::connection::connections::Connection;
 use crate::grpc;
-use crate::grpc::http2::Others;
+use crate::grpc::transport::http2::Others;
 use crate::http::{self, Portions, Stream};
-use crate::rpc::RepeatedWarning;
-use crate::serving::connection::connections::Connection;
-use crate::serving::connection::portions::tcp;
-use crate::tls::{self, Caller, Callers, Tls};
 
 /// How long a client may take to send the request headers.
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
@@ -297,7 +298,8 @@ impl Entrance {
                 keep_alive(tcp(&stream));
                 let caller = self.caller(&stream);
                 let (server, others) = (server.clone(), self.relay(http1, &stream, peer));
-                Box::pin(grpc::http2::serve(server, stream, connection, caller, others)).await;
+                Box::pin(grpc::transport::http2::serve(server, stream, connection, caller, others))
+                    .await;
             }
             Ok(Ok(false)) if self.rules.is_grpc_only => {
                 drop(stream.write_all(GRPC_ONLY).await.and(stream.shutdown().await));

@@ -14,7 +14,7 @@ pub async fn is_among(address: IpAddr, hosts: &[String]) -> bool {
         return true;
     }
     let names = hosts.iter().filter(|host| host.parse::<IpAddr>().is_err()).take(MAX_LOOKUPS);
-    resolver::resolves_to(&names.map(String::as_str).collect::<Vec<_>>(), address).await
+    net::dns::resolves_to(&names.map(String::as_str).collect::<Vec<_>>(), address).await
 }
 
 #[cfg(test)]

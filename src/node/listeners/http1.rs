@@ -17,28 +17,28 @@ use actix_web::http::header::{AUTHORIZATION, ORIGIN};
 use actix_web::http::{Method, Uri};
 use actix_web::middleware::from_fn;
 use actix_web::{App, Error, HttpMessage, web};
+use config::Users;
 use futures::FutureExt;
 use futures::future::{Either, LocalBoxFuture};
-use requests::clients;
+use kv::Refusal;
+use service::clients;
 
 use super::dispatch::{Entrance, HEAD_TIMEOUT, Server};
-use crate::config::Users;
+use crate::frontend::connection::activity::ABANDONED;
+use crate::frontend::connection::client_gone;
+use crate::frontend::connection::persistence::Persistence;
+use crate::frontend::metrics::Recorder;
 use crate::grpc::{self, gateway};
 use crate::http::accounting::Accounting;
-use crate::http::admin::page::{accepts_writes, allows_dns_name, serves_v3};
+use crate::http::admin::dashboard::{accepts_writes, allows_dns_name, serves_v3};
 use crate::http::root_access::{Gate, NeedsLogin, require_root};
 use crate::http::routes::is_health_check;
 use crate::http::{
     self, Access, Activity, ApiError, Authorization, ClientState, Connections, Guard, Portions,
     Route,
 };
-use crate::kv::Refusal;
-use crate::node::host_rule::HostRule;
+use crate::node::listeners::host_rule::HostRule;
 use crate::node::threads::PerThread;
-use crate::serving::connection::activity::ABANDONED;
-use crate::serving::connection::persistence::Persistence;
-use crate::serving::connection::presence;
-use crate::serving::metrics::Recorder;
 
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long an idle connection is kept open.
@@ -211,7 +211,7 @@ impl Checks {
                 biased;
                 response = response => response,
                 // If the client leaves during a write, drop the handler to stop its retries.
-                () = presence::until(|| activity.is_withdrawn()), if write.is_some() => {
+                () = client_gone::until(|| activity.is_withdrawn()), if write.is_some() => {
                     let path = write.as_ref().map_or("", Uri::path);
                     let response = http::refuse(path, Refusal::Unknown(ABANDONED.into()).into());
                     Err(InternalError::from_response(ABANDONED, response).into())

@@ -28,8 +28,8 @@ use tokio_util::codec::FramedRead;
 
 use super::caps::Cap;
 use super::sockets::as_tcp;
+use crate::frontend::connection::connections::Connection;
 use crate::http::{Portions, SEND_TIMEOUT, Stream};
-use crate::serving::connection::connections::Connection;
 
 /// HTTP/1's hop-by-hop headers, which HTTP/2 forbids (RFC 9113 §8.2.2).
 const HOP_HEADERS: [&str; 4] = ["connection", "keep-alive", "transfer-encoding", "upgrade"];
@@ -66,7 +66,7 @@ impl Relay {
         let (mut near, far) = UnixStream::pair()?;
         let far = Portions::relayed(Stream::Left(as_tcp(far)?), self.certificates.clone());
         // The HTTP/1 server runs in its own task, so it decides what happens if the client leaves.
-        let serving = requests::clients::fork((self.http1)(far, (self.peer, 0).into()));
+        let serving = service::clients::fork((self.http1)(far, (self.peer, 0).into()));
         tokio::task::spawn_local(async move {
             serving.await;
             drop(counted);

@@ -1,7 +1,7 @@
 //! Merges the acceptors' pages of one key listing, keeping the newest version of each key.
 
-use crate::caspaxos::{AcceptorId, Annotation, Configuration, Lease, ListEntry, ListPage};
-use crate::kv::Key;
+use caspaxos::{AcceptorId, Annotation, Configuration, Lease, ListEntry, ListPage};
+use kv::Key;
 
 /// One acceptor's page of a listing.
 pub struct Scanned {
@@ -80,8 +80,9 @@ impl<'a> Merged<'a> {
 
 #[cfg(test)]
 mod tests {
+    use caspaxos::{Ballot, Epoch};
+
     use super::*;
-    use crate::caspaxos::{Ballot, Epoch};
 
     #[test]
     fn only_the_newest_ballot_of_an_accept_quorum_is_chosen() {

@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
+use caspaxos::{
+    AcceptorId, Configuration, Coverage, ListKind, ListRequest, Observe, Observed, Reply, Request,
+};
 use futures::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
-use requests::context::context;
+use identity::{FeatureLevel, RestoreMark};
+use kv::v2::{Node, Page, PageBuilder, PageRequest};
+use kv::{Key, Refusal};
+use service::node::context::context;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::merged::{Merged, Newest, Scanned};
 use super::{AcceptorAdmin, RescanError};
 use crate::actors::proposer::shards::Shards;
-use crate::caspaxos::{
-    AcceptorId, Configuration, Coverage, ListKind, ListRequest, Observe, Observed, Reply, Request,
-};
-use crate::identity::{FeatureLevel, RestoreMark};
-use crate::kv::v2::{Node, Page, PageBuilder, PageRequest};
-use crate::kv::{Key, Refusal};
 
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 /// How long to wait for another acceptor, whose page may save reading each key again.
@@ -66,7 +66,7 @@ impl AcceptorAdmin {
         Ok((registers.into_iter().map(|register| register.entry.key).collect(), end))
     }
 
-    /// Part of a directory, with the guarantees of a [`Listing`](crate::caspaxos::Listing).
+    /// Part of a directory, with the guarantees of a [`Listing`](caspaxos::Listing).
     pub(crate) async fn directory_page(&self, request: PageRequest) -> Result<Page, Refusal> {
         let (prefix, began) = (request.prefix(), Instant::now());
         let (mut page, mut scanned) = (PageBuilder::new(request, None), None);

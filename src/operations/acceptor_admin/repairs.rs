@@ -1,23 +1,23 @@
-//! Carries out the [repair](crate::caspaxos::repair) of acceptors.
+//! Carries out the [repair](caspaxos::repair) of acceptors.
 //!
 //! Every proposer with self-repair polls the acceptors. The proposer that made the latest step
 //! continues, and the others take over if the repair makes no progress for a while.
 
 use std::time::{Duration, Instant};
 
+use caspaxos::repair::{Next, Repairer, Statuses, can_spare, leave, safety_copy};
+use caspaxos::{
+    AcceptorId, Call, Configuration, ConfigurationStep, Epoch, Fence, MembershipRequest, Planted,
+    Request,
+};
 use futures::future::join_all;
-use node_status::Repair;
+use health::status::Repair;
+use identity::ClusterId;
+use service::RepeatedWarning;
 use tokio::time::{sleep, timeout};
 
 use super::AcceptorAdmin;
-use crate::actors::proposer::halting::Halt;
-use crate::caspaxos::repair::{Next, Repairer, Statuses, can_spare, leave};
-use crate::caspaxos::{
-    AcceptorId, Call, Configuration, ConfigurationStep, Epoch, Fence, MembershipRequest, Planted,
-    Request, safety_copy,
-};
-use crate::identity::ClusterId;
-use crate::rpc::RepeatedWarning;
+use crate::actors::proposer::halt::Halt;
 
 const POLL: Duration = Duration::from_millis(500);
 /// How long a corrupt acceptor waits for another acceptor's status.

@@ -1,14 +1,14 @@
-//! The garbage collector's requests to the proposer. `collector.rs` defines the terms.
+//! The garbage collector's requests to the proposer. `operations/garbage_collector.rs` defines the terms.
 
 use std::time::Duration;
 
+use caspaxos::{AcceptorId, Collected, ListKind, ListRequest, TombstoneFloor};
 use futures::FutureExt;
+use kv::Key;
 use tokio::sync::oneshot;
 
 use super::{AcceptorAdmin, AcceptorPage};
 use crate::actors::proposer::sweeps::{RaiseWatermark, Raised, Sweep};
-use crate::caspaxos::{AcceptorId, Collected, ListKind, ListRequest, TombstoneFloor};
-use crate::kv::Key;
 
 impl AcceptorAdmin {
     /// Lists the next page of an acceptor's registers that have no live record.

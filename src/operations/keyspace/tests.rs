@@ -6,22 +6,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Arbiter;
+use caspaxos::{AcceptorId, Configuration, Epoch, MemoryAcceptor, Settings};
 use futures::poll;
-use requests::redis::RedisQueues;
-use requests::{Service, shard_of};
-use resp::Lifetime::{Keep, Millis, Permanent};
-use resp::Write::{Delete, Renew, Set};
-use resp::{Action, Reply, Request, Session, State, Swap};
+use identity::{ClusterId, FeatureLevel, Nonce, Raise, RestoreMark, RestoreStep};
+use kv::v2::{Since, Watch};
+use kv::{Key, MAX_VALUE_BYTES, Refusal};
+use net::chaos::Chaos;
+use peer::{AcceptorDestination, AcceptorRoute};
+use redis_commands::Lifetime::{Keep, Millis, Permanent};
+use redis_commands::Write::{Delete, Renew, Set};
+use redis_commands::{Action, Reply, Request, Session, State, Swap};
+use service::redis::RedisQueues;
+use service::{Service, shard_of};
 use tokio::time::timeout;
 
 use crate::actors::{Acceptor, LinkTo, Proposer, ProposerView};
-use crate::caspaxos::{AcceptorId, Configuration, Epoch, MemoryAcceptor, Settings};
-use crate::chaos::Chaos;
-use crate::identity::{ClusterId, FeatureLevel, Nonce, Raise, RestoreMark, RestoreStep};
-use crate::kv::v2::{Since, Watch};
-use crate::kv::{Key, MAX_VALUE_BYTES, Refusal};
 use crate::operations::{AcceptorAdmin, ProposerKeyspace};
-use crate::rpc::{AcceptorDestination, AcceptorRoute};
 
 const HOUR_MS: u64 = 3_600_000;
 /// The longest TTL that a Redis command can give.
@@ -185,7 +185,7 @@ async fn requests_fail_below_level_3_and_during_a_restore() {
 
 fn increment() -> Request {
     match Session::new(1, Arc::default()).task(vec!["INCR".into(), "k".into()], true) {
-        resp::Task::Action(Action::Run(request)) => request,
+        redis_commands::Task::Action(Action::Run(request)) => request,
         _ => panic!("it is a request"),
     }
 }

@@ -3,19 +3,19 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use requests::clients;
-use resp::{Action, Protocol, Reply, Request, Scan, State, Task, WITHDRAWN};
+use config::{Role, User};
+use kv::Refusal;
+use redis_commands::{Action, Protocol, Reply, Request, Scan, State, Task, WITHDRAWN};
+use service::clients;
 
 use super::{Client, Next};
-use crate::config::{Role, User};
-use crate::kv::Refusal;
+use crate::frontend::connection::client_gone;
+use crate::frontend::outcome::Outcome;
 use crate::redis::accounting::Subject;
 use crate::redis::errors::{REVOKED, explain};
 use crate::redis::info::Info;
 use crate::redis::inspection;
 use crate::redis::login::{self, Login};
-use crate::serving::connection::presence;
-use crate::serving::outcome::Outcome;
 
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 /// Clients recognize this wording, and continue without a password.
@@ -148,7 +148,7 @@ impl Client {
             Ok(user) if name == "scan" => scans.scan(&scan, user.as_ref()).await,
             Ok(user) => tokio::select! {
                 result = scans.count(&scan, user.as_ref()) => result,
-                () = presence::until(|| self.has_gone()) => Ok(WITHDRAWN),
+                () = client_gone::until(|| self.has_gone()) => Ok(WITHDRAWN),
             },
         };
         self.conclude(&Subject::of_read(name, None), began, result)
@@ -201,7 +201,7 @@ impl Client {
     }
 
     /// Runs `AUTH`. As in Redis, a failed attempt leaves an earlier login in place.
-    fn log_in(&mut self, credentials: resp::Login) -> Reply {
+    fn log_in(&mut self, credentials: redis_commands::Login) -> Reply {
         let name = credentials.user.as_deref();
         match &self.server.users {
             Some(users) => match Login::by_token(&users.borrow(), name, &credentials.password) {

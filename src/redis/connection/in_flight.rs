@@ -5,8 +5,8 @@ use std::future::poll_fn;
 use std::task::Poll;
 
 use futures::FutureExt;
-use requests::redis::Delivery;
-use resp::Protocol;
+use redis_commands::Protocol;
+use service::redis::Delivery;
 use tokio::sync::oneshot;
 
 use crate::redis::accounting::Subject;

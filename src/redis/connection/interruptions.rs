@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::stream::{self, LocalBoxStream, SelectAll};
-use requests::clients::Session;
-use requests::pauses;
+use service::clients::Session;
+use service::node::pauses;
 
 pub(super) enum Interruption {
     /// An admin or a limit has ended the session.

@@ -1,4 +1,4 @@
-//! Drives a connection's [`Pipeline`](resp::pipeline::Pipeline): commits the requests that it
+//! Drives a connection's [`Pipeline`](redis_commands::pipeline::Pipeline): commits the requests that it
 //! starts, and writes its replies.
 //!
 //! A *group* is a run of consecutive commands on one key, which commits as one request. The *open*
@@ -10,13 +10,13 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
-use requests::redis::Delivery;
-use resp::pipeline::{Output, Response, Start};
-use resp::{Reply, Request};
+use kv::Refusal;
+use redis_commands::pipeline::{Output, Response, Start};
+use redis_commands::{Reply, Request};
+use service::redis::Delivery;
 
 use super::in_flight::Tag;
 use super::{Client, has_gone};
-use crate::kv::Refusal;
 use crate::redis::accounting::Subject;
 use crate::redis::errors::REVOKED;
 

@@ -1,7 +1,7 @@
 //! Bounds the memory of the commands that a connection has read ahead of their turn.
 
-use requests::context::context;
-use requests::memory::Reservation;
+use service::memory::Reservation;
+use service::node::context::context;
 
 /// The memory that is reserved for a pipeline's queue.
 #[derive(Default)]

@@ -12,8 +12,10 @@ use mvcc::RequestLimits;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
-use requests::v3::decoding::{Request, from_json, from_protobuf};
-use resp::{Action, Batch, Budget, Interpreter, Parser, Reply, ScriptCache, Session, State};
+use redis_commands::{
+    Action, Batch, Budget, Interpreter, Parser, Reply, ScriptCache, Session, State,
+};
+use service::v3::decoding::{Request, from_json, from_protobuf};
 
 use super::{config, mutants, targets};
 
@@ -100,7 +102,7 @@ fn run_redis(input: &[u8], scripts: &Arc<ScriptCache>, lua: &mut Interpreter) ->
     let (mut session, mut last) = (Session::new(1, scripts.clone()), None);
     let state = State { value: None, index: 1, ttl_ms: None };
     while let Ok(Some(words)) = parser.parse(&mut buffer, true) {
-        if let resp::Task::Action(Action::Run(request)) = session.task(words, true) {
+        if let redis_commands::Task::Action(Action::Run(request)) = session.task(words, true) {
             last = Batch::new(vec![request]).evaluate(&state, lua).ok()?.replies.pop();
         }
     }

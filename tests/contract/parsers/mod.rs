@@ -5,9 +5,9 @@ mod targets;
 
 use std::cell::{Cell, RefCell};
 
+use client::Endpoint;
 use gryadka::Location;
-use gryadka::client::Endpoint;
-use gryadka::config::HttpUrl;
+use os::address::HttpUrl;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};

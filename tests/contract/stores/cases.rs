@@ -2,11 +2,11 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use gryadka::caspaxos::{
+use caspaxos::{
     Age, Ballot, Call, Configuration, Epoch, Fence, MAX_LEAP, MembershipRequest, RegisterRequest,
     RegisterValue, Reply, Request, TombstoneFloor,
 };
-use gryadka::identity::{ClusterId, FeatureLevel, Nonce, Raise};
+use identity::{ClusterId, FeatureLevel, Nonce, Raise};
 
 use super::Case;
 use super::log_capture::errors_with;
@@ -141,7 +141,7 @@ fn all_parts_of_a_ballot(subject: &mut dyn Subject) {
         let higher = ballot_of(MAX_LEAP, name);
         assert!(matches!(subject.ask(prepare("k", higher)), Reply::Prepared { .. }), "{name}");
         assert_eq!(subject.ask(prepare("k", older)), conflict(higher));
-        let next_life = Ballot { incarnation: gryadka::caspaxos::Incarnation(8), ..higher };
+        let next_life = Ballot { incarnation: caspaxos::Incarnation(8), ..higher };
         assert!(matches!(subject.ask(prepare("k", next_life)), Reply::Prepared { .. }), "{name}");
         assert_eq!(subject.ask(prepare("k", higher)), conflict(next_life));
     }

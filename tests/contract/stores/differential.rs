@@ -1,11 +1,11 @@
 //! The stores answer alike: long random runs, compared with the memory store.
 
-use gryadka::caspaxos::{
+use caspaxos::{
     Age, Ballot, Call, CollectedKeys, Configuration, Epoch, Fence, ListKind, MembershipRequest,
     RegisterRequest, RegisterValue, Reply, Request, StoreClaim, StoreVersion, TombstoneFloor,
 };
-use gryadka::generation::{Claim, Generation};
-use gryadka::identity::ClusterId;
+use identity::ClusterId;
+use identity::generation::{Claim, Generation};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 

@@ -1,6 +1,6 @@
 //! Whatever was answered is still true after a crash (rule 3).
 
-use gryadka::caspaxos::{
+use caspaxos::{
     AcceptorAddress, Age, Ballot, CollectedKeys, Configuration, Epoch, Fence, MAX_LEAP,
     MembershipRequest, RegisterValue, Reply, Request, TombstoneFloor,
 };

@@ -4,10 +4,11 @@ use std::fs::File;
 use std::path::Path;
 use std::process::Command;
 
-use gryadka::caspaxos::{AcceptorId, Reply};
-use gryadka::store::{
-    AcceptorIdentity, AcceptorStore, Disk, Durability, EmbeddedStore, OpenError, ReplicaIdentity,
-    SimulatedDirectory, Space, StoppedStore, StoreError, Writes, claim,
+use acceptor_store::{AcceptorIdentity, AcceptorStore, EmbeddedStore, StoreError};
+use caspaxos::{AcceptorId, Reply};
+use storage::{
+    Disk, Durability, OpenError, ReplicaIdentity, SimulatedDirectory, Space, StoppedStore, Writes,
+    claim,
 };
 
 use super::subject::*;

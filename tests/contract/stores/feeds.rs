@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use gryadka::caspaxos::{
+use caspaxos::{
     Call, Coverage, FeedPosition, Hint, Lifetime, Lineage, Observe, Observed, RegisterValue, Reply,
     Request, Version,
 };
-use gryadka::kv::Command;
+use kv::Command;
 
 use super::Case;
 use super::subject::{Subject, accept, ballot, key, list, prepare, put, read};

@@ -5,8 +5,8 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use gryadka::caspaxos::Reply;
-use gryadka::store::{AcceptorStore, EmbeddedStore};
+use acceptor_store::{AcceptorStore, EmbeddedStore};
+use caspaxos::Reply;
 
 use super::subject::*;
 

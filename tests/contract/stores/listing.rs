@@ -1,6 +1,6 @@
 //! Pages of accepted records, in key order.
 
-use gryadka::caspaxos::{ListEntry, ListPage};
+use caspaxos::{ListEntry, ListPage};
 
 use super::Case;
 use super::subject::*;

@@ -4,8 +4,8 @@ use std::os::unix::thread::JoinHandleExt;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use gryadka::caspaxos::{Ballot, MembershipRequest, Reply, Request};
-use gryadka::store::{AcceptorStore, RedisError, RedisStore};
+use acceptor_store::{AcceptorStore, RedisError, RedisStore};
+use caspaxos::{Ballot, MembershipRequest, Reply, Request};
 use nix::sys::pthread::pthread_kill;
 use nix::sys::signal::Signal;
 use tokio::signal::unix::{SignalKind, signal};

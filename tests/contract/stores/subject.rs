@@ -3,15 +3,15 @@
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use gryadka::caspaxos::{
+use acceptor_store::{AcceptorIdentity, AcceptorStore, EmbeddedStore, RedisStore, StoreError};
+use caspaxos::{
     AcceptorId, Age, Ballot, Call, Configuration, Epoch, Fence, Incarnation, Lineage, ListKind,
     ListPage, ListRequest, Membership, MembershipRequest, MemoryAcceptor, MemoryRegisters,
     RegisterRequest, RegisterValue, Reply, Request,
 };
-use gryadka::config::RedisAddress;
-use gryadka::identity::ClusterId;
-use gryadka::kv::{Command, Key, Record, RequestId, RequestTable, Submission, apply_once};
-use gryadka::store::{AcceptorIdentity, AcceptorStore, EmbeddedStore, RedisStore, StoreError};
+use config::RedisAddress;
+use identity::ClusterId;
+use kv::{Command, Key, Record, RequestId, RequestTable, Submission, apply_once};
 use tempfile::TempDir;
 
 use crate::redis_server::{PATIENCE, SharedServer};

@@ -4,13 +4,14 @@
 
 use std::time::Duration;
 
-use crate::support::fake::{Behaviour, Fake};
-use crate::support::{self, Cluster, Protocol, REFUSING_ADDRESS, put};
-use gryadka::client::{
+use cli::{ClusterHandle, KeyCommand, KeyFormat, Keys, Timeouts};
+use client::{
     ClientError, Conflict, ConflictReason, Connection, Endpoint, ErrorKind, Expected, KeyNode,
     MAX_ANSWER_BYTES, Retries, StatedOutcome, Written,
 };
-use gryadka::ctl::{ClusterHandle, KeyCommand, KeyFormat, Keys, Timeouts};
+
+use crate::support::fake::{Behaviour, Fake};
+use crate::support::{self, Cluster, Protocol, REFUSING_ADDRESS, put};
 
 on_both_protocols! {
     operations_on_a_cluster

@@ -2,8 +2,7 @@
 //! indices of a log, local reads, members, inspection. Behind them stands
 //! a protocol that answers from a script.
 
-use std::sync::Arc;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler};
@@ -15,13 +14,11 @@ use actix_web::{App, test};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use gryadka::actors::{ChangeMembers, List, LocalView, MemberView, Service, Submit};
-use gryadka::chaos::Chaos;
 use gryadka::http::{self, ClientState, Configurations, Protocol};
-use gryadka::identity::{ClusterId, OwnCluster};
-use gryadka::kv::{
-    self, Answer, Command, Consistency, Key, Listed, LogPosition, Record, Refusal, Scope, v2,
-};
-use gryadka::raft::{ChangeError, Changed, MemberChange};
+use identity::{ClusterId, OwnCluster};
+use kv::{Answer, Command, Consistency, Key, Listed, LogPosition, Record, Refusal, Scope, v2};
+use net::chaos::Chaos;
+use raft::{ChangeError, Changed, MemberChange};
 use serde_json::{Value, json};
 
 const LEADER: LogPosition = LogPosition { index: 40, term: 7 };

@@ -2,15 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use acceptor_store::{AcceptorStore, StoreError};
 use actix::Arbiter;
+use caspaxos::{AcceptorId, Call, Configuration, Epoch, MemoryAcceptor, Reply, Request, Settings};
 use gryadka::actors::{Acceptor, LinkTo, Proposer, ProposerView, Service};
-use gryadka::caspaxos::{
-    AcceptorId, Call, Configuration, Epoch, MemoryAcceptor, Reply, Request, Settings,
-};
-use gryadka::chaos::Chaos;
-use gryadka::kv::{Command, Consistency, Key, Refusal};
-use gryadka::rpc::{AcceptorDestination, AcceptorRoute};
-use gryadka::store::{AcceptorStore, StoreError};
+use kv::{Command, Consistency, Key, Refusal};
+use net::chaos::Chaos;
+use peer::{AcceptorDestination, AcceptorRoute};
 
 /// A store that takes its time for each page.
 struct SlowStore {

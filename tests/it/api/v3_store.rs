@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use ::client::v3::{Client, prefix_range};
+use client::v3::{Client, prefix_range};
 use etcd_proto::request_op::Request;
 use etcd_proto::response_op::Response;
 use etcd_proto::{DeleteRangeRequest, HashKvRequest, PutRequest, RequestOp, TxnRequest};

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use gryadka::perseus::lab::Host;
+use lab::faults::Host;
 use serde_json::json;
 
 use crate::support::hosts::with_hosts;

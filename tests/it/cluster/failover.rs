@@ -2,7 +2,8 @@
 //!
 //! `tests/sim/raft/failover.rs` checks the timing, and what must not cause an election.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::thread;
 use std::time::Duration;
 

@@ -6,13 +6,14 @@
 
 use std::time::{Duration, Instant};
 
+use lab::faults::Host;
+
 use crate::support::campaign::{judge, rounds};
 use crate::support::elections::Elections;
 use crate::support::fake::{Behaviour, Fake};
 use crate::support::hosts::with_hosts;
 use crate::support::load::Load;
 use crate::support::{Cluster, Protocol, shipped_timeouts, wait_for_end, wait_until, wrk};
-use gryadka::perseus::lab::Host;
 
 /// The listener to its peers of the first replica; those of the others are above it.
 const PEER_PORT: usize = 8101;

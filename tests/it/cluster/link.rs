@@ -3,25 +3,25 @@
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
-use crate::support::campaign::judge;
-use crate::support::wait_for_value;
 use actix::{Actor, Context, Handler, ResponseFuture};
 use actix_web::dev::ServerHandle;
 use actix_web::{App, HttpServer, web};
+use client::Operator;
 use futures::future::join_all;
-use gryadka::chaos::Chaos;
-use gryadka::client::Operator;
 use gryadka::http::{PeerState, peer_routes};
-use gryadka::identity::ClusterId;
-use gryadka::kv::{Command, Key};
-use gryadka::raft::{Call, Lane, Message, Peers, Reply};
-use gryadka::rpc::{BatchReplies, OtherReplicas, ReplicaLinks, RpcError, ServeReplica, encode};
-use std::sync::LazyLock;
+use identity::ClusterId;
+use kv::{Command, Key};
+use net::chaos::Chaos;
+use peer::{BatchReplies, OtherReplicas, ReplicaLinks, RpcError, ServeReplica, encode};
+use raft::{Call, Lane, Message, Peers, Reply};
 use tokio::sync::Barrier;
+
+use crate::support::campaign::judge;
+use crate::support::wait_for_value;
 
 const SHORT: Duration = Duration::from_millis(50);
 const LONG: Duration = Duration::from_secs(10);

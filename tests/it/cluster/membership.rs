@@ -6,14 +6,15 @@ use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+use serde_json::{Value, json};
+
 use crate::support::campaign::{judge, rounds};
 use crate::support::load::Load;
 use crate::support::{
     Cluster, Protocol, file_at, freeze, get, own_address, program, request, wait_until, write,
 };
-use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
-use serde_json::{Value, json};
 
 /// Three full nodes, and three with an acceptor each that stand by.
 struct Members {

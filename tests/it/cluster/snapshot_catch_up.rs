@@ -6,9 +6,10 @@
 
 use std::time::{Duration, Instant};
 
+use serde_json::{Value, json};
+
 use crate::support::campaign::rounds;
 use crate::support::{Cluster, Process, freeze, wait_until, wrk};
-use serde_json::{Value, json};
 
 /// How long anything here may take, on a slow machine and in the full form.
 const TIMEOUT: Duration = Duration::from_secs(240);

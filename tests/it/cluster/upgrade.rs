@@ -8,7 +8,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use gryadka::rpc::WIRE_VERSION;
+use peer::WIRE_VERSION;
 
 use crate::support::load::Load;
 use crate::support::redis_server::RedisServer;

@@ -6,14 +6,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
+use client::{ClientError, Connection, Expected, Written};
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+
 use crate::support::campaign::rounds;
 use crate::support::fake::Fake;
 use crate::support::{
     Answer, Cluster, FORM, Protocol, get, request_with, require, wait_for_end, wait_until,
 };
-use gryadka::client::{ClientError, Connection, Expected, Written};
-use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
 
 on_both_protocols! {
     what_is_acknowledged_is_done_once_though_answers_are_lost

@@ -2,13 +2,14 @@
 //! is lost, and the clients of the other nodes notice nothing. On Raft they
 //! may notice the death of a leader, until there is another one.
 
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+
 use crate::support::campaign::rounds;
 use crate::support::load::Load;
 use crate::support::{
     Cluster, Protocol, form_request, get, request, wait_for_end, wait_until, write,
 };
-use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
 
 on_both_protocols! {
     kill_9_of_one_node_after_the_other_loses_nothing

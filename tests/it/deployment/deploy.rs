@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
-use crate::support::require;
-use crate::support::{program, wait_until};
-use gryadka::config::{Cluster, Deployment};
+use config::{Cluster, Deployment};
 use tempfile::TempDir;
+
+use crate::support::{program, require, wait_until};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 

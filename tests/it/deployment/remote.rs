@@ -6,12 +6,13 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use serde_json::json;
+use tempfile::TempDir;
+
 use crate::support::{
     Process, get, own_address, program, require, start, use_programs, wait_until,
     with_long_timeouts, write,
 };
-use serde_json::json;
-use tempfile::TempDir;
 
 const SSH_PORT: u16 = 8022;
 

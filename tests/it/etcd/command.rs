@@ -4,8 +4,8 @@ use std::fs;
 use std::process::Command;
 use std::time::Duration;
 
-use gryadka::perseus::cluster::ends_with_stdin;
-use gryadka::tls::{Authority, Holder};
+use load::cluster::ends_with_stdin;
+use net::tls::{Authority, Holder};
 
 use crate::support::site::Site;
 use crate::support::{own_address, program, request, require, start, wait_for_end, wait_until};

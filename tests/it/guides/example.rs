@@ -5,11 +5,12 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use serde_json::Value;
+
 use crate::support::{
     Process, checkout, deadlines, get, own_address, program, request, require, start, use_programs,
     wait_for_end, wait_until,
 };
-use serde_json::Value;
 
 /// Every command of the document, in order.
 fn commands() -> Vec<String> {

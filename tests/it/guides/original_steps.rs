@@ -5,14 +5,15 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
+use lab::faults::{Direction, Host};
+use serde_json::{Value, json};
+
 use crate::support::hosts::with_hosts;
 use crate::support::redis_server::RedisServer;
 use crate::support::{
     Answer, Cluster, Process, Protocol, checkout, file_at, form_request, get, move_to_redis,
     own_address, program, request, require, start, use_programs, wait_for_end, wait_until,
 };
-use gryadka::perseus::lab::{Direction, Host};
-use serde_json::{Value, json};
 
 fn script(dir: &Path, name: &str, arguments: &[&str]) -> Command {
     let mut command = Command::new(dir.join("bin").join(name));

@@ -7,10 +7,11 @@ use std::path::Path;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
-use crate::support::campaign::{is_campaign, judge};
-use crate::support::{own_address, use_programs, wait_until};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+
+use crate::support::campaign::{is_campaign, judge};
+use crate::support::{own_address, use_programs, wait_until};
 
 /// The scripts and a cluster file, on an address of their own.
 fn checkout(config: &str) -> TempDir {

@@ -5,16 +5,17 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
+use ::caspaxos::{Age, Call as AcceptorCall, Epoch, MembershipRequest, Request};
+use ::raft::{AppendRequest, Call, Entry, LogId, Message, Payload, Vote};
+use kv::{Command, Key};
+use peer::{BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, encode};
+use serde_json::{Value, json};
+
 use crate::support::campaign::{is_campaign, judge};
 use crate::support::{
     Answer, Cluster, FORM, Protocol, TIMEOUT, form_request, get, own_address, put, request,
     request_with, uninterrupted, write,
 };
-use gryadka::caspaxos::{Age, Call as AcceptorCall, Epoch, MembershipRequest, Request};
-use gryadka::kv::{Command, Key};
-use gryadka::raft::{AppendRequest, Call, Entry, LogId, Message, Payload, Vote};
-use gryadka::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, encode};
-use serde_json::{Value, json};
 
 on_both_protocols! {
     requests_of_the_nodes_own_pages_and_of_programs_pass

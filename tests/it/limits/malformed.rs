@@ -7,17 +7,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use crate::support::campaign::judge;
-use crate::support::{Cluster, Protocol, get, put, request, uninterrupted, wait_until};
-use gryadka::caspaxos::{Age, Call as AcceptorCall, Epoch, RegisterRequest, Request};
-use gryadka::identity::ClusterId;
-use gryadka::kv::{Command, Key};
-use gryadka::raft::{Call, Message, Reply, SnapshotChunk, SnapshotMeta, SnapshotReply, Vote};
-use gryadka::rpc::{
-    BATCH_CONTENT_TYPE, Batch, BatchCalls, BatchReplies, WIRE_VERSION, decode, encode_in,
-};
+use ::caspaxos::{Age, Call as AcceptorCall, Epoch, RegisterRequest, Request};
+use ::raft::{Call, Message, Reply, SnapshotChunk, SnapshotMeta, SnapshotReply, Vote};
+use identity::ClusterId;
+use kv::{Command, Key};
+use peer::{BATCH_CONTENT_TYPE, Batch, BatchCalls, BatchReplies, WIRE_VERSION, decode, encode_in};
 use rand::rngs::SmallRng;
 use rand::{Rng, RngCore, SeedableRng};
+
+use crate::support::campaign::judge;
+use crate::support::{Cluster, Protocol, get, put, request, uninterrupted, wait_until};
 
 on_both_protocols! {
     a_thousand_malformed_requests_do_no_harm

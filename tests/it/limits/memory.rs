@@ -5,14 +5,14 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use ::client::v3::Client;
 use bytes::Bytes;
+use client::v3::Client;
 use etcd_proto::watch_request::RequestUnion;
 use etcd_proto::{
     LeaseGrantRequest, LeaseKeepAliveRequest, RangeRequest, WatchCreateRequest, WatchRequest,
 };
 use futures::future::{join_all, select_all};
-use gryadka::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH};
+use peer::{BATCH_CONTENT_TYPE, BATCH_PATH};
 use prost::Message;
 use serde_json::json;
 

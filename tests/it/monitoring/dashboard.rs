@@ -17,7 +17,7 @@ use std::time::Instant;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use gryadka::config::Token;
+use config::Token;
 use serde_json::{Value, json};
 
 use crate::support::browser::Browser;

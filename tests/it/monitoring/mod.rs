@@ -7,13 +7,14 @@ mod health;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::{Value, json};
+
 use crate::support::browser::Browser;
 use crate::support::{
     Cluster, Process, Protocol, get, own_address, program, require, start, wait_for_log,
     wait_for_value, wait_until, write,
 };
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde_json::{Value, json};
 
 on_both_protocols! {
     the_page_shows_and_changes_a_cluster
@@ -95,7 +96,7 @@ fn a_prometheus_reads_all_that_the_board_shows() {
     }
     // A figure whose place is misspelt is never shown.
     let full = crate::limits::full_memory::flooded_node();
-    let table = include_str!("../../../src/http/monitoring/figures.rs");
+    let table = include_str!("../../../src/http/monitoring/metrics.rs");
     let table = table.split_once("const FIGURES").unwrap().1.split('"');
     for name in table.filter(|it| it.starts_with("gryadka_") || it.starts_with("etcd_")) {
         wait_until(&format!("a node shows {name}"), || {

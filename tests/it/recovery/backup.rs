@@ -7,9 +7,9 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::Instant;
 
+use backup::{Entry, Format, Reader, Writer};
 use bytes::Bytes;
-use gryadka::backup::{Entry, Format, Reader, Writer};
-use gryadka::kv::{Key, Record};
+use kv::{Key, Record};
 
 use crate::support::campaign::rounds;
 use crate::support::load::Load;
@@ -159,8 +159,7 @@ fn backup_of(count: usize) -> Vec<u8> {
         Writer::begin("none", String::new(), "none", None, Format::Plain, false);
     for first in (0..count).step_by(1000) {
         let numbers = first..count.min(first + 1000);
-        let nodes =
-            numbers.map(|number| gryadka::kv::v2::Node::from_record(key(number), record(number)));
+        let nodes = numbers.map(|number| kv::v2::Node::from_record(key(number), record(number)));
         bytes.extend(writer.nodes(nodes.collect()).unwrap());
     }
     bytes.extend(writer.end(None));

@@ -17,7 +17,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
-use gryadka::perseus::cluster::ends_with_stdin;
+use load::cluster::ends_with_stdin;
 
 use crate::support::{
     Cluster, FORM, Protocol, TIMEOUT, directory, file_at, get, own_address, program, put, request,

@@ -10,7 +10,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use gryadka::config::Cluster as ClusterFile;
+use config::Cluster as ClusterFile;
 
 use self::fixture::{Fixture, OLDEST, check_values, isolated, releases, run};
 use crate::support::{Cluster, Protocol, file_at, own_address, program};

@@ -3,8 +3,8 @@
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
-use gryadka::perseus::cluster::ends_with_stdin;
-use gryadka::rpc::{
+use load::cluster::ends_with_stdin;
+use peer::{
     BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, FORMER_WIRE_VERSION, WIRE_HEADER, encode_in,
 };
 

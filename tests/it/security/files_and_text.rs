@@ -4,7 +4,7 @@ use std::fs::File;
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
-use gryadka::config::Users;
+use config::Users;
 
 use super::{failure, issue, operate, run, secure_node, text};
 use crate::support::{program, require, start, wait_for_log, wait_until};

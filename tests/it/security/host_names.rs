@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
-use gryadka::config::Token;
+use config::Token;
 use serde_json::json;
 
 use crate::support::hosts::run_on_own_host;

@@ -14,11 +14,11 @@ use std::net::{Shutdown, TcpStream};
 use std::path::Path;
 use std::process::{Command, Output};
 
-use gryadka::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH};
+use net::tls::{Files, Tls};
+use peer::{BATCH_CONTENT_TYPE, BATCH_PATH};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use serde_json::json;
-use tls::{Files, Tls};
 use tokio_rustls::rustls::ClientConnection;
 
 use crate::support::campaign::{is_campaign, judge, rounds};

@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use gryadka::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH};
-use tls::Authority;
+use net::tls::Authority;
+use peer::{BATCH_CONTENT_TYPE, BATCH_PATH};
 
 use super::{curl, issue, operate, secure_node, write_secure};
 use crate::support::{

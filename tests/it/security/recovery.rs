@@ -5,7 +5,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 
-use tls::Authority;
+use net::tls::Authority;
 
 use super::{curl, failure, issue, operate, with_certificates, write_secure};
 use crate::support::{Protocol, own_address, program, start, wait_for_log, wait_until};
@@ -92,9 +92,9 @@ fn a_member_on_a_volume_is_rebuilt_with_its_certificate() {
     let foreign = ["store/notes", "snapshots/backup.snap", "snapshots/notes.tmp"]
         .map(|name| volume.path().join(name));
     foreign.iter().for_each(|path| fs::write(path, "the operator's").unwrap());
-    let other = disk::ReplicaIdentity { cluster: "raftkv".into(), id: 9 };
+    let other = storage::ReplicaIdentity { cluster: "raftkv".into(), id: 9 };
     let store = directory.join("other/store");
-    disk::claim(&disk::Disk::open(&store).unwrap(), &store, other.into()).unwrap();
+    storage::claim(&storage::Disk::open(&store).unwrap(), &store, other.into()).unwrap();
 
     write_secure(directory, &url(1), "w");
     let rebuild = format!("{} --rebuild {}", line(3), url(1));

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 
-use tls::{Files, Tls};
+use net::tls::{Files, Tls};
 use tokio_rustls::rustls::{ClientConnection, StreamOwned};
 
 use super::{curl, failure, issue, operate, with_certificates, write_secure};

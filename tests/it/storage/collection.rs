@@ -5,18 +5,19 @@ use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use acceptor_store::{AcceptorIdentity, AcceptorStore, EmbeddedStore};
+use caspaxos::{
+    AcceptorId, AcceptorStatus, Age, Call, Epoch, ListKind, ListRequest, MembershipRequest, Reply,
+    Request,
+};
+use serde_json::json;
+
 use crate::support::campaign::rounds;
 use crate::support::load::Load;
 use crate::support::redis_server::RedisServer;
 use crate::support::{
     Cluster, Protocol, file_at, get, move_to_redis, own_address, request, wait_until,
 };
-use gryadka::caspaxos::{
-    AcceptorId, AcceptorStatus, Age, Call, Epoch, ListKind, ListRequest, MembershipRequest, Reply,
-    Request,
-};
-use gryadka::store::{AcceptorIdentity, AcceptorStore, EmbeddedStore};
-use serde_json::json;
 
 const CLIENTS: usize = 32;
 

@@ -1,5 +1,5 @@
 //! Damage to what a real node has stored: it is told with its place, or it changes
-//! nothing. `crates/log` does the same to logs of its own, many more times.
+//! nothing. `crates/storage/src/engine` does the same to logs of its own, many more times.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -7,14 +7,15 @@ use std::ops::Bound;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use rand::rngs::SmallRng;
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
+use storage::engine::{Error, Log, RealDirectory};
+
 use crate::support::campaign::{judge, rounds};
 use crate::support::{
     Cluster, Protocol, file_at, get, own_address, request, wait_for_end, wait_until, write,
 };
-use durable_log::{Error, Log, RealDirectory};
-use rand::rngs::SmallRng;
-use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
 
 on_both_protocols! {
     damage_is_told_or_changes_nothing
@@ -29,7 +30,7 @@ const KINDS: [&str; 6] =
 const SEGMENT_BYTES: u32 = 128 << 10;
 
 /// All keys and values, by space.
-type Content = BTreeMap<u32, Vec<durable_log::Pair>>;
+type Content = BTreeMap<u32, Vec<storage::engine::Pair>>;
 
 /// Reads a store as a node does that starts on it.
 fn content(store: &Path) -> Result<Content, Error> {
@@ -207,7 +208,7 @@ fn after_a_clean_stop_the_last_write_is_never_taken_for_a_torn_one(protocol: Pro
             file.write_all_at(&vec![0; head.len() - last_frame], last_frame as u64).unwrap();
 
             let directory = RealDirectory::new(&store, File::open(&store).unwrap());
-            let found = durable_log::verify(&directory);
+            let found = storage::engine::verify(&directory);
             assert!(matches!(found, Err(Error::Damaged(_))), "round {round}, {store:?}: {found:?}");
 
             file.write_all_at(&head, 0).unwrap();

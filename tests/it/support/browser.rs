@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use gryadka::perseus::cluster::{Process, ends_with_stdin};
+use load::cluster::{Process, ends_with_stdin};
 use serde_json::{Value, json};
 
 use super::{get, request, require, start, wait_until};

@@ -1,6 +1,6 @@
 //! Three hosts for a test, which is itself a fourth.
 
-use gryadka::perseus::lab::{Host, isolated};
+use lab::faults::{Host, isolated};
 
 use super::{directory, program, start, wait_for_end};
 

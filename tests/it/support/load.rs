@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use gryadka::client::{ClientError, Connection, ErrorKind};
-use gryadka::kv::{Command, Compare, Key};
-use gryadka::linearizability::{End, History, IndexOrder, Seen, check_numbered};
-use gryadka::perseus::perform;
+use client::{ClientError, Connection, ErrorKind};
+use kv::{Command, Compare, Key};
+use lab::perform;
+use linearizability::{End, History, IndexOrder, Seen, check_numbered};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 

@@ -25,17 +25,18 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-pub use self::http::*;
+use ::load::cluster::{Cluster as Processes, ClusterError, ends_with_stdin, etcd};
+pub use ::load::cluster::{Process, Protocol, cluster_file};
+use config::RaftSettings;
 pub use directory::{directory, memory_directory};
-use gryadka::config::RaftSettings;
-use gryadka::identity::ClusterId;
-use gryadka::perseus::cluster::{Cluster as Processes, ClusterError, ends_with_stdin, etcd};
-pub use gryadka::perseus::cluster::{Process, Protocol, cluster_file};
-use gryadka::perseus::lab::Host;
+use identity::ClusterId;
+use lab::faults::Host;
 pub use requirements::*;
 pub use signals::{freeze, uninterrupted};
 use tempfile::TempDir;
 pub use waiting::*;
+
+pub use self::http::*;
 
 /// Makes a test of each of these functions on each protocol: `caspaxos::NAME`
 /// and `raft::NAME`. Those after `; once:` never reach a protocol, and run only on Raft.

@@ -1,7 +1,7 @@
 //! What a real etcd 3.4.23 answered to a sequence of requests, and the check
 //! that a server answers alike: `etcd_v2_recorded.jsonl` is the recording.
 
-use gryadka::linearizability::IndexOrder;
+use linearizability::IndexOrder;
 use serde_json::Value;
 
 use super::{Answer, form_request, request};

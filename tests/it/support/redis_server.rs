@@ -7,10 +7,11 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use super::require;
-use gryadka::config::RedisAddress;
-use gryadka::perseus::cluster::{Process, ends_with_stdin};
+use config::RedisAddress;
+use load::cluster::{Process, ends_with_stdin};
 use tempfile::TempDir;
+
+use super::require;
 
 /// A server that several subjects use, one after the other.
 /// Ends a test that hangs, and says nothing about the machine's speed.

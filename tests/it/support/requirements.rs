@@ -49,7 +49,7 @@ pub fn require_hosts() {
     for program in ["setpriv", "unshare", "ip", "iptables", "iptables-restore"] {
         require(program);
     }
-    require_namespaces(&mut gryadka::perseus::lab::isolated("true"));
+    require_namespaces(&mut lab::faults::isolated("true"));
 }
 
 fn require_namespaces(probe: &mut Command) {

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use gryadka::perseus::cluster::ends_with_stdin;
+use load::cluster::ends_with_stdin;
 use serde_json::Value;
 use tempfile::TempDir;
 

@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use gryadka::config::Threads;
+use config::Threads;
 
 use super::campaign::is_campaign;
 

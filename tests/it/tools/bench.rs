@@ -6,8 +6,9 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
-use crate::support::{Protocol, program, require};
 use serde_json::Value;
+
+use crate::support::{Protocol, program, require};
 
 #[test]
 fn a_round_measures_each_work_and_leaves_nothing() {

@@ -7,12 +7,13 @@ use std::process::{Child, ChildStdout, Command, Output, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use client::{Connection, Endpoint};
+use config::LoadFormat;
+use jiff::civil::DateTime;
+use load::{LoadGenerator, LoadPlan};
+
 use crate::support::campaign::{is_campaign, judge};
 use crate::support::{Cluster, Protocol, REFUSING_ADDRESS, TIMEOUT, program, require};
-use gryadka::client::{Connection, Endpoint};
-use gryadka::config::LoadFormat;
-use gryadka::perseus::load::{LoadGenerator, LoadPlan};
-use jiff::civil::DateTime;
 
 on_both_protocols! {
     totals_of_a_cluster_add_up

@@ -7,12 +7,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::{Arc, Mutex};
 
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
 use crate::support::fake::{Behaviour, Fake};
 use crate::support::{
     Cluster, Protocol, checkout, get, own_address, program, require, use_programs, wait_until,
 };
-use serde_json::{Value, json};
-use tempfile::TempDir;
 
 on_both_protocols! {
     a_static_suite_counts_every_request

@@ -3,8 +3,8 @@
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use gryadka::client::{ClusterPin, Connection, Retries};
-use gryadka::ctl::ClusterHandle;
+use cli::ClusterHandle;
+use client::{ClusterPin, Connection, Retries};
 
 use crate::support::fake::Fake;
 use crate::support::{

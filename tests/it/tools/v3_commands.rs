@@ -4,8 +4,8 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::process::Command;
 
+use client::v3::Client;
 use futures::future::try_join_all;
-use gryadka::client::v3::Client;
 
 use crate::support::{
     Cluster, Protocol, REFUSING_ADDRESS, program, require, start, wait_for_end, wait_for_log,

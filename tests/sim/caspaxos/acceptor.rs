@@ -7,14 +7,13 @@
 
 use std::path::Path;
 
+use acceptor_store::{AcceptorIdentity, AcceptorStore, EmbeddedStore};
 use caspaxos::repair::{stand_in, whole_in};
 use caspaxos::{AcceptorId, Bug, Call, MembershipRequest, RegisterRequest, Reply, Request, Token};
 use identity::start::{Flags, Mode, Response, Stage};
 use kv::Key;
 use seeds::volume::Volume;
-use store::{
-    AcceptorIdentity, AcceptorStore, Disk, Durability, EmbeddedStore, SimulatedDirectory, Space,
-};
+use storage::{Disk, Durability, SimulatedDirectory, Space};
 
 use super::flaw::Flaw;
 use super::stored::Stored;

@@ -26,7 +26,7 @@ pub enum Flaw {
     /// The operator rescans one key of all.
     RescansOneKey,
     /// A bug of the Redis API.
-    Redis(resp::Bug),
+    Redis(redis_commands::Bug),
     /// A bug of self-repair.
     Repairer(Bug),
     /// A repaired acceptor promises without a rescan.
@@ -76,15 +76,15 @@ impl Flaw {
         Flaw::ComesBackEmpty,
         Flaw::RescansNothing,
         Flaw::RescansOneKey,
-        Flaw::Redis(resp::Bug::HidesUnknownCommits),
-        Flaw::Redis(resp::Bug::ForgetsEvaluations),
-        Flaw::Redis(resp::Bug::IgnoresWatch),
-        Flaw::Redis(resp::Bug::DropsFirstTtl),
-        Flaw::Redis(resp::Bug::ReleasesAfterUnknown),
-        Flaw::Redis(resp::Bug::PassesWithAnyEffect),
-        Flaw::Redis(resp::Bug::ForgetsDeadlines),
-        Flaw::Redis(resp::Bug::ExtendsAnyLock),
-        Flaw::Redis(resp::Bug::GivesFirstTtlToAnyValue),
+        Flaw::Redis(redis_commands::Bug::HidesUnknownCommits),
+        Flaw::Redis(redis_commands::Bug::ForgetsEvaluations),
+        Flaw::Redis(redis_commands::Bug::IgnoresWatch),
+        Flaw::Redis(redis_commands::Bug::DropsFirstTtl),
+        Flaw::Redis(redis_commands::Bug::ReleasesAfterUnknown),
+        Flaw::Redis(redis_commands::Bug::PassesWithAnyEffect),
+        Flaw::Redis(redis_commands::Bug::ForgetsDeadlines),
+        Flaw::Redis(redis_commands::Bug::ExtendsAnyLock),
+        Flaw::Redis(redis_commands::Bug::GivesFirstTtlToAnyValue),
         Flaw::Proposer(Bug::TrustsOneClock),
         Flaw::Proposer(Bug::WithdrawalHidesAttempts),
     ];
@@ -113,10 +113,10 @@ impl Flaw {
                 | Bug::IgnoresFeedGaps,
             ) => Focus::Coordination,
             Flaw::Redis(
-                resp::Bug::HidesUnknownCommits
-                | resp::Bug::ForgetsEvaluations
-                | resp::Bug::IgnoresWatch
-                | resp::Bug::ExtendsAnyLock,
+                redis_commands::Bug::HidesUnknownCommits
+                | redis_commands::Bug::ForgetsEvaluations
+                | redis_commands::Bug::IgnoresWatch
+                | redis_commands::Bug::ExtendsAnyLock,
             ) => Focus::Coordination,
             Flaw::Redis(_) | Flaw::Proposer(Bug::TrustsOneClock) => Focus::RedisConnections,
             Flaw::Proposer(Bug::ChecksHoldOnReceipt | Bug::ChecksBatchOnReceipt) => Focus::Restores,

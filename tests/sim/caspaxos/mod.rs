@@ -29,7 +29,6 @@ mod world;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use caspaxos::Bug;
-
 use flaw::Flaw;
 use parameters::Focus;
 use runner::{RARE_FOCUSES, focus_of, run};
@@ -366,49 +365,55 @@ fn finds_a_learned_countdown_that_shortens_a_later_lease() {
 
 #[test]
 fn finds_a_redis_increment_that_fails_and_counts() {
-    shows(Flaw::Redis(resp::Bug::HidesUnknownCommits), &["counter is too high"]);
+    shows(Flaw::Redis(redis_commands::Bug::HidesUnknownCommits), &["counter is too high"]);
 }
 
 #[test]
 fn finds_a_withdrawn_redis_increment_that_counts() {
-    let flaw = Flaw::Redis(resp::Bug::ForgetsEvaluations);
+    let flaw = Flaw::Redis(redis_commands::Bug::ForgetsEvaluations);
     let symptoms = ["counter is too high", "increment was lost"];
     shows(flaw, &symptoms);
 }
 
 #[test]
 fn finds_a_redis_transaction_that_ignores_its_watch() {
-    shows(Flaw::Redis(resp::Bug::IgnoresWatch), &["increment was lost"]);
+    shows(Flaw::Redis(redis_commands::Bug::IgnoresWatch), &["increment was lost"]);
 }
 
 #[test]
 fn finds_a_first_ttl_that_is_dropped_with_its_client() {
-    shows(Flaw::Redis(resp::Bug::DropsFirstTtl), &["left without its TTL"]);
+    shows(Flaw::Redis(redis_commands::Bug::DropsFirstTtl), &["left without its TTL"]);
 }
 
 #[test]
 fn finds_a_first_ttl_that_ends_another_clients_value() {
-    shows(Flaw::Redis(resp::Bug::GivesFirstTtlToAnyValue), &["has got a late TTL"]);
+    shows(Flaw::Redis(redis_commands::Bug::GivesFirstTtlToAnyValue), &["has got a late TTL"]);
 }
 
 #[test]
 fn finds_an_extension_of_another_clients_redis_lock() {
-    shows(Flaw::Redis(resp::Bug::ExtendsAnyLock), &["Redis lock has two holders"]);
+    shows(Flaw::Redis(redis_commands::Bug::ExtendsAnyLock), &["Redis lock has two holders"]);
 }
 
 #[test]
 fn finds_a_release_that_overtakes_an_unknown_write() {
-    shows(Flaw::Redis(resp::Bug::ReleasesAfterUnknown), &["the write before it is unknown"]);
+    shows(
+        Flaw::Redis(redis_commands::Bug::ReleasesAfterUnknown),
+        &["the write before it is unknown"],
+    );
 }
 
 #[test]
 fn finds_a_command_that_passes_although_it_is_no_renewal() {
-    shows(Flaw::Redis(resp::Bug::PassesWithAnyEffect), &["has passed an earlier command"]);
+    shows(
+        Flaw::Redis(redis_commands::Bug::PassesWithAnyEffect),
+        &["has passed an earlier command"],
+    );
 }
 
 #[test]
 fn finds_a_deadline_that_a_restart_forgets() {
-    shows(Flaw::Redis(resp::Bug::ForgetsDeadlines), &["outlives its deadline"]);
+    shows(Flaw::Redis(redis_commands::Bug::ForgetsDeadlines), &["outlives its deadline"]);
 }
 
 #[test]

@@ -4,7 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use caspaxos::plan::{self, Lists, Next, NextLists, Operation, PlanError, majority};
+use caspaxos::configuration::plan;
+use caspaxos::configuration::plan::{Lists, Next, NextLists, Operation, PlanError, majority};
 use caspaxos::{AcceptorId, Configuration, ConfigurationStep, Quorum};
 use rand::Rng;
 use rand::rngs::SmallRng;

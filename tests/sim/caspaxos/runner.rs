@@ -42,7 +42,7 @@ pub fn focus_of(seed: u64) -> Focus {
 
 /// Runs one seed. The world depends on the seed and the focus, and not on the flaw.
 pub fn run(seed: u64, focus: Focus, flaw: Flaw, is_traced: bool) -> Run {
-    resp::Bug::plant(if let Flaw::Redis(bug) = flaw { Some(bug) } else { None });
+    redis_commands::Bug::plant(if let Flaw::Redis(bug) = flaw { Some(bug) } else { None });
     let mut world = World::new(seed, flaw, focus, is_traced);
     let ran = catch_unwind(AssertUnwindSafe(|| world.run()));
     let result = ran.unwrap_or_else(|_| Err("a panic; see above".to_string()));

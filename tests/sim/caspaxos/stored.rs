@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use acceptor_store::EmbeddedStore;
 use caspaxos::acceptor::Register;
 use caspaxos::{Fence, Membership};
 use kv::Key;
-use store::{Disk, EmbeddedStore, Space, decode};
+use storage::{Disk, Space, decode};
 
 /// Registers and membership.
 #[derive(Clone, Default, PartialEq)]

@@ -78,7 +78,7 @@ impl Acceptor {
     /// Runs a call. An error is an alarm.
     pub fn serve(&mut self, call: &Call) -> Result<Reply, String> {
         let (membership, registers) = (self.0.membership(), &self.0.registers().0);
-        let step = xxh3_128(&store::encode(&(membership, registers, call)));
+        let step = xxh3_128(&storage::encode(&(membership, registers, call)));
         let is_confirmed = membership.generations.serves();
         let Ok(served) = self.0.serve(call);
         let on_log = || {

@@ -24,7 +24,6 @@ use std::time::Instant;
 
 use caspaxos::{Bug, Configuration, ConfigurationStep, Quorum};
 use kv::Command;
-
 use model::{FOUNDING, Move, Scenario, State, Task, names};
 
 /// A state on the way, and the moves that are left to try there.

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
+use acceptor_store::{AcceptorIdentity, AcceptorStore, EmbeddedStore};
 use caspaxos::{Call, MembershipRequest, Reply, Request};
-use store::{AcceptorIdentity, AcceptorStore, Disk, EmbeddedStore, SimulatedDirectory};
+use storage::{Disk, SimulatedDirectory};
 
 /// The files of an acceptor that does not run. They never change.
 #[derive(Clone, Default)]

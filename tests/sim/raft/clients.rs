@@ -9,11 +9,11 @@ use raft::ReplicaId;
 use rand::Rng;
 use rand::rngs::SmallRng;
 use rand::seq::IteratorRandom;
+use seeds::draw_command;
 use tokio::sync::oneshot;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::world::World;
-use seeds::draw_command;
 
 /// How much later than its deadline an answer may come.
 const LATE: Duration = Duration::from_millis(20);

@@ -13,7 +13,7 @@ use kv::{Command, Key, Submission};
 use raft::ReplicaId;
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
-use store::{RESERVE_BYTES, SimulatedDirectory};
+use storage::{RESERVE_BYTES, SimulatedDirectory};
 use tokio::time::{Instant, sleep};
 
 use super::clients::submit;

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use etcd_proto::PutRequest;
 use etcd_proto::request_op::Request;
+use health::capacity::{Account, Resource};
 use mvcc::Command;
 use raft::{ReplicaId, ShortcutBug};
 use rand::Rng;
-use room::{Account, Resource};
 use tokio::time::sleep;
 
 use super::api::Api;

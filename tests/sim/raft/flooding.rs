@@ -11,11 +11,11 @@ use bytes::Bytes;
 use etcd_proto::request_op::Request;
 use etcd_proto::{Code, DeleteRangeRequest, Error, LeaseGrantRequest, PutRequest, RangeRequest};
 use futures::future::try_join_all;
+use health::capacity::Stage;
 use mvcc::Command;
 use raft::ShortcutBug;
 use rand::Rng;
 use rand::seq::SliceRandom;
-use room::Stage;
 use tokio::time::{Instant, sleep};
 
 use super::api::Api;

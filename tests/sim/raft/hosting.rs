@@ -8,11 +8,11 @@ use std::time::Duration;
 use config::{AutoCompaction, EtcdOptions};
 use etcd_proto::request_op::Request;
 use etcd_proto::{Error, RequestOp, TxnRequest};
+use health::capacity::Account;
 use raft::{ReplicaId, ShortcutBug, State};
 use rand::Rng;
-use requests::clients;
-use requests::context::Context;
-use room::Account;
+use service::clients;
+use service::node::context::Context;
 use tokio::time::sleep;
 
 use super::api::Api;

@@ -5,7 +5,7 @@ use std::collections::btree_map::Entry as Slot;
 
 use kv::{Key, Outcome, Record};
 use raft::{Entry, ReplicaId, StateHash};
-use store::encode;
+use storage::encode;
 
 /// Writes down what a thing was first, and what contradicts it later.
 fn agree<K: Ord + Copy, V: PartialEq + Clone>(

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use acceptor_store::StoreError;
 use identity::generation::Generation;
 use identity::{ClusterId, Nonce, OwnCluster};
 use raft::{
@@ -14,10 +15,10 @@ use raft::{
     SelfRepair, Settings, SharedLog, Snapshots, State, Store, Syncer,
 };
 use rand::Rng;
-use requests::environment::Environment;
-use requests::raft_keyspace::Feed;
 use seeds::volume::Volume;
-use store::{Disk, SimulatedDirectory, StoreError};
+use service::node::environment::Environment;
+use service::v2::raft_keyspace::Feed;
+use storage::{Disk, SimulatedDirectory};
 use tokio::sync::{Notify, mpsc};
 use tokio::task::{AbortHandle, LocalSet};
 use tokio::time::{Instant, sleep};

@@ -61,9 +61,8 @@ mod v3;
 mod watcher;
 mod world;
 
-use raft::{Bug, ShortcutBug};
-
 use focus::{Focus, OtherDisk, Scenario, Workload};
+use raft::{Bug, ShortcutBug};
 use replies::Plant;
 use runner::run;
 use seeds::number_from_environment;

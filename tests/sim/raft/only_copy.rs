@@ -15,7 +15,7 @@ use rand::Rng;
 use rand::seq::SliceRandom;
 use seeds::pick;
 use seeds::volume::Volume;
-use store::{Disk, SimulatedDirectory};
+use storage::{Disk, SimulatedDirectory};
 use tokio::time::sleep;
 
 use super::clients::submit;

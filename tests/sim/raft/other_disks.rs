@@ -12,7 +12,7 @@ use raft::{
 };
 use rand::Rng;
 use rand::seq::IteratorRandom;
-use store::{Disk, Durability, SimulatedDirectory, Space, Writes, encode};
+use storage::{Disk, Durability, SimulatedDirectory, Space, Writes, encode};
 use tokio::sync::oneshot;
 use tokio::time::{Duration, sleep};
 

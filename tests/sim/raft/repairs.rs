@@ -9,7 +9,7 @@ use kv::Command;
 use raft::{Doubt, ReplicaId, ShortcutBug};
 use rand::Rng;
 use rand::seq::IteratorRandom;
-use store::{Disk, SimulatedDirectory};
+use storage::{Disk, SimulatedDirectory};
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep};
 

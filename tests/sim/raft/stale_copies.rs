@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use kv::Command;
 use raft::{Admission, Bug, MemberRequest, ReplicaId};
-use store::SimulatedDirectory;
+use storage::SimulatedDirectory;
 use tokio::time::{Instant, sleep};
 
 use super::healing::heal;

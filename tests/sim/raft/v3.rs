@@ -16,11 +16,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures::future::join_all;
+pub use model::Model;
 use raft::ReplicaId;
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{sleep, timeout};
-
-pub use model::Model;
 
 use super::faults::{change_members, disturb, pause_replicas};
 use super::world::World;

@@ -22,7 +22,6 @@ use super::faults::{LAST_ID, blink, change_members, disturb};
 use super::filling::fill_disks;
 use super::focus::Focus;
 use super::healing::{READER, heal};
-use super::hosting;
 use super::interruptions::interrupt;
 use super::invariants::Invariants;
 use super::leases::Leases;
@@ -31,9 +30,9 @@ use super::machine::{Machine, Replica, crash, start, url};
 use super::network::{Caller, Envelope, Network, carry};
 use super::other_disks::give_other_disks;
 use super::parameters::{Parameters, Span};
-use super::restoring;
 use super::statistics::Statistics;
 use super::v3::{self, Model};
+use super::{hosting, restoring};
 use crate::hosts::Host;
 
 /// How long clients use locks and TTLs, or etcd v3.

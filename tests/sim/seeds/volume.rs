@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use identity::start::{Action, Facts, Flags, Mode, Record, Response, Stage, plan};
-use store::SimulatedDirectory;
+use storage::SimulatedDirectory;
 
 /// How many files a store has here. They move one at a time.
 const FILES: u8 = 2;

@@ -6,10 +6,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{AcceptorAddress, AcceptorId, Configuration, ConfigurationStep};
 use identity::{FeatureLevel, Raise, RestoreMark};
 
-/// The name of the feature level's entry. The scripts in `crates/store/src/lua` read it too, and
+use super::{AcceptorAddress, AcceptorId, Configuration, ConfigurationStep};
+
+/// The name of the feature level's entry. The scripts in `crates/acceptor-store/src/redis/lua` read it too, and
 /// the index floor.
 const FEATURE_LEVEL: &str = "#feature-level";
 const INDEX_FLOOR: &str = "#index-floor";

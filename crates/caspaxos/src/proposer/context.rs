@@ -3,21 +3,21 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use identity::{ClusterId, RestoreMark};
+use kv::{Cache, Key, Outcome, Record, Weighed};
 use rand::rngs::SmallRng;
 
-use super::super::planted::{Bug, Planted};
-use super::super::resumption::Resumption;
-use super::super::{
+use super::round::contention::Contest;
+use super::round::large_keys::LargeKeys;
+use super::settings::Counts;
+use crate::planted::{Bug, Planted};
+use crate::repair::resumption::Resumption;
+use crate::{
     AcceptorId, Age, Annotation, Ballot, Caller, CommandId, Configuration, Effect, Failure, Fence,
     Instant, Leases, Quorum, RegisterValue, Request, Settings, Token, TombstoneFloor, Version,
 };
-use super::contest::Contest;
-use super::large_keys::LargeKeys;
-use super::settings::Counts;
-use identity::{ClusterId, RestoreMark};
-use kv::{Cache, Key, Outcome, Record, Weighed};
 
-/// A *watermark* is a bound on ballots that garbage collection raises (`sweeping.rs`). The
+/// A *watermark* is a bound on ballots that garbage collection raises (`garbage_collection/mod.rs`). The
 /// tombstones below one may be removed once this many further watermarks are complete.
 pub const GRACE_WATERMARKS: u64 = 3;
 /// Ballot counters from here on are ignored as bogus: at a million a second, this is 146,000 years.
@@ -72,7 +72,7 @@ pub struct Context {
     pub floor: TombstoneFloor,
     /// Whether the next `Event::MarkDue` must advance the stores' generations, as after an accept.
     pub has_written: bool,
-    /// Whether the ballot counter jumps ahead at startup ([`skipping`](super::skipping)).
+    /// Whether the ballot counter jumps ahead at startup ([`skipping`](super::round::ballot_floor)).
     pub skips_ballots: bool,
     pub cached: Cache<CachedPromise>,
     pub contests: Cache<Contest>,

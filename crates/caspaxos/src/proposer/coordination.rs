@@ -1,19 +1,20 @@
 //! The proposer's interface for TTLs, watches and restores, and for commands that a function
 //! computes. Most methods forward to the observer, the task that expires keys and serves watches
-//! (`observer.rs`). A *lease* is one key's TTL. All of this needs the cluster's feature level 2.
+//! (`observer/mod.rs`). A *lease* is one key's TTL. All of this needs the cluster's feature level 2.
 
 use std::time::Duration;
 
+use identity::RestoreMark;
+use kv::v2::{self, Cursor, Indexed, Node, Ttl, Watch};
+use kv::{Command, Key};
+
 use super::Proposer;
 use super::observer::{Countdown, Notice, Observer, ObserverSettings, WatcherId};
-use super::waiting::{Asker, Intent, Pending};
+use super::round::queue::{Asker, Intent, Pending};
 use crate::{
     AcceptorId, Age, ChangeFunction, CommandId, Effect, Event, Instant, Lease, Leases, Lifetime,
     Version,
 };
-use identity::RestoreMark;
-use kv::v2::{self, Cursor, Indexed, Node, Ttl, Watch};
-use kv::{Command, Key};
 
 impl Proposer {
     /// Makes this proposer expire keys and serve watches, from the next event on.

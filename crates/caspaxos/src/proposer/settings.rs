@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::super::AcceptorId;
+use crate::AcceptorId;
 
 /// The proposer's timeouts and limits.
 #[derive(Clone, Debug)]

@@ -3,12 +3,13 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use identity::{ClusterId, FeatureLevel, Nonce, Raise};
+use kv::{Command, Key, Outcome, Verdict};
+
 use crate::{
     AcceptorId, Configuration, Effect, Epoch, Event, Instant, Lifetime, MemoryAcceptor,
     ObserverSettings, Proposer, Settings, TombstoneFloor,
 };
-use identity::{ClusterId, FeatureLevel, Nonce, Raise};
-use kv::{Command, Key, Outcome, Verdict};
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -1,7 +1,8 @@
-use super::*;
-use crate::{Epoch, StoreVersion};
 use identity::Raise;
 use identity::generation::Generation;
+
+use super::*;
+use crate::{Epoch, StoreVersion};
 
 const OURS: Option<ClusterId> = ClusterId::new(7);
 

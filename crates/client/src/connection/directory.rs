@@ -5,8 +5,8 @@ use std::time::Duration;
 use awc::http::Method;
 use serde_json::Value;
 
+use super::backoff::Outage;
 use super::exchange::Response;
-use super::outage::Outage;
 use super::pages::Pages;
 use super::position::Position;
 use super::request::{Parameters, Request, encoded, path};

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use super::Connection;
 use super::exchange::body_error;
 use super::position::Position;
-use crate::answer::HttpAnswer;
+use crate::response::HttpAnswer;
 use crate::{ErrorKind, MAX_ANSWER_BYTES};
 
 /// A watch is reopened after this long without data, because its node may be frozen or unreachable.

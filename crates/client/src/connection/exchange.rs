@@ -8,14 +8,14 @@ use awc::error::PayloadError;
 use awc::http::Method;
 use awc::http::header::{self, HeaderMap};
 use bytes::Bytes;
+use net::tcp::progress::unless_stalled;
 use tokio::time::Instant;
 
 use super::position::Position;
 use super::request::Request;
 use super::{Connection, ttl};
-use crate::answer::{HttpAnswer, Written};
-use crate::progress::unless_stalled;
-use crate::{ClientError, ErrorKind, Retries, cluster};
+use crate::response::{HttpAnswer, Written};
+use crate::{ClientError, ErrorKind, Retries, cluster_pin};
 
 const NAME_HEADER: &str = "Idempotency-Key";
 /// The media type of a bare value, without JSON.
@@ -73,7 +73,8 @@ impl Connection {
             let url = &self.urls[self.current];
             let timeout = self.request_timeout.min(self.time_left());
             let id =
-                cluster::probe(&self.client, url, self.authorization().as_deref(), timeout).await;
+                cluster_pin::probe(&self.client, url, self.authorization().as_deref(), timeout)
+                    .await;
             let (slot, checked) = match id.map(|(id, _)| id) {
                 Ok(Some(id)) => (&mut mismatch, pin.check(url, &id)),
                 // Some servers of the v2 API have no ID.
@@ -100,7 +101,7 @@ impl Connection {
         method: &Method,
         headers: &HeaderMap,
     ) -> Result<(), ErrorKind> {
-        let (Some(pin), Some(id)) = (&self.pin, cluster::id_in(headers)) else { return Ok(()) };
+        let (Some(pin), Some(id)) = (&self.pin, cluster_pin::id_in(headers)) else { return Ok(()) };
         pin.check(&self.urls[self.current], id).map_err(|why| match *method {
             Method::GET => ErrorKind::Connect(why),
             // The node was replaced after it was verified. The write may have been applied

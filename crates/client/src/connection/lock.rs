@@ -10,11 +10,11 @@ use awc::http::Method;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
+use super::backoff::Outage;
 use super::directory::normalized;
 use super::lease::{Lease, LockLost, Moment};
-use super::outage::Outage;
+use super::lease_keeper::Tenure;
 use super::renewal::Renewer;
-use super::tenure::Tenure;
 use super::{Connection, Expected, ttl};
 use crate::{ClientError, Entry, ErrorKind, Written};
 

@@ -4,8 +4,8 @@ use awc::http::Method;
 use serde_json::Value;
 
 use super::Connection;
+use super::backoff::Outage;
 use super::exchange::Response;
-use super::outage::Outage;
 use super::request::{Request, encoded, path};
 use crate::operator::MAX_BYTES;
 use crate::{ClientError, Entry, ErrorKind};

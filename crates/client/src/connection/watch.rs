@@ -6,9 +6,9 @@ use std::fmt;
 use awc::http::Method;
 
 use super::Connection;
+use super::backoff::Outage;
 use super::directory::normalized;
 use super::events::{Event, Events};
-use super::outage::Outage;
 use super::position::Position;
 use super::request::{Request, path};
 use crate::{ClientError, Entry, ErrorKind, Retries};

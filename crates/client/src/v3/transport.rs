@@ -54,7 +54,7 @@ impl Transport {
         };
         let host = host.trim_matches(['[', ']']);
         // The DNS lookup times out before the whole attempt does, so that the error names the host.
-        let socket = resolver::connect(host, port, CONNECT_TIMEOUT.mul_f32(0.9)).await?;
+        let socket = net::dns::connect(host, port, CONNECT_TIMEOUT.mul_f32(0.9)).await?;
         if scheme == "http" {
             return Self::handshake(socket).await;
         }

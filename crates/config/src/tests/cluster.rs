@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
+use os::address::HttpUrl;
 use serde_json::json;
 
 use super::{Edit, assert_message, edited};
-use crate::{AcceptorPlace, ChaosAccess, Cluster, Deployment, HttpUrl, LoadFormat};
+use crate::{AcceptorPlace, ChaosAccess, Cluster, Deployment, LoadFormat};
 
 /// Both kinds of acceptor, both kinds of proposer, and a client node.
 pub(super) const GOOD: &str = r#"{

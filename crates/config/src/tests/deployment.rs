@@ -3,12 +3,11 @@
 use std::path::Path;
 
 use caspaxos::{AcceptorId, Configuration, Epoch};
+use os::address::HttpUrl;
 use serde_json::json;
 
 use super::{Edit, assert_message, edited};
-use crate::{
-    AcceptorPlace, ChaosAccess, Deployment, HttpUrl, LoadFormat, LocalStorage, RedisAddress,
-};
+use crate::{AcceptorPlace, ChaosAccess, Deployment, LoadFormat, LocalStorage, RedisAddress};
 
 pub(super) const GOOD: &str = r#"{
   "cluster": "demo",

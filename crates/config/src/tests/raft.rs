@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
+use os::address::HttpUrl;
 use serde_json::json;
 
 use super::{Edit, cluster, deployment, edited};
-use crate::{Deployment, ElectionTimes, HttpUrl, RaftActor, ReadDefault, Serving};
+use crate::{Deployment, ElectionTimes, RaftActor, ReadDefault, Serving};
 
 /// One of three members.
 pub(super) const GOOD: &str = r#"{

@@ -2,12 +2,12 @@
 //!
 //! 1. **One peer cannot make a member exit**, because that peer may have the wrong directory
 //!    itself.
-//! 2. **A member bootstraps only if there is no [evidence](crate::signs) of an existing cluster.**
+//! 2. **A member bootstraps only if there is no [evidence](crate::bootstrap_evidence) of an existing cluster.**
 
 use std::time::Duration;
 
 use super::Flags;
-use crate::signs::{Obstacle, Signs};
+use crate::bootstrap_evidence::{Obstacle, Signs};
 
 /// The peers' responses about this member, counted by kind.
 #[derive(Clone, Copy, Debug, Default)]
@@ -74,7 +74,7 @@ pub fn choose<Peer: Ord>(
 mod tests {
     use super::Start::*;
     use super::*;
-    use crate::signs::Observation;
+    use crate::bootstrap_evidence::Observation;
 
     #[test]
     fn a_new_store_bootstraps_only_without_an_objection_or_a_sign() {

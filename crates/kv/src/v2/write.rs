@@ -1,7 +1,7 @@
 //! `Write`: a validated PUT, POST or DELETE of the v2 API, and its conversion to a `Command`.
 
 use bytes::Bytes;
-use room::{Cost, Effect};
+use health::capacity::{Cost, Effect};
 use serde::{Deserialize, Serialize};
 
 use super::Action;

@@ -7,10 +7,9 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use client::{Bounds, ClientError, ErrorKind, MAX_ANSWER_BYTES, http_client};
 use kv::{Command, Key, Verdict};
+use linearizability::{Observation, Seen};
 use serde::Deserialize;
 use serde_json::{Value, json};
-
-use linearizability::{Observation, Seen};
 
 /// A connection to one member. It supports only the commands that a counter needs: get, create,
 /// and compare-and-swap by index.

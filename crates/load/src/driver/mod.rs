@@ -9,14 +9,14 @@ mod zookeeper;
 use std::str::FromStr;
 use std::time::Duration;
 
-use ::client::{ClientError, Connection};
+use client::{ClientError, Connection};
 use kv::{Command, Key};
+use linearizability::{IndexOrder, Observation};
 use serde::Deserialize;
 
 use self::etcd3::Etcd3;
 use self::zookeeper::ZooKeeper;
 use crate::perform;
-use linearizability::{IndexOrder, Observation};
 
 /// The protocol that clients use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use address::Address;
 use client::{ClientError, ErrorKind};
 use kv::{Command, Key, Verdict};
-use zookeeper_client::{Acls, Client, CreateMode, Error, Stat};
-
 use linearizability::{Observation, Seen};
+use os::address::Address;
+use zookeeper_client::{Acls, Client, CreateMode, Error, Stat};
 
 /// A session with one server. It supports only the commands that a counter needs: get, create,
 /// and compare-and-swap by index. The index of a change is its zxid.

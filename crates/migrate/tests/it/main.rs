@@ -9,7 +9,7 @@ use std::process::Command;
 use caspaxos::acceptor::Register;
 use caspaxos::{Ballot, Incarnation, Membership};
 use fjall::{Database, KeyspaceCreateOptions, KvSeparationOptions, PersistMode};
-use store::{Space, StoppedStore, decode, encode_behind};
+use storage::{Space, StoppedStore, decode, encode_behind};
 use tempfile::TempDir;
 
 const ID: &str = "00000000000000ab";

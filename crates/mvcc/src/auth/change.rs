@@ -9,7 +9,7 @@ use prost::{Message, Oneof};
 
 use super::data::AuthData;
 use super::state::{Account, Auth, ROOT, size};
-use crate::validation::require;
+use crate::command::validation::require;
 
 /// A change of users or roles. No variant carries a plaintext password.
 #[derive(Clone, PartialEq, Oneof)]

@@ -6,7 +6,7 @@ use prost::Message;
 
 use super::ranges::{End, Ranges, cover};
 use super::state::{Account, Auth, IndexedRole, ROOT};
-use crate::validation::{requests, require};
+use crate::command::validation::{requests, require};
 
 /// The identity on whose behalf a request is made. The default is an anonymous client.
 #[derive(Clone, PartialEq, Eq, Message)]

@@ -7,10 +7,10 @@ use etcd_proto::{AlarmRequest, AlarmType, Error};
 use super::Batch;
 use crate::auth::{AuthChange, AuthCommand, Principal, Rights};
 use crate::command::Command;
+use crate::command::validation::require;
+use crate::index::work;
 use crate::key_range::Span;
 use crate::rows::Rows;
-use crate::validation::require;
-use crate::work;
 
 impl<R: Rows> Batch<'_, R> {
     /// Activates the users and roles that a restore has uploaded. Call it only when the cluster

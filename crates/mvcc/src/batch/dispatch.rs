@@ -4,9 +4,9 @@ use etcd_proto::{Code, Error};
 
 use super::Batch;
 use crate::auth::Principal;
+use crate::command::growth::Growth;
 use crate::command::{Command, Output, Proposal};
-use crate::growth::Growth;
-use crate::query::check_revision;
+use crate::read::query::check_revision;
 use crate::rows::{Position, Rows};
 
 impl<R: Rows> Batch<'_, R> {

@@ -6,10 +6,10 @@ use etcd_proto::{Code, DeleteRangeRequest, Error, PutRequest, TxnRequest};
 
 use super::{Batch, MAX_EVENT_BYTES};
 use crate::command::Output;
+use crate::command::txn::Plan;
 use crate::key_range::Span;
-use crate::query::{ITEM_BYTES, key_value};
+use crate::read::query::{ITEM_BYTES, key_value};
 use crate::rows::{Attributes, Change, Position, Rows, Version};
-use crate::txn::Plan;
 
 /// The most bytes of old values that one command may rewrite by `ignore_value`, to bound a commit.
 const MAX_REWRITTEN_BYTES: usize = 3 << 20;

@@ -3,10 +3,10 @@
 use etcd_proto::{Error, LeaseGrantRequest};
 
 use super::{Batch, ROW_BYTES};
+use crate::command::validation::require;
 use crate::command::{CountDown, Lease};
 use crate::key_range::Span;
 use crate::rows::Rows;
-use crate::validation::require;
 
 /// Shorter TTLs are raised to this, as by etcd with its default election timeout.
 const MIN_TTL_SECONDS: i64 = 2;

@@ -9,14 +9,14 @@ use etcd_proto::request_op::Request;
 use etcd_proto::{AlarmMember, AlarmType, Code, Error, RequestOp, TxnRequest};
 
 use super::Batch;
-use crate::alarms::Alarms;
 use crate::auth::{Principal, Rights};
+use crate::command::validation::{requests, require};
 use crate::command::{Command, Proposal};
-use crate::controls::Controls;
 use crate::machine::Machine;
+use crate::machine::alarms::Alarms;
+use crate::machine::controls::Controls;
+use crate::rows::seed::check_size;
 use crate::rows::{ALARMS, RowWrite, Rows};
-use crate::seed::check_size;
-use crate::validation::{requests, require};
 
 /// A request in etcd's log.
 #[derive(Clone)]

@@ -92,7 +92,7 @@ fn the_keys_of_a_lease_are_authorized_by_range() {
     for key in (0..50).map(|number| format!("a{number}")).chain(["b".into(), "w".into()]) {
         assert_eq!(store.error(&ann, leased(&key)), None);
     }
-    assert_eq!(crate::work::of(|| assert_eq!(store.error(&ann, leased("a")), None)), 3);
+    assert_eq!(crate::index::work::of(|| assert_eq!(store.error(&ann, leased("a")), None)), 3);
     store.error(&root, leased("c"));
     assert_eq!(store.error(&ann, leased("a")), Some(Error::PermissionDenied));
 }

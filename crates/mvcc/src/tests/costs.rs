@@ -5,8 +5,9 @@ use etcd_proto::request_op::Request::RequestDeleteRange;
 
 use super::watches::Member;
 use super::*;
+use crate::KeyRange;
+use crate::index::work;
 use crate::watch::Limits;
-use crate::{KeyRange, work};
 
 const N: usize = 100;
 

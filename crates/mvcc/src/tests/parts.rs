@@ -3,7 +3,8 @@
 use etcd_proto::{Code, RangeResponse};
 
 use super::*;
-use crate::{RangeCursor, work};
+use crate::RangeCursor;
+use crate::index::work;
 
 fn filled(count: usize) -> Store {
     let put = |at| Command::Put(put(format!("k{at:04}"), vec![1; at % 7 * 200]));

@@ -4,7 +4,8 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 use super::*;
-use crate::{KeyRange, RecentCursor, RecentQuery, RevisionSummary, work};
+use crate::index::work;
+use crate::{KeyRange, RecentCursor, RecentQuery, RevisionSummary};
 
 fn query(key: impl Into<Bytes>, end: impl Into<Bytes>) -> RecentQuery {
     let range = KeyRange::new(key.into(), end.into());

@@ -6,9 +6,9 @@ use std::ops::Bound::{Included, Unbounded};
 use bytes::Bytes;
 use etcd_proto::Event;
 
-use super::common::Common;
 use super::response::{Encoded, encode, revision_of};
 use super::selector::{Selector, shared_length};
+use super::shared_counters::Common;
 use super::{StreamId, WatchId};
 use crate::planted::{Bug, is_planted};
 

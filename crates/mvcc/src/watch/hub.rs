@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, VecDeque};
 use etcd_proto::watch_request::RequestUnion;
 
 use super::StreamId;
-use super::common::Common;
 use super::fetch::Page;
 use super::groups::Groups;
 use super::limits::Limits;
 use super::response::revision_of;
+use super::shared_counters::Common;
 use super::stream::{Delivery, Shared, Stream};
 use crate::Changes;
 use crate::planted::{Bug, is_planted};

@@ -19,7 +19,6 @@
 //! A replica may have a hub per thread. Each receives all changes, and they share a [`Common`].
 //! Read `hub.rs` first.
 
-mod common;
 mod fetch;
 mod groups;
 mod hub;
@@ -28,13 +27,14 @@ mod parts;
 mod response;
 mod searches;
 mod selector;
+mod shared_counters;
 mod stream;
 
-pub use common::Common;
 pub use fetch::{Fetch, Page};
 pub use hub::{Counts, Hub};
 pub use limits::Limits;
 pub use response::Response;
+pub use shared_counters::Common;
 pub use stream::Delivery;
 
 /// Identifies a stream of watchers. The caller never reuses one.

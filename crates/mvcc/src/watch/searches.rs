@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::selector::Selector;
-use crate::history::Found;
+use crate::read::history::Found;
 use crate::{Error, KeyRange, Reader};
 
 /// How many results are kept.

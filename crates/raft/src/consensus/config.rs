@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
 
-use crate::settings::{Options, Settings};
+use crate::replica::settings::{Options, Settings};
 
 /// Fails if the settings contradict each other.
 pub fn config(settings: &Settings, options: Options) -> Result<Config, String> {

@@ -3,6 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use identity::generation::Generation;
+use identity::{ClusterId, Nonce, Raise};
+use kv::v2::Indexed;
+use kv::{Command, Key, LogPosition, Refusal};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -11,10 +15,6 @@ use crate::message::Probed;
 use crate::storage::snapshot::SnapshotHeader;
 use crate::types::TransferError;
 use crate::*;
-use identity::generation::Generation;
-use identity::{ClusterId, Nonce, Raise};
-use kv::v2::Indexed;
-use kv::{Command, Key, LogPosition, Refusal};
 
 /// The name of each sample and its bytes, one line for each.
 #[derive(Default)]

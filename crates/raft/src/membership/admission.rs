@@ -1,8 +1,7 @@
 //! How a member was added, and the membership changes that only etcd's API makes.
 
-use serde::{Deserialize, Serialize};
-
 use identity::{Nonce, ReplicaId};
+use serde::{Deserialize, Serialize};
 
 /// The most members that may wait for a promotion. The leader sends its log to each.
 pub const MAX_LEARNERS: usize = 32;

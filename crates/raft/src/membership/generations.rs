@@ -10,10 +10,9 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
 use identity::ReplicaId;
 use identity::generation::Generation;
+use serde::{Deserialize, Serialize};
 
 /// The largest plausible jump of a generation's counter: 34,000 years at one generation a second.
 const MAX_COUNTS: u64 = 1 << 40;

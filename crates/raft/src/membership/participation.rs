@@ -4,7 +4,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use identity::ReplicaId;
-use util::{Throttle, lock};
+use os::{Throttle, lock};
 
 /// The status that a replica reports to clients and operators while it cannot serve.
 pub struct Participation {

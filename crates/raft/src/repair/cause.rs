@@ -1,7 +1,8 @@
 //! The reasons for which a replica stops. Each server adds its own advice on replacing a member.
 
-use super::reports::Doubt;
 use identity::{ClusterId, ReplicaId};
+
+use super::reports::Doubt;
 
 /// Why a replica cannot participate with its store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -16,13 +16,13 @@
 //! process exits, or applies the [`Remedy`] and starts again in `Fenced`. The [module](super) has
 //! the safety argument.
 
+use identity::ClusterId;
+use identity::start::Response;
 use serde::{Deserialize, Serialize};
 
 use super::cause::Cause;
 use super::reports::{Doubt, Position, SelfRepair};
 use crate::planted::ShortcutBug;
-use identity::ClusterId;
-use identity::start::Response;
 
 /// The action that the process must take for a replica that has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,15 +3,15 @@
 //!
 //! The member still serves, and its repair will read all of the leader's data. If that is corrupt
 //! too, a second member would be lost. So the member leaves only as a follower, after a clean scrub
-//! of the leader, and with the leader's permission (the [turn](super::turns)).
+//! of the leader, and with the leader's permission (the [turn](super::permits)).
 
 use futures::future::LocalBoxFuture;
+use identity::ReplicaId;
 use tokio::time::Instant;
 
 use super::fence::{LEADER_TIMEOUT, REPORT_TIMEOUT};
 use super::reports::{RepairCall, Reports, Roster};
 use crate::replica::Replica;
-use identity::ReplicaId;
 
 impl Replica {
     /// Records the status of the store's scrub, which is reported to the other members.

@@ -6,18 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
+use kv::Refusal;
 use tokio::time::{Instant, sleep};
 
 use super::cause::Cause;
 use super::condition::Event;
 use super::reports::{Comparison, RepairCall, SelfRepair, comparison};
-use crate::machine::command::Command;
+use crate::feature_levels::REPAIR_LEVEL;
 use crate::message::{Call, Lane, Reply};
 use crate::replica::Replica;
-use crate::serving::serve::unexpected;
+use crate::serving::peer_calls::unexpected;
+use crate::state_machine::command::Command;
 use crate::storage::snapshot::Blocking;
-use crate::support::levels::REPAIR_LEVEL;
-use kv::Refusal;
 
 /// The shortest and the longest pause between requests for the other members' digests.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));

@@ -16,6 +16,8 @@ use std::io;
 use std::time::Duration;
 
 use futures::future::join;
+use identity::{ClusterId, ReplicaId};
+use os::lock;
 use tokio::time::Instant;
 
 use super::cause::Cause;
@@ -27,8 +29,6 @@ use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::storage::store::write_superseded;
 use crate::types::{StoredMembership, position_of};
-use identity::{ClusterId, ReplicaId};
-use util::lock;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a replica tries to reach itself at its registered URL, if its flags give another URL.

@@ -7,6 +7,10 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use identity::generation::Generation;
+use identity::{ClusterId, ReplicaId};
+use kv::LogPosition;
+use os::lock;
 use tokio::time::{Instant, sleep};
 
 use super::cause::Cause;
@@ -16,18 +20,14 @@ use super::reports::{
     Doubt, Position, RepairCall, RepairReply, Report, Reports, Resumption, Roster,
     SKIPPED_GENERATIONS, SelfRepair, resumption, would_overwrite,
 };
-use crate::machine::command::{Command, Output};
 use crate::message::{Call, Lane, Reply, VoteRequest};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
+use crate::state_machine::command::{Command, Output};
 use crate::storage::job::Job;
 use crate::storage::log::Belonging;
 use crate::storage::store::write_doubt;
 use crate::types::{Vote, position_of};
-use identity::generation::Generation;
-use identity::{ClusterId, ReplicaId};
-use kv::LogPosition;
-use util::lock;
 
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// How long a member may take to report, unless the election timeout is longer.

@@ -25,10 +25,11 @@
 
 use std::collections::BTreeMap;
 
-use super::reports::{Position, Report, Reports, Roster};
-use crate::machine::state::Members;
-use crate::message::Identity;
 use identity::{ClusterId, Nonce, ReplicaId};
+
+use super::reports::{Position, Report, Reports, Roster};
+use crate::message::Identity;
+use crate::state_machine::state::Members;
 
 /// The fewest terms that rule 2 skips, and the range of the random part.
 const SKIPPED_TERMS: u64 = 1000;

@@ -56,7 +56,7 @@ pub mod digests;
 pub mod divergence;
 pub mod fence;
 pub mod history;
+pub mod permits;
 pub mod readmission;
 pub mod reports;
 pub mod state;
-pub mod turns;

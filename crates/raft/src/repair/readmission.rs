@@ -3,20 +3,20 @@
 
 use std::collections::BTreeSet;
 
-use tokio::time::{Instant, timeout_at};
-
-use super::reports::{RepairCall, RepairReply, Report, Roster};
-use super::turns::Denial;
-use crate::machine::command::{Command, Output};
-use crate::message::{Call, Lane, NotLeader, Reply};
-use crate::planted::ShortcutBug;
-use crate::replica::Replica;
-use crate::support::levels::REPAIR_LEVEL;
-use crate::types::{Entry, Payload, Request, Response, position_of};
 use identity::{Nonce, ReplicaId};
 use kv::v2::Indexed;
 use kv::{LogPosition, Refusal};
-use util::lock;
+use os::lock;
+use tokio::time::{Instant, timeout_at};
+
+use super::permits::Denial;
+use super::reports::{RepairCall, RepairReply, Report, Roster};
+use crate::feature_levels::REPAIR_LEVEL;
+use crate::message::{Call, Lane, NotLeader, Reply};
+use crate::planted::ShortcutBug;
+use crate::replica::Replica;
+use crate::state_machine::command::{Command, Output};
+use crate::types::{Entry, Payload, Request, Response, position_of};
 
 type Served = Result<(RepairReply, Option<LogPosition>), Refusal>;
 

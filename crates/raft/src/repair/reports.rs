@@ -4,11 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use identity::start::Mode;
+use identity::{Nonce, ReplicaId};
 use serde::{Deserialize, Serialize};
 
 use crate::planted::ShortcutBug;
-use identity::start::Mode;
-use identity::{Nonce, ReplicaId};
 
 /// A repaired store skips this many generations, since unresponsive members may know later ones.
 pub const SKIPPED_GENERATIONS: u64 = 1 << 20;

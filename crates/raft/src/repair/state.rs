@@ -1,27 +1,27 @@
 //! Everything that a running replica remembers about repairs, behind one lock: the condition of its
 //! own store (`condition.rs`), its checksum scans (*scrubs*), which follower may be repaired now
-//! (`turns.rs`), and how its history and state compare with those of its peers.
+//! (`permits.rs`), and how its history and state compare with those of its peers.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use identity::{ClusterId, ReplicaId};
+use os::lock;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::cause::{Cause, replacement};
 use super::condition::{Condition, Event, InitialCondition};
 use super::history::FirstElection;
+use super::permits::{Denial, Scrubs, Turn};
 use super::reports::{Comparison, Doubt, Position, Reports, Roster, SelfRepair};
-use super::turns::{Denial, Scrubs, Turn};
-use crate::machine::state::State;
+use crate::feature_levels::REPAIR_LEVEL;
 use crate::membership::participation::Participation;
-use crate::support::levels::REPAIR_LEVEL;
+use crate::state_machine::state::State;
 use crate::transport::network::Network;
 use crate::transport::peers::{End, OwnPeers};
 use crate::types::StoredMembership;
-use identity::{ClusterId, ReplicaId};
-use util::lock;
 
 /// The minimum time between a corrupt leader's handover attempts, because each delays writes.
 const HANDOVER_INTERVAL: Duration = Duration::from_secs(30);
@@ -215,7 +215,7 @@ impl Repair {
     }
 }
 
-/// Checks of the store's checksums (scrubs), and [permission](super::turns) to begin a repair.
+/// Checks of the store's checksums (scrubs), and [permission](super::permits) to begin a repair.
 impl Repair {
     pub(crate) fn note_scrub(&self, is_running: bool, has_found_damage: bool) {
         lock(&self.memory).scrubs.note(self.started.elapsed(), is_running, has_found_damage);

@@ -5,23 +5,23 @@
 //! are served from this replica's own state once it has applied that index.
 //!
 //! A write that openraft rejected before it appended it is tried again until the client's deadline.
-//! [`forwarding`](super::forwarding) finds the outcome of one whose reply was lost.
+//! [`forwarding`](crate::write::forwarding) finds the outcome of one whose reply was lost.
 
 use std::sync::Once;
 
 use futures::future::{LocalBoxFuture, TryFutureExt};
+use identity::Raise;
+use kv::v2::{Event, Failure, Indexed, Write};
+use kv::{Answer, Key, Refusal, Submission};
 use tokio::time::{Instant, timeout_at};
 
-use super::serve::{to_answer, unexpected};
-use crate::machine::command::{Command, Output};
+use super::peer_calls::{to_answer, unexpected};
+use crate::feature_levels::LEVEL_3;
 use crate::membership::admission::{Admission, MemberRequest};
 use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, Reply};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
-use crate::support::levels::LEVEL_3;
-use identity::Raise;
-use kv::v2::{Event, Failure, Indexed, Write};
-use kv::{Answer, Key, Refusal, Submission};
+use crate::state_machine::command::{Command, Output};
 
 impl Replica {
     /// Runs a read or write of one key. Fails if that does not complete by the deadline.

@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use futures::future::{LocalBoxFuture, join, join_all};
-use tokio::time::Instant;
-
-use super::batches::CommandBatch;
-use super::serve::to_answer;
-use super::writes::Written;
-use crate::machine::command::Command;
-use crate::machine::receipts::WriteId;
-use crate::message::{Call, Message, Reply};
-use crate::replica::Replica;
 use identity::ReplicaId;
 use kv::Refusal;
+use tokio::time::Instant;
+
+use super::peer_calls::to_answer;
+use crate::message::{Call, Message, Reply};
+use crate::replica::Replica;
+use crate::state_machine::command::Command;
+use crate::state_machine::receipts::WriteId;
+use crate::write::batches::CommandBatch;
+use crate::write::entries::Written;
 
 const UNCALLED: &str = "no majority of the members can call the leader";
 

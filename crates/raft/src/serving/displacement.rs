@@ -1,22 +1,22 @@
-//! What a replica does while its store [is displaced](disk::Disk::is_displaced).
+//! What a replica does while its store [is displaced](storage::Disk::is_displaced).
 //!
 //! The next start would not find what it stores now. So it appends no command as the leader, and
 //! counts towards no command's quorum as a follower. It still votes and takes heartbeats, so that
 //! it can hand over its leadership, and so that reads and backups work if it has the only copy.
 
-use disk::DISPLACED;
 use kv::Refusal;
 use mvcc::{AuthChange, AuthCommand};
+use storage::DISPLACED;
 
-use super::writes::Written;
-use crate::machine::command::Command;
 use crate::message::{Call, NotLeader};
 use crate::replica::Replica;
+use crate::state_machine::command::Command;
 use crate::types::Payload;
+use crate::write::entries::Written;
 
 /// Whether a displaced replica serves a peer's call. It takes the blank entry with which a new
 /// leader begins, because that leader serves no reads until the entry is committed.
-pub(super) fn is_served_while_displaced(call: &Call) -> bool {
+pub(crate) fn is_served_while_displaced(call: &Call) -> bool {
     match call {
         Call::Append(rpc) => rpc.entries.iter().all(|it| matches!(it.payload, Payload::Blank)),
         Call::Snapshot(_) => false,
@@ -34,23 +34,23 @@ pub(crate) fn is_token_key(command: &Command) -> bool {
     )
 }
 
-pub(super) fn displaced_refusal() -> Refusal {
+pub(crate) fn displaced_refusal() -> Refusal {
     Refusal::Failed(identity::reasons::DIRECTORY_GONE.into())
 }
 
 impl Replica {
-    pub(super) fn is_displaced(&self) -> bool {
+    pub(crate) fn is_displaced(&self) -> bool {
         self.state.disk().is_displaced()
     }
 
     /// Whether this replica must reject these commands because it is displaced.
-    pub(super) fn is_displaced_for(&self, commands: &[Command]) -> bool {
+    pub(crate) fn is_displaced_for(&self, commands: &[Command]) -> bool {
         self.is_displaced() && !commands.iter().all(is_token_key)
     }
 
     /// The outcome of a command that reaches a displaced replica as the leader. If another member
     /// leads or is about to, the sender tries again there.
-    pub(super) fn reject_while_displaced(&self) -> Written {
+    pub(crate) fn reject_while_displaced(&self) -> Written {
         match self.leader() == Some(self.settings.id) && !self.has_successor_with_room() {
             true => Ok(Err(displaced_refusal())),
             false => Err(NotLeader(None)),
@@ -58,7 +58,7 @@ impl Replica {
     }
 
     /// Why this replica should not lead, if it cannot store new data.
-    pub(super) fn why_unwritable(&self) -> Option<&'static str> {
+    pub(crate) fn why_unwritable(&self) -> Option<&'static str> {
         let disk = self.state.disk();
         disk.is_displaced().then_some(DISPLACED).or(disk.rejects_growth().then(|| disk.why_full()))
     }

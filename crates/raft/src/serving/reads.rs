@@ -12,21 +12,21 @@ use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use identity::ReplicaId;
+use kv::{LogPosition, Refusal};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::gathering::Gatherer;
-use super::queues::WaitingRead;
-use super::serve::unexpected;
+use super::peer_calls::unexpected;
+use crate::feature_levels::LEVEL_3;
 use crate::message::{Call, Lane, NotLeader, Reply};
 use crate::planted::{Bug, ReplyBug, ShortcutBug, has_reply_bug, is_planted};
 use crate::replica::Replica;
-use crate::support::levels::LEVEL_3;
 use crate::support::recent::Recent;
 use crate::transport::reachability::{DISTANT, is_quorum};
 use crate::types::{AppendRequest, Vote};
-use identity::ReplicaId;
-use kv::{LogPosition, Refusal};
+use crate::write::gathering::Gatherer;
+use crate::write::queues::WaitingRead;
 
 /// How long one request for a read index may look for a leader. Reads with time left retry.
 const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
@@ -36,7 +36,7 @@ const MAX_ROUNDS: u32 = 10;
 /// Methods for the member that serves the read.
 impl Replica {
     /// Gets the position that must be applied before a read that begins now is served.
-    pub(super) async fn read_index(&self, deadline: Instant) -> Result<LogPosition, Refusal> {
+    pub(crate) async fn read_index(&self, deadline: Instant) -> Result<LogPosition, Refusal> {
         let mut why = "the timeout was too short".to_owned();
         while Instant::now() < deadline {
             let (read, position) = oneshot::channel();

@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
-use tokio::time::{Instant, sleep};
-
-use super::serve::unexpected;
-use crate::machine::command::{Command, Output};
-use crate::replica::Replica;
-use crate::storage::job::Job;
-use crate::transport::reachability::is_quorum;
-use crate::types::elapsed_since;
 use kv::Refusal;
 use kv::v2::Indexed;
 use mvcc::Proposal;
+use tokio::time::{Instant, sleep};
+
+use super::peer_calls::unexpected;
+use crate::replica::Replica;
+use crate::state_machine::command::{Command, Output};
+use crate::storage::job::Job;
+use crate::transport::reachability::is_quorum;
+use crate::types::elapsed_since;
 
 /// How often an idle replica looks for versions to reclaim.
 const RECLAIM_INTERVAL: Duration = Duration::from_millis(100);

@@ -15,19 +15,19 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use identity::ReplicaId;
+use os::lock;
 use tokio::time::Instant;
 
 use super::log::SharedLog;
 use super::snapshot::Snapshots;
-use crate::machine::state::State;
-use crate::settings::Settings;
-use identity::ReplicaId;
-use util::lock;
+use crate::replica::settings::Settings;
+use crate::state_machine::state::State;
 
 /// The caps on `snapshot_bytes` and `keep_bytes` on a full disk, where the log must not retain
 /// deleted values. The kept entries must fit into the disk reserve of another full member.
 const FULL_SNAPSHOT_BYTES: u64 = 1 << 20;
-const FULL_KEEP_BYTES: u64 = disk::RESERVE_BYTES / 2;
+const FULL_KEEP_BYTES: u64 = storage::RESERVE_BYTES / 2;
 
 /// The size of the entries that are kept before the newest snapshot while the store is idle.
 const REST_BYTES: u64 = 8 << 20;
@@ -181,12 +181,13 @@ impl Retention {
 
 #[cfg(test)]
 mod tests {
+    use identity::OwnCluster;
+    use storage::{Disk, Durability, SimulatedDirectory, Space, Writes};
+
     use super::*;
-    use crate::machine::state::Summary;
+    use crate::state_machine::state::Summary;
     use crate::storage::snapshot::Blocking;
     use crate::types::{LogId, SnapshotMeta};
-    use disk::{Disk, Durability, SimulatedDirectory, Space, Writes};
-    use identity::OwnCluster;
 
     /// The policy for a log with entries 1 to 10 of 1,000 bytes each, a snapshot up to entry 8, and
     /// a state of `state_bytes`.

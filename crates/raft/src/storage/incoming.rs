@@ -7,15 +7,15 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use storage::{SnapshotSink, Staged};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::snapshot::{Blocking, SnapshotHeader};
-use crate::machine::state::State;
 use crate::message::SnapshotChunk;
+use crate::state_machine::state::State;
 use crate::support::watch;
 use crate::types::{SnapshotMeta, Vote};
-use disk::{SnapshotSink, Staged};
 
 /// How long a chunk waits for those before it.
 const TURN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -129,12 +129,12 @@ fn take(
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use identity::{ClusterId, OwnCluster};
+    use storage::{Disk, SimulatedDirectory};
 
     use super::*;
-    use crate::machine::state::Summary;
+    use crate::state_machine::state::Summary;
     use crate::storage::snapshot::Snapshots;
-    use disk::{Disk, SimulatedDirectory};
-    use identity::{ClusterId, OwnCluster};
 
     /// A replica, and the snapshot of an empty state that it is sent.
     struct Receiver {

@@ -4,14 +4,14 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
+use identity::ReplicaId;
+use identity::generation::Generation;
+use storage::Staged;
 use tokio::sync::{mpsc, oneshot};
 
 use super::log::Belonging;
 use crate::membership::generations::KnownGenerations;
 use crate::types::{Entry, Flushed, LogId, Responder, SnapshotMeta, Vote};
-use disk::Staged;
-use identity::ReplicaId;
-use identity::generation::Generation;
 
 /// A committed entry, and its responder if it was proposed on this replica.
 pub type Committed = (Entry, Option<Responder>);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use identity::{ClusterId, Nonce, ReplicaId};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -12,7 +13,6 @@ use super::log_tail::LogTail;
 use crate::membership::generations::ReplicaGenerations;
 use crate::support::recent::Recent;
 use crate::types::{LogId, Vote};
-use identity::{ClusterId, Nonce, ReplicaId};
 
 /// The cluster that a replica belongs to.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -9,7 +9,7 @@ use futures::{Stream, stream};
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
-use util::lock;
+use os::lock;
 
 use super::job::{Job, Jobs};
 use super::log::{CHUNK_BYTES, SharedLog};

@@ -96,9 +96,10 @@ pub fn count_fitting<'a>(entries: impl Iterator<Item = &'a Entry>, max_bytes: us
 
 #[cfg(test)]
 mod tests {
+    use kv::{Command, Key};
+
     use super::*;
     use crate::types::{LogId, Request};
-    use kv::{Command, Key};
 
     fn entry(index: u64, value_bytes: usize) -> Entry {
         let key = Key::try_from("k").unwrap();

@@ -4,22 +4,22 @@
 //! ([`incoming`](super::incoming), `transport::sending`).
 //!
 //! The header's version byte is the state's feature level (data format version). A snapshot covers
-//! only `Space::State`, so all replicated data belongs in its [rows](crate::machine::rows).
+//! only `Space::State`, so all replicated data belongs in its [rows](crate::state_machine::rows).
 
 use std::io;
 use std::sync::{Arc, Mutex};
 
+use identity::{ClusterId, FeatureLevel, OwnCluster};
+use os::lock;
 use serde::{Deserialize, Serialize};
+use storage::{
+    DiskView, SnapshotError, SnapshotSource, Space, Staged, decode, encode_at, encoded_level,
+};
 
 use super::log::CHUNK_BYTES;
 use crate::format;
-use crate::machine::state::{Members, State, Summary};
+use crate::state_machine::state::{Members, State, Summary};
 use crate::types::SnapshotMeta;
-use disk::{
-    DiskView, SnapshotError, SnapshotSource, Space, Staged, decode, encode_at, encoded_level,
-};
-use identity::{ClusterId, FeatureLevel, OwnCluster};
-use util::lock;
 
 /// The header that precedes the rows of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

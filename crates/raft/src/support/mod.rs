@@ -1,8 +1,7 @@
 //! A deterministic runtime and small utilities. Read `runtime.rs` first: it and `watch.rs` make
-//! simulations reproducible. `Clock` times TTLs, and `levels.rs` lists the feature levels.
+//! simulations reproducible. `Clock` times TTLs, and `feature_levels.rs` lists the feature levels.
 
 pub mod clock;
-pub mod levels;
 pub mod recent;
 pub mod runtime;
 pub mod watch;

@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use openraft::{OptionalSend, OptionalSync};
 use openraft_rt::watch::{self, RecvError, SendError};
-use tokio::sync::Notify;
-use tokio::sync::watch as tokio_watch;
+use tokio::sync::{Notify, watch as tokio_watch};
 
 /// Makes openraft use this module's channel, by implementing its `Watch` trait.
 pub struct Watch;

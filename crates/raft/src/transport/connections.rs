@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use identity::ReplicaId;
+use os::lock;
 use tokio::time::Instant;
 
 use crate::support::watch;
-use identity::ReplicaId;
-use util::lock;
 
 /// If all callers disconnect, the last two within this time, the fault is presumed to be local.
 const TOGETHER: Duration = Duration::from_millis(100);

@@ -3,13 +3,13 @@
 //! `Reachability` tracks which members can call each other.
 
 pub mod connections;
+pub mod election_order;
 pub mod lag;
-mod moves;
+mod message_size;
 pub mod network;
 pub mod peers;
 pub mod pipeline;
-pub mod precedence;
 pub mod reachability;
-pub mod sending;
-mod sizing;
+pub mod snapshot_sender;
 pub mod thrifty;
+mod url_changes;

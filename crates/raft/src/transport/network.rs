@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::{Stream, TryStreamExt};
+use identity::{ClusterId, ReplicaId};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::error::{NetworkError, ReplicationClosed, StreamingError};
 use openraft::network::{Backoff, RPCOption, RaftNetworkV2, stream_append_sequential};
@@ -13,20 +14,21 @@ use openraft::raft::{AppendResult, SnapshotResponse};
 use openraft::storage::Snapshot;
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{OptionalSend, RaftNetworkFactory};
+use os::{Throttle, lock};
 use tokio::time::{Instant, sleep_until};
 
-use super::moves::Moves;
+use super::election_order::Precedence;
+use super::message_size::Sizing;
 use super::peers::{OwnPeers, RpcError};
 use super::pipeline::{Follower, Pipeline};
-use super::precedence::Precedence;
 use super::reachability::{DISTANT, QuorumCheck};
-use super::sending::{Sender, send_snapshot};
-use super::sizing::Sizing;
+use super::snapshot_sender::{Sender, send_snapshot};
 use super::thrifty::{Append, Thrifty};
-use crate::machine::state::State;
-use crate::machine::state_machine::SnapshotRows;
+use super::url_changes::Moves;
 use crate::message::{AppendResponse, Call, Lane, Reply, VoteRequest};
-use crate::settings::Settings;
+use crate::replica::settings::Settings;
+use crate::state_machine::adapter::SnapshotRows;
+use crate::state_machine::state::State;
 use crate::storage::compaction::Retention;
 use crate::storage::log_store::LogStore;
 use crate::storage::snapshot::Snapshots;
@@ -35,8 +37,6 @@ use crate::types::{
     AppendRequest, Member, SendError, TransferError, TransferRequest, Types, Vote, VoteResponse,
     unreachable,
 };
-use identity::{ClusterId, ReplicaId};
-use util::{Throttle, lock};
 
 /// Creates openraft's RPC clients, and holds the state that they share.
 #[derive(Clone)]

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
+use identity::{ClusterId, OwnCluster, ReplicaId};
 use tokio::sync::watch;
 
-use crate::envelope::{Envelope, PeerRequest, PeerResponse};
-use crate::machine::command::{Command, Output};
+use crate::message::envelope::{Envelope, PeerRequest, PeerResponse};
 use crate::message::{Call, Lane, Message, Reply};
-use identity::{ClusterId, OwnCluster, ReplicaId};
+use crate::state_machine::command::{Command, Output};
 
 /// Why a call has no reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -147,7 +147,7 @@ impl OwnPeers {
         Box::pin(async move { unless_removed(reply.await?, &ended) })
     }
 
-    /// Sends a request in an [envelope](crate::envelope). The caller has checked the feature level.
+    /// Sends a request in an [envelope](crate::message::envelope). The caller has checked the feature level.
     pub(crate) async fn request(
         &self,
         to: ReplicaId,

@@ -13,13 +13,13 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use futures::stream::{self, Fuse, FuturesOrdered, Stream, StreamExt};
+use identity::ReplicaId;
 
 use super::thrifty::Thrifty;
 use crate::message::{AppendResponse, entry_bytes};
 use crate::planted::ShortcutBug;
 use crate::support::watch;
 use crate::types::{AppendRequest, Entry, LogId, SendError, StreamAppendResult};
-use identity::ReplicaId;
 
 /// No further message is sent while this many are in flight, or this many bytes of entries.
 const MAX_MESSAGES: usize = 16;
@@ -171,13 +171,13 @@ mod tests {
     use std::pin::pin;
     use std::sync::Mutex;
 
+    use AppendResponse::{Conflict, Success};
     use futures::channel::mpsc;
     use futures::{FutureExt, poll};
     use tokio::sync::oneshot;
 
     use super::*;
     use crate::types::{Payload, Vote};
-    use AppendResponse::{Conflict, Success};
 
     /// A fake follower: whether it is distant, and a reply channel for each message received.
     struct Scripted(bool, Mutex<Vec<oneshot::Sender<AppendResponse>>>);

@@ -11,13 +11,13 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use identity::ReplicaId;
+use os::lock;
 use tokio::time::Instant;
 
 use super::lag::AppendTimes;
 use crate::message::Probed;
 use crate::types::Membership;
-use identity::ReplicaId;
-use util::lock;
 
 /// A member or a link is distant if its shortest round trip takes this long.
 pub const DISTANT: Duration = Duration::from_millis(10);
@@ -204,7 +204,7 @@ pub fn is_quorum(these: &BTreeSet<ReplicaId>, membership: &Membership) -> bool {
 /// with a pending write counts as hung.
 pub const UNREACHED_ELECTIONS: u32 = 4;
 
-/// The findings of the periodic check in `serving/check_quorum.rs`, shared with other tasks.
+/// The findings of the periodic check in `leadership/check_quorum.rs`, shared with other tasks.
 pub struct QuorumCheck {
     /// The results of probing the other voters.
     pub reachability: Reachability,

@@ -3,19 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use actix_web::http::StatusCode;
-use etcd_bootstrap::origin::Origin;
 use futures::future::{join, join_all};
-use gryadka::config::HttpUrl;
-use gryadka::rpc::Inquirer;
-use gryadka::tls::{self, Callers, Tls};
-use gryadka::{client, rpc};
+use net::tls;
+use net::tls::{Callers, Tls};
+use os::address::HttpUrl;
+use peer::Inquirer;
+use raft::bootstrap::etcd::origin::Origin;
 use serde_json::Value;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::{TlsAcceptor, TlsConnector, rustls};
 
 use super::report::Report;
-use crate::conversion::Source;
-use crate::plan::Plan;
+use crate::data_directory::conversion::Source;
+use crate::flags::plan::Plan;
 
 /// The path at which etcd's peer listener returns a hash of its keys up to a revision.
 const HASH_PATH: &str = "/members/hashkv";
@@ -28,7 +28,7 @@ pub fn check(
 ) {
     let (id, origin) = (source.history.id, source.members());
     client::secure(client::Security { tls: tls.clone(), token: None });
-    rpc::wait_at_least(plan.member.election_timeout());
+    peer::wait_at_least(plan.member.election_timeout());
     if !origin.members.contains_key(&id) {
         report
             .notes

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use etcd_files::{Database, Provenance};
+use backup::etcd::{Database, Provenance};
 use etcd_proto::KeyValue;
 use mvcc::Reader;
 use prost::Message;

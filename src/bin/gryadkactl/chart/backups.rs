@@ -4,8 +4,8 @@
 use std::fs;
 use std::time::Duration;
 
-use gryadka::ctl::rollout::GRACE_PERIOD;
-use gryadka::ctl::{say, verify_backup};
+use cli::helm_rollout::GRACE_PERIOD;
+use cli::{say, verify_backup};
 use serde_json::Value;
 use structopt::StructOpt;
 

@@ -5,8 +5,8 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use gryadka::config::{Cluster, write_deployment};
-use gryadka::ctl::rollout::Ordinal;
+use cli::helm_rollout::Ordinal;
+use config::{Cluster, write_deployment};
 use serde_json::json;
 
 use super::attempts::Result;

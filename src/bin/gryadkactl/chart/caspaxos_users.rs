@@ -4,9 +4,10 @@
 //! annotates the pods, and then logs in as `WITNESS`, an extra user whose password is a hash of all
 //! other users. A server of any version accepts it only once it has the same users as the hook.
 
-use gryadka::config::{Role, Token, User, Users};
-use gryadka::ctl::rollout::{GRACE_PERIOD, Ordinal};
-use gryadka::ctl::{say, warn};
+use cli::helm_rollout::{GRACE_PERIOD, Ordinal};
+use cli::say;
+use config::{Role, Token, User, Users};
+use os::terminal::warn;
 use serde_json::json;
 
 use super::attempts::{Result, within};

@@ -7,12 +7,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::join_all;
-use gryadka::client::Operator;
-use gryadka::ctl::rollout::{
-    self, Change, Facts, GRACE_PERIOD, Ordinal, Reason, Step, Tried, Verdict, Wanted,
+use cli::helm_rollout::{
+    Change, Facts, GRACE_PERIOD, Ordinal, Reason, Step, Tried, Verdict, Wanted,
 };
-use gryadka::ctl::{check_release, say};
+use cli::{check_release, helm_rollout, say};
+use client::Operator;
+use futures::future::join_all;
 use serde_json::Value;
 use structopt::StructOpt;
 use tokio::time::{Instant, sleep};
@@ -124,7 +124,7 @@ pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
             true => hook.survey_with_retry().await?.facts,
             false => Facts::default(),
         };
-        match rollout::check_change(&hook.wanted, &change, &facts) {
+        match helm_rollout::check_change(&hook.wanted, &change, &facts) {
             Verdict::Accept => return Ok(()),
             Verdict::RemoveFirst => break,
             Verdict::RejectUnlessMended(_) if Instant::now() < deadline => sleep(POLL).await,
@@ -137,7 +137,7 @@ pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
             true => facts.members.needs_rescan.then_some(Step::Rescan),
             false => Some(Step::Wait("the cluster has no quorum".into())),
         };
-        rollout::next_removal(wanted, rendered_replicas, facts, tried)
+        helm_rollout::next_removal(wanted, rendered_replicas, facts, tried)
             .or(unfinished)
             .unwrap_or(Step::Done)
     };
@@ -166,7 +166,7 @@ pub async fn apply(release: &Release, arguments: Apply) -> Result {
         // A failure here only delays the refresh.
         join_all((0..MAX_REPLICAS).map(|n| hook.kubernetes.refresh_mounts(n))).await;
     }
-    let facts = hook.run(Some(&arguments.values), rollout::next_step).await?;
+    let facts = hook.run(Some(&arguments.values), helm_rollout::next_step).await?;
     let (releases, finished) =
         (Vec::from_iter(facts.versions().iter().map(|it| &*it.0)), &hook.wanted.finished_release);
     if !finished.is_empty() && releases.iter().any(|it| it != finished) {

@@ -1,6 +1,6 @@
 //! A Helm hook's calls to the Kubernetes API. The script `kubernetes.sh` sends the requests.
 
-use gryadka::ctl::rollout::{Kind, Ordinal, Pod};
+use cli::helm_rollout::{Kind, Ordinal, Pod};
 use serde_json::{Value, json};
 use tokio::process::Command;
 

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cli::helm_rollout::{Members, Ordinal};
+use client::Operator;
 use futures::future::select_ok;
-use gryadka::client::Operator;
-use gryadka::ctl::rollout::{Members, Ordinal};
-use gryadka::identity::start::{Listing, Place};
-use gryadka::identity::{ClusterId, ReplicaId};
+use identity::start::{Listing, Place};
+use identity::{ClusterId, ReplicaId};
 use serde_json::{Value, json};
 
 use super::attempts::Result;

@@ -13,14 +13,15 @@ use std::process::{Child, Command};
 use std::time::{Duration, SystemTime};
 use std::{env, fs, io};
 
-use etcd_bootstrap::directory::{IDENTITY_FILE, Identity, OWN_DIRECTORY};
-use gryadka::ctl::rollout::Ordinal;
-use gryadka::ctl::warn;
-use gryadka::identity::ClusterId;
-use gryadka::identity::start::{Place, Stage, Standing, Stored, standing};
+use acceptor_store::{StoredConfiguration, read_configuration};
+use cli::helm_rollout::Ordinal;
 use gryadka::node::read_facts;
-use gryadka::store::{StoredConfiguration, read_configuration, sync_directory};
+use identity::ClusterId;
+use identity::start::{Place, Stage, Standing, Stored, standing};
+use os::terminal::warn;
+use raft::bootstrap::etcd::directory::{IDENTITY_FILE, Identity, OWN_DIRECTORY};
 use rustix::process::{Pid, Signal, getppid, kill_process};
+use storage::sync_directory;
 use tokio::time::sleep;
 use xxhash_rust::xxh3::xxh3_64;
 

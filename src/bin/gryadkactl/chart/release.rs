@@ -4,15 +4,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use gryadka::client::{Operator, OperatorError, Security, secure};
-use gryadka::config::{Role, secret_text};
-use gryadka::ctl::rollout::{Kind, Ordinal};
-use gryadka::tls::{Files, Tls};
+use cli::helm_rollout::{Kind, Ordinal};
+use client::{Operator, OperatorError, Security, secure};
+use config::{Role, secret_text};
+use net::tls::{Files, Tls};
 use structopt::StructOpt;
 use tokio::process::Command;
 
 use super::attempts::Result;
-use crate::variables::{ETCDCTL_ENDPOINTS, OUR_CLUSTER, OUR_ENDPOINTS};
+use crate::connection::variables::{ETCDCTL_ENDPOINTS, OUR_CLUSTER, OUR_ENDPOINTS};
 
 /// The most replicas that the chart allows.
 pub const MAX_REPLICAS: Ordinal = 7;

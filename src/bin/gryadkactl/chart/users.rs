@@ -3,9 +3,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use gryadka::client::Operator;
-use gryadka::client::v3::prefix_range;
-use gryadka::config::Role;
+use client::Operator;
+use client::v3::prefix_range;
+use config::Role;
 use serde_json::{Value, json};
 
 use super::attempts::Result;

@@ -2,13 +2,13 @@
 //! does. Writing back the remaining time instead would round it, and start it again.
 
 use actix_web::HttpResponse;
-use resp::{Lifetime, Swap};
+use kv::Compare;
+use kv::v2::{Error, ErrorCode, Indexed, Operation, Write};
+use redis_commands::{Lifetime, Swap};
 
-use crate::http::api::v2_answer::{Answerer, EtcdError};
+use crate::frontend::body;
+use crate::http::api::v2::response::{Answerer, EtcdError};
 use crate::http::{ClientState, Protocol};
-use crate::kv::Compare;
-use crate::kv::v2::{Error, ErrorCode, Indexed, Operation, Write};
-use crate::serving::body;
 
 /// Swaps the value. The response omits the nodes, as with `noValueOnSuccess`.
 pub async fn swap(
@@ -27,7 +27,8 @@ pub async fn swap(
     if !write.is_plain() || write.request_id.is_some() {
         return Err(invalid("cannot be used with \"ttl\" or an Idempotency-Key"));
     }
-    let (key, change) = (body::key(&write.name)?, resp::Write::Set(write.value, Lifetime::Keep));
+    let (key, change) =
+        (body::key(&write.name)?, redis_commands::Write::Set(write.value, Lifetime::Keep));
     match state.service.registers().swap(key, Some(index), change).await? {
         Swap::Done(after) => {
             let mut response = answerer.success(&Indexed::new((), after.index, None));

@@ -1,14 +1,15 @@
 //! Directories as JSON: nested in one response as in etcd, or in flat pages.
 
 use actix_web::HttpRequest;
+use kv::Refusal;
+use kv::v2::{Failure, Indexed, Listing, Page, PageRequest};
 
 use super::parameters::Parameters;
-use crate::http::api::v2_answer::EtcdError;
-use crate::http::api::v2_json::{self, MAX_LISTING_DEPTH, Shown};
+use crate::frontend::body;
+use crate::http::api::v2::json;
+use crate::http::api::v2::json::{MAX_LISTING_DEPTH, Shown};
+use crate::http::api::v2::response::EtcdError;
 use crate::http::{ClientState, Connections};
-use crate::kv::Refusal;
-use crate::kv::v2::{Failure, Indexed, Listing, Page, PageRequest};
-use crate::serving::body;
 
 /// A whole directory, or its first `limit` keys; `None` if it does not exist.
 pub async fn whole(
@@ -25,7 +26,7 @@ pub async fn whole(
     let render = move |listed: Indexed<Listing>| {
         listed.map(|listing| {
             let exists = own.is_empty() || listing.directory.is_some() || !listing.nodes.is_empty();
-            exists.then(|| v2_json::listing(&own, &listing, shown))
+            exists.then(|| json::listing(&own, &listing, shown))
         })
     };
     // `limit` counts keys at every depth, so a limited listing must read recursively.
@@ -64,13 +65,13 @@ pub async fn page(
     let (own, values) = (name.to_owned(), parameters.values);
     let render = move |page: Page| {
         let is_empty = page.nodes.is_empty() && page.next.is_none() && !page.omits_hidden;
-        (v2_json::page(&own, &page, values), is_empty)
+        (json::page(&own, &page, values), is_empty)
     };
     let page = state.service.page(request, consistency, render).await?;
     let (_, is_empty) = page.value;
     if let Some(key) = key.filter(|_| is_empty && after.is_empty()) {
         let found = state.service.get_node(key, consistency).await?;
-        return Ok(found.map(|node| node.as_ref().map(v2_json::key)));
+        return Ok(found.map(|node| node.as_ref().map(json::key)));
     }
     Ok(page.map(|(text, _)| Some(text)))
 }

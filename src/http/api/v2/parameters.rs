@@ -2,15 +2,15 @@
 
 use actix_web::HttpRequest;
 use actix_web::http::Method;
+use kv::v2::{Cursor, MAX_TTL_SECONDS, Operation, Since, Watch, Write};
+use kv::{Compare, Consistency, Key};
 
+use crate::frontend::body;
+use crate::frontend::idempotency::request_id;
 use crate::http::ApiError;
-use crate::http::api::v2_answer::EtcdError;
+use crate::http::api::v2::response::EtcdError;
 use crate::http::request::condition::{self, Condition};
 use crate::http::request::form::{Form, parse_flag, parse_number, parse_ttl};
-use crate::kv::v2::{Cursor, MAX_TTL_SECONDS, Operation, Since, Watch, Write};
-use crate::kv::{Compare, Consistency, Key};
-use crate::serving::body;
-use crate::serving::idempotency::request_id;
 
 pub struct Parameters {
     pub recursive: bool,

@@ -7,16 +7,16 @@ use std::task::{Context, Poll, ready};
 use actix_web::body::{BodySize, MessageBody};
 use actix_web::{HttpMessage, HttpRequest, HttpResponse};
 use bytes::Bytes;
-use requests::V3;
-use requests::subscription::{Notification, Subscription};
-use requests::v3::{Login, Requirement};
+use kv::v2::Watch;
+use service::V3;
+use service::v2::subscription::{Notification, Subscription};
+use service::v3::{Login, Requirement};
 
-use crate::http::api::v2_answer::{Answerer, EtcdError};
-use crate::http::api::v2_json;
+use crate::frontend::connection::activity::{Streaming, UNBUFFERED};
+use crate::http::api::v2::json;
+use crate::http::api::v2::response::{Answerer, EtcdError};
 use crate::http::request::authorization::Authorization;
 use crate::http::{ClientState, Connections};
-use crate::kv::v2::Watch;
-use crate::serving::connection::activity::{Streaming, UNBUFFERED};
 
 pub async fn start(
     request: &HttpRequest,
@@ -78,5 +78,5 @@ impl MessageBody for Events {
 }
 
 fn render(Notification { event, cursor, time, .. }: &Notification) -> Bytes {
-    v2_json::event(event, cursor.as_ref(), Some(*time)).into()
+    json::event(event, cursor.as_ref(), Some(*time)).into()
 }

@@ -1,8 +1,8 @@
 //! Backups: what is accepted survives being written again, and is rejected when truncated.
 
-use gryadka::backup::{BackupError, Entry, Format, Item, Reader, Writer};
-use gryadka::kv::v2::Node;
-use gryadka::kv::{Key, Record};
+use backup::{BackupError, Entry, Format, Item, Reader, Writer};
+use kv::v2::Node;
+use kv::{Key, Record};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Target;

@@ -1,18 +1,16 @@
 //! Peer batches and their replies: what is accepted is bounded and re-encodes to the same
 //! message, and its checksum detects a flipped bit.
 
+use caspaxos::{Age, Ballot, Epoch, RegisterRequest, RegisterValue};
 use etcd_proto::{PutRequest, RequestOp, TxnRequest, request_op};
-use gryadka::caspaxos::{self, Age, Ballot, Epoch, RegisterRequest, RegisterValue};
-use gryadka::identity::ClusterId;
-use gryadka::kv::{Command, Key, RequestId, Submission, apply_once};
-use gryadka::raft::{
-    self, AppendRequest, Entry, LogId, MachineCommand, Payload, Vote, VoteRequest,
-};
-use gryadka::rpc::{
+use identity::ClusterId;
+use kv::{Command, Key, RequestId, Submission, apply_once};
+use mvcc::Proposal;
+use peer::{
     Batch, BatchCalls, BatchReplies, MAX_BATCH_CALLS, WIRE_VERSION, decode, decode_batch, encode,
     encode_replies,
 };
-use mvcc::Proposal;
+use raft::{AppendRequest, Entry, LogId, MachineCommand, Payload, Vote, VoteRequest};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Target;

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};
 
+use backup::etcd::{DataDirectory, Database, Snapshot, verify_hash};
 use bytes::Bytes;
-use etcd_files::{DataDirectory, Database, Snapshot, verify_hash};
 use etcd_proto::{Error, KeyValue};
 use mvcc::{Machine, Reader, Record, RowWrite, Rows, Seed};
 use prost::encoding::{bytes as field, uint32};

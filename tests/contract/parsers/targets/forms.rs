@@ -14,7 +14,7 @@ use actix_web::test::{TestRequest, call_service, init_service};
 use actix_web::{App, web};
 use gryadka::actors::{List, Service, Submit};
 use gryadka::http::{CLIENT_ROUTES, ClientState, Configurations, Metrics, Protocol, add_routes};
-use gryadka::kv::{Answer, Listed, Record, apply_once};
+use kv::{Answer, Listed, Record, apply_once};
 
 use super::Target;
 

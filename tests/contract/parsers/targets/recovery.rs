@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use crc32c::crc32c;
-use durable_log::{Change, Durability, Log, SimulatedDirectory};
+use storage::engine::{Change, Durability, Log, SimulatedDirectory};
 
 use super::Target;
 

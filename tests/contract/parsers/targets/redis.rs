@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
-use resp::{
+use redis_commands::{
     Action, Batch, Budget, Interpreter, MAX_REPLY_BYTES, Parser, ProtocolError, ScriptCache,
     Session, State, escape_key, unescape_key,
 };
@@ -58,7 +58,9 @@ fn handle(session: &mut Session, words: Vec<Bytes>, lua: &mut Interpreter) {
     {
         assert_eq!(unescape_key(name.as_str()).as_deref(), Some(&key[..]));
     }
-    let resp::Task::Action(Action::Run(request)) = session.task(words, true) else { return };
+    let redis_commands::Task::Action(Action::Run(request)) = session.task(words, true) else {
+        return;
+    };
     let may_write = request.key().is_some() && !request.is_read_only();
     let state = State { value: Some("7".into()), index: 1, ttl_ms: Some(1000) };
     let Ok(evaluation) = Batch::new(vec![request]).evaluate(&state, lua) else { return };

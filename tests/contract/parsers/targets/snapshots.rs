@@ -1,7 +1,7 @@
 //! Snapshots: the receiver accepts the same streams whatever the chunk size, and their rows survive
 //! being sent again.
 
-use disk::{
+use storage::{
     Disk, Durability, Pair, Pairs, SimulatedDirectory, SnapshotError, SnapshotSink, SnapshotSource,
     Space, Writes,
 };

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use gryadka::client::{Connection, Retries};
+use client::{Connection, Retries};
 use tokio::time::timeout;
 
 use super::{output, run, spawn};

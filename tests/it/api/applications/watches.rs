@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use client::Connection;
 use futures::future::join_all;
-use gryadka::client::Connection;
 
 use super::{output, run, spawn};
 use crate::support::{Cluster, Protocol, TIMEOUT, freeze, request, wait_for_log, wait_until};

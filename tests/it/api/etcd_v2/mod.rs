@@ -7,10 +7,11 @@ mod ttl;
 pub mod watcher;
 mod watches;
 
+use linearizability::IndexOrder;
+use serde_json::Value;
+
 use crate::support::recorded::assert_answers_as_recorded;
 use crate::support::{Cluster, Protocol, form_request, get, put, request, wait_until, write};
-use gryadka::linearizability::IndexOrder;
-use serde_json::Value;
 
 on_both_protocols! {
     all_recorded_cases_are_answered_alike

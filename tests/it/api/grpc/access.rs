@@ -3,13 +3,13 @@
 use std::path::Path;
 use std::process::Command;
 
-use ::client::Security;
-use ::client::v3::{Client, Status};
+use client::Security;
+use client::v3::{Client, Status};
 use etcd_proto as pb;
 use etcd_proto::Error::{self, PermissionDenied};
 use etcd_proto::request_op::Request;
+use net::tls::{Files, Tls};
 use serde_json::json;
-use tls::{Files, Tls};
 
 use super::{ending, error, etcdctl, watch};
 use crate::support::{Cluster, Protocol, file_at, own_address, program, require, wait_until};

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use ::client::v3::Client;
+use client::v3::Client;
 use etcd_proto::{self as pb, Error};
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! Bursts of small messages, each in an HTTP/2 frame of its own, as Go sends them.
 
-use ::client::v3::Client;
 use bytes::Bytes;
+use client::v3::Client;
 use etcd_proto::watch_request::RequestUnion;
 use etcd_proto::{WatchCreateRequest, WatchProgressRequest, WatchRequest};
 use h2::client::{ResponseFuture, SendRequest};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ::client::v3::{Client, Duplex, Status, prefix_range};
+use client::v3::{Client, Duplex, Status, prefix_range};
 use etcd_proto::event::EventType::{self, Delete, Put};
 use etcd_proto::watch_request::RequestUnion;
 use etcd_proto::{self as pb, WatchCreateRequest, WatchRequest};

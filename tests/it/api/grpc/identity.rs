@@ -4,9 +4,9 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::process::Command;
 
-use ::client::v3::Client;
+use client::v3::Client;
+use config::Token;
 use etcd_proto::{Error, LeaseGrantRequest, LeaseKeepAliveRequest};
-use gryadka::config::Token;
 use serde_json::{Value, json};
 
 use super::{ending, error, watch};

@@ -3,10 +3,10 @@
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use ::client::v3::{Client, Status};
+use client::v3::{Client, Status};
+use config::Threads;
 use etcd_proto::{self as pb, Error};
 use futures::future::join_all;
-use gryadka::config::Threads;
 use serde_json::Value;
 
 use super::error;

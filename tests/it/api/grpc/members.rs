@@ -1,6 +1,6 @@
 //! The Cluster and Maintenance services, and calls that require a leader.
 
-use ::client::v3::Client;
+use client::v3::Client;
 use etcd_proto::{Error, MoveLeaderRequest, PutRequest, RangeRequest, StatusRequest};
 
 use super::{ending, error, etcdctl, watch};

@@ -13,11 +13,10 @@ mod transports;
 use std::fmt::Debug;
 use std::process::Command;
 
-use ::client::v3::{Client, Duplex, Status};
+use client::v3::{Client, Duplex, Status};
 use etcd_proto::{Error, WatchCreateRequest, WatchRequest};
 
-use crate::support::Cluster;
-use crate::support::require;
+use crate::support::{Cluster, require};
 
 /// What etcd's own client prints, to either stream.
 fn etcdctl(cluster: &Cluster, node: usize, arguments: &str) -> String {

@@ -1,6 +1,6 @@
 //! How etcd's settings and users affect the v3 API, the probes and the metrics.
 
-use ::client::v3::Client;
+use client::v3::Client;
 use etcd_proto::alarm_request::AlarmAction;
 use etcd_proto::{
     AlarmRequest, AlarmType, Error, MemberListRequest, RangeRequest, RangeStreamResponse,

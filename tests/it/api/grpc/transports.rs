@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
-use ::client::v3::{Client, prefix_range};
+use client::v3::{Client, prefix_range};
 use etcd_proto::{Code, Error, PutRequest, RangeRequest, RangeStreamResponse};
 use flate2::Compression;
 use flate2::bufread::GzEncoder;

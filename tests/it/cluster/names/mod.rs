@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use gryadka::client::Operator;
+use client::Operator;
 use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
@@ -227,7 +227,7 @@ fn an_acceptor_follows_its_redis_and_reconnects_without_dns() {
     with_name_server(|dns| {
         let dir = directory();
         let start_redis = |place: u8| {
-            let mut command = gryadka::perseus::cluster::ends_with_stdin(require("redis-server"));
+            let mut command = load::cluster::ends_with_stdin(require("redis-server"));
             let flags = "--appendonly yes --appendfsync always --protected-mode no --bind";
             command.args(flags.split(' ')).arg(address(place).to_string()).current_dir(&dir);
             start(command, &dir.path().join("redis.log"))

@@ -7,9 +7,9 @@ use std::net::Ipv4Addr;
 use std::process::Command;
 use std::time::Duration;
 
-use gryadka::client::{Security, Tls, TlsFiles, secure};
-use gryadka::perseus::cluster::ends_with_stdin;
-use gryadka::tls::{Authority, Holder};
+use client::{Security, Tls, TlsFiles, secure};
+use load::cluster::ends_with_stdin;
+use net::tls::{Authority, Holder};
 use serde_json::{Map, Value, json};
 use tempfile::TempDir;
 

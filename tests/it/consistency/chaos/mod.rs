@@ -4,6 +4,12 @@ pub mod matrix;
 
 use std::time::{Duration, Instant};
 
+use lab::faults::Host;
+use matrix::Matrix;
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+use serde_json::{Value, json};
+
 use crate::support::campaign::{judge, rounds};
 use crate::support::hosts::with_hosts;
 use crate::support::load::Load;
@@ -11,11 +17,6 @@ use crate::support::{
     Answer, Cluster, Protocol, get, program, put, request, start, wait_for_end, wait_for_value,
     wait_until, write,
 };
-use gryadka::perseus::lab::Host;
-use matrix::Matrix;
-use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
-use serde_json::{Value, json};
 
 on_both_protocols! {
     so_many_messages_are_dropped_as_the_matrix_says

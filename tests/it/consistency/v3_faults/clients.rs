@@ -4,13 +4,13 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicI64};
 use std::time::{Duration, Instant};
 
+use client::v3::{Client, Status, prefix_range};
 use etcd_proto::watch_request::RequestUnion;
 use etcd_proto::{
     Event, LeaseGrantRequest, LeaseKeepAliveRequest, PutRequest, WatchCreateRequest,
     WatchProgressRequest, WatchRequest, WatchResponse,
 };
 use futures::future::join_all;
-use gryadka::client::v3::{Client, Status, prefix_range};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};

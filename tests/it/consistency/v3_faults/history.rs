@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::Bytes;
+use client::v3::prefix_range;
 use etcd_proto::compare::{CompareTarget, TargetUnion};
 use etcd_proto::event::EventType;
 use etcd_proto::request_op::Request;
@@ -13,7 +14,6 @@ use etcd_proto::{
     Compare, DeleteRangeRequest, Event, KeyValue, PutRequest, RangeRequest, RequestOp, TxnRequest,
     TxnResponse, WatchResponse,
 };
-use gryadka::client::v3::prefix_range;
 
 const PREFIX: &str = "k/";
 pub const WATCHED: &str = "k/w";

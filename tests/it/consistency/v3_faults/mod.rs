@@ -10,11 +10,12 @@ mod history;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use clients::Clients;
+use history::History;
+
 use crate::consistency::chaos::matrix::Matrix;
 use crate::support::campaign::rounds;
 use crate::support::{Cluster, Protocol, file_at, freeze, own_address, wait_until};
-use clients::Clients;
-use history::History;
 
 #[test]
 fn transactions_watches_and_leases_survive_faults() {

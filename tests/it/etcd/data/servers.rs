@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use gryadka::perseus::cluster::ends_with_stdin;
+use load::cluster::ends_with_stdin;
 use serde_json::Value;
 
 use crate::support::site::{PLAIN_URLS, Site};

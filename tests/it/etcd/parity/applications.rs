@@ -103,7 +103,7 @@ fn a_users_file_may_come_from_windows() {
     let site = Site::new();
     let file = site.dir.path().join("users.json");
     fs::write(&file, "\u{feff}{\r\n\"ann\": {\"role\": \"read\"}\r\n}\r\n").unwrap();
-    gryadka::config::Users::load(&file).unwrap();
+    config::Users::load(&file).unwrap();
 }
 
 #[tokio::test]

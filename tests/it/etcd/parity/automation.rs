@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
-use ::client::v3::Client;
+use client::v3::Client;
 use serde_json::{Value, json};
 
 use super::{Site, wait_until_ready};

@@ -43,8 +43,9 @@ enum Verdict {
     /// docs/reference/gryadka-etcd.md names these. Some releases of etcd reject them too.
     OnlyEtcd,
 }
-use crate::support::require;
 use Verdict::{Admitted, OnlyEtcd, Rejected};
+
+use crate::support::require;
 
 /// Each command makes the client certificate `@`, and may make its issuers `@-ca` and `via@`.
 const CASES: &[(Verdict, &str)] = &[

@@ -1,6 +1,6 @@
 //! Members that find no data, old data or a neighbour's data, with flags that are out of date.
 
-use gryadka::perseus::cluster::ends_with_stdin;
+use load::cluster::ends_with_stdin;
 use serde_json::{Value, json};
 
 use super::{Site, wait_until_ready};

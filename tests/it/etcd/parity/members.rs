@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use gryadka::tls::{Authority, Holder};
+use net::tls::{Authority, Holder};
 use serde_json::json;
 
 use super::Site;

@@ -114,7 +114,7 @@ fn members_are_listed_before_a_login_and_only_a_new_password_ends_a_watch() {
     assert_eq!(site.try_call(1, "cluster/member/list", &json!({}))["members"][0]["name"], "m1");
     assert!(site.try_call(1, "kv/range", &json!({ "key": "aw==" }))["header"].is_null());
 
-    let mut command = gryadka::perseus::cluster::ends_with_stdin(require("etcdctl"));
+    let mut command = load::cluster::ends_with_stdin(require("etcdctl"));
     command
         .args(root.replace("HOST", &site.host).split(' ').skip(1))
         .args(["watch", "--rev=1", "k"]);

@@ -7,12 +7,13 @@ mod repairs;
 use std::collections::BTreeMap;
 use std::process::Command;
 
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
 use crate::support::{
     Process, checkout, own_address, program, request, start, use_programs, wait_for_end,
     wait_for_log, wait_for_value, wait_until,
 };
-use serde_json::{Value, json};
-use tempfile::TempDir;
 
 const GUIDE: &str = include_str!("../../../../docs/start/raftexample.md");
 const PROCFILE: &str = include_str!("../../../../configs/Procfile");

@@ -39,7 +39,8 @@ async fn only_what_exceeds_the_budget_goes_and_a_restart_discards_no_more() {
             metric(cluster, &format!(r#"gryadka_room_{it}_bytes{{limit="memory"}}"#)) as u64
         });
         let live_bytes = metric(cluster, LIVE_BYTES) as u64;
-        room::Limit { target_bytes, hard_bytes }.history_budget(live_bytes).unwrap() as f64
+        health::capacity::Limit { target_bytes, hard_bytes }.history_budget(live_bytes).unwrap()
+            as f64
     };
     wait_until("the rest fits", || metric(&cluster, HISTORY_BYTES) <= budget(&cluster));
     let_it_judge().await;

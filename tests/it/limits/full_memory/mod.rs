@@ -11,7 +11,7 @@ use std::io::Write;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use ::client::v3::{Client, prefix_range};
+use client::v3::{Client, prefix_range};
 use etcd_proto::request_op::Request;
 use etcd_proto::{
     CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest, RequestOp,

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use gryadka::caspaxos::{
+use acceptor_store::{AcceptorIdentity, AcceptorStore, EmbeddedStore};
+use caspaxos::{
     AcceptorId, AcceptorStatus, Age, Ballot, Call as AcceptorCall, Configuration, Coverage, Epoch,
     Fence, ListKind, ListRequest, MAX_LEAP, MembershipRequest, Observe, Quorum, RegisterRequest,
     RegisterValue, Reply as AcceptorReply, Request, StoreClaim, StoreVersion, TombstoneFloor,
 };
-use gryadka::generation::Generation;
-use gryadka::kv::Record;
-use gryadka::rpc::{BatchCalls, BatchReplies};
-use gryadka::store::{AcceptorIdentity, AcceptorStore, EmbeddedStore};
+use identity::generation::Generation;
+use kv::Record;
+use peer::{BatchCalls, BatchReplies};
 
 use super::{OTHER, assert_serves, cluster_id, key, post, stop};
 use crate::support::{Cluster, Protocol, get, wait_until, write};
@@ -66,7 +66,7 @@ fn requests() -> Vec<Request> {
             }
             Request::Membership(MembershipRequest::Admit { .. }) => {
                 Request::Membership(MembershipRequest::AdmitStore {
-                    nonce: gryadka::identity::Nonce(1),
+                    nonce: identity::Nonce(1),
                     fence: fence(CURRENT + 1),
                     counter: 0,
                     is_founding: true,

@@ -5,10 +5,11 @@ mod acceptors;
 mod replicas;
 mod tickets;
 
+use identity::ClusterId;
+use kv::Key;
+use peer::{BATCH_CONTENT_TYPE, Batch, BatchCalls, BatchReplies, decode, encode};
+
 use crate::support::{Cluster, get, put, request, wait_until};
-use gryadka::identity::ClusterId;
-use gryadka::kv::Key;
-use gryadka::rpc::{BATCH_CONTENT_TYPE, Batch, BatchCalls, BatchReplies, decode, encode};
 
 fn cluster_id(cluster: &Cluster) -> ClusterId {
     let version = get(&format!("{}/version", cluster.url(0))).json();

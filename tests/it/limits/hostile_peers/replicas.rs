@@ -1,16 +1,16 @@
 //! Every kind of call to a replica.
 
-use gryadka::generation::Generation;
-use gryadka::identity::{ClusterId, Nonce};
-use gryadka::kv::Command;
-use gryadka::raft::{
+use identity::generation::Generation;
+use identity::{ClusterId, Nonce};
+use kv::Command;
+use peer::{BatchCalls, BatchReplies};
+use raft::{
     Announcement, AppendRequest, Call, Entry, LogId, MemberChange, Membership, Message, Payload,
     Profile, Publication, Reply, SnapshotChunk, SnapshotMeta, Store, StoredMembership,
     TransferRequest, Vote, VoteRequest,
 };
-use gryadka::rpc::{BatchCalls, BatchReplies};
-use gryadka::store::Disk;
 use serde_json::json;
+use storage::Disk;
 
 use super::{OTHER, assert_serves, cluster_id, key, post, stop};
 use crate::support::{Cluster, get, request, wait_until, write};
@@ -82,10 +82,9 @@ fn calls(from: u64, to: u64, term: u64, index: u64) -> Vec<Call> {
                 let change = MemberChange::Remove { id: to };
                 Call::Change { change, timeout_ms: u32::MAX }
             }
-            Call::Change { .. } => Call::Raise {
-                raise: gryadka::identity::Raise::IndexFloor(1 << 30),
-                timeout_ms: u32::MAX,
-            },
+            Call::Change { .. } => {
+                Call::Raise { raise: identity::Raise::IndexFloor(1 << 30), timeout_ms: u32::MAX }
+            }
             Call::Raise { .. } => {
                 let mut write =
                     kv::v2::Write::new(key().as_str(), kv::v2::Operation::Delete, "".into());
@@ -110,7 +109,7 @@ fn calls(from: u64, to: u64, term: u64, index: u64) -> Vec<Call> {
 
 /// Whether the reply is the right one to a sender that must not be served.
 fn is_turned_away(call: &Call, sender: Sender, reply: &Reply) -> bool {
-    use gryadka::raft::Published::NotMember;
+    use raft::Published::NotMember;
     let is_other = matches!(reply, Reply::OtherCluster { .. });
     match call {
         // Anybody may know it.

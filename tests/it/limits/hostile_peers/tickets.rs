@@ -1,7 +1,8 @@
 //! A batch with a ticket is served at most once.
 
+use peer::{BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, encode};
+
 use crate::support::{Cluster, Protocol, request_with};
-use gryadka::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, encode};
 
 const SESSION: &str = "gryadka-session";
 

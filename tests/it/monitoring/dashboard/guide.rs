@@ -5,7 +5,7 @@
 
 use std::fs;
 
-use gryadka::perseus::lab::Host;
+use lab::faults::Host;
 
 use super::*;
 use crate::support::hosts::with_hosts;

@@ -13,10 +13,11 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::{Duration, Instant};
 
-use gryadka::store::{Disk, Durability, Space, Writes};
+use storage::{Disk, Durability, Space, Writes};
 
 use crate::support::campaign::{judge, rounds};
 use crate::support::load::Load;

@@ -8,13 +8,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use client::v3::{Client, prefix_range};
 use etcd_proto::request_op::Request;
 use etcd_proto::{
     CompactionRequest, DeleteRangeRequest, KeyValue, LeaseGrantRequest, LeaseKeepAliveRequest,
     LeaseRevokeRequest, PutRequest, RequestOp, TxnRequest, WatchCreateRequest,
 };
 use futures::future::join_all;
-use gryadka::client::v3::{Client, prefix_range};
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rand::{random_range, rng};
 

@@ -10,11 +10,11 @@ use std::thread::{sleep, spawn};
 use std::time::Duration;
 
 use bytes::Bytes;
+use client::v3::{Client, Status, prefix_range};
 use etcd_proto::event::EventType;
 use etcd_proto::request_op::Request;
 use etcd_proto::{PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest};
-use gryadka::client::v3::{Client, Status, prefix_range};
-use gryadka::perseus::cluster::ends_with_stdin;
+use load::cluster::ends_with_stdin;
 use rand::random_range;
 
 use super::{call, command, put, run, try_call};

@@ -17,8 +17,8 @@ mod revert;
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
+use client::v3::{Client, Status, Unary, prefix_range};
 use etcd_proto::{KeyValue, PutRequest, RangeRequest};
-use gryadka::client::v3::{Client, Status, Unary, prefix_range};
 
 use crate::support::{Cluster, Process, TIMEOUT, program, start, wait_until};
 

@@ -7,14 +7,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_proto as pb;
-use gryadka::client::v3::{Bidirectional, Client, Code, Duplex, Status, Unary, prefix_range};
-use gryadka::client::{
+use client::v3::{Bidirectional, Client, Code, Duplex, Status, Unary, prefix_range};
+use client::{
     BadEndpoint, Bounds, Change, ChangeKind, ClientError, ClusterPin, Conflict, ConflictReason,
     Connection, Endpoint, Entry, ErrorKind, Expected, KeyNode, Leader, Lease, Lock, LockLost,
     MAX_ANSWER_BYTES, Operator, OperatorError, Pages, Retries, Security, StatedOutcome,
     TOKEN_VARIABLE, Tls, TlsError, TlsFiles, Watcher, Written, http_client, peer_url, secure,
 };
+use etcd_proto as pb;
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -25,11 +25,11 @@ fn settings(path: PathBuf) -> Result<(), Box<dyn Error>> {
     let files = TlsFiles { authorities: path.clone(), own: Some((path.clone(), path)) };
     let tls: Tls = Tls::load(files)?;
     let _: Result<(), TlsError> = tls.reload();
-    let _: Result<(), TlsError> = tls.require(gryadka::tls::Purpose::Server, vec![String::new()]);
+    let _: Result<(), TlsError> = tls.require(net::tls::Purpose::Server, vec![String::new()]);
     let _: (bool, u64, Option<std::time::SystemTime>) =
         (tls.has_name(""), tls.generation(), tls.expires());
     tls.set_names(vec![String::new()], vec![String::new()]);
-    let _ = (tls.client(), tls.server(gryadka::tls::Callers::All), tls.server_with_http2());
+    let _ = (tls.client(), tls.server(net::tls::Callers::All), tls.server_with_http2());
     let _ = (tls.caller(&[]), tls.distrusted(&[]));
     secure(Security { tls: Some(tls), token: Some(String::new()) });
     let _: [Security; 2] = [Security::from_environment()?, Security::default()];

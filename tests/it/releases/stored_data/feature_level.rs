@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use gryadka::store::{Space, StoppedStore};
 use redis::Commands;
+use storage::{Space, StoppedStore};
 
 use super::fixture::{Fixture, OLDEST, escape, index, isolated, releases};
 use crate::support::{Answer, get, put, request, wait_until};

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::Read;
 
-use gryadka::caspaxos::{Ballot, Incarnation, RegisterValue};
-use gryadka::kv::Record;
-use gryadka::store::encode_behind;
+use caspaxos::{Ballot, Incarnation, RegisterValue};
+use kv::Record;
 use redis::{Commands, Connection};
 use serde_json::json;
+use storage::encode_behind;
 
 use super::fixture::{Fixture, OLDEST, index, isolated, releases};
 use crate::support::{get, wait_until};

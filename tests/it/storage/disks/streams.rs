@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
-use ::client::v3::{Client, Status};
+use client::v3::{Client, Status};
 use etcd_proto::{self as pb, Error};
 use tonic::Code;
 

@@ -6,14 +6,12 @@ mod histories;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use gryadka::perseus::lab::{Results, Verdict};
+use lab::faults::{Results, Verdict};
 use serde_json::json;
 
 use crate::support::browser::Browser;
 use crate::support::campaign::judge;
-use crate::support::program;
-use crate::support::require;
-use crate::support::wait_until;
+use crate::support::{program, require, wait_until};
 
 /// The command that tries the store of `fake.py` that is wrong in this way.
 fn command(way: &str, fault: &str, directory: &Path) -> Command {

@@ -9,10 +9,11 @@ use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use kv::{Answer, Command, Outcome};
-use requests::clients::{self, Session};
-use requests::context::Context;
-use requests::handoff::{self, Inbox};
-use requests::{Service, Submit};
+use service::clients::Session;
+use service::consensus::handoff;
+use service::consensus::handoff::Inbox;
+use service::node::context::Context;
+use service::{Service, Submit, clients};
 use tokio::runtime::{Builder, Runtime};
 
 use super::{SECOND, World, key};

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use caspaxos::{Event, Lifetime, TombstoneFloor};
-use disk::{Disk, Space};
 use kv::{Command, Key, Outcome};
 use raft::ShortcutBug;
 use rand::Rng;
 use rand::seq::SliceRandom;
-use requests::context::Context;
-use requests::memory::Reservation;
+use service::memory::Reservation;
+use service::node::context::Context;
+use storage::{Disk, Space};
 
 use super::{SECOND, World, key};
 use crate::environment::Simulated;

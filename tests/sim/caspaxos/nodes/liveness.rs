@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use caspaxos::readiness::OBJECTION_TIME;
+use caspaxos::repair::readiness::OBJECTION_TIME;
 use caspaxos::{Bug, Lifetime, MembershipRequest, RegisterRequest, Reply, Request};
 use identity::Raise;
 use kv::{Command, Compare, Outcome, Verdict};

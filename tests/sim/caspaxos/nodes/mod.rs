@@ -22,21 +22,20 @@ use std::fmt::Display;
 use std::ops::AddAssign;
 use std::time::Duration;
 
-use caspaxos::bootstrap_guard::BootstrapGuard;
-use caspaxos::readiness::ReachRequest;
+use acceptor_store::{AcceptorStore, EmbeddedStore};
+use api::Api;
+use caspaxos::acceptor::bootstrap_guard::BootstrapGuard;
 use caspaxos::repair::SUSPECT;
+use caspaxos::repair::readiness::ReachRequest;
 use caspaxos::{
     AcceptorId, Bug, Call, Configuration, Effect, Epoch, Event, Membership, ObserverSettings,
     Planted, Proposer, Reply, Settings, Token,
 };
 use identity::ClusterId;
 use kv::{Key, Outcome};
+use links::Link;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use store::{AcceptorStore, EmbeddedStore};
-
-use api::Api;
-use links::Link;
 use tasks::{Task, Tasks};
 use volume::{Store, Volume};
 

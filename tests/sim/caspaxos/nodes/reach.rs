@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use caspaxos::readiness::{self, NotReady, Objector, OwnAcceptor, Reach, ReachRequest};
+use caspaxos::repair::readiness;
+use caspaxos::repair::readiness::{NotReady, Objector, OwnAcceptor, Reach, ReachRequest};
 
 use super::links::Leg;
 use super::tasks::{Purpose, Task};

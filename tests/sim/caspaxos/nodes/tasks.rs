@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use caspaxos::readiness::{Reach, ReachRequest};
+use caspaxos::repair::readiness::{Reach, ReachRequest};
 use caspaxos::repair::{Next, Repairer, Statuses, can_spare, leave, rewrite};
 use caspaxos::{
     AcceptorId, Configuration, ConfigurationStep, Event, Lifetime, MembershipRequest, Planted,

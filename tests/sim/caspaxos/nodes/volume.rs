@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use caspaxos::safety_copy::Cause;
+use acceptor_store::{AcceptorIdentity, EmbeddedStore, Protected, SaveCopy};
+use caspaxos::repair::safety_copy::Cause;
 use caspaxos::{AcceptorId, Bug, Configuration, Epoch, Membership};
-use disk::Ledger;
 use identity::ClusterId;
 use identity::start::Flags;
-use store::{AcceptorIdentity, Disk, EmbeddedStore, Protected, SaveCopy, SimulatedDirectory};
+use storage::{Disk, Ledger, SimulatedDirectory};
 
 use super::Flaw;
 

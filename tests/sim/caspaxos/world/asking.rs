@@ -7,9 +7,9 @@ use kv::{Compare, Key, Outcome, Record, RequestId, Submission};
 use linearizability::{End, IndexOrder, Observation};
 use rand::Rng;
 use rand::rngs::SmallRng;
+use seeds::draw_command;
 
 use super::{Happening, PendingOperation, World};
-use seeds::draw_command;
 
 impl World {
     /// How often a request is asked for again.

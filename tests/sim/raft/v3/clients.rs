@@ -12,8 +12,8 @@ use etcd_proto::{
 use mvcc::Command;
 use raft::ReplicaId;
 use rand::Rng;
-use requests::v3::{Login, Requirement};
 use seeds::pick;
+use service::v3::{Login, Requirement};
 use tokio::time::{Instant, timeout};
 
 use super::access::USER;

@@ -12,8 +12,9 @@ use futures::future::{join, join_all};
 use mvcc::Command;
 use raft::{Bug, ReplicaId};
 use rand::Rng;
-use requests::v3::queue::{self, Entry};
 use seeds::pick;
+use service::v3::locks::queue;
+use service::v3::locks::queue::Entry;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::clients::{execute, renew};

@@ -10,8 +10,8 @@ use futures::FutureExt;
 use raft::ReplicaId;
 use rand::Rng;
 use rand::seq::IteratorRandom;
-use requests::v3::WatchStream;
 use seeds::pick;
+use service::v3::WatchStream;
 
 use super::model::Model;
 use crate::raft::coordination::pause;

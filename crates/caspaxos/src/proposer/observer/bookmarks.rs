@@ -7,12 +7,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kv::Key;
 use smol_str::SmolStr;
 
 use super::cursor::{Digest, State, fingerprint};
 use super::recent::Recent;
 use crate::{Age, Instant, Version};
-use kv::Key;
 
 const SNAPSHOT_BYTES: usize = 16 << 20;
 const BOOKMARK_BYTES: usize = 8 << 20;

@@ -1,8 +1,9 @@
 //! The commands that the observer submits to its proposer.
 
-use crate::Instant;
-use crate::proposer::waiting::{Asker, Intent, Pending};
 use kv::{Command, Key};
+
+use crate::Instant;
+use crate::proposer::round::queue::{Asker, Intent, Pending};
 
 /// Commands that the observer wants run.
 pub type Commands = Vec<(Key, Pending)>;

@@ -3,11 +3,11 @@
 
 use std::sync::{Arc, OnceLock};
 
+use kv::Key;
+use kv::v2::Cursor;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::{Age, Version};
-use kv::Key;
-use kv::v2::Cursor;
 
 const BUCKETS: usize = 16;
 

@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use kv::{Key, Record, Weighed};
 use smol_str::SmolStr;
 
 use super::cursor::{Digest, State, fingerprint};
 use super::recent::Recent;
 use crate::{Age, Instant, Version};
-use kv::{Key, Record, Weighed};
 
 /// The memory limit for all mirrored keys and values together, in bytes.
 pub const MIRROR_BYTES: usize = 256 << 20;

@@ -6,7 +6,7 @@ use caspaxos::{Age, Configuration, Epoch, Fence, Membership, RegisterValue, Tomb
 use identity::Nonce;
 use kv::Key;
 use serde::Deserialize;
-use store::Space;
+use storage::Space;
 
 use crate::configuration::{KnownCluster, OldConfiguration};
 use crate::encoding::{decode, decode_register, encode};

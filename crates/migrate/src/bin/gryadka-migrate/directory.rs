@@ -9,8 +9,9 @@ use std::io::ErrorKind;
 use std::os::unix::fs::{MetadataExt, chown};
 use std::path::Path;
 
+use acceptor_store::{StoredConfiguration, write_configuration};
 use identity::ClusterId;
-use store::{StoredConfiguration, sync_directory, write_configuration};
+use storage::sync_directory;
 
 use crate::configuration::{KnownCluster, OldConfiguration};
 use crate::error::{Context, Result};
@@ -132,7 +133,7 @@ pub fn read_configuration(data_dir: &Path, cluster: &mut KnownCluster) -> Result
 pub fn migrate_configuration(data_dir: &Path, cluster: ClusterId) -> Result<()> {
     let (path, kept) = (data_dir.join(CONFIGURATION), data_dir.join(KEPT_CONFIGURATION));
     let Some(old) = old_configuration(&path)? else {
-        return match store::read_configuration(&path)? {
+        return match acceptor_store::read_configuration(&path)? {
             Some(new) if kept.exists() => check_id(new.cluster, cluster).context(path.display()),
             _ => Ok(()),
         };

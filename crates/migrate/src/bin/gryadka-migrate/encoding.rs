@@ -13,7 +13,7 @@ const OLD_REGISTER_VERSION: u8 = 2;
 pub const NEW_VERSION: u8 = 3;
 
 pub fn encode(value: &impl Serialize) -> Vec<u8> {
-    store::encode_behind(NEW_VERSION, value, 0)
+    storage::encode_behind(NEW_VERSION, value, 0)
 }
 
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {

@@ -13,9 +13,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use acceptor_store::RedisStore;
 use caspaxos::{AcceptorId, Age, Ballot, CollectedKeys, Epoch, Membership, TombstoneFloor};
 use redis::{Connection, Pipeline, cmd, pipe};
-use store::RedisStore;
 
 use crate::acceptor::{Standing, convert_value, summary};
 use crate::configuration::{KnownCluster, RedisAcceptor};

@@ -10,7 +10,7 @@ use identity::{ClusterId, Nonce, ReplicaId};
 use kv::{Command, Key, RequestId, Submission};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use store::Space;
+use storage::Space;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::encoding::{decode, encode, relabel};

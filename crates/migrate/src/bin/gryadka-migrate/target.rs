@@ -3,7 +3,7 @@
 use std::hash::{Hash, Hasher};
 use std::path::{Path, PathBuf};
 
-use store::{Disk, Durability, Space, StoppedStore, Writes};
+use storage::{Disk, Durability, Space, StoppedStore, Writes};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::encoding::encode;

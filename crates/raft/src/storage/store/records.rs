@@ -2,10 +2,10 @@
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use storage::{DiskView, Space, StoreError, Writes, decode, encode};
 
 use crate::format;
 use crate::types::Entry;
-use disk::{DiskView, Space, StoreError, Writes, decode, encode};
 
 /// The names of the facts in [`Space::Meta`].
 pub mod fact {

@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Store, fact, put_fact};
+use identity::{ClusterId, FeatureLevel, Raise, ReplicaId};
+use os::lock;
+use storage::{Durability, StoreError, Writes};
+
+use super::records::fact;
+use super::{Store, put_fact};
 use crate::format::Formatted;
-use crate::machine::command::Command;
+use crate::state_machine::command::Command;
 use crate::storage::log::{Belonging, CHUNK_BYTES};
 use crate::types::{Entry, LogId, Membership, Payload, Request};
-use disk::{Durability, StoreError, Writes};
-use identity::{ClusterId, FeatureLevel, Raise, ReplicaId};
-use util::lock;
 
 impl Store {
     /// Durably makes replica `id` the only member of a new cluster. The cluster keeps the whole
@@ -57,7 +59,7 @@ impl Store {
             self.put_entry(&mut writes, &Entry { log_id, payload })?;
         }
         put_fact(&mut writes, fact::CLUSTER, &Belonging { cluster, founders: BTreeMap::new() });
-        writes.remove(disk::Space::Meta, fact::DOUBT);
+        writes.remove(storage::Space::Meta, fact::DOUBT);
         if let Some(last) = last.filter(|_| last > written) {
             put_fact(&mut writes, fact::PURGED, &Formatted(&last));
         }

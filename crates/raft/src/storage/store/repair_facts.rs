@@ -1,16 +1,18 @@
 //! Stores why a replica's data may be incomplete (its "doubt"), until the replica has caught up.
 
-use super::{fact, put_fact, read_fact};
+use identity::ClusterId;
+use identity::generation::Generation;
+use storage::{Disk, Durability, Space, StoreError, Writes};
+
+use super::records::fact;
+use super::{put_fact, read_fact};
+use crate::feature_levels::REPAIR_LEVEL;
 use crate::membership::generations::StoredGeneration;
 use crate::planted::ShortcutBug;
 use crate::repair::cause::Cause;
 use crate::repair::condition::{Condition, InitialCondition, StoredDoubt};
 use crate::repair::reports::{Position, SelfRepair};
-use crate::settings::Options;
-use crate::support::levels::REPAIR_LEVEL;
-use disk::{Disk, Durability, Space, StoreError, Writes};
-use identity::ClusterId;
-use identity::generation::Generation;
+use crate::replica::settings::Options;
 
 /// Determines whether a starting replica trusts its store, whose log ends at `first_last`. A new
 /// reason for distrust, such as a partly written ("torn") end of the store, is made durable.
@@ -82,7 +84,7 @@ pub fn write_doubt(
 
 #[cfg(test)]
 mod tests {
-    use disk::SimulatedDirectory;
+    use storage::SimulatedDirectory;
 
     use super::*;
     use crate::repair::reports::Doubt;

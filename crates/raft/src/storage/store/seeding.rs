@@ -5,14 +5,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{fact, put_fact, read_fact};
+use identity::{ClusterId, FeatureLevel, Nonce, ReplicaId};
+use storage::{Disk, Durability, Space, StoreError, Writes};
+
+use super::records::fact;
+use super::{put_fact, read_fact};
 use crate::format::Formatted;
-use crate::machine::state::{Applied, Members};
-use crate::machine::v3_rows::{Current, add_rows};
+use crate::state_machine::state::{Applied, Members};
+use crate::state_machine::v3_rows::{Current, add_rows};
 use crate::storage::log::{Belonging, CHUNK_BYTES};
 use crate::types::{LogId, Member, membership_of};
-use disk::{Disk, Durability, Space, StoreError, Writes};
-use identity::{ClusterId, FeatureLevel, Nonce, ReplicaId};
 
 const STATE: u32 = 0;
 

@@ -6,13 +6,13 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
+use os::lock;
+use storage::{Disk, Durability, Space, StoreError, Writes};
 use tokio::time::Instant;
 
 use super::records::{fact, key_of, put_fact};
 use crate::storage::log::SharedLog;
 use crate::storage::log_tail::LogTail;
-use disk::{Disk, Durability, Space, StoreError, Writes};
-use util::lock;
 
 /// From this sync latency on, even a sync with no other work waiting runs on another thread,
 /// because other members may commit its entries long before it ends.

@@ -1,10 +1,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::*;
-use crate::types::{Member, Membership, Payload, Request};
-use disk::{SimulatedDirectory, encode};
 use identity::{FeatureLevel, Raise};
 use kv::{Command, Key};
+use storage::{SimulatedDirectory, encode};
+
+use super::*;
+use crate::types::{Member, Membership, Payload, Request};
 
 #[test]
 fn what_entries_change_is_written_in_parts() {
@@ -92,7 +93,7 @@ fn large_values_are_written_once_from_feature_level_2_on() {
 
         let disk = Disk::simulated(&files.cut_power(&mut |_| 0), 1 << 20);
         for number in 0..4 {
-            let record = crate::machine::rows::record(&disk, 0, &key(number)).unwrap();
+            let record = crate::state_machine::rows::record(&disk, 0, &key(number)).unwrap();
             assert!(record.value.unwrap() == vec![number; VALUE_BYTES]);
         }
     }

@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rand::rngs::SmallRng;
-use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
-use tokio::time::advance;
-
-use super::*;
-use crate::machine::command::Command;
-use crate::machine::transaction::Transaction;
-use crate::types::{Payload, Request};
-use disk::SimulatedDirectory;
 use kv::v2::Operation::{Create, CreateInOrder, Delete, Set, Update};
 use kv::v2::{ErrorCode, Event, Failure, Operation, Write};
 use kv::{Key, Refusal, RequestId, Scope, Submission};
+use rand::rngs::SmallRng;
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
+use storage::SimulatedDirectory;
+use tokio::time::advance;
+
+use super::*;
+use crate::state_machine::command::Command;
+use crate::state_machine::transaction::Transaction;
+use crate::types::{Payload, Request};
 
 /// No commit can be larger.
 const SEGMENT_BYTES: u32 = 2 << 20;
@@ -67,7 +67,7 @@ fn apply(store: &mut Store, commands: &[Command]) {
 fn ask(store: &mut Store, write: &Write) -> Result<Event, Failure> {
     let mut resident = Resident::load(&store.disk, 0).unwrap();
     let mut rows = Transaction::new(&store.state, &store.state.summary(), &mut resident, None);
-    let result = tree::write(&mut rows, write, true).unwrap();
+    let result = kv::tree::write(&mut rows, write, true).unwrap();
     apply(store, &[Command::Write(write.clone())]);
     result
 }
@@ -283,7 +283,7 @@ async fn an_extended_row_is_hashed_and_is_neither_listed_nor_deleted_with_the_tr
     let mut store = open(&files);
     apply(&mut store, &[write(Set, "dir/key", "ttl=100")]);
     let before = store.state.hash().unwrap();
-    let row = [crate::machine::rows::EXTENDED, 0, b'd'];
+    let row = [crate::state_machine::rows::EXTENDED, 0, b'd'];
     let mut writes = Writes::default();
     writes.put(Space::State(0), row, b"anything".to_vec());
     store.disk.commit(writes, Durability::Now).unwrap();

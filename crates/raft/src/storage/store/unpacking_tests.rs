@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use storage::SimulatedDirectory;
+
 use super::v3_tests::{apply, install, open, put, read_all};
 use super::*;
-use disk::SimulatedDirectory;
 
 const OLD_KEYS: usize = 100;
 const NEW_KEYS: usize = 800;
@@ -82,9 +83,9 @@ fn little_stays_unwritten_under_a_low_memory_limit() {
     let disk = Disk::simulated(&SimulatedDirectory::default(), 8 << 20);
     disk.ledger().update(|account| account.memory.measurement.limit_bytes = 128 << 20);
     for _ in 0..30 {
-        let mut writes = disk::Writes::default();
+        let mut writes = storage::Writes::default();
         writes.put(Space::Meta, "key", vec![0; 100_000]);
-        disk.commit(writes, disk::Durability::Later).unwrap();
+        disk.commit(writes, storage::Durability::Later).unwrap();
         assert!(disk.log().unwritten_bytes() < 1 << 20);
     }
 }

@@ -1,10 +1,10 @@
 //! The v3 keyspace between commands: its observer, and physical compaction.
 
+use storage::{Durability, StoreError, Writes};
 use tokio::sync::oneshot;
 
 use super::{Group, Store, tell};
-use crate::machine::v3_rows::{Current, add_rows, broken};
-use disk::{Durability, StoreError, Writes};
+use crate::state_machine::v3_rows::{Current, add_rows, broken};
 
 impl Store {
     /// Reports the v3 state and all later changes to `observer`, in place of any previous one.
@@ -28,7 +28,7 @@ impl Store {
         group: &mut Group,
     ) -> Result<(), StoreError> {
         let state = self.state.summary().state_number;
-        let has_memory = self.disk.account().stage < room::Stage::Exhausted;
+        let has_memory = self.disk.account().stage < health::capacity::Stage::Exhausted;
         let rows = self.v3.reclaim(&Current(&self.disk, state), has_memory).map_err(broken)?;
         let (has_worked, mut writes) = (rows.is_some(), Writes::default());
         add_rows(&mut writes, state, rows.unwrap_or_default());

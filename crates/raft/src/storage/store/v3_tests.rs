@@ -1,13 +1,13 @@
 //! The v3 keyspace on a store with a simulated disk.
 
 use etcd_proto::{DeleteRangeRequest, PutRequest, RangeRequest};
+use identity::OwnCluster;
+use mvcc::{Command, KeyRange, Proposal};
+use storage::{SimulatedDirectory, SnapshotError};
 
 use super::*;
 use crate::storage::snapshot::{Blocking, Snapshots, stage};
 use crate::types::{Payload, Request};
-use disk::{SimulatedDirectory, SnapshotError};
-use identity::OwnCluster;
-use mvcc::{Command, KeyRange, Proposal};
 
 /// No commit can be larger. The deleted keys together are.
 const SEGMENT_BYTES: u32 = 5 << 18;

@@ -16,7 +16,7 @@ use std::rc::Rc;
 
 use kv::Refusal;
 use rand::Rng;
-use resp::{Reply, WITHDRAWN};
+use redis_commands::{Reply, WITHDRAWN};
 
 use super::super::{Happening, World};
 use super::model::{Model, Operation};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use caspaxos::AcceptorId;
 use futures::FutureExt;
-use resp::pipeline::{Ended, Output, Pipeline, Response, Start};
+use redis_commands::pipeline::{Ended, Output, Pipeline, Response, Start};
 use tokio::task::JoinHandle;
 
 use super::super::World;

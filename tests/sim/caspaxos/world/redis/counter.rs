@@ -12,8 +12,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use kv::{Key, Refusal};
 use rand::Rng;
 use rand::rngs::SmallRng;
-use requests::redis::RedisQueues;
-use resp::{Reply, Request, State, Verdict, WITHDRAWN};
+use redis_commands::{Reply, Request, State, Verdict, WITHDRAWN};
+use service::redis::RedisQueues;
 
 use super::nodes::{parse, session};
 

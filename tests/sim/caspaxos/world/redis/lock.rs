@@ -8,8 +8,8 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use requests::redis::RedisQueues;
-use resp::Reply;
+use redis_commands::Reply;
+use service::redis::RedisQueues;
 
 use super::nodes::{parse, session};
 

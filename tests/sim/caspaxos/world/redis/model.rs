@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use resp::Reply;
+use redis_commands::Reply;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Operation {

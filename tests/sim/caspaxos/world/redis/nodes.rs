@@ -5,7 +5,8 @@
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -14,10 +15,10 @@ use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use identity::{FeatureLevel, RestoreMark};
 use kv::{Answer, Command, Key, Outcome, Refusal};
-use requests::admission::Admission;
-use requests::redis::RedisQueues;
-use requests::registers::{Operation, Proposers, Registers};
-use resp::{Action, Request, ScriptCache, Session, pipeline};
+use redis_commands::{Action, Request, ScriptCache, Session, pipeline};
+use service::limits::admission::Admission;
+use service::redis::RedisQueues;
+use service::redis::registers::{Operation, Proposers, Registers};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 use tokio::task::LocalSet;
@@ -43,7 +44,7 @@ pub fn parse<'a>(
     words: impl IntoIterator<Item = &'a str>,
 ) -> Option<Request> {
     match session.task(words.into_iter().map(|word| word.to_owned().into()).collect(), true) {
-        resp::Task::Action(Action::Run(request)) => Some(request),
+        redis_commands::Task::Action(Action::Run(request)) => Some(request),
         _ => None,
     }
 }

@@ -7,13 +7,13 @@
 use std::ops::Bound;
 use std::time::Duration;
 
+use kv::Key;
 use serde::{Deserialize, Serialize};
 
 use super::Expiry;
 use crate::planted::is_planted;
 use crate::proposer::context::Context;
 use crate::{Instant, Lease};
-use kv::Key;
 
 const PAGE_BYTES: usize = 256 << 10;
 /// An upper bound on a countdown's size, excluding its key.

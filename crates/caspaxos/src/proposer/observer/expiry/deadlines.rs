@@ -7,9 +7,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use kv::Key;
+
 use crate::Instant;
 use crate::proposer::observer::settings::ObserverSettings;
-use kv::Key;
 
 /// A deadline counts as near within this time. The clocks must be read more often than this.
 const NEAR: Duration = Duration::from_secs(2);

@@ -1,0 +1,153 @@
+//! Snapshots, as `etcdctl snapshot save` stores them: a database, then its SHA-256.
+
+use std::io::{self, Write};
+
+use mvcc::{AuthData, Reader, Record, Timeline};
+use prost::Message;
+use sha2::{Digest, Sha256};
+
+use crate::etcd::bolt::{Builder, Layout, has_magic};
+use crate::etcd::database as schema;
+use crate::etcd::database::{StoredLease, revision_key};
+use crate::etcd::provenance::Provenance;
+use crate::etcd::source::{Source, corrupt, truncated};
+
+const HASH_BYTES: u64 = 32;
+/// A database's size is a multiple of this, so the file size shows whether a hash follows.
+const SECTOR_BYTES: u64 = 512;
+const READ_BYTES: u64 = 1 << 20;
+
+/// Whether a file starts like a snapshot. `start` must hold its first 20 bytes.
+pub fn is_snapshot(start: &[u8]) -> bool {
+    has_magic(start)
+}
+
+/// Checks the hash of a snapshot. Returns false for a bare database, which has none.
+pub fn verify_hash(source: &dyn Source) -> io::Result<bool> {
+    let size_bytes = source.size_bytes()?;
+    let end = match size_bytes % SECTOR_BYTES {
+        0 => return Ok(false),
+        HASH_BYTES => size_bytes - HASH_BYTES,
+        _ => return Err(truncated()),
+    };
+    let mut hash = Sha256::new();
+    for offset in (0..end).step_by(READ_BYTES as usize) {
+        hash.update(source.read(offset, READ_BYTES.min(end - offset) as usize)?);
+    }
+    match source.read(end, HASH_BYTES as usize)?[..] == hash.finalize()[..] {
+        true => Ok(true),
+        false => Err(corrupt("its SHA-256 does not match")),
+    }
+}
+
+/// A point-in-time view of a v3 keyspace, ready to be written in etcd's format.
+pub struct Snapshot<'a> {
+    timeline: Timeline<'a>,
+    auth: AuthData,
+    provenance: Option<Provenance>,
+    layout: Layout,
+}
+
+impl<'a> Snapshot<'a> {
+    /// Computes the file's layout and size. This visits every version, but reads no value.
+    /// The snapshot records `provenance` as its source cluster.
+    pub fn new(reader: &'a Reader, provenance: Option<Provenance>) -> io::Result<Self> {
+        let timeline = reader.timeline().map_err(io::Error::other)?;
+        let auth = reader.export_auth().map_err(io::Error::other)?;
+        let mut snapshot = Snapshot { timeline, auth, provenance, layout: Layout::default() };
+        snapshot.layout = snapshot.build(&mut io::sink(), false)?;
+        Ok(snapshot)
+    }
+
+    /// The revision at which etcd continues.
+    pub fn revision(&self) -> i64 {
+        self.timeline.revision
+    }
+
+    /// The length of the file.
+    pub fn size_bytes(&self) -> u64 {
+        self.layout.size_bytes() + HASH_BYTES
+    }
+
+    /// Writes the file, in many small parts.
+    pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+        let mut hashing = Hashing { out, hash: Sha256::new() };
+        if self.build(&mut hashing, true)? != self.layout {
+            return Err(io::Error::other("the history changed while it was written"));
+        }
+        hashing.out.write_all(&hashing.hash.finalize())
+    }
+
+    fn build(&self, out: &mut dyn Write, with_values: bool) -> io::Result<Layout> {
+        let mut builder = Builder::new(out, self.layout)?;
+        self.add_history(&mut builder, with_values)?;
+        let Snapshot { timeline, auth, .. } = self;
+        let mut add = |name, mut pairs: Vec<(Vec<u8>, Vec<u8>)>| {
+            pairs.sort_unstable();
+            pairs.into_iter().try_for_each(|(key, value)| builder.put(key, value))?;
+            builder.end_bucket(name)
+        };
+        let compactions = schema::COMPACTIONS.iter().filter(|_| timeline.compacted >= 0);
+        let compacted = |name: &&str| (Vec::from(*name), revision_key(timeline.compacted, 0));
+        let mut meta = Vec::from_iter(compactions.map(compacted));
+        if let Some(provenance) = &self.provenance {
+            meta.push((schema::PROVENANCE.into(), serde_json::to_vec(provenance)?));
+        }
+        add(schema::META, meta)?;
+        let leases = timeline.leases.iter().map(|it| StoredLease { id: it.id, ttl: it.ttl });
+        add(
+            schema::LEASE,
+            leases.map(|it| (it.id.to_be_bytes().into(), it.encode_to_vec())).collect(),
+        )?;
+        let enabled = (schema::AUTH_ENABLED.into(), vec![u8::from(auth.enabled)]);
+        let revision = (schema::AUTH_REVISION.into(), auth.revision.to_be_bytes().into());
+        add(schema::AUTH, vec![enabled, revision])?;
+        add(
+            schema::USERS,
+            auth.users.iter().map(|it| (it.name.to_vec(), it.encode_to_vec())).collect(),
+        )?;
+        add(
+            schema::ROLES,
+            auth.roles.iter().map(|it| (it.name.to_vec(), it.encode_to_vec())).collect(),
+        )?;
+        // Leave these buckets empty: a restore adds the members and the Raft log position.
+        for name in [schema::ALARM, schema::CLUSTER, schema::MEMBERS, schema::REMOVED] {
+            add(name, Vec::new())?;
+        }
+        builder.finish()
+    }
+
+    fn add_history(&self, builder: &mut Builder, with_values: bool) -> io::Result<()> {
+        let mut last = 1;
+        for record in self.timeline.records(with_values) {
+            let Record { revision, sub, kv } = record.map_err(io::Error::other)?;
+            let mut key = revision_key(revision, sub);
+            key.extend((kv.version == 0).then_some(b't'));
+            builder.put(key, kv.encode_to_vec())?;
+            last = revision;
+        }
+        // End with an empty record at the current revision, because etcdutl reports and bumps the
+        // last revision in this bucket, not the compacted one.
+        if last < self.revision() {
+            builder.put(revision_key(self.revision(), 0), Vec::new())?;
+        }
+        builder.end_bucket(schema::KEY)
+    }
+}
+
+struct Hashing<'a> {
+    out: &'a mut dyn Write,
+    hash: Sha256,
+}
+
+impl Write for Hashing<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.out.write_all(bytes)?;
+        self.hash.update(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.out.flush()
+    }
+}

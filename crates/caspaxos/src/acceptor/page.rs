@@ -1,0 +1,138 @@
+//! Listing an acceptor's registers, page by page in key order.
+
+use std::ops::Bound;
+
+use kv::{Key, Record, Weighed};
+use serde::{Deserialize, Serialize};
+
+use super::register::Register;
+use crate::{Annotation, Ballot};
+
+/// Asks for one page of registers under a prefix.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ListRequest {
+    /// Which registers to list.
+    pub kind: ListKind,
+    /// The prefix of the keys; empty for all keys.
+    pub prefix: String,
+    /// Only keys greater than this one.
+    pub after: Option<Key>,
+    /// The page ends once its entries, including their overhead, reach this many bytes or
+    /// [`ListRequest::MAX_BYTES`].
+    pub limit_bytes: u32,
+}
+
+/// The bounds of a listing, in the byte order of the keys.
+pub type KeyRange = (Bound<Vec<u8>>, Bound<Vec<u8>>);
+
+/// Which registers a listing shows.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum ListKind {
+    /// Registers with an accepted record, including tombstones.
+    Accepted,
+    /// Registers without a live record: tombstones, and those with a promise but no value.
+    Dead,
+}
+
+/// One page of registers.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct ListPage {
+    /// The listed registers, in key order.
+    pub entries: Vec<ListEntry>,
+    /// The key after which the next page starts; `None` when this is the last.
+    pub more_after: Option<Key>,
+}
+
+/// One register of a listing. Tombstones are listed too: they hide older
+/// values that another acceptor may still hold.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ListEntry {
+    /// The register's key, in full.
+    pub key: Key,
+    /// The ballot under which the record was accepted; zero if the register has only a promise.
+    pub accepted: Ballot,
+    /// The accepted value with its indices. A tombstone has no value.
+    pub record: Record,
+}
+
+impl ListEntry {
+    /// An upper bound on an entry's size, excluding its key and value.
+    pub const OVERHEAD_BYTES: usize = 128;
+
+    /// An upper bound on the entry's size in a page.
+    pub fn size_bytes(&self) -> usize {
+        Self::OVERHEAD_BYTES + self.key.as_str().len() + self.record.size_bytes()
+    }
+}
+
+impl ListRequest {
+    /// The maximum size of a page, whatever was requested: a page and the entry
+    /// that overflows it must fit into one message between nodes.
+    pub const MAX_BYTES: u32 = 256 << 10;
+
+    /// The effective size limit of the page.
+    pub fn page_bytes(&self) -> usize {
+        self.limit_bytes.min(Self::MAX_BYTES) as usize
+    }
+
+    /// The least key that may be listed, and whether it is itself excluded.
+    pub fn lower_bound(&self) -> (&str, bool) {
+        match &self.after {
+            Some(after) if after.as_str() >= self.prefix.as_str() => (after.as_str(), true),
+            Some(_) | None => (self.prefix.as_str(), false),
+        }
+    }
+}
+
+/// A page that is being filled, in key order.
+pub struct PageBuilder {
+    page: ListPage,
+    annotations: Vec<Option<Annotation>>,
+    bytes: usize,
+    limit_bytes: usize,
+    kind: ListKind,
+}
+
+impl PageBuilder {
+    /// An empty page.
+    pub fn new(request: &ListRequest) -> Self {
+        let (page, limit_bytes) = (ListPage::default(), request.page_bytes());
+        PageBuilder { page, annotations: Vec::new(), bytes: 0, limit_bytes, kind: request.kind }
+    }
+
+    /// Whether the page has reached its size limit.
+    pub fn is_full(&self) -> bool {
+        self.page.more_after.is_some()
+    }
+
+    /// Adds the next register. One that does not match the requested `ListKind` is not listed, but
+    /// still counts towards the page's size.
+    pub fn push(&mut self, key: &Key, register: &Register) {
+        let is_shown = match self.kind {
+            ListKind::Accepted => !register.accepted.is_zero(),
+            ListKind::Dead => register.is_dead(),
+        };
+        if is_shown {
+            let record = register.value.record.clone();
+            let entry = ListEntry { key: key.clone(), accepted: register.accepted, record };
+            self.bytes += entry.size_bytes();
+            self.page.entries.push(entry);
+            self.annotations.push(register.value.lineage.annotation());
+        } else {
+            self.bytes += ListEntry::OVERHEAD_BYTES;
+        }
+        if self.bytes >= self.limit_bytes {
+            self.page.more_after = Some(key.clone());
+        }
+    }
+
+    /// Finishes the page, and returns it with the annotation of each entry.
+    pub fn build_annotated(self) -> (ListPage, Vec<Option<Annotation>>) {
+        (self.page, self.annotations)
+    }
+
+    /// Finishes the page, and discards the annotations.
+    pub fn build(self) -> ListPage {
+        self.page
+    }
+}

@@ -1,0 +1,128 @@
+//! Starts the two steps of garbage collection (`mod.rs`), and passes replies to them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kv::Key;
+
+use super::{Item, Raising, Sweep};
+use crate::proposer::Proposer;
+use crate::proposer::round::queue::{Asker, Pending};
+use crate::{
+    AcceptorId, Bug, Collected, CollectedKeys, CommandId, Effect, Fence, Instant,
+    MembershipRequest, RegisterRequest, Reply, Request, Token, TombstoneFloor,
+};
+
+/// A sweep rewrites no key on which acceptors disagree while this many keys have pending commands.
+const MAX_WORKS: usize = 4096;
+
+impl Proposer {
+    /// Makes all acceptors raise a watermark (a lower bound on ballots) to at least `floor`. An
+    /// earlier watermark that is at least `retain` old may then allow removing the tombstones below
+    /// it. The result is an [`Effect::Collected`], whose `left` is 0 on success.
+    pub fn raise_watermark(
+        &mut self,
+        now: Instant,
+        id: CommandId,
+        floor: TombstoneFloor,
+        retain: Duration,
+        timeout: Duration,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.step(now, effects, |proposer| {
+            let may_start = proposer.may_collect() && proposer.sweeping.raising.is_none();
+            let Proposer { sweeping, context, .. } = proposer;
+            if !may_start {
+                let collected = Collected { removed: 0, left: 1 };
+                return context.effects.push(Effect::Collected { id, collected });
+            }
+            sweeping.follow_configuration(context);
+            let own = TombstoneFloor { counter: context.last.counter, ..context.floor };
+            if context.is_planted(Bug::CollectsWithoutAges) {
+                sweeping.due = Some(floor.max(own));
+                return context
+                    .effects
+                    .push(Effect::Collected { id, collected: Collected::default() });
+            }
+            let age = context.age.next_in(sweeping.epoch);
+            // Tell proposers that missed the ages after `since` that those were watermarks.
+            let since =
+                if age.0 == context.age.0 + 1 { context.watermarks_since } else { context.age };
+            let fence = Fence {
+                epoch: sweeping.epoch,
+                configuration: None,
+                age,
+                floor: floor.max(own),
+                collected: CollectedKeys::of_watermark(context.age, since),
+            };
+            let token = Token { key: Key::configuration(), round: context.next_round() };
+            let raise = MembershipRequest::RaiseFence { fence: fence.clone() };
+            sweeping.ask_all(&token, &Request::Membership(raise), context);
+            let (round, aged) = (token.round, Vec::new());
+            sweeping.raising = Some(Raising { id, round, fence, retain, aged });
+            context.set_timer(token, timeout);
+        });
+    }
+
+    /// The highest ballot counter and index of the tombstones that a sweep would remove now.
+    pub fn due_floor(&self) -> Option<TombstoneFloor> {
+        self.sweeping.due
+    }
+
+    /// Removes these keys' registers from all acceptors, if they are deleted and below `due_floor`.
+    /// It ends with an [`Effect::Collected`]. Several sweeps may run concurrently.
+    pub fn sweep(
+        &mut self,
+        now: Instant,
+        id: CommandId,
+        keys: Vec<Key>,
+        timeout: Duration,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.step(now, effects, |proposer| {
+            let due = proposer.sweeping.due.filter(|_| proposer.may_collect());
+            let Proposer { sweeping, context, .. } = proposer;
+            let collected = Collected { removed: 0, left: keys.len() };
+            let keys = keys.into_iter().filter(|key| !key.is_reserved());
+            let items: BTreeMap<Key, Item> = keys.map(|key| (key, Item::default())).collect();
+            let Some(due) = due.filter(|_| !items.is_empty()) else {
+                return context.effects.push(Effect::Collected { id, collected });
+            };
+            let round = context.next_round();
+            for key in items.keys() {
+                let read = Request::Register(key.clone(), RegisterRequest::Read);
+                sweeping.ask_all(&Token { key: key.clone(), round }, &read, context);
+            }
+            let (began, deadline, heard) = (now, now + timeout, Default::default());
+            let sweep = Sweep { id, due, began, deadline, heard, items, collected };
+            sweeping.sweeps.insert(round, sweep);
+            sweeping.on_timer(round, context);
+        });
+    }
+
+    fn may_collect(&self) -> bool {
+        self.context.cluster.is_some()
+            && !self.context.is_halted
+            && self.context.configuration.is_settled()
+            && self.reconfiguration.is_none()
+    }
+
+    pub(in crate::proposer) fn on_sweeping_reply(
+        &mut self,
+        token: &Token,
+        from: AcceptorId,
+        reply: Option<Reply>,
+    ) {
+        let Proposer { sweeping, context, .. } = self;
+        if token.key.is_reserved() {
+            if let Some(fence) = sweeping.on_raised(from, reply, context) {
+                self.follow(&fence);
+            }
+        } else if sweeping.on_swept(token, from, reply, context) && self.works.len() < MAX_WORKS {
+            // Allow the rewrite about one attempt, because retries would congest slow acceptors.
+            let deadline = context.now + context.settings.round_timeout.max(context.round_trip * 4);
+            let repair = Pending::new(Asker::Nobody, crate::repair::rewrite().into(), deadline);
+            self.submit(token.key.clone(), repair);
+        }
+    }
+}

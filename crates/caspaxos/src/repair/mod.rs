@@ -1,0 +1,395 @@
+//! Self-repair: how an acceptor whose data is lost, stale or corrupt returns under its own name.
+//!
+//! Such an acceptor already serves nobody: an empty store belongs to no cluster, an old copy is not
+//! confirmed, and a damaged one is replaced by a [stand-in](stand_in). Its repair is a series of
+//! ordinary steps, so it is as safe as they are, whoever makes them and however many try:
+//!
+//! 1. **Remove** it from both lists, and keep the sizes of the quorums. A quorum of the others
+//!    decides that, and their fences then reject everything from its previous membership.
+//! 2. If it holds anything, **rescan** and only then **wipe** it. So the others hold each value on
+//!    an accept quorum before a copy is given up. A stale store is also
+//!    [saved](crate::repair::safety_copy).
+//! 3. **Admit** its new store to the accept list, by its nonce. Its promises do not count yet.
+//! 4. **Rescan** with [`rewrite`], which gives it each value, and return it to the prepare list.
+//!
+//! From the first step to the last, the configuration names the acceptor under repair (the
+//! [`RepairTarget`]). So any proposer can finish the repair, and no second one begins. Any other
+//! change of the acceptor lists ends the repair.
+//!
+//! If half or more of the acceptors are stale copies, no quorum is left to repair them.
+//! `Repairer::next` then restarts the cluster from the copies (`resumption.rs`), or halts. A store
+//! with a torn tail is not replaced, and returns as `torn_tail.rs` describes.
+
+use std::collections::BTreeMap;
+
+use identity::{ClusterId, Nonce};
+use kv::{Command, Compare};
+use resumption::newest_fence;
+use serde::{Deserialize, Serialize};
+
+use super::acceptor::torn_tail;
+use super::acceptor::torn_tail::explain_wait;
+use super::planted::{Planted, is_planted};
+use super::{
+    AcceptorAddress, AcceptorId, AcceptorStatus, Call, Configuration, ConfigurationStep, Fence,
+    Membership, Quorum, Reply, Request,
+};
+
+/// The entry of [`Configuration::addresses`] that holds the [`RepairTarget`].
+const ENTRY: &str = "#repair";
+
+/// A node adds this key to [`AcceptorStatus::known`] while a scrub (a check of its whole store) is
+/// running or has found corruption. `can_spare` then does not count on that acceptor.
+pub const SUSPECT: &str = "#suspect";
+
+/// The statuses of the acceptors that have responded.
+pub type Statuses = BTreeMap<AcceptorId, AcceptorStatus>;
+
+/// The acceptor that is being repaired.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RepairTarget {
+    pub id: AcceptorId,
+    pub address: Option<AcceptorAddress>,
+    /// Its positions in the prepare list and the accept list before the repair removed it.
+    prepare: Option<usize>,
+    accept: Option<usize>,
+}
+
+/// The next action of a repair.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Next {
+    Nothing,
+    /// The repair must wait, for this reason.
+    Wait(String),
+    /// Perform this step. If it has `is_rescanned` set, rescan all keys first.
+    Step(ConfigurationStep),
+    /// Remove all registers from this acceptor's store.
+    Wipe(RepairTarget),
+    /// Send this fence to these acceptors, to restart the cluster from old copies of its stores.
+    Resume(Fence, Vec<AcceptorId>),
+    /// An operator must decide, for this reason. The proposer runs no round meanwhile, because old
+    /// copies that have passed as current would overwrite newer data.
+    Halt(String),
+}
+
+/// Decides the next repair action by comparing successive polls of the acceptors' statuses.
+#[derive(Default)]
+pub struct Repairer {
+    previous: Statuses,
+    /// While halted: the acceptor that kept running, and its status when the halt began.
+    witness: Option<(AcceptorId, AcceptorStatus)>,
+    pub planted: Planted,
+}
+
+impl Repairer {
+    /// Returns the next action. `statuses` come from the configuration's acceptors and the acceptor
+    /// under repair, and must have been requested after the previous call.
+    pub fn next(&mut self, ours: ClusterId, now: &Configuration, statuses: Statuses) -> Next {
+        let before = std::mem::replace(&mut self.previous, statuses);
+        let mut copies = self.previous.clone();
+        copies.retain(|id, it| it.cluster == Some(ours) && now.has(id));
+        // A store counts as stale only if its peers knew a later version of it in the previous poll
+        // too. Within one poll, the store may advance between its own reply and a peer's.
+        let earlier = refuted_by(before.values().filter(|it| it.cluster == Some(ours)), &copies);
+        let mut stale = refuted_by(copies.values(), &copies);
+        stale.retain(|id| earlier.contains(id));
+        let for_torn = torn_tail::next_step(now, &copies).map(Next::Step);
+        self.halt(now, &copies, &stale)
+            .or_else(|| resume(now, copies, &stale))
+            .or(for_torn)
+            .unwrap_or_else(|| self.repair_one(ours, now, &before))
+    }
+
+    /// Halts if one acceptor has kept running while half or more have started on old copies.
+    fn halt(
+        &mut self,
+        now: &Configuration,
+        copies: &Statuses,
+        stale: &[AcceptorId],
+    ) -> Option<Next> {
+        // Stay halted while the operator stops the copies one by one, or an acceptor misses a poll.
+        let remembered = self.witness.take().filter(|(id, status)| {
+            let old = refuted_by([status], copies);
+            copies.get(id).is_none_or(|it| it.is_confirmed)
+                && (!now.is_quorum(copies.keys().filter(|id| !old.contains(id)))
+                    || old.iter().any(|id| copies[id].is_confirmed))
+        });
+        // Use the newest configuration: the proposer's own may be outdated, or from an old copy.
+        let newer = newest_fence(copies).configuration.filter(|it| it.epoch > now.epoch);
+        let now = newer.as_ref().unwrap_or(now);
+        let found = copies.iter().find(|(_, status)| {
+            is_half(now, stale)
+                && status.is_confirmed
+                && is_half(now, &refuted_by([*status], copies))
+                && !is_planted!(self.planted, ResumesBesideRunningAcceptor)
+        });
+        self.witness = remembered.or(found.map(|(id, status)| (id.clone(), status.clone())));
+        let (running, status) = self.witness.as_ref()?;
+        Some(Next::Halt(operator_decides(&refuted_by([status], copies), running)))
+    }
+
+    /// Continues the repair that the configuration names, or begins one for the first acceptor that
+    /// is empty or stale. It waits unless the other acceptors are an intact quorum.
+    fn repair_one(&self, ours: ClusterId, now: &Configuration, before: &Statuses) -> Next {
+        let statuses = &self.previous;
+        let is_intact = |it: &AcceptorStatus| it.cluster == Some(ours) && it.is_confirmed;
+        // Require the same status twice, to skip an acceptor that is starting or being admitted.
+        let is_damaged = |id: &&AcceptorId| {
+            let Some((was, is)) = before.get(*id).zip(statuses.get(*id)) else { return false };
+            let mut known = before.values().filter(|it| is_intact(it)).map(|it| it.known.get(*id));
+            let is_stale = is.cluster == Some(ours)
+                && !is.is_confirmed
+                && known.any(|known| known.is_some_and(|it| !is.claim.continues(*it)));
+            (was.nonce, was.cluster, &was.claim) == (is.nonce, is.cluster, &is.claim)
+                && (is.cluster.is_none() || is_stale)
+        };
+        let damaged = Vec::from_iter(now.acceptors().filter(is_damaged));
+        let named = now
+            .repairing()
+            .filter(|_| damaged.is_empty() || !is_planted!(self.planted, RepairsTwoAtOnce));
+        let Some(target) = named.or_else(|| Some(RepairTarget::new(now, damaged.first()?))) else {
+            return Next::Nothing;
+        };
+        let id = &target.id;
+        let others = statuses.iter().filter(|(other, it)| *other != id && is_intact(it));
+        if !now.is_quorum(others.map(|(other, _)| other)) {
+            if is_planted!(self.planted, DiscardsLastCopy) {
+                return Next::Wipe(target);
+            }
+            return Next::Wait(format!("acceptor {id} waits for a quorum of intact acceptors"));
+        }
+        let is_member = now.has(id);
+        let (prepare, accept) = (&now.prepare, &now.accept);
+        // The first arm and the last three are steps 1 to 4 in the module's list.
+        let (prepare, accept, is_rescanned) = match statuses.get(id) {
+            _ if damaged.contains(&id) => (without(prepare, id), without(accept, id), false),
+            None => return Next::Wait(format!("acceptor {id} does not respond; start it")),
+            Some(AcceptorStatus { cluster: Some(held), .. }) if *held != ours => {
+                return Next::Wait(format!("acceptor {id} holds the data of cluster {held}"));
+            }
+            Some(status) if is_member && !is_intact(status) => {
+                return Next::Wait(format!("acceptor {id} is not confirmed yet"));
+            }
+            Some(status) if !is_member && status.registers + status.dead > 0 => {
+                if now.held.is_empty() {
+                    return Next::Wipe(target);
+                }
+                (prepare.clone(), accept.clone(), true)
+            }
+            Some(_) if !is_member && target.accept.is_some() => {
+                (prepare.clone(), with(accept, id, target.accept), false)
+            }
+            Some(_) => {
+                let lists = (with(prepare, id, target.prepare), accept.clone());
+                return Next::Step(target.step(now, lists, true, true));
+            }
+        };
+        Next::Step(target.step(now, (prepare, accept), is_rescanned, false))
+    }
+}
+
+fn is_half(now: &Configuration, acceptors: &[AcceptorId]) -> bool {
+    2 * now.acceptors().filter(|id| acceptors.contains(id)).count() >= now.acceptors().count()
+}
+
+/// The next action if half or more of the acceptors are stale, if torn stores leave no quorum that
+/// could rescan without them, or if a resumption is in progress.
+fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option<Next> {
+    let (fence, under_way) = (newest_fence(&copies), now.resumption());
+    let torn = Vec::from_iter(copies.iter().filter(|it| it.1.is_torn()).map(|it| it.0.clone()));
+    let trusted = copies.keys().filter(|id| !stale.contains(id) && !torn.contains(id));
+    let needs_torn = !torn.is_empty() && !now.is_quorum(trusted);
+    if !is_half(now, stale) && !needs_torn && under_way.is_none() {
+        return None;
+    }
+    let is_from_copies =
+        !stale.is_empty() || under_way.as_ref().is_some_and(|it| it.is_from_copies());
+    let missing = Vec::from_iter(now.acceptors().filter(|id| !copies.contains_key(*id)));
+    let wait = |why: &str| {
+        Next::Wait(if needs_torn && !is_half(now, stale) && under_way.is_none() {
+            explain_wait(&torn, why)
+        } else {
+            let event = if is_from_copies { "copies" } else { "a power cut" };
+            format!(
+                "the acceptors have come back from {event}, but cannot resume: {why}. If that \
+                 cannot be mended, use `gryadkactl recover`"
+            )
+        })
+    };
+    Some(match under_way {
+        _ if fence.epoch > now.epoch => Next::Nothing,
+        _ if !missing.is_empty() => {
+            wait(&format!("acceptors {missing:?} do not respond, or have lost their data"))
+        }
+        Some(it) if copies.values().any(|copy| copy.claim.epoch < it.epoch) => {
+            Next::Resume(fence, copies.into_keys().collect())
+        }
+        Some(it) if stale.is_empty() && torn.is_empty() => {
+            match copies.values().all(|copy| copy.is_confirmed) {
+                true => Next::Step(it.last_step(now)),
+                false => Next::Nothing,
+            }
+        }
+        // The next poll shows whether more stores are stale, which may need a safety copy or a halt.
+        _ if refuted_by(copies.values(), &copies) != stale => Next::Nothing,
+        _ => resumption::begin(&copies, is_from_copies)
+            .map_or_else(wait, |fence| Next::Resume(fence, first_to_resume(&copies))),
+    })
+}
+
+/// The acceptors in `statuses` that are stale, going by the records of one of `witnesses`.
+fn refuted_by<'a>(
+    witnesses: impl IntoIterator<Item = &'a AcceptorStatus> + Clone,
+    statuses: &Statuses,
+) -> Vec<AcceptorId> {
+    let is_refuted = |(id, status): &(&AcceptorId, &AcceptorStatus)| {
+        let mut known = witnesses.clone().into_iter().filter_map(|it| it.known.get(*id));
+        known.any(|known| !status.claim.continues(*known))
+    };
+    statuses.iter().filter(is_refuted).map(|(id, _)| id.clone()).collect()
+}
+
+/// The acceptors that first get the fence of a new resumption: the unconfirmed ones, if any. The
+/// others keep serving until one of those has saved its safety copy, and get it after a later poll.
+fn first_to_resume(copies: &Statuses) -> Vec<AcceptorId> {
+    let all_serve = copies.values().all(|it| it.is_confirmed);
+    let first = copies.iter().filter(|(_, it)| all_serve || !it.is_confirmed);
+    first.map(|(id, _)| id.clone()).collect()
+}
+
+fn operator_decides(stale: &[AcceptorId], running: &AcceptorId) -> String {
+    let stale =
+        if stale.is_empty() { "some acceptors".into() } else { format!("acceptors {stale:?}") };
+    format!(
+        "{stale} have started on old copies of their data, while acceptor {running} has kept running \
+         with newer data. Stop them all, and start them on their current data. If that is lost, stop \
+         all nodes and run `gryadkactl recover` on the node of {running}. To continue with the copies \
+         instead, which can bring deleted keys back, stop all nodes and acceptors and start them \
+         again (docs/run/node-disasters.md)"
+    )
+}
+
+/// Whether an acceptor that still serves may [`leave`] for its repair: the others are an intact
+/// quorum without it, and none is being repaired.
+pub fn can_spare(
+    ours: ClusterId,
+    now: &Configuration,
+    id: &AcceptorId,
+    statuses: &Statuses,
+    planted: Planted,
+) -> bool {
+    let is_intact = |it: &AcceptorStatus| {
+        let is_suspect =
+            it.known.contains_key(&SUSPECT.into()) && !is_planted!(planted, CountsOnSuspects);
+        it.cluster == Some(ours) && it.is_confirmed && !is_suspect
+    };
+    let others = statuses.iter().filter(|(other, it)| *other != id && is_intact(it));
+    now.repairing().is_none() && now.is_quorum(others.map(|(other, _)| other))
+}
+
+/// The first step of a repair, for an acceptor that still serves. Each configuration has only one
+/// successor, so two acceptors cannot leave at the same time.
+pub fn leave(now: &Configuration, id: &AcceptorId) -> ConfigurationStep {
+    let lists = (without(&now.prepare, id), without(&now.accept, id));
+    RepairTarget::new(now, id).step(now, lists, false, false)
+}
+
+impl RepairTarget {
+    fn new(now: &Configuration, id: &AcceptorId) -> RepairTarget {
+        let position = |quorum: &Quorum| quorum.acceptors.iter().position(|it| it == id);
+        let (prepare, accept) = (position(&now.prepare), position(&now.accept));
+        RepairTarget { id: id.clone(), address: now.addresses.get(id).cloned(), prepare, accept }
+    }
+
+    fn step(
+        &self,
+        now: &Configuration,
+        (prepare, accept): (Quorum, Quorum),
+        is_rescanned: bool,
+        is_last: bool,
+    ) -> ConfigurationStep {
+        let text = serde_json::to_string(&Some(self).filter(|_| !is_last));
+        let entry = AcceptorAddress(text.expect("it has only plain values").into());
+        let mut addresses = BTreeMap::from([(ENTRY.into(), entry)]);
+        addresses.extend(self.address.clone().map(|address| (self.id.clone(), address)));
+        ConfigurationStep { from: now.epoch, prepare, accept, addresses, is_rescanned }
+    }
+}
+
+fn without(quorum: &Quorum, id: &AcceptorId) -> Quorum {
+    let acceptors = quorum.acceptors.iter().filter(|it| *it != id).cloned().collect();
+    Quorum { acceptors, size: quorum.size }
+}
+
+fn with(quorum: &Quorum, id: &AcceptorId, position: Option<usize>) -> Quorum {
+    let mut quorum = without(quorum, id);
+    if let Some(position) = position {
+        quorum.acceptors.insert(position.min(quorum.acceptors.len()), id.clone());
+    }
+    quorum
+}
+
+impl Configuration {
+    /// The acceptor that is being repaired.
+    pub fn repairing(&self) -> Option<RepairTarget> {
+        serde_json::from_str(&self.addresses.get(&ENTRY.into())?.0).ok()
+    }
+
+    /// Copies the entry for the acceptor under repair from the step's addresses (`named`), or else
+    /// from `before` if the acceptor lists are unchanged.
+    pub(crate) fn inherit_repair(
+        &mut self,
+        before: &Configuration,
+        named: &BTreeMap<AcceptorId, AcceptorAddress>,
+    ) {
+        let is_same = (&self.prepare, &self.accept) == (&before.prepare, &before.accept);
+        let kept = before.addresses.get(&ENTRY.into()).filter(|_| is_same);
+        let entry = named.get(&ENTRY.into()).or(kept).filter(|it| &*it.0 != "null");
+        self.addresses.extend(entry.map(|entry| (ENTRY.into(), entry.clone())));
+    }
+}
+
+/// If this acceptor is a serving member and no repair is in progress, returns its cluster and the
+/// names of all acceptors.
+pub fn whole_in(own: &Membership) -> Option<(ClusterId, BTreeMap<u64, String>)> {
+    let (now, id) = (own.fence.configuration.as_ref()?, own.id.as_ref()?);
+    let is_whole = own.generations.serves() && now.repairing().is_none() && now.has(id);
+    Some((
+        own.cluster.filter(|_| is_whole)?,
+        (0..).zip(now.acceptors().map(ToString::to_string)).collect(),
+    ))
+}
+
+/// A command that changes nothing but needs a full round, in which all acceptors are sent the
+/// value. After it, no value that was accepted before can still become chosen.
+pub fn rewrite() -> Command {
+    Command::CompareAndDelete(Compare { value: None, index: Some(u64::MAX) })
+}
+
+/// Replies on behalf of a store that cannot be opened. Returns `None` for a valid request to wipe
+/// it, which means that the caller must move the store aside.
+///
+/// The status reports one register, so that the store is not bootstrapped or admitted before a
+/// wipe. `held` is the cluster of that store, if that is known.
+pub fn stand_in(held: Option<ClusterId>, nonce: Nonce, call: &Call) -> Option<Reply> {
+    match (&call.request, held) {
+        (Request::Status, _) => {
+            let cluster = held.filter(|held| call.cluster.is_some_and(|it| it != *held));
+            Some(Reply::Status(AcceptorStatus {
+                cluster,
+                nonce,
+                registers: 1,
+                ..AcceptorStatus::default()
+            }))
+        }
+        (_, Some(held)) if call.cluster != Some(held) => Some(Reply::OtherCluster { held }),
+        (request, _) if request.is_wipe() && call.cluster.is_some() => None,
+        _ => Some(Reply::NotAMember),
+    }
+}
+
+pub mod readiness;
+pub(crate) mod resumption;
+pub mod safety_copy;
+#[cfg(test)]
+mod tests;

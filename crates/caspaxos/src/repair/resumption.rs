@@ -1,0 +1,166 @@
+//! *Resumption*: how a cluster returns to service after all acceptors were restored from copies of
+//! their stores that were taken at different times.
+//!
+//! The newer copies show that the older ones are stale, and too few remain to repair those. A
+//! quorum of the copies holds each write that was acknowledged before the earliest copy was taken.
+//! A later write may be in only one.
+//!
+//! 1. Once **all** acceptors respond, a proposer derives a configuration from what they say, and
+//!    raises every fence to it. No quorum could decide it, so its epoch skips far ahead. Its
+//!    prepare quorum is all acceptors, so the newest value of any copy counts. Ballots and indices
+//!    skip ahead too.
+//! 2. An acceptor saves a [safety copy](crate::repair::safety_copy), and adopts that epoch as its admission
+//!    epoch. Its store then no longer looks stale, and it is confirmed as after a restart.
+//! 3. After a rescan, an ordinary step returns to the former prepare quorum.
+//!
+//! Volumes that were reverted by mistake look the same, except that another acceptor is still
+//! running. No acceptor is confirmed while its records show half of all to be stale. So if a
+//! confirmed one has such records, it was running before those copies started. An operator must
+//! then decide.
+//!
+//! An early copy may hold a value whose tombstone was collected before the other copies were taken.
+//! So a value is ignored if the later copies that lack its key show that it cannot be current.
+//!
+//! A cluster also resumes if too many stores have a torn tail (`torn_tail.rs`). Unless a store is
+//! stale as well, no acknowledged write is lost then. So no safety copy is saved, no index is
+//! skipped and no value is ignored.
+
+use std::collections::BTreeMap;
+
+use identity::Raise;
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::{
+    AcceptorAddress, AcceptorId, AcceptorStatus, Age, CollectedKeys, Configuration,
+    ConfigurationStep, Epoch, Fence, Quorum,
+};
+
+/// The entry of [`Configuration::addresses`] that holds the [`Resumption`].
+/// `crates/acceptor-store/src/redis/lua/raise.lua` reads it too.
+const ENTRY: &str = "#resume";
+/// A resumption advances the epoch by 1 to 2 times this. The exact jump comes from a hash, so that
+/// proposers that have seen different copies do not give one epoch to two configurations.
+pub(crate) const SKIPPED_EPOCHS: u64 = 1 << 12;
+/// How far the indices jump. It is assumed to exceed any key's growth since the copies were made,
+/// so that fencing tokens keep rising.
+const SKIPPED_INDICES: u64 = 1 << 32;
+/// How far ballot counters jump. No ballot in a copy is this far above the copy's recorded counter.
+const SKIPPED_BALLOTS: u64 = 1 << 30;
+
+/// The state of a resumption, which is stored in the configuration.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Resumption {
+    /// The epoch in which it began.
+    pub epoch: Epoch,
+    /// The size of the prepare quorum before the resumption.
+    prepare: usize,
+    /// The number of the latest garbage collection that each acceptor's copy had seen.
+    ages: BTreeMap<AcceptorId, Age>,
+    /// Whether torn tails have caused it, and no store is stale.
+    #[serde(default)]
+    is_only_torn: bool,
+}
+
+impl Configuration {
+    /// Carries over the resumption of `before`, unless the quorums have changed, or a rescan has
+    /// finished and the prepare quorum has its original size.
+    pub(crate) fn inherit_resumption(&mut self, before: &Configuration, is_rescanned: bool) {
+        let has_ended = (&self.prepare, &self.accept) != (&before.prepare, &before.accept)
+            || is_rescanned
+                && before.resumption().is_some_and(|it| it.prepare == self.prepare.size);
+        let entry = before.addresses.get_key_value(&ENTRY.into()).filter(|_| !has_ended);
+        self.addresses.extend(entry.map(|(name, it)| (name.clone(), it.clone())));
+    }
+
+    pub fn resumption(&self) -> Option<Resumption> {
+        serde_json::from_str(&self.addresses.get(&ENTRY.into())?.0).ok()
+    }
+}
+
+impl Resumption {
+    /// Whether some stores are stale copies, so that acknowledged writes may be lost.
+    pub fn is_from_copies(&self) -> bool {
+        !self.is_only_torn
+    }
+
+    /// Whether to treat a key as absent, given that all acceptors have promised and only `holders`
+    /// have a value. True if so many copies lack the key, despite having seen a later garbage
+    /// collection, that no accept quorum can hold the value. Ignoring such a value is always safe.
+    pub(crate) fn ignores(&self, now: &Configuration, holders: &[AcceptorId]) -> bool {
+        let newest = holders.iter().filter_map(|id| self.ages.get(id)).max();
+        let later =
+            self.ages.iter().filter(|(_, age)| Some(*age) > newest).map(|(id, _)| id.clone());
+        let is_unchanged = now.held.len() == 1 && now.prepare.size == self.ages.len();
+        is_unchanged
+            && newest.is_some()
+            && now.accept.is_out_of_reach_without(&Vec::from_iter(later))
+    }
+
+    /// The step that ends the resumption after a rescan, by restoring the prepare quorum's size.
+    pub(crate) fn last_step(&self, now: &Configuration) -> ConfigurationStep {
+        let prepare = Quorum { size: self.prepare, ..now.prepare.clone() };
+        let (accept, addresses) = (now.accept.clone(), BTreeMap::new());
+        ConfigurationStep { from: now.epoch, prepare, accept, addresses, is_rescanned: true }
+    }
+}
+
+/// Merges these acceptors' fences into the newest one.
+pub(crate) fn newest_fence(copies: &BTreeMap<AcceptorId, AcceptorStatus>) -> Fence {
+    let mut fence = Fence::default();
+    copies.values().for_each(|status| fence.raise(&status.fence));
+    fence
+}
+
+/// The fence with which a cluster resumes from the stores of all its acceptors, or why it cannot.
+pub(crate) fn begin(
+    copies: &BTreeMap<AcceptorId, AcceptorStatus>,
+    is_from_copies: bool,
+) -> Result<Fence, &'static str> {
+    let Fence { configuration, age, mut floor, .. } = newest_fence(copies);
+    let mut next = configuration.ok_or("no copy has a configuration")?;
+    let is_alike = |it: &Configuration| {
+        (it.is_settled() || it.resumption().is_some())
+            && it.repairing().is_none()
+            && it.accept == next.accept
+    };
+    if !copies.values().all(|it| it.fence.configuration.as_ref().is_some_and(is_alike)) {
+        return Err(match is_from_copies {
+            true => "the acceptors changed while the copies were taken",
+            false => "an acceptor was being added, removed or repaired",
+        });
+    }
+    let earlier = next.resumption();
+    let prepare = earlier.as_ref().map_or(next.prepare.size, |it| it.prepare);
+    // With equal ages, no value is ignored. A torn store may lack a value that is still current.
+    let age_of = |it: &AcceptorStatus| if is_from_copies { it.fence.age } else { age };
+    let ages = earlier.filter(Resumption::is_from_copies).map_or_else(
+        || copies.iter().map(|(id, it)| (id.clone(), age_of(it))).collect(),
+        |it| it.ages,
+    );
+    if is_from_copies {
+        let index = next.index_floor().max(floor.index);
+        next.raise(Raise::IndexFloor(index.saturating_add(SKIPPED_INDICES)));
+    }
+    next.prepare.size = next.prepare.acceptors.len();
+    next.held = vec![Quorum { size: 1, ..next.prepare.clone() }];
+    let digest =
+        xxh3_64(&serde_json::to_vec(&(&next, &ages)).expect("they have only plain values"));
+    next.epoch.0 += SKIPPED_EPOCHS + digest % SKIPPED_EPOCHS;
+    let (epoch, is_only_torn) = (next.epoch, !is_from_copies);
+    let entry = serde_json::to_string(&Resumption { epoch, prepare, ages, is_only_torn });
+    next.addresses
+        .insert(ENTRY.into(), AcceptorAddress(entry.expect("it has only plain values").into()));
+    if !next.is_usable() {
+        return Err("the indices cannot skip any further");
+    }
+    floor.counter = floor.counter.saturating_add(SKIPPED_BALLOTS);
+    // Raise the age too, because running proposers adopt the new `floor` only with a new age.
+    Ok(Fence {
+        epoch,
+        configuration: Some(next),
+        age: age.next_in(epoch),
+        floor,
+        collected: CollectedKeys::default(),
+    })
+}

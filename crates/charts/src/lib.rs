@@ -1,5 +1,0 @@
-//! Charting shared by the dashboard, load reports and the failover benchmarks ("laboratory").
-//! `picture` has helpers for SVG charts, and `uplot` embeds the library for interactive charts.
-
-pub mod picture;
-pub mod uplot;

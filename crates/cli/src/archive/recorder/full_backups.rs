@@ -1,0 +1,202 @@
+//! Takes an archive's full backups: at the start of a timeline, at regular intervals, after a
+//! change of users, and in place of a backlog of changes that does not fit on the disk. A *timeline*
+//! is one unbroken history in the archive. It is *restorable* once it has a full backup.
+
+use std::convert::Infallible;
+use std::fs::{self, File};
+use std::path::Path;
+use std::time::Duration;
+
+use os::terminal::warn;
+use rustix::io::Errno;
+use tempfile::{NamedTempFile, TempPath};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::position::Head;
+use super::recording::{Full, Recording};
+use super::source::Source;
+use super::stop::Stop;
+use super::summary::Summary;
+use super::{Follower, HOUSEKEEPING, RETRY_AFTER};
+use crate::ControlError;
+use crate::archive::catalog::Chain;
+use crate::archive::name::{FileName, Kind};
+use crate::archive::{origin, parse_id};
+use crate::backup::download::back_up;
+use crate::backup::input::unspooled;
+use crate::backup::output::unwritten;
+use crate::cluster::ClusterHandle;
+use crate::v3_data::when::Time;
+
+/// The pause after a failed full backup, unless only the regular interval asks for one.
+const FIRST_FULL_PAUSE: Duration = Duration::from_secs(3);
+/// How long changes that do not fit on the disk are retried before a full backup replaces them.
+const BACKLOG_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL: Duration = Duration::from_millis(50);
+
+impl Follower<'_> {
+    /// Takes each full backup when it is due. A failure ends the session only if the timeline has
+    /// no full backup yet.
+    pub(super) async fn take_fulls(
+        &self,
+        recording: &Recording<'_>,
+        source: &Source<'_>,
+    ) -> Result<Infallible, Stop> {
+        loop {
+            self.clock.refresh().await;
+            let mut wait = match recording.is_restorable() && !recording.users.is_outdated() {
+                true => self.health.until_full().max(self.rest_of(HOUSEKEEPING)),
+                false => self.rest_of(FIRST_FULL_PAUSE),
+            };
+            if recording.is_restorable() && self.stuck.get().is_some() && !recording.has_advanced()
+            {
+                // Postpone the full backup, which would take the disk space that the changes need.
+                wait = wait.max(RETRY_AFTER);
+            }
+            if wait.is_zero()
+                && let Err(error) = self.take_full(recording, source).await
+            {
+                self.attempted.set(Some(Instant::now()));
+                if !recording.is_restorable() {
+                    return Err(self.stop_for(error));
+                }
+                warn(format!("warning: a full backup has failed: {error}"));
+                wait = RETRY_AFTER;
+            }
+            let _ = timeout(wait.min(HOUSEKEEPING), recording.users.changed()).await;
+            self.prune()?;
+        }
+    }
+
+    /// Turns a full disk into `Stop::Disk`. It matches the message, as `ControlError` has no code.
+    fn stop_for(&self, error: ControlError) -> Stop {
+        let why = error.to_string();
+        if ![Errno::NOSPC, Errno::DQUOT].iter().any(|full| why.contains(&full.to_string())) {
+            return error.into();
+        }
+        self.stuck.set(self.stuck.get().or(Some(Instant::now())));
+        Stop::Disk(error)
+    }
+
+    /// How much of `pause` is left, counted from the last unsuccessful full backup.
+    fn rest_of(&self, pause: Duration) -> Duration {
+        self.attempted.get().map_or(Duration::ZERO, |at| pause.saturating_sub(at.elapsed()))
+    }
+
+    async fn take_full(
+        &self,
+        recording: &Recording<'_>,
+        source: &Source<'_>,
+    ) -> Result<(), ControlError> {
+        self.attempted.set(Some(Instant::now()));
+        let staged = self.directory.stage()?;
+        let full = source.save(recording, &staged).await?;
+        // Wait until segments reach its revision, or a crash could leave a gap before this backup.
+        while !recording.has(full.revision) {
+            sleep(POLL).await;
+        }
+        self.note_saved(&recording.add_full(staged, full)?);
+        Ok(())
+    }
+
+    fn add_full(&self, staged: TempPath, head: Head, time: Time) -> Result<(), ControlError> {
+        let name = head.name(Kind::Full, head.revision, time, rand::random());
+        self.directory.add(staged, &name).map(|()| self.note_saved(&name))
+    }
+
+    fn note_saved(&self, name: &FileName) {
+        self.attempted.set(None);
+        self.stuck.set(None);
+        let now = self.clock.now();
+        self.health.note_full_due(now.plus(self.retention.full_every), now);
+        warn(format!("saved {}", self.directory.path(name).display()));
+    }
+
+    /// Starts a new timeline if a full backup fits where the changes do not. Returns whether it did.
+    pub(super) async fn skip_backlog(
+        &self,
+        recording: &Recording<'_>,
+        source: &Source<'_>,
+    ) -> bool {
+        let patience = BACKLOG_TIMEOUT.min(self.retention.keep);
+        if self.stuck_for() < patience
+            || (recording.is_restorable() && !self.rest_of(patience).is_zero())
+        {
+            return false;
+        }
+        let started = self.start_timeline(recording, source).await;
+        match &started {
+            Ok(()) => warn(format!(
+                "warning: the changes after revision {} do not fit on the disk; a new period has started",
+                recording.revision()
+            )),
+            Err(_) => self.attempted.set(Some(Instant::now())),
+        }
+        started.is_ok()
+    }
+
+    async fn start_timeline(
+        &self,
+        recording: &Recording<'_>,
+        source: &Source<'_>,
+    ) -> Result<(), ControlError> {
+        let chain = self.prune()?;
+        let direct = async {
+            let staged = self.directory.stage()?;
+            let Full { revision, time, .. } = source.save(recording, &staged).await?;
+            self.add_full(staged, Head::after(chain.as_ref(), revision), time)
+        };
+        let Err(error) = direct.await else { return Ok(()) };
+        // Retry via `$TMPDIR`, so that expired files are deleted for space only after the download.
+        let chain =
+            chain.filter(|it| it.end_time() < self.oldest()).ok_or_else(|| error.clone())?;
+        let spare = NamedTempFile::new().map_err(unspooled)?.into_temp_path();
+        let Full { revision, time, .. } = source.save(recording, &spare).await?;
+        let expired = chain.after_last_full();
+        let size = |path: &Path| fs::metadata(path).map_or(0, |it| it.len());
+        if expired.iter().map(|it| size(&self.directory.path(it))).sum::<u64>() < size(&spare) {
+            return Err(error);
+        }
+        self.directory.remove(&expired)?;
+        let staged = self.directory.stage()?;
+        let copied = fs::copy(&spare, &staged).and_then(|_| File::open(&staged)?.sync_all());
+        copied.map_err(unwritten(self.directory.root()))?;
+        self.add_full(staged, Head::after(Some(&chain), revision), time)
+    }
+
+    /// Runs one round for a cluster without v3 data: takes a full backup if one is due, or waits.
+    pub(super) async fn without_v3(&self, cluster: &ClusterHandle) -> Result<(), Stop> {
+        self.clock.refresh().await;
+        let newest = self.prune()?;
+        let chain = newest.as_ref().filter(|chain| chain.last() == 0);
+        let wait = self.health.until_full().min(HOUSEKEEPING);
+        if chain.is_none() {
+            warn(
+                "note: this cluster has no v3 keys to follow, so the archive gets only full backups",
+            );
+        } else if !wait.is_zero() {
+            let now = self.clock.now();
+            self.health.note_complete(now.plus(wait), now);
+            sleep(wait).await;
+            return Ok(());
+        }
+        if self.attempted.replace(Some(Instant::now())).is_some() {
+            sleep(FIRST_FULL_PAUSE).await;
+        }
+        let staged = self.directory.stage()?;
+        // A restore may have replaced the cluster since the last backup.
+        let save = async { back_up(&cluster.with_new_pin().checked().await?, &staged).await };
+        save.await.map_err(|error| self.stop_for(error))?;
+        let Summary { cluster_id, revision, .. } =
+            Summary::read(staged.to_path_buf(), false).await?;
+        if revision > 0 {
+            return Err(Stop::Broken("the cluster now has v3 data".into()));
+        }
+        let is_same = |chain: &&Chain| {
+            let origin = origin(&self.directory, chain.tip()).ok();
+            origin.is_none_or(|it| parse_id(it.cluster_id) == cluster_id)
+        };
+        let head = chain.filter(is_same).map_or_else(|| Head::after(newest.as_ref(), 0), Head::of);
+        Ok(self.add_full(staged, head, self.clock.now())?)
+    }
+}

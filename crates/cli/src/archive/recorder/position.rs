@@ -1,0 +1,143 @@
+//! The position at which an archive continues. Before appending, `backup --follow` checks that the
+//! cluster still has the last archived revision unchanged, which detects a rollback.
+
+use client::v3::{Client, prefix_range};
+use etcd_proto::{Error, KeyValue, RangeRequest};
+
+use super::stop::Stop;
+use super::summary::Summary;
+use super::users::Saved;
+use crate::ControlError;
+use crate::archive::catalog::Chain;
+use crate::archive::directory::Directory;
+use crate::archive::fingerprint;
+use crate::archive::name::{FileName, Kind, Link};
+use crate::archive::users::Stated;
+use crate::v3_data::nodes::{etcd_error, read_page};
+use crate::v3_data::pager::Pager;
+use crate::v3_data::spool::detached;
+use crate::v3_data::times::TimeCursor;
+use crate::v3_data::when::Time;
+
+/// The end of a timeline (one unbroken history in the archive), which the next file continues.
+#[derive(Clone, Copy, Default)]
+pub struct Head {
+    pub timeline: u32,
+    pub link: Link,
+    pub revision: i64,
+}
+
+impl Head {
+    pub fn of(chain: &Chain) -> Head {
+        Head { timeline: chain.timeline(), link: chain.link(), revision: chain.last() }
+    }
+
+    /// The head of a new timeline that follows `chain`, or that begins a new archive if `None`.
+    pub(crate) fn after(chain: Option<&Chain>, revision: i64) -> Head {
+        let link = Link::start(chain.map_or_else(rand::random, Chain::history), rand::random());
+        Head { timeline: chain.map_or(1, |it| it.timeline().saturating_add(1)), link, revision }
+    }
+
+    /// Returns the name of the next file of the timeline. Any new ID is taken from `random`.
+    pub fn name(self, kind: Kind, last: i64, time: Time, random: u64) -> FileName {
+        let after = if kind == Kind::Segment { self.revision } else { last };
+        let link = Some(self.link.next(kind, random));
+        FileName { timeline: self.timeline, after, last, time, kind, link }
+    }
+}
+
+#[derive(Default)]
+pub struct Position {
+    pub head: Head,
+    pub cluster_id: u64,
+    /// The version of the users in the timeline's newest full backup; `None` if it has none yet.
+    pub users: Option<Saved>,
+    /// A sample change from the last revision. A cluster that lacks it has been rolled back.
+    pub witness: Option<KeyValue>,
+    /// The cluster's timestamp of the last revision. It detects a rollback even if the same change
+    /// was made again.
+    time: Option<Time>,
+    /// The digest of all keys, which detects a rollback while the timeline has no segments.
+    digest: Option<u64>,
+}
+
+impl Position {
+    pub fn new(head: Head, cluster_id: u64) -> Position {
+        Position { head, cluster_id, ..Position::default() }
+    }
+
+    pub async fn read(directory: &Directory, chain: &Chain) -> Result<Position, ControlError> {
+        let (files, newest) = (directory.clone(), chain.fulls.last().copied());
+        let read = move || newest.map(|full| Stated::read(&files, &full));
+        let stated = tokio::task::spawn_blocking(read).await.expect("reading does not panic");
+        let users = stated.map(|stated| match stated {
+            Stated::Version(in_file) => Saved { reported: Some(in_file), in_file },
+            Stated::Nothing | Stated::Unreadable => Saved { reported: None, in_file: 0 },
+        });
+        let mut position = Position { head: Head::of(chain), users, ..Position::default() };
+        let tip = chain.tip();
+        if tip.kind != Kind::Segment {
+            let Summary { cluster_id, digest, .. } =
+                Summary::read(directory.path(tip), true).await?;
+            return Ok(Position { cluster_id, digest: Some(digest), ..position });
+        }
+        for part in directory.read_segment(tip) {
+            let mut part = part?;
+            position.cluster_id = part.cluster_id;
+            position.time = part.has_cluster_times.then(|| Time(part.time_of(tip.last)));
+            position.witness = part.changes.pop().map(detached);
+        }
+        Ok(position)
+    }
+
+    /// Fails if the cluster's timestamp or keys at the last archived revision differ from `time` or
+    /// `digest`. The archived change `witness` is checked later, by the watch.
+    pub(crate) async fn compare(&self, client: &Client) -> Result<(), Stop> {
+        let revision = self.head.revision;
+        if let Some(time) = self.time
+            && let Some(mark) = TimeCursor::default().mark_of(client, revision).await?
+            && mark.time_ms != time.0
+        {
+            return Err(self.contradicted());
+        }
+        let Some(mut difference) = self.digest else { return Ok(()) };
+        let mut pager = Pager::new(prefix_range(""));
+        while let Some(request) = pager.request(revision) {
+            let page = match read_page(client, request).await {
+                // Ignore the compaction here: the watch that follows fails on it and reports it.
+                Err(status) if etcd_error(&status) == Error::Compacted => return Ok(()),
+                page => page?,
+            };
+            pager.advance(&page);
+            page.kvs.iter().for_each(|pair| difference ^= fingerprint(pair));
+        }
+        if difference == 0 { Ok(()) } else { Err(self.contradicted()) }
+    }
+
+    /// Whether a watch can replay the last archived revision, to look for the change `witness`. If
+    /// a compaction prevents that, reads the witness's key instead, and fails if it differs.
+    pub(crate) async fn has_events(&self, client: &Client) -> Result<bool, Stop> {
+        let Some(witness) = &self.witness else { return Ok(false) };
+        let read = async |revision, count_only| {
+            let range =
+                RangeRequest { key: witness.key.clone(), revision, count_only, ..<_>::default() };
+            match client.call(range).await {
+                Err(status) if etcd_error(&status) == Error::Compacted => Ok(None),
+                response => response.map(|it| Some(it.kvs)),
+            }
+        };
+        if read(self.head.revision - 1, true).await?.is_some() {
+            return Ok(true);
+        }
+        match read(self.head.revision, false).await? {
+            // Ignore the compaction here: the watch that follows fails on it and reports it.
+            None => Ok(true),
+            Some(found) if found.first() == Some(witness).filter(|it| it.version > 0) => Ok(false),
+            Some(_) => Err(self.contradicted()),
+        }
+    }
+
+    pub(crate) fn contradicted(&self) -> Stop {
+        Stop::Broken(format!("the cluster has another revision {}", self.head.revision))
+    }
+}

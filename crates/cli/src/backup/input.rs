@@ -1,0 +1,177 @@
+//! Reads backups from files and pipes.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, Write};
+use std::path::{Path, PathBuf};
+
+use backup::etcd::is_snapshot;
+use backup::{BackupError, Entry, Origin, Reader, ZSTD_MAGIC, decompressed};
+use indicatif::ProgressBar;
+
+use super::etcd_snapshot::to_backup;
+use crate::ControlError;
+use crate::output::spinner;
+use crate::v3_data::selection::Selection;
+use crate::v3_data::sorter::Sorter;
+use crate::v3_data::spool::explain;
+const UTF8_MARK: &[u8] = "\u{feff}".as_bytes();
+/// The highest v2 index and v3 revision that a backup's source is known to have reached, even
+/// after the backup was taken.
+#[derive(Clone, Copy, Default)]
+pub struct Ceiling {
+    pub index: u64,
+    pub revision: i64,
+}
+
+/// A backup, an etcd snapshot or plain lines, compressed or not, that can be read repeatedly.
+pub struct Input {
+    pub name: PathBuf,
+    pub file: File,
+    pub are_lines: bool,
+}
+
+impl Input {
+    /// Opens `path`, where `-` is standard input. A pipe is first copied to a temporary file, so
+    /// that all of it can be checked before anything is written to the cluster.
+    pub fn open(path: &Path, are_lines: bool) -> Result<Input, ControlError> {
+        let open = || {
+            if path == Path::new("-") {
+                return spool(io::stdin());
+            }
+            let file = File::open(path)?;
+            if file.metadata()?.is_file() { Ok(file) } else { spool(file) }
+        };
+        let convert = |mut file: File| {
+            file.rewind()?;
+            let start = start_of(&file)?;
+            match utf16_order(&start) {
+                Some(order) if are_lines => from_utf16(file, order),
+                _ if !are_lines && is_snapshot(&start) => to_backup(&file, "etcd"),
+                _ => Ok(file),
+            }
+        };
+        let file = open().and_then(convert).map_err(|error| bad(path, error.into()))?;
+        Ok(Input { name: path.into(), file, are_lines })
+    }
+
+    /// Iterates over the entries from the beginning.
+    pub(crate) fn entries(&mut self) -> Result<Entries<'_>, ControlError> {
+        let begin = || {
+            let lines = decompressed(&self.file)?;
+            if self.are_lines { Ok(Reader::of_lines(lines)) } else { Reader::begin(lines) }
+        };
+        Ok(Entries { name: &self.name, reader: begin().map_err(|error| bad(&self.name, error))? })
+    }
+
+    /// Adds the selected v3 keys to a sorter, and passes all other entries to `take`. Returns the
+    /// v3 revision, or 0 if there is none.
+    pub(crate) fn sort_keys(
+        &mut self,
+        selection: &Selection,
+        sorter: &mut Sorter,
+        take: &mut dyn FnMut(Entry) -> io::Result<()>,
+    ) -> Result<i64, ControlError> {
+        let (mut revision, progress) = (0, reading_progress());
+        for entry in progress.wrap_iter(self.entries()?) {
+            match entry? {
+                Entry::KeyValue(pair) if selection.contains(&pair.key) => sorter.push(pair),
+                Entry::KeyValue(_) => Ok(()),
+                Entry::Revision(found) => {
+                    revision = found;
+                    Ok(())
+                }
+                other => take(other),
+            }
+            .map_err(unspooled)?;
+        }
+        Ok(revision)
+    }
+}
+
+pub(crate) fn reading_progress() -> ProgressBar {
+    spinner("{spinner} reading, {elapsed}")
+}
+
+pub(crate) fn unspooled(error: io::Error) -> ControlError {
+    ControlError::NotNow(explain(error))
+}
+
+/// One pass over an [`Input`].
+pub(crate) struct Entries<'a> {
+    name: &'a Path,
+    reader: Reader<Box<dyn BufRead + 'a>>,
+}
+
+impl Entries<'_> {
+    pub(crate) fn into_origin(self) -> Origin {
+        self.reader.into_origin()
+    }
+}
+
+impl Iterator for Entries<'_> {
+    type Item = Result<Entry, ControlError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.reader.next_entry().map_err(|error| bad(self.name, error)).transpose()
+    }
+}
+
+/// Reads a backup to its end. Returns the number of keys.
+pub fn verify(path: &Path) -> Result<u64, ControlError> {
+    Input::open(path, false)?.entries()?.map(|entry| Ok(u64::from(entry?.is_key()))).sum()
+}
+
+/// Reads enough bytes to detect the format.
+fn start_of(input: impl Read) -> io::Result<Vec<u8>> {
+    let mut start = Vec::new();
+    input.take(20).read_to_end(&mut start).map(|_| start)
+}
+
+/// Returns the decoder of code units if the text starts with a UTF-16 byte order mark.
+fn utf16_order(start: &[u8]) -> Option<fn([u8; 2]) -> u16> {
+    match start {
+        [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
+        [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
+        _ => None,
+    }
+}
+
+/// Converts UTF-16, which Windows PowerShell's `>` writes, into a temporary UTF-8 file.
+fn from_utf16(mut file: File, order: fn([u8; 2]) -> u16) -> io::Result<File> {
+    file.rewind()?;
+    let (mut left_bytes, mut failure) = (file.metadata()?.len(), None);
+    let (mut input, mut output) = (BufReader::new(file), BufWriter::new(tempfile::tempfile()?));
+    let units = std::iter::from_fn(|| {
+        left_bytes = left_bytes.checked_sub(2)?;
+        let mut unit = [0; 2];
+        failure = input.read_exact(&mut unit).err();
+        failure.is_none().then(|| order(unit))
+    });
+    let invalid = || io::Error::other("it is not valid UTF-16; save it as UTF-8");
+    for character in char::decode_utf16(units) {
+        write!(output, "{}", character.map_err(|_| invalid())?)?;
+    }
+    match failure {
+        Some(error) => Err(error),
+        None if left_bytes > 0 => Err(invalid()),
+        None => Ok(output.into_inner()?),
+    }
+}
+
+fn spool(mut pipe: impl Read) -> io::Result<File> {
+    let start = start_of(&mut pipe)?;
+    // Check the first bytes before copying, so that input like /dev/zero cannot fill the disk.
+    let is_start = |byte: &u8| byte.is_ascii_whitespace() || [b'{', ZSTD_MAGIC[0]].contains(byte);
+    let has_mark = start.starts_with(UTF8_MARK) || utf16_order(&start).is_some();
+    if !start.first().is_none_or(is_start) && !has_mark && !is_snapshot(&start) {
+        return Err(io::Error::other("it is neither JSON nor Zstandard, nor an etcd snapshot"));
+    }
+    let mut pipe = start.chain(pipe);
+    let copy = |mut file| io::copy(&mut pipe, &mut file).map(|_| file);
+    let copied = tempfile::tempfile().and_then(copy);
+    copied.map_err(|error| io::Error::other(format!("copying it to $TMPDIR failed: {error}")))
+}
+
+fn bad(path: &Path, error: BackupError) -> ControlError {
+    ControlError::Arguments(format!("{}: {error}", path.display()))
+}

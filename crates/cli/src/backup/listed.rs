@@ -1,0 +1,138 @@
+//! Takes a backup through a client listener, by listing the v2 keys if no backup is streamed.
+
+use std::path::Path;
+
+use backup::{Format, Item, Writer};
+use client::v3::{Client, prefix_range};
+use client::{ClientError, Connection, Endpoint, Entry, Operator, OperatorError, Pages};
+use etcd_proto::RangeRequest;
+use kv::Key;
+use os::terminal::warn;
+
+use super::download::download;
+use super::pending_file::Unfinished;
+use crate::ControlError;
+use crate::cluster::check_release;
+use crate::cluster::login_errors::{explain, explain_v2, is_denied_call};
+use crate::restore::access::V2_AUTH_ROUTE;
+use crate::restore::writes::TIMEOUT;
+use crate::upgrade::reached_index;
+use crate::v2_keys::listing::ImpliedDirectories;
+
+/// Saves the keys of a server through its client listener, and returns their number.
+///
+/// gryadka nodes stream a complete backup to administrators. Otherwise the keys are listed through
+/// the v2 API, with a warning on standard error about what that misses. It is an error if a
+/// missing role would omit v3 keys. A real etcd replaces invalid UTF-8 with U+FFFD; each key that
+/// may be affected is also marked in the backup.
+pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, ControlError> {
+    let mut backup = Unfinished::new(path)?;
+    let server = Operator::new(endpoint.url());
+    let version = server.get("/version", TIMEOUT).await?;
+    check_release(server.url(), &version).map_err(ControlError::Refused)?;
+    let is_gryadka = version["gryadka"].is_string();
+    let is_protected = if is_gryadka {
+        match download(&server, &mut backup).await? {
+            Err(OperatorError::Refused { status: 403, .. }) => {
+                if version["protocol"] == "raft" {
+                    require_no_v3_keys(endpoint).await?;
+                }
+                warn("warning: without the admin role, a backup is not a snapshot of one moment");
+                true
+            }
+            sent => return sent.map_err(|it| explain(it).into()).and_then(|()| backup.finish()),
+        }
+    } else {
+        warn("warning: etcd does not list hidden keys (_name) or v3 keys; they are not saved");
+        match server.get(V2_AUTH_ROUTE, TIMEOUT).await {
+            Err(OperatorError::Refused { status, .. }) => matches!(status, 401 | 403),
+            shown => shown?["enabled"] == true,
+        }
+    };
+    let mut listing = Listing {
+        connection: Connection::new(endpoint.url(), TIMEOUT),
+        pages: Pages::of("").with_hidden(true),
+        implied: ImpliedDirectories::default(),
+        is_gryadka,
+    };
+    let first = listing.next().await?.unwrap_or_default();
+    // The header is written before later pages are read, so its format must allow for any key.
+    let least = if listing.pages.is_finished() { Format::Plain } else { Format::Extended };
+    let format = first.iter().map(Item::format).fold(least, Format::max);
+    let cluster_id = server.cluster_id(TIMEOUT).await?.unwrap_or_default();
+    let index = reached_index(&server).await?;
+    let (mut writer, heading) =
+        Writer::begin(endpoint.name(), cluster_id, "etcd", index, format, is_protected);
+    backup.write(&[heading, writer.items(first)].concat())?;
+    while let Some(items) = listing.next().await? {
+        backup.write(&writer.items(items))?;
+    }
+    backup.write(&writer.end(None))?;
+    backup.finish()
+}
+
+/// Fails unless this user can see that the node has no v3 keys.
+async fn require_no_v3_keys(endpoint: &Endpoint) -> Result<(), ControlError> {
+    let (key, range_end) = prefix_range("");
+    let count = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
+    let counted = async { Client::connect(endpoint.url()).await?.call(count).await };
+    let found = match counted.await {
+        Ok(response) if response.count == 0 => return Ok(()),
+        Ok(response) => format!("{} v3 keys", response.count),
+        Err(status) if is_denied_call(&status) => "any v3 keys".into(),
+        Err(status) => {
+            return Err(ControlError::NotNow(format!("{}: {}", endpoint.name(), status.message())));
+        }
+    };
+    Err(ControlError::Refused(format!(
+        "without the admin role, the backup would omit {found}; nothing was saved. Log in as a \
+         user with that role"
+    )))
+}
+
+struct Listing {
+    connection: Connection,
+    pages: Pages,
+    implied: ImpliedDirectories,
+    is_gryadka: bool,
+}
+
+impl Listing {
+    async fn next(&mut self) -> Result<Option<Vec<Item>>, ControlError> {
+        let failed = |error: ClientError| ControlError::NotNow(explain_v2(error).to_string());
+        let page = self.connection.next_page(&mut self.pages).await.map_err(failed)?;
+        let Some(entries) = page else { return Ok(None) };
+        let mut items = Vec::new();
+        for entry in self.implied.remove(entries, self.pages.is_finished()) {
+            let mut item = item_of(entry)?;
+            let name = item.key.as_str();
+            if item.is_lossy && !self.is_gryadka {
+                warn(format!(
+                    "warning: {name:?} may not be saved exactly: it contains U+FFFD, which etcd \
+                     returns in place of invalid UTF-8"
+                ));
+            } else if std::mem::take(&mut item.is_lossy) && item.value.is_some() {
+                // gryadka also lists invalid UTF-8 as U+FFFD, so get the key for its real bytes.
+                item.value = self.connection.get_value(name).await.map_err(failed)?;
+                if item.value.is_none() {
+                    continue;
+                }
+            }
+            items.push(item);
+        }
+        Ok(Some(items))
+    }
+}
+
+fn item_of(entry: Entry) -> Result<Item, ControlError> {
+    let Entry { key, value, is_directory, created_index, modified_index, ttl, .. } = entry;
+    let is_lossy = [&key, &value].iter().any(|text| text.contains(char::REPLACEMENT_CHARACTER));
+    let invalid = |error| ControlError::Refused(format!("{key:?}: {error}"));
+    let key = Key::try_from(key.as_str()).map_err(invalid)?;
+    let value = (!is_directory).then(|| value.into());
+    let mut item = Item::new(key, value, ttl);
+    item.is_lossy = is_lossy;
+    item.created_index = created_index;
+    item.modified_index = modified_index;
+    Ok(item)
+}

@@ -1,0 +1,114 @@
+//! The entry point of `gryadkactl`: this crate's commands as boxed futures.
+//!
+//! An `async fn` is compiled by each crate that awaits it, at that crate's optimization level.
+//! Boxing the futures compiles them in this crate instead, whose level is lower.
+
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+use client::{Endpoint, Security, Watcher};
+use config::Cluster;
+use futures::future::LocalBoxFuture;
+
+use crate::acceptors::change::{AcceptorControl, At, Pace};
+use crate::acceptors::dump::Format;
+use crate::acceptors::plan::Operation;
+use crate::acceptors::single_step::SingleStep;
+use crate::archive::recorder::{ArchiveHealth, Retention};
+use crate::backup::EtcdSource;
+use crate::cluster::ClusterHandle;
+use crate::error::ControlError;
+use crate::import_gryadka_js::Import;
+use crate::restore::restorer::RestoreOptions;
+use crate::status::StatusOptions;
+use crate::v2_keys::listing::KeyFormat;
+use crate::v2_keys::{KeyCommand, KeyError, Keys};
+use crate::v3_data::when::When;
+use crate::v3_keys::{HistoryQuery, Revert, V3Keys};
+
+type Done = Result<(), ControlError>;
+type Counted = Result<u64, ControlError>;
+type KeyDone = Result<(), KeyError>;
+
+macro_rules! boxed {
+    ($lifetime:lifetime: $($name:ident($($argument:ident: $type:ty),*) -> $output:ty = $original:path;)+) => {$(
+        #[inline(never)]
+        pub fn $name<$lifetime>($($argument: $type),*) -> LocalBoxFuture<$lifetime, $output> {
+            Box::pin($original($($argument),*))
+        }
+    )+};
+}
+
+boxed! {
+    'a:
+    operate(control: &'a AcceptorControl, operation: &'a Operation, pace: Pace)
+        -> Done = AcceptorControl::operate;
+    step(control: &'a AcceptorControl, step: SingleStep, at: &'a At, acceptor: &'a str,
+        quorum: usize) -> Done = AcceptorControl::step;
+    rescan(control: &'a AcceptorControl, pace: Pace) -> Done = AcceptorControl::rescan;
+    dump(control: &'a AcceptorControl, format: Format) -> Done = AcceptorControl::dump;
+    list_registers(control: &'a AcceptorControl, acceptor: &'a str, is_deleted: bool)
+        -> Done = AcceptorControl::list;
+    wipe(control: &'a AcceptorControl, acceptor: &'a str) -> Done = AcceptorControl::wipe;
+    back_up(cluster: &'a ClusterHandle, path: &'a Path) -> Counted = crate::backup::back_up;
+    back_up_listed(endpoint: &'a Endpoint, path: &'a Path) -> Counted = crate::back_up_listed;
+    export_etcd(cluster: &'a ClusterHandle, path: &'a Path)
+        -> Result<i64, ControlError> = crate::backup::export_etcd;
+    restore(path: &'a Path, are_lines: bool, at: Option<When>, cluster: &'a ClusterHandle,
+        options: RestoreOptions) -> Counted = crate::restore::restorer::restore;
+    follow(cluster: &'a ClusterHandle, path: &'a Path, retention: Retention, health: &'a ArchiveHealth)
+        -> Done = crate::archive::recorder::follow;
+    abort_restore(cluster: &'a ClusterHandle) -> Done = crate::restore::hold::abort_restore;
+    import(import: Import, cluster: &'a ClusterHandle, timeout: Duration) -> Done = Import::perform;
+    connect_to_etcd(endpoint: &'a Endpoint, security: &'a Security, login: Option<(&'a str,
+        &'a str)>) -> Result<EtcdSource, ControlError> = EtcdSource::connect;
+    back_up_etcd(source: &'a EtcdSource, path: &'a Path) -> Counted = EtcdSource::back_up;
+    import_etcd(source: &'a EtcdSource, cluster: &'a ClusterHandle, options: RestoreOptions)
+        -> Counted = EtcdSource::import_into;
+    show_status_at(nodes: &'a [Endpoint], options: StatusOptions) -> Done = crate::show_status_at;
+    show_status_of(cluster: &'a Cluster, options: StatusOptions) -> Done = crate::show_status_of;
+    show_top_at(cluster: &'a ClusterHandle, every: Duration, count: Option<u64>)
+        -> Done = crate::status::top::show_top_at;
+    show_top_of(admins: &'a ClusterHandle, every: Duration, count: Option<u64>)
+        -> Done = crate::status::top::show_top_of;
+    show_clients(cluster: &'a ClusterHandle, most: usize, format: crate::Format)
+        -> Done = crate::status::clients::show_clients;
+    disconnect_clients(cluster: &'a ClusterHandle, user: Option<&'a str>, address: Option<std::net::IpAddr>)
+        -> Done = crate::status::clients::disconnect_clients;
+    scrub(cluster: &'a ClusterHandle) -> Done = crate::scrub::scrub;
+    show_upgrade(cluster: &'a ClusterHandle) -> Done = crate::upgrade::show;
+    finish_upgrade(cluster: &'a ClusterHandle) -> Done = crate::upgrade::finish;
+    check(cluster: &'a ClusterHandle) -> Result<(), String> = ClusterHandle::check;
+    cluster_id(cluster: &'a ClusterHandle) -> Option<String> = ClusterHandle::id;
+    cluster_id_at(url: &'a str, security: &'a Security, timeout: Duration)
+        -> Option<String> = crate::cluster::cluster_id_at;
+    find_wrong_listener(cluster: &'a ClusterHandle, kind: &'a str)
+        -> Option<String> = ClusterHandle::find_wrong_listener;
+    debug(cluster: &'a ClusterHandle, path: &'a str, merges: bool)
+        -> Result<serde_json::Value, KeyError> = crate::status::debug::debug;
+    perform(keys: &'a mut Keys, command: KeyCommand) -> KeyDone = Keys::perform;
+    show_changes(watcher: Watcher, initial: bool, count: Option<usize>, format: KeyFormat)
+        -> KeyDone = crate::show_changes;
+    show_leaders(watcher: Watcher) -> KeyDone = crate::show_leaders;
+    hint_at_v2(cluster: &'a ClusterHandle, key: &'a str) -> Option<String> = crate::other_keyspace::hint_at_v2;
+    hint_at_v3(cluster: &'a ClusterHandle, key: &'a str) -> Option<String> = crate::other_keyspace::hint_at_v3;
+    v3_keys(cluster: &'a ClusterHandle, format: KeyFormat)
+        -> Result<V3Keys, KeyError> = V3Keys::new;
+    v3_resolve(keys: &'a mut V3Keys, prefix: Bytes, when: When)
+        -> Result<i64, KeyError> = V3Keys::resolve;
+    v3_history(keys: V3Keys, query: HistoryQuery) -> KeyDone = V3Keys::history;
+    v3_revert(keys: V3Keys, revert: Revert) -> KeyDone = V3Keys::revert;
+    v3_get(keys: V3Keys, key: Bytes, revision: i64) -> KeyDone = V3Keys::get;
+    v3_list(keys: V3Keys, prefix: Bytes, revision: i64, limit: Option<u64>)
+        -> KeyDone = V3Keys::list;
+    v3_watch(keys: V3Keys, key: Bytes, is_prefix: bool, revision: i64, count: Option<usize>)
+        -> KeyDone = V3Keys::watch;
+    v3_put(keys: V3Keys, key: Bytes, value: Bytes, ttl: Option<Duration>) -> KeyDone = V3Keys::put;
+    v3_delete(keys: V3Keys, key: Bytes) -> KeyDone = V3Keys::delete;
+    v3_delete_prefix(keys: V3Keys, prefix: Bytes, is_confirmed: bool)
+        -> KeyDone = V3Keys::delete_prefix;
+    v3_observe(keys: V3Keys, name: String) -> KeyDone = V3Keys::observe;
+    v3_compact(keys: V3Keys, when: When) -> KeyDone = V3Keys::compact;
+    v3_compact_all(keys: V3Keys) -> KeyDone = V3Keys::compact_all;
+}

@@ -1,0 +1,232 @@
+//! Decides from one member's metrics whether it has room for writes. The module does no I/O. In the
+//! retention mode `fit`, a member discards its oldest history to stay within its limits.
+
+use health::capacity::{Limit, Resource, kept_bytes};
+use indicatif::HumanBytes;
+
+use super::growth::Growth;
+use crate::status::metrics::Metrics;
+
+pub struct Member(pub Metrics);
+
+/// A member's usage of one limit, in the `fit` retention mode.
+struct Account {
+    limit: Limit,
+    live_bytes: u64,
+    history_bytes: u64,
+}
+
+impl Member {
+    /// Describes the space that the member lacks, if any. The `fit` retention mode frees space by
+    /// discarding history, and so does a restore for which `frees_history` is set.
+    pub(crate) fn shortage(&self, growth: Growth, frees_history: bool) -> Option<String> {
+        let has_alarm = self.0.get_where("gryadka_alarm_active", "alarm", "NOSPACE") == Some(1.0);
+        if has_alarm && !frees_history && growth.of(Resource::Quota).total_bytes() > 0 {
+            return Some("has the alarm NOSPACE".into());
+        }
+        for resource in Resource::ALL {
+            let Some((left, needed)) = self.balance(resource, growth, frees_history) else {
+                continue;
+            };
+            if needed > 0 && needed as u64 > left {
+                let (left, place, needed) =
+                    (HumanBytes(left), place(resource), HumanBytes(needed as u64));
+                return Some(format!("has {left} left {place}, but the keys need about {needed}"));
+            }
+        }
+        None
+    }
+
+    /// Returns the bytes that are free under a limit, and the bytes that the writes need.
+    fn balance(
+        &self,
+        resource: Resource,
+        growth: Growth,
+        frees_history: bool,
+    ) -> Option<(u64, i64)> {
+        let change = growth.of(resource);
+        // For a while, each value is in the Raft log too.
+        let log_bytes = if resource == Resource::Disk { change.total_bytes() } else { 0 };
+        match self.account(resource) {
+            // For the disk, use the free space and not the hard limit. That limit sets aside room
+            // for a snapshot, and live data may use that room.
+            Some(account) if resource == Resource::Disk => {
+                let left = self.room(resource)?.saturating_add(account.history_bytes);
+                Some((left, change.live_bytes + log_bytes))
+            }
+            Some(Account { limit, live_bytes, .. }) => {
+                Some((limit.hard_bytes.saturating_sub(live_bytes), change.live_bytes))
+            }
+            None => {
+                let freed = if frees_history { self.all_history(resource) } else { 0 };
+                Some((self.room(resource)?.saturating_add(freed), change.total_bytes() + log_bytes))
+            }
+        }
+    }
+
+    /// Whether the writes make `fit` discard any history.
+    pub(crate) fn discards(&self, growth: Growth) -> bool {
+        Resource::ALL.into_iter().any(|it| self.kept_after(growth, it).is_some())
+    }
+
+    /// Explains why the writes would make `fit` discard a revision, if they would. `since` is the
+    /// size of the changes after that revision.
+    pub(crate) fn pushes_out(&self, growth: Growth, since: Growth) -> Option<String> {
+        for resource in Resource::ALL {
+            let Some(kept) = self.kept_after(growth, resource) else { continue };
+            let change = growth.of(resource);
+            let mut needed = since.of(resource).history_bytes;
+            if resource == Resource::Memory {
+                // Recreating a deleted key moves its name from the history back to live data.
+                needed = (needed - change.live_bytes.max(0)).max(0);
+            }
+            let needed = (needed + change.history_bytes).max(0) as u64;
+            if needed > kept {
+                let (kept, place, needed) = (HumanBytes(kept), place(resource), HumanBytes(needed));
+                return Some(format!(
+                    "has room {place} for {kept} of history beside the keys, but needs about {needed}"
+                ));
+            }
+        }
+        None
+    }
+
+    /// How much history `fit` keeps after the writes; `None` if it keeps all.
+    fn kept_after(&self, growth: Growth, resource: Resource) -> Option<u64> {
+        let (account, change) = (self.account(resource)?, growth.of(resource));
+        account.limit.history_budget(account.live_bytes)?;
+        // No budget means that the new live data leaves no room for any history.
+        let live_bytes = account.live_bytes.saturating_add_signed(change.live_bytes);
+        let budget = account.limit.history_budget(live_bytes).unwrap_or(0);
+        let history_bytes = account.history_bytes.saturating_add_signed(change.history_bytes);
+        (history_bytes > budget).then(|| kept_bytes(budget))
+    }
+
+    /// Reads the usage of a limit. `None` if the member has no such limit, or is not in `fit` mode.
+    fn account(&self, resource: Resource) -> Option<Account> {
+        let get = |part| self.gauge(part, resource);
+        Some(Account {
+            limit: Limit { target_bytes: get("target")?, hard_bytes: get("wall")? },
+            live_bytes: get("live")?,
+            history_bytes: get("history")?,
+        })
+    }
+
+    /// The free bytes. etcd reports only its quota.
+    fn room(&self, resource: Resource) -> Option<u64> {
+        match resource {
+            Resource::Quota => {
+                let quota = self.get("etcd_server_quota_backend_bytes")?;
+                let used = self.get("etcd_mvcc_db_total_size_in_use_in_bytes")?;
+                let has_quota = quota > 0 && self.get("gryadka_has_quota") != Some(0);
+                has_quota.then(|| quota.saturating_sub(used))
+            }
+            Resource::Memory => self.get("gryadka_memory_room_bytes"),
+            Resource::Disk => self.get("gryadka_disk_room_bytes").or_else(|| {
+                Some(self.get("gryadka_disk_free_bytes")?.saturating_sub(storage::RESERVE_BYTES))
+            }),
+        }
+    }
+
+    /// The size of the whole history. Valid only without keys, when all stored data is history.
+    fn all_history(&self, resource: Resource) -> u64 {
+        let stored = self.get("etcd_mvcc_db_total_size_in_use_in_bytes");
+        let stored = stored.filter(|_| resource != Resource::Memory);
+        self.gauge("history", resource).or(stored).unwrap_or(0)
+    }
+
+    fn gauge(&self, part: &str, resource: Resource) -> Option<u64> {
+        let name = format!("gryadka_room_{part}_bytes");
+        Some(self.0.get_where(&name, "limit", resource.name())? as u64)
+    }
+
+    fn get(&self, name: &str) -> Option<u64> {
+        Some(self.0.get(name)? as u64)
+    }
+}
+
+fn place(resource: Resource) -> &'static str {
+    match resource {
+        Resource::Quota => "in its quota",
+        Resource::Memory => "in memory",
+        Resource::Disk => "on its disk",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_proto::KeyValue;
+
+    use super::*;
+
+    /// A key that takes this much of the quota.
+    fn key(bytes: usize) -> KeyValue {
+        KeyValue { key: "k".into(), value: vec![0; bytes - 65].into(), ..KeyValue::default() }
+    }
+
+    fn write(before: Option<usize>, after: Option<usize>) -> Growth {
+        let mut growth = Growth::default();
+        growth.add(before.map(key).as_ref(), after.map(key).as_ref());
+        growth
+    }
+
+    fn fitting(limit: &str, live: u64, history: u64) -> Member {
+        Member(Metrics::parse(&gauges(limit, live, history)))
+    }
+
+    fn gauges(limit: &str, live: u64, history: u64) -> String {
+        let gauges = [("target", 8500), ("wall", 10_000), ("live", live), ("history", history)];
+        let line =
+            |(part, bytes)| format!("gryadka_room_{part}_bytes{{limit=\"{limit}\"}} {bytes}\n");
+        gauges.map(line).concat()
+    }
+
+    #[test]
+    fn each_reported_limit_is_checked() {
+        let shortage = |text: &str, frees| {
+            Member(Metrics::parse(text)).shortage(write(None, Some(1000)), frees)
+        };
+        let etcd =
+            "etcd_server_quota_backend_bytes 2e+03\netcd_mvcc_db_total_size_in_use_in_bytes 1001";
+        for (metrics, place) in [
+            (etcd, "quota"),
+            ("gryadka_memory_room_bytes 129", "memory"),
+            ("gryadka_disk_room_bytes 1999", "disk"),
+            ("gryadka_disk_free_bytes 1000000", "disk"),
+        ] {
+            assert!(shortage(metrics, false).unwrap().contains(place), "{metrics}");
+        }
+        assert_eq!(shortage("gryadka_memory_room_bytes 130", false), None);
+        assert_eq!(shortage(etcd, true), None);
+    }
+
+    #[test]
+    fn under_fit_only_the_live_data_must_fit() {
+        let member = fitting("quota", 6000, 2500);
+        assert_eq!(member.shortage(write(None, Some(3999)), false), None);
+        assert!(member.shortage(write(None, Some(4001)), false).unwrap().contains("quota"));
+        assert_eq!(member.shortage(write(Some(6000), Some(6000)), false), None);
+    }
+
+    #[test]
+    fn live_data_may_pass_the_hard_limit_of_a_disk_at_the_cost_of_the_history() {
+        let member =
+            Member(Metrics::parse(&(gauges("disk", 0, 1000) + "gryadka_disk_room_bytes 29000")));
+        assert_eq!(member.shortage(write(None, Some(15_000)), false), None);
+        assert!(member.discards(write(None, Some(15_000))));
+        assert!(member.shortage(write(None, Some(15_001)), false).is_some());
+    }
+
+    #[test]
+    fn older_history_makes_room_but_the_source_must_stay() {
+        let pushes_out = |bytes, history| {
+            let deletion = write(Some(bytes), None);
+            fitting("quota", 0, history).pushes_out(write(None, Some(bytes)), deletion).is_some()
+        };
+        assert!(!pushes_out(4000, 8500));
+        // All history fits into the budget, but a compaction would keep less than the source.
+        assert!(!pushes_out(4200, 4265));
+        assert!(pushes_out(4200, 8500));
+        assert!(pushes_out(4300, 4365));
+    }
+}

@@ -1,0 +1,71 @@
+//! The errors of operator commands, and their exit codes.
+
+use client::OperatorError;
+use config::ConfigError;
+use kv::floor::WrongClock;
+
+use super::acceptors::plan::PlanError;
+use super::cluster::login_errors::is_denied;
+
+/// Why an operator command failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ControlError {
+    /// The cluster file is unreadable or invalid.
+    #[error(transparent)]
+    File(#[from] ConfigError),
+    /// The arguments, or an input that they name, are invalid.
+    #[error("{0}")]
+    Arguments(String),
+    /// The operation is unsafe or does not apply to the cluster's state. Retrying does not help.
+    #[error("refused: {0}")]
+    Refused(String),
+    /// A temporary failure. The same command may succeed later.
+    #[error("{0}")]
+    NotNow(String),
+}
+
+impl ControlError {
+    /// The process exit code for this error.
+    pub fn exit_status(&self) -> i32 {
+        match self {
+            ControlError::NotNow(_) => 1,
+            ControlError::File(_) | ControlError::Arguments(_) => 2,
+            ControlError::Refused(_) => 3,
+        }
+    }
+}
+
+/// Converts a request's error. A 401 or 403 becomes `Refused`, so that it is not retried.
+pub(super) fn final_if_denied(error: OperatorError) -> ControlError {
+    if is_denied(&error) { ControlError::Refused(error.to_string()) } else { error.into() }
+}
+
+impl From<WrongClock> for ControlError {
+    fn from(error: WrongClock) -> Self {
+        ControlError::Refused(error.to_string())
+    }
+}
+
+impl From<PlanError> for ControlError {
+    fn from(refusal: PlanError) -> Self {
+        ControlError::Refused(refusal.to_string())
+    }
+}
+
+impl From<OperatorError> for ControlError {
+    /// Uses the node's error code to distinguish permanent rejections from temporary failures.
+    fn from(error: OperatorError) -> Self {
+        match &error {
+            OperatorError::Refused { code, message, .. } => match code.as_str() {
+                "UnsafeConfiguration"
+                | "AcceptorNotEmpty"
+                | "NotWiped"
+                | "OtherCluster"
+                | "BadRequest"
+                | "UnknownPlace" => ControlError::Refused(message.clone()),
+                _ => ControlError::NotNow(error.to_string()),
+            },
+            OperatorError::Silent { .. } => ControlError::NotNow(error.to_string()),
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! `gryadkactl lock` and `elect`: holds a lock while a command runs, or until a signal. Start at
+//! `contend`. Three helper processes supervise the command. The *guard* stops it when the lease
+//! ends, the *launcher* `exec`s it, and the *witness* shows whether a signal went to the whole
+//! process group, so that it need not be forwarded.
+
+mod contender;
+mod guard;
+mod launcher;
+mod processes;
+mod signals;
+mod witness;
+
+use std::ffi::OsString;
+use std::pin::pin;
+use std::time::Duration;
+use std::{io, process};
+
+use client::{Lease, Lock, LockLost, Tenure};
+pub(crate) use contender::Contender;
+use futures::future::LocalBoxFuture;
+use futures::{StreamExt, stream};
+use guard::{EXIT_LOST, Guard};
+use nix::sys::signal::Signal;
+use os::terminal::warn;
+use processes::{Exit, is_in_foreground};
+pub use signals::pass_on_ctrl_c;
+use signals::{Signals, die_of};
+use tokio::time::{sleep, timeout};
+use witness::Witness;
+
+use super::KeyError;
+use super::output::say;
+
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a sender such as systemd may take to signal the processes one by one.
+const SIGNAL_SPREAD: Duration = Duration::from_millis(25);
+const EXIT_CANNOT_RUN: i32 = 126;
+const EXIT_NOT_FOUND: i32 = 127;
+
+/// If this process was started as a helper of [`hold_lock`] or [`pass_on_ctrl_c`], does that job
+/// and exits. A binary that uses them must call this first.
+pub fn run_if_lock_guard() {
+    let words: Vec<OsString> = std::env::args_os().collect();
+    let Some((name, arguments)) = words.split_first() else { return };
+    let code = match (name.to_str(), arguments) {
+        (Some(guard::NAME), [pipe, plan @ ..]) => guard::run(pipe, plan),
+        (Some(launcher::NAME), [pipe, plan @ ..]) => Err(launcher::run(pipe, plan).unwrap_err()),
+        (Some(witness::NAME), []) => witness::run().map(|()| 0),
+        (Some(signals::INTERRUPTED), []) => die_of(Signal::SIGINT),
+        _ => return,
+    };
+    process::exit(code.unwrap_or_else(|error| {
+        warn(&error);
+        if error.kind() == io::ErrorKind::NotFound { EXIT_NOT_FOUND } else { EXIT_CANNOT_RUN }
+    }))
+}
+
+/// Acquires the lock at `key`, waiting at most `wait` for another holder, and runs `command`.
+/// Without a command it prints the fencing token and waits for a signal. Returns the exit code.
+///
+/// If a signal to this process ends the wait or kills the command, the lock is released and the
+/// signal re-raised, as flock(1) would die of it. Only then does a shell script stop on Ctrl-C.
+///
+/// Only `gryadkactl` should call this: it takes over the signals and children of the process, which
+/// must have no other thread.
+pub fn hold_lock(
+    lock: LocalBoxFuture<'_, Result<Lock, KeyError>>,
+    key: &str,
+    wait: Option<Duration>,
+    command: &[OsString],
+) -> Result<i32, KeyError> {
+    contend(lock, key, wait, command)
+}
+
+/// Acquires a v2 or v3 lock, runs `command` and releases the lock, as [`hold_lock`] describes.
+pub(crate) fn contend(
+    lock: impl Future<Output = Result<impl Contender, KeyError>>,
+    key: &str,
+    wait: Option<Duration>,
+    command: &[OsString],
+) -> Result<i32, KeyError> {
+    let mut signals = Signals::block().map_err(|error| failure(key, error))?;
+    // Never drop the runtime, because that would wait for any DNS lookup still in progress.
+    let system = std::mem::ManuallyDrop::new(actix::System::new());
+    let exit = system.block_on(async {
+        actix::spawn(crate::reload_certificates());
+        let mut lock = tokio::select! {
+            lock = lock => lock?,
+            signal = signals.next() => {
+                return signal.map(Exit::Signal).map_err(|error| failure(key, error));
+            }
+        };
+        let result = hold(&mut lock, key, wait, command, &mut signals).await;
+        // Discard pending signals, so that only a new one interrupts the release.
+        while signals.take_any().is_some() {}
+        match release(lock, &mut signals).await {
+            Ok(Some(Signal::SIGINT)) if is_in_foreground() => Ok(Exit::Signal(Signal::SIGINT)),
+            Ok(_) | Err(LockLost::NotAcquired) => result,
+            Err(lost) => {
+                warn(format!("{key:?}: {lost}"));
+                Ok(EXIT_LOST)
+            }
+        }
+    })?;
+    match exit {
+        Exit::Signal(signal) if signals.was_received(signal) => die_of(signal),
+        exit => Ok(exit.code()),
+    }
+}
+
+fn failure(key: &str, error: io::Error) -> KeyError {
+    KeyError::Silent(format!("lock {key:?}: {error}"))
+}
+
+async fn hold(
+    lock: &mut impl Contender,
+    key: &str,
+    wait: Option<Duration>,
+    command: &[OsString],
+    signals: &mut Signals,
+) -> Result<Exit, KeyError> {
+    let failed = |error| failure(key, error);
+    let lease = tokio::select! {
+        biased;
+        signal = signals.next() => return signal.map(Exit::Signal).map_err(failed),
+        lease = acquire(lock, key, wait) => lease?,
+    };
+    if command.is_empty() {
+        say(&lease.token.to_string());
+        return tokio::select! {
+            _ = lock.tenure().lost() => Ok(EXIT_LOST),
+            signal = signals.next() => Ok(match signal.map_err(failed)? {
+                Signal::SIGINT if is_in_foreground() => Exit::Signal(Signal::SIGINT),
+                _ => Exit::Code(0),
+            }),
+        };
+    }
+    let plan = launcher::plan(&signals.blocked_here, command);
+    let guard = Guard::spawn(&plan, key, lease, lock.variables()).map_err(failed)?;
+    // The witness process detects signals that were sent to the whole process group. Start it last,
+    // so that any signal that it sees has also reached the guard or the command.
+    let mut witness = Witness::spawn();
+    let exit = supervise(lock.tenure(), guard, signals, &mut witness).await;
+    witness.stop().await;
+    exit.map_err(failed)
+}
+
+async fn acquire(
+    lock: &mut impl Contender,
+    key: &str,
+    wait: Option<Duration>,
+) -> Result<Lease, KeyError> {
+    if let Some(lease) = lock.try_acquire().await? {
+        return Ok(lease);
+    }
+    let held = |_| KeyError::Unexpected(format!("{key:?} is held by another client"));
+    timeout(wait.unwrap_or(Duration::MAX), lock.acquire()).await.map_err(held)?
+}
+
+async fn supervise(
+    tenure: &mut Tenure,
+    mut guard: Guard,
+    signals: &mut Signals,
+    witness: &mut Witness,
+) -> io::Result<Exit> {
+    // Use a stream, so that a query to the witness neither delays a renewal nor is canceled by one.
+    let mut arrivals = pin!(
+        stream::unfold((signals, witness), |(signals, witness)| async move {
+            let signal = signals.next().await.ok()?;
+            sleep(SIGNAL_SPREAD).await;
+            // The witness process cannot count signals, so merge repeats within `SIGNAL_SPREAD`.
+            signals.take(signal);
+            let has_reached_group = witness.has_seen(signal).await;
+            Some(((signal, has_reached_group), (signals, witness)))
+        })
+        .fuse()
+    );
+    loop {
+        tokio::select! {
+            exit = guard.wait() => return exit,
+            Some((signal, has_reached_group)) = arrivals.next() => {
+                guard.forward(signal as i32, has_reached_group);
+            }
+            renewed = tenure.renewed() => match renewed {
+                Ok(lease) => guard.extend(lease),
+                // The guard has the same deadline, and stops the command itself.
+                Err(LockLost::NotRenewed) => return guard.wait().await,
+                Err(_) => {
+                    guard.stop();
+                    return guard.wait().await;
+                }
+            },
+        }
+    }
+}
+
+/// Releases the lock, and fails if it was lost earlier. Returns any signal that interrupted this.
+async fn release(
+    mut lock: impl Contender,
+    signals: &mut Signals,
+) -> Result<Option<Signal>, LockLost> {
+    let lease = lock.tenure().lease();
+    if let Err(lost) = &lease
+        && *lost != LockLost::NotAcquired
+    {
+        return Err(lost.clone());
+    }
+    let (released, signal) = tokio::select! {
+        released = timeout(RELEASE_TIMEOUT, lock.release()) => {
+            (released.ok().flatten(), None)
+        }
+        Ok(signal) = signals.next() => (None, Some(signal)),
+    };
+    // A missing key proves a revocation only if the lease did not run out during the release.
+    let is_valid = !lease?.time_valid().is_zero();
+    match released {
+        Some(false) if is_valid => return Err(LockLost::Revoked),
+        Some(_) => {}
+        None => warn("warning: the release was not confirmed; the lock expires with its TTL"),
+    }
+    Ok(signal)
+}

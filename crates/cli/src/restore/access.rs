@@ -1,0 +1,61 @@
+//! Who can read the keys, at the source of a backup and at the target of a restore. A store is
+//! *protected* if it requires logins, and *open* otherwise.
+
+use client::OperatorError;
+use client::v3::{Client, Code, Status};
+use etcd_proto::{AuthStatusRequest, AuthenticateRequest, Error};
+
+use super::run::ROUTE;
+use super::writes::START_TIMEOUT;
+use crate::ControlError;
+use crate::cluster::login_errors::{is_denied, is_denied_call};
+use crate::cluster::{ClusterHandle, Node, REQUEST_TIMEOUT};
+use crate::v3_data::nodes::etcd_error;
+
+/// The route at which etcd says whether its v2 API requires logins.
+pub const V2_AUTH_ROUTE: &str = "/v2/auth/enable";
+
+/// Whether a server's v3 API requires logins.
+pub async fn is_v3_protected(client: &Client) -> Result<bool, Status> {
+    match client.call(AuthStatusRequest {}).await {
+        Ok(status) => Ok(status.enabled),
+        // etcd 3.5 responds only to root, unless authentication is off.
+        Err(status) if is_denied_call(&status) => Ok(true),
+        // etcd 3.4 shows it only in how it rejects a login.
+        Err(status) if status.code() == Code::Unimplemented => {
+            match client.call(AuthenticateRequest::default()).await {
+                Err(status) if etcd_error(&status) == Error::AuthNotEnabled => Ok(false),
+                Err(status) if etcd_error(&status) != Error::AuthFailed => Err(status),
+                Ok(_) | Err(_) => Ok(true),
+            }
+        }
+        Err(status) => Err(status),
+    }
+}
+
+/// Whether the target of a restore is known to require logins.
+pub async fn is_protected(target: &ClusterHandle) -> Result<bool, ControlError> {
+    let response = match target.request(ROUTE, None).await {
+        Err(OperatorError::Refused { status: 404, .. }) => {
+            target.request(V2_AUTH_ROUTE, None).await
+        }
+        response => response,
+    };
+    match response {
+        Ok(shown) => Ok(shown["requiresLogin"] == true
+            || shown["enabled"] == true
+            || matches!(shown["authentication"].as_str(), Some("enabled" | "usersFile"))),
+        Err(error) if is_denied(&error) => Ok(true),
+        Err(OperatorError::Refused { status: 404 | 409, .. }) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Whether the target has its v2 API turned off. The root directory exists wherever it is on.
+pub async fn lacks_v2(target: &ClusterHandle) -> Result<bool, ControlError> {
+    let ask = async |node: &Node| match node.get("/v2/keys/?limit=1", REQUEST_TIMEOUT).await {
+        Err(OperatorError::Refused { status, .. }) => Ok(status == 404),
+        response => response.map(|_| false),
+    };
+    Ok(target.ask_any(START_TIMEOUT, |_| true, ask).await?)
+}

@@ -1,0 +1,114 @@
+//! `gryadkactl scrub`: every node verifies its stored data, and Raft members compare their states.
+
+use std::time::{Duration, Instant};
+
+use client::{Operator, OperatorError};
+use futures::future::join_all;
+use health::status::{Repair, read};
+use serde_json::{Value, json};
+
+use super::ControlError;
+use super::cluster::{ClusterHandle, Node};
+use super::output::say;
+use super::status::repair::trouble;
+use super::status::{Report, endpoint, summary};
+
+const PATH: &str = "/v2/admin/scrub";
+/// The text of the error from a node that has no store to scrub. Nodes send it with the
+/// same status as for an unknown route, so only the text distinguishes the two.
+const NO_STORE: &str = "no store of its own";
+const ACCEPTORS_SERVE: &str = "it has no store of its own to verify, and all acceptors serve";
+const TIMEOUT: Duration = Duration::from_secs(10);
+const POLL: Duration = Duration::from_millis(200);
+/// How long the members may take to compare states, on top of twice the scrub's duration.
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Makes every node verify its store, and prints the results. Fails unless all are intact.
+pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
+    let (nodes, body) = (cluster.nodes(), json!({}));
+    let started = cluster.ask_all(async |node| node.post(PATH, &body, TIMEOUT).await).await;
+    let scrubs = nodes.iter().zip(started).map(async |(node, started)| match started {
+        Ok(_) => wait(node, None, Duration::ZERO).await.map(Some),
+        Err(OperatorError::Refused { message, .. }) if message.contains(NO_STORE) => {
+            check_acceptors(node).await.map(|()| None)
+        }
+        Err(error) => Err(error.to_string()),
+    });
+    let began = Instant::now();
+    let (names, mut results) = futures::join!(names(cluster), join_all(scrubs));
+    // Compare only intact stores: reading corrupt values would stop a member.
+    if results.iter().all(Result::is_ok) {
+        let started = nodes.iter().map(|node| node.post("/v2/admin/compare", &body, TIMEOUT));
+        let started = join_all(started).await;
+        let index = started.iter().filter_map(|it| it.as_ref().ok()?["comparesAt"].as_u64()).max();
+        let timeout = 2 * began.elapsed() + COMPARE_TIMEOUT;
+        let scrubbed = nodes.iter().zip(started).zip(results);
+        let compared = scrubbed.map(async |((node, started), result)| {
+            if result == Ok(None) {
+                return result;
+            }
+            started.map_err(|error| error.to_string())?;
+            wait(node, index, timeout).await.map(Some)
+        });
+        results = join_all(compared).await;
+    }
+    let mut failed = Vec::new();
+    for (name, result) in names.iter().zip(results) {
+        failed.extend(result.is_err().then_some(name.as_str()));
+        let (Ok(line) | Err(line)) = result.map(|line| line.unwrap_or(ACCEPTORS_SERVE.into()));
+        say(&format!("{name}: {line}"));
+    }
+    match failed[..] {
+        [] => Ok(()),
+        _ => Err(ControlError::NotNow(format!("not verified: {}", failed.join(", ")))),
+    }
+}
+
+/// Checks that a node's acceptors serve. That is the only check for a node without a store (Redis).
+async fn check_acceptors(node: &Operator) -> Result<(), String> {
+    let status = endpoint::describe(node, TIMEOUT).await.map_err(|error| error.to_string())?;
+    match summary::problems(&[Report { status, ..Report::default() }]).first() {
+        Some((member, _, problem)) => Err(format!("{member} {problem}")),
+        None => Ok(()),
+    }
+}
+
+/// For each node, the name that the user gave, or else the node's own, or else its address.
+async fn names(cluster: &ClusterHandle) -> Vec<String> {
+    let versions = cluster.ask_all(async |node| node.get("/version", TIMEOUT).await).await;
+    let name = |(node, version): (&Node, Result<Value, _>)| {
+        let is_unnamed = node.url().ends_with(&format!("//{}", node.name()));
+        let version = version.unwrap_or_default();
+        version["node"].as_str().filter(|_| is_unnamed).unwrap_or(node.name()).to_owned()
+    };
+    cluster.nodes().iter().zip(versions).map(name).collect()
+}
+
+/// Polls a node until its scrub, and any comparison at log `index`, has ended. Describes the
+/// result.
+async fn wait(node: &Operator, index: Option<u64>, timeout: Duration) -> Result<String, String> {
+    let began = Instant::now();
+    loop {
+        let body = node.get(PATH, TIMEOUT).await.map_err(|error| error.to_string())?;
+        let mut state: Repair = read(&body);
+        if !state.scrub.is_running {
+            let is_compared = state.compared_index >= index;
+            if index.is_none() || !is_compared {
+                // Ignore the result of an earlier comparison.
+                state.agrees = None;
+            }
+            if let Some(trouble) = trouble(&state) {
+                return Err(trouble);
+            } else if state.scrub.finished == 0 {
+                return Err("it has restarted; see its log".into());
+            } else if is_compared {
+                let megabytes = state.scrub.bytes.div_ceil(1_000_000);
+                let compared = if index.is_some() { ", and a majority has its state" } else { "" };
+                return Ok(format!("{megabytes} MB are intact{compared}"));
+            } else if began.elapsed() > timeout {
+                return Err("its bytes are intact, but the comparison has no result".into());
+            }
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}

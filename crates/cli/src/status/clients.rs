@@ -1,0 +1,148 @@
+//! Lists the clients of all members by the load that they cause, and closes a client's connections.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use client::{Operator, OperatorError};
+use futures::future::join_all;
+use health::status::{CLIENT_METRICS, CLIENTS_PATH, client_metric, merge_clients};
+use os::terminal::warn;
+use serde_json::{Value, json};
+
+use crate::ControlError;
+use crate::acceptors::dump::{Format, aligned, row};
+use crate::cluster::ClusterHandle;
+use crate::output::say;
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// Gets the client report of each given node, and of the other members that they list.
+async fn ask_all(cluster: &ClusterHandle) -> Vec<(String, Operator, Result<Value, String>)> {
+    let named = |name: &str, node: &Operator, report: Result<Value, OperatorError>| {
+        let name = report.as_ref().ok().and_then(|it| it["node"].as_str()).unwrap_or(name);
+        (name.to_owned(), node.clone(), report.map_err(|error| error.to_string()))
+    };
+    let ask = async |name: &str, url: &str| {
+        let node = Operator::new(url);
+        named(name, &node, node.get(CLIENTS_PATH, TIMEOUT).await)
+    };
+    let reports = cluster.ask_all(async |node| node.get(CLIENTS_PATH, TIMEOUT).await).await;
+    let given = cluster.nodes().iter().zip(reports);
+    let mut all = Vec::from_iter(given.map(|(node, report)| named(node.name(), node, report)));
+    let members = match all.iter().find(|(.., report)| report.is_ok()) {
+        Some((_, node, _)) => node.get("/v2/members", TIMEOUT).await.unwrap_or_default(),
+        None => Value::Null,
+    };
+    let others = members["members"].as_array().into_iter().flatten().filter_map(|member| {
+        let (name, url) = (member["name"].as_str()?, member["clientURLs"][0].as_str()?);
+        let is_asked = all.iter().any(|it| it.0 == name) || cluster.urls().contains(&url);
+        (!is_asked).then(|| ask(name, url))
+    });
+    let others = join_all(others).await;
+    all.extend(others);
+    // Two addresses may lead to one node.
+    all.sort_by(|one, other| one.0.cmp(&other.0));
+    all.dedup_by(|one, other| one.0 == other.0);
+    all
+}
+
+/// Prints up to `most` clients of all members. Fails if a member does not report its own.
+pub async fn show_clients(
+    cluster: &ClusterHandle,
+    most: usize,
+    format: Format,
+) -> Result<(), ControlError> {
+    let reports = ask_all(cluster).await.into_iter().map(|(name, _, report)| (name, report));
+    let merged = merge_clients(reports.collect());
+    match format {
+        Format::Json => say(&format!("{merged:#}")),
+        Format::Table if merged["clients"] == json!([]) => {}
+        Format::Table => table(&merged, most).iter().for_each(|line| say(line)),
+    }
+    let failures = merged["failures"].as_array().into_iter().flatten();
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    check(failures.map(|it| (text(&it["node"]), text(&it["error"]))).collect())
+}
+
+fn table(merged: &Value, most: usize) -> Vec<String> {
+    let clients = merged["clients"].as_array().map_or(&[][..], |all| all);
+    let mut table = vec![row([
+        "USER",
+        "ADDRESS",
+        "CONNECTIONS",
+        "REQUESTS/S",
+        "IN FLIGHT",
+        "BYTES/S",
+        "WATCHERS",
+        "LEASES",
+        "REJECTIONS",
+        "PREFIXES",
+    ])];
+    for client in clients.iter().take(most) {
+        let names =
+            ["user", "address"].map(|field| client[field].as_str().unwrap_or("-").to_owned());
+        let figures =
+            CLIENT_METRICS.map(|(name, _)| format!("{:.0}", client_metric(client, name).ceil()));
+        let prefixes = client["prefixes"].as_array().into_iter().flatten().flat_map(Value::as_str);
+        let prefixes = Vec::from_iter(prefixes).join(" ");
+        table.push(names.into_iter().chain(figures).chain([prefixes]).collect());
+    }
+    let more = clients.len().saturating_sub(most) as u64 + merged["omitted"].as_u64().unwrap_or(0);
+    let mut lines = aligned(&table);
+    lines.extend((more > 0).then(|| format!("lighter clients that are not shown: {more}")));
+    lines
+}
+
+/// Closes the connections of a user, of an address, or of a user at an address, on all members.
+pub async fn disconnect_clients(
+    cluster: &ClusterHandle,
+    user: Option<&str>,
+    address: Option<IpAddr>,
+) -> Result<(), ControlError> {
+    let (path, body) =
+        (format!("{CLIENTS_PATH}/disconnect"), json!({ "user": user, "address": address }));
+    let mut failures = Vec::new();
+    for (name, node, report) in ask_all(cluster).await {
+        let closed = match report {
+            Ok(_) => node.post(&path, &body, TIMEOUT).await.map_err(|error| error.to_string()),
+            Err(error) => Err(error),
+        };
+        match closed {
+            Ok(closed) => say(&format!("{name}: connections closed: {}", closed["closed"])),
+            Err(error) => failures.push((name, error)),
+        }
+    }
+    check(failures)
+}
+
+fn check(failures: Vec<(String, String)>) -> Result<(), ControlError> {
+    failures.iter().for_each(|(node, error)| warn(format_args!("{node}: {error}")));
+    match &Vec::from_iter(failures.into_iter().map(|(node, _)| node))[..] {
+        [] => Ok(()),
+        nodes => Err(ControlError::NotNow(format!("not included: {}", nodes.join(", ")))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_are_added_up_over_the_nodes_and_their_names_stay_text() {
+        let client = |user: Value, rate: f64, prefix: &str| json!({ "user": user, "address": "::1", "connections": 1, "requestsPerSecond": rate, "prefixes": [prefix] });
+        let (ann, nobody) = (json!("a\u{1b}nn"), Value::Null);
+        let merged = merge_clients(vec![
+            (
+                "a".into(),
+                Ok(
+                    json!({ "clients": [client(nobody, 5.0, "x"), client(ann.clone(), 2.0, "/b/")] }),
+                ),
+            ),
+            ("b".into(), Ok(json!({ "clients": [client(ann, 4.5, "/a/")], "omitted": 2 }))),
+            ("c".into(), Err("down".into())),
+        ]);
+        let lines = table(&merged, 1);
+        let cells = Vec::from_iter(lines[1].split_whitespace());
+        assert_eq!(cells[1..], ["::1", "2", "7", "0", "0", "0", "0", "0", "/a/", "/b/"]);
+        assert!(!cells[0].contains('\u{1b}') && lines[2].ends_with(": 3"), "{lines:?}");
+        assert_eq!(merged["failures"], json!([{ "node": "c", "error": "down" }]));
+    }
+}

@@ -1,0 +1,190 @@
+//! `gryadkactl top`: a live view of each node's request rates, outcomes and latencies.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use super::metrics::Metrics;
+use crate::ControlError;
+use crate::acceptors::dump::{aligned, row};
+use crate::cluster::{ClusterHandle, Node};
+use crate::output::{is_output_closed, redraw};
+
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The metrics of one node.
+#[derive(Default)]
+struct Figures {
+    /// Requests that succeeded or failed only their precondition.
+    done: f64,
+    /// Requests that failed, were rejected, or have an unknown outcome.
+    undone: f64,
+    /// The cumulative latency histogram. Each key is a bucket's upper bound in seconds, as
+    /// `f64::to_bits`, which preserves the order of positive floats.
+    within: BTreeMap<u64, f64>,
+    /// CPU time, in seconds.
+    processor: f64,
+    memory_bytes: f64,
+    connections: f64,
+}
+
+/// Prints a line for each node at the interval `every`, `count` times or forever. All nodes' metrics
+/// come from one of these admin listeners.
+pub async fn show_top_of(
+    admins: &ClusterHandle,
+    every: Duration,
+    count: Option<u64>,
+) -> Result<(), ControlError> {
+    if admins.nodes().is_empty() {
+        return Err(ControlError::NotNow(
+            "no node of the cluster file has an admin listener".into(),
+        ));
+    }
+    show(async || ask(admins).await, every, count).await
+}
+
+/// Prints the lines of [`show_top_of`], with the metrics from each of these client listeners.
+pub async fn show_top_at(
+    cluster: &ClusterHandle,
+    every: Duration,
+    count: Option<u64>,
+) -> Result<(), ControlError> {
+    show(async || ask_each(cluster).await, every, count).await
+}
+
+async fn show(
+    sample: impl AsyncFn() -> Result<Poll, ControlError>,
+    every: Duration,
+    count: Option<u64>,
+) -> Result<(), ControlError> {
+    let (mut before, mut since) = (sample().await?, Instant::now());
+    let mut left = count.unwrap_or(u64::MAX);
+    while left > 0 && !is_output_closed() {
+        tokio::time::sleep(every).await;
+        let (now, at) = (sample().await?, Instant::now());
+        let mut table = vec![row([
+            "node", "done/s", "undone/s", "p50 ms", "p99 ms", "clients", "cpu", "memory",
+        ])];
+        table.extend(now.iter().map(|(node, now)| {
+            let [now, before] = [Some(now), before.get(node)].map(|data| data?.as_ref().ok());
+            match (now, before) {
+                (Some(now), Some(before)) => line(node, before, now, at - since),
+                _ => row([node, "-", "-", "-", "-", "-", "-", "-"]),
+            }
+        }));
+        let mut lines = aligned(&table);
+        let failures = now.iter().filter_map(|(node, data)| Some((node, data.as_ref().err()?)));
+        lines.extend(failures.map(|(node, why)| format!("{node}: {why}")));
+        redraw(&lines);
+        (before, since) = (now, at);
+        left -= 1;
+    }
+    Ok(())
+}
+
+type Poll = BTreeMap<String, Result<Figures, String>>;
+
+async fn ask_each(cluster: &ClusterHandle) -> Result<Poll, ControlError> {
+    let each = cluster.ask_all(async |node| Ok(Figures::of(&Metrics::read(node, TIMEOUT).await?)));
+    let each = each.await.into_iter().map(|it| it.map_err(|error| error.to_string()));
+    let data: Poll = cluster.nodes().iter().map(|node| node.name().to_owned()).zip(each).collect();
+    let errors: Option<Vec<_>> = data.values().map(|it| it.as_ref().err().cloned()).collect();
+    errors.map_or(Ok(data), |errors| Err(ControlError::NotNow(errors.join("; "))))
+}
+
+/// Gets the metrics of all nodes through the first node that responds.
+async fn ask(admins: &ClusterHandle) -> Result<Poll, ControlError> {
+    let get = async |node: &Node| node.get("/nodes", TIMEOUT).await;
+    let answer = admins.ask_any(Duration::ZERO, |_| true, get).await?;
+    let each = answer.as_array().into_iter().flatten().map(|data| {
+        let text = |field: &str| data[field].as_str();
+        let figures = text("metrics").map(|text| Figures::of(&Metrics::parse(text)));
+        let why = || text("error").unwrap_or("no metrics reported").to_owned();
+        (text("node").unwrap_or_default().to_owned(), figures.ok_or_else(why))
+    });
+    Ok(each.collect())
+}
+
+impl Figures {
+    fn of(metrics: &Metrics) -> Figures {
+        let get = |name| metrics.get(name).unwrap_or_default();
+        let mut figures = Figures {
+            processor: get("gryadka_processor_seconds_total"),
+            memory_bytes: get("process_resident_memory_bytes"),
+            connections: get("gryadka_client_connections"),
+            ..Figures::default()
+        };
+        let of_clients = |name| metrics.all(name).filter(|it| it.label("api") != "admin");
+        for sample in of_clients("gryadka_request_duration_seconds_count") {
+            match sample.label("outcome") {
+                "done" | "precondition" => figures.done += sample.value,
+                _ => figures.undone += sample.value,
+            }
+        }
+        for sample in of_clients("gryadka_request_duration_seconds_bucket") {
+            let bound: f64 = sample.label("le").parse().unwrap_or(f64::INFINITY);
+            *figures.within.entry(bound.to_bits()).or_default() += sample.value;
+        }
+        figures
+    }
+
+    /// Estimates a latency quantile of the requests since `before`, in seconds, as Prometheus
+    /// does. Returns `None` if there were no requests.
+    fn quantile(&self, before: &Figures, share: f64) -> Option<f64> {
+        let grown = self.within.iter().map(|(bound, count)| {
+            (f64::from_bits(*bound), count - before.within.get(bound).copied().unwrap_or_default())
+        });
+        let grown: Vec<(f64, f64)> = grown.collect();
+        let rank = share * grown.last().map(|(_, all)| *all).filter(|all| *all > 0.0)?;
+        let at = grown.iter().position(|(_, count)| *count >= rank)?;
+        let (low, below) = if at == 0 { (0.0, 0.0) } else { grown[at - 1] };
+        let (high, up_to) = grown[at];
+        Some(if high.is_finite() {
+            low + (high - low) * (rank - below) / (up_to - below)
+        } else {
+            low
+        })
+    }
+}
+
+fn line(node: &str, before: &Figures, now: &Figures, passed: Duration) -> Vec<String> {
+    let passed = passed.as_secs_f64();
+    // Clamp at zero, because a restarted node's counters start again from zero.
+    let rate = |before: f64, now: f64| format!("{:.0}", (now - before).max(0.0) / passed);
+    let time = |share: f64| {
+        let time = now.quantile(before, share);
+        time.map_or_else(|| "-".into(), |seconds| format!("{:.1}", seconds * 1000.0))
+    };
+    vec![
+        node.to_owned(),
+        rate(before.done, now.done),
+        rate(before.undone, now.undone),
+        time(0.5),
+        time(0.99),
+        now.connections.to_string(),
+        format!("{:.0} %", (now.processor - before.processor).max(0.0) / passed * 100.0),
+        format!("{:.0} MB", now.memory_bytes / 1e6),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_and_times_are_those_between_two_looks() {
+        let data = |count: u64, slow: u64| {
+            let labels = r#"api="raw",method="PUT",outcome="done""#;
+            let name = "gryadka_request_duration_seconds";
+            Figures::of(&Metrics::parse(&format!(
+                "# TYPE {name} histogram\n{name}_bucket{{{labels},le=\"0.001\"}} {}\n\
+                 {name}_bucket{{{labels},le=\"0.004\"}} {count}\n\
+                 {name}_bucket{{{labels},le=\"+Inf\"}} {count}\n{name}_count{{{labels}}} {count}\n\
+                 {name}_count{{api=\"admin\",outcome=\"done\"}} 99\ngryadka_processor_seconds_total {}\n",
+                count - slow,
+                count as f64 / 1000.0,
+            )))
+        };
+        let line = line("p1", &data(100, 0), &data(300, 20), Duration::from_secs(2));
+        assert_eq!(line, ["p1", "100", "0", "0.6", "3.7", "0", "10 %", "0 MB"]);
+    }
+}

@@ -1,0 +1,122 @@
+//! How listed keys and directories are shown.
+
+use client::Entry;
+use os::terminal::{escaped, warn};
+use serde_json::{Value, json};
+
+use crate::acceptors::dump::{aligned, row};
+use crate::output::{print, say};
+
+/// The output format of key commands.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum KeyFormat {
+    /// The value, followed by a newline if it is text.
+    Simple,
+    /// The value, and nothing else.
+    Raw,
+    /// A JSON object.
+    Json,
+    /// A table that includes the indices.
+    Table,
+}
+
+impl std::str::FromStr for KeyFormat {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<KeyFormat, String> {
+        match text {
+            "simple" => Ok(KeyFormat::Simple),
+            "raw" => Ok(KeyFormat::Raw),
+            "json" => Ok(KeyFormat::Json),
+            "table" => Ok(KeyFormat::Table),
+            unknown => {
+                Err(format!("there is no format \"{unknown}\"; choose simple, raw, json or table"))
+            }
+        }
+    }
+}
+
+/// Drops from a listing the directories that their contents imply: non-empty ones without a TTL.
+#[derive(Default)]
+pub struct ImpliedDirectories {
+    /// A directory whose contents may follow on the next page.
+    undecided: Option<Entry>,
+}
+
+impl ImpliedDirectories {
+    /// Filters the next page. Each directory must be followed by its contents.
+    pub fn remove(&mut self, entries: Vec<Entry>, is_last: bool) -> Vec<Entry> {
+        let mut kept = Vec::with_capacity(entries.len());
+        for entry in entries {
+            kept.extend(self.undecided.take().filter(|last| !entry.is_inside(&last.key)));
+            match entry.is_directory && entry.ttl.is_none() {
+                true => self.undecided = Some(entry),
+                false => kept.push(entry),
+            }
+        }
+        kept.extend(self.undecided.take_if(|_| is_last));
+        kept
+    }
+}
+
+/// Prints one line per entry. Names of directories end with a slash, except in JSON.
+pub fn show(entries: &[Entry], format: KeyFormat) {
+    let lines: Vec<String> = match format {
+        KeyFormat::Simple => entries.iter().map(|entry| escaped(&name(entry)).into()).collect(),
+        KeyFormat::Raw => entries.iter().map(name).collect(),
+        KeyFormat::Json => entries.iter().map(|entry| to_json(entry).to_string()).collect(),
+        KeyFormat::Table => aligned(&table(entries)),
+    };
+    match format {
+        _ if lines.is_empty() => {}
+        KeyFormat::Raw => print((lines.join("\n") + "\n").as_bytes()),
+        KeyFormat::Simple | KeyFormat::Json | KeyFormat::Table => say(&lines.join("\n")),
+    }
+    for entry in entries.iter().filter(|entry| format == KeyFormat::Json && is_lossy(entry)) {
+        warn(format!(
+            "warning: the value of {:?} may be inexact: JSON shows invalid UTF-8 as U+FFFD. Use \
+             `get -w raw` or `backup`",
+            entry.key
+        ));
+    }
+}
+
+fn is_lossy(entry: &Entry) -> bool {
+    entry.value.contains(char::REPLACEMENT_CHARACTER)
+}
+
+pub fn to_json(entry: &Entry) -> Value {
+    let mut shown = json!({ "key": entry.key });
+    match entry.is_directory {
+        true => shown["dir"] = true.into(),
+        false => shown["value"] = entry.value.as_str().into(),
+    }
+    shown["createdIndex"] = entry.created_index.into();
+    shown["modifiedIndex"] = entry.modified_index.into();
+    if let Some(ttl) = entry.ttl {
+        shown["ttl"] = ttl.as_secs().into();
+    }
+    if is_lossy(entry) {
+        shown["lossy"] = true.into();
+    }
+    shown
+}
+
+fn name(entry: &Entry) -> String {
+    format!("{}{}", entry.key, if entry.is_directory { "/" } else { "" })
+}
+
+fn table(entries: &[Entry]) -> Vec<Vec<String>> {
+    const TTL_COLUMN: usize = 3;
+    let mut table = vec![row(["key", "created", "modified", "ttl", "value"])];
+    table.extend(entries.iter().map(|entry| {
+        let [created, modified] =
+            [entry.created_index, entry.modified_index].map(|it| it.to_string());
+        let ttl = entry.ttl.map_or("-".to_owned(), |ttl| format!("{}s", ttl.as_secs()));
+        vec![name(entry), created, modified, ttl, entry.value.clone()]
+    }));
+    if entries.iter().all(|entry| entry.ttl.is_none()) {
+        table.iter_mut().for_each(|row| drop(row.remove(TTL_COLUMN)));
+    }
+    table
+}

@@ -1,0 +1,148 @@
+//! Compares the present keys with the past ones, and plans the writes (*steps*) of a revert.
+
+use std::io;
+use std::iter::Peekable;
+
+use etcd_proto::KeyValue;
+
+use crate::capacity::Growth;
+use crate::output::say;
+use crate::v3_data::sorter::{Keys, Sorter};
+use crate::v3_keys::format::text;
+
+#[derive(Default)]
+pub struct Counts {
+    pub creations: u64,
+    pub changes: u64,
+    pub deletions: u64,
+    /// Keys that differ, but are left alone because of a lease.
+    pub leased: u64,
+    /// The selected keys that exist now or existed then.
+    pub matches: u64,
+    pub growth: Growth,
+}
+
+impl Counts {
+    pub(crate) fn total(&self) -> u64 {
+        self.creations + self.changes + self.deletions
+    }
+}
+
+#[derive(Debug, PartialEq)]
+enum Decision {
+    Keep,
+    Leased,
+    Create,
+    Change,
+    Delete,
+}
+
+/// Decides how to revert one key. A leased key is a lock or a registration, so it is left alone:
+/// only its owner may create or remove it.
+fn decide(past: Option<&KeyValue>, present: Option<&KeyValue>, is_deleted_only: bool) -> Decision {
+    match (past, present) {
+        (Some(past), Some(now)) if (&past.value, past.lease) == (&now.value, now.lease) => {
+            Decision::Keep
+        }
+        (_, Some(_)) if is_deleted_only => Decision::Keep,
+        _ if past.iter().chain(&present).any(|pair| pair.lease != 0) => Decision::Leased,
+        (Some(_), None) => Decision::Create,
+        (Some(_), Some(_)) => Decision::Change,
+        (None, _) => Decision::Delete,
+    }
+}
+
+/// Prints and saves the steps. Each step is the past state of a key, with version 0 if it did not
+/// exist, and with the `mod_revision` that the key must still have.
+pub struct Plan {
+    past: Peekable<Keys>,
+    is_deleted_only: bool,
+    /// The planned writes. To sort them, each key is prefixed with its past create revision, or
+    /// with 0 for a deletion.
+    steps: Sorter,
+    counts: Counts,
+}
+
+impl Plan {
+    pub fn new(past: Keys, is_deleted_only: bool) -> Plan {
+        let (past, steps) = (past.peekable(), Sorter::default());
+        Plan { past, is_deleted_only, steps, counts: Counts::default() }
+    }
+
+    /// Plans the writes up to and including the key `present`. Call it in key order.
+    pub(crate) fn compare(&mut self, present: KeyValue) -> io::Result<()> {
+        let is_due =
+            |past: &io::Result<KeyValue>| !past.as_ref().is_ok_and(|it| it.key > present.key);
+        while let Some(past) = self.past.next_if(is_due).transpose()? {
+            if past.key == present.key {
+                return self.add(Some(past), Some(present));
+            }
+            self.add(Some(past), None)?;
+        }
+        self.add(None, Some(present))
+    }
+
+    /// Returns the steps in the order in which their keys were created, and the counts. So a
+    /// Kubernetes owner precedes its dependents, which would be garbage-collected without it.
+    pub fn finish(mut self) -> io::Result<(Keys, Counts)> {
+        while let Some(past) = self.past.next() {
+            self.add(Some(past?), None)?;
+        }
+        let unwrap = |step: KeyValue| {
+            let version = i64::from(step.create_revision > 0);
+            KeyValue { key: step.key.slice(size_of::<i64>()..), version, ..step }
+        };
+        Ok((Box::new(self.steps.finish()?.map(move |step| step.map(unwrap))), self.counts))
+    }
+
+    fn add(&mut self, past: Option<KeyValue>, present: Option<KeyValue>) -> io::Result<()> {
+        self.counts.matches += 1;
+        let (verb, count) = match decide(past.as_ref(), present.as_ref(), self.is_deleted_only) {
+            Decision::Keep => return Ok(()),
+            Decision::Leased => {
+                self.counts.leased += 1;
+                return Ok(());
+            }
+            Decision::Create => ("create", &mut self.counts.creations),
+            Decision::Change => ("change", &mut self.counts.changes),
+            Decision::Delete => ("delete", &mut self.counts.deletions),
+        };
+        *count += 1;
+        self.counts.growth.add(present.as_ref(), past.as_ref());
+        let KeyValue { key, mod_revision, .. } = present.unwrap_or_default();
+        let past = past.unwrap_or(KeyValue { key, ..KeyValue::default() });
+        say(&format!("{verb}\t{}", text(&past.key)));
+        let key = [&past.create_revision.to_be_bytes(), &past.key[..]].concat().into();
+        self.steps.push(KeyValue { key, mod_revision, version: 1, ..past })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Decision::{Change, Create, Delete, Keep, Leased};
+    use super::*;
+
+    #[test]
+    fn keys_with_leases_are_never_written() {
+        let key =
+            |value: &'static str, lease| KeyValue { value: value.into(), lease, ..<_>::default() };
+        let (old, new, lock) = (&key("old", 0), &key("new", 0), &key("old", 7));
+        for (past, present, expected) in [
+            (Some(old), Some(old), [Keep, Keep]),
+            (Some(old), Some(new), [Change, Keep]),
+            (Some(old), None, [Create, Create]),
+            (None, Some(new), [Delete, Keep]),
+            (Some(lock), Some(lock), [Keep, Keep]),
+            (Some(lock), None, [Leased, Leased]),
+            (Some(lock), Some(new), [Leased, Keep]),
+            (Some(old), Some(lock), [Leased, Keep]),
+            (None, Some(lock), [Leased, Keep]),
+        ] {
+            assert_eq!(
+                [false, true].map(|it| decide(past, present, it)),
+                expected,
+                "{past:?} {present:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,334 @@
+//! A node's status, as the server writes it and the tools read it. The main type is `NodeStatus`.
+//!
+//! Serialize these types by way of [`Value`], which sorts the keys as all releases do. Parts that
+//! the tools only display have no type of their own, and stay plain JSON.
+
+mod capacity;
+mod clients;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::{Map, Value, json};
+
+pub use self::capacity::{MemoryUse, Room};
+pub use self::clients::{CLIENT_METRICS, CLIENTS_PATH, client_metric, merge_clients, sort_clients};
+use crate::Health;
+
+/// Parses a status from any release. A field that is absent or mistyped gets its default, and
+/// does not hide the others.
+pub fn read<T: DeserializeOwned + Default>(body: &Value) -> T {
+    T::deserialize(body).unwrap_or_else(|_| {
+        let mut fields = body.as_object().cloned().unwrap_or_default();
+        fields.retain(|name, value| T::deserialize(json!({ name: value })).is_ok());
+        T::deserialize(Value::Object(fields)).unwrap_or_default()
+    })
+}
+
+/// The response to `GET /debug`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct NodeStatus {
+    pub node: String,
+    pub cluster: String,
+    pub protocol: Value,
+    pub release: String,
+    pub uptime_seconds: Option<u64>,
+    pub processor_seconds: f64,
+    pub killed: bool,
+    pub chaos_in_force: bool,
+    pub restoring: bool,
+    pub under_way: UnderWay,
+    pub address_problems: Vec<String>,
+    pub clock_lead_ms: BTreeMap<String, i64>,
+    pub memory: Value,
+    pub configuration: Value,
+    pub repair: Repair,
+    pub redundancy: Option<Redundancy>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub health: Option<Health>,
+    /// How long a response from each member, such as `replica 2`, has been outstanding.
+    pub silent_seconds: BTreeMap<String, f64>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub disk: Option<DiskStatus>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub memory_use: Option<MemoryUse>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub room: Room,
+    #[serde(skip_serializing_if = "is_default")]
+    pub v3: Option<V3Status>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub member_names: Option<BTreeMap<String, String>>,
+    #[serde(deserialize_with = "present", skip_serializing_if = "is_default")]
+    pub leader_name: Option<Option<String>>,
+    #[serde(flatten, skip_serializing_if = "is_default")]
+    pub replica: ReplicaStatus,
+    #[serde(flatten, skip_serializing_if = "is_default")]
+    pub proposer: ProposerStatus,
+    /// The parts that have no type of their own, such as the collector and the fault matrix.
+    #[serde(flatten)]
+    pub other: Map<String, Value>,
+}
+
+impl NodeStatus {
+    pub fn member_name(&self, id: &str) -> Option<&str> {
+        self.member_names.as_ref()?.get(id).map(String::as_str)
+    }
+
+    pub fn is_memory_full(&self) -> bool {
+        self.memory_use.as_ref().is_some_and(|memory| memory.is_full)
+    }
+
+    pub fn is_disk_full(&self) -> bool {
+        self.disk.as_ref().is_some_and(|disk| disk.is_full)
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct UnderWay {
+    pub commands: usize,
+    pub most_commands: usize,
+    pub listings: usize,
+    pub most_listings: usize,
+    pub waiting: usize,
+    pub rejected: u64,
+    pub value_bytes: usize,
+    pub most_value_bytes: usize,
+    pub watchers: u64,
+    pub watch_events: u64,
+    pub dropped_watchers: u64,
+    pub ttl_keys: u64,
+    pub expired_keys: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct DiskStatus {
+    pub segments: usize,
+    pub written_bytes: Option<u64>,
+    pub live_bytes: u64,
+    pub free_bytes: Option<u64>,
+    pub is_full: bool,
+}
+
+/// The progress of a store's integrity checks and repair. `GET /v2/admin/scrub` returns it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Repair {
+    pub is_under_way: bool,
+    pub store: Option<String>,
+    /// The acceptor under repair: absent outside a CASPaxos repair, and null until one is chosen.
+    #[serde(deserialize_with = "present", skip_serializing_if = "is_default")]
+    pub acceptor: Option<Option<String>>,
+    pub waits_for: Option<String>,
+    pub fetched_keys: u64,
+    pub total_keys: u64,
+    pub fetched_bytes: u64,
+    pub total_bytes: u64,
+    pub scrub: Scrub,
+    pub compared_index: Option<u64>,
+    pub agrees: Option<bool>,
+}
+
+/// A node's latest scrub: a pass over its stored data that looks for corruption.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Scrub {
+    pub is_running: bool,
+    pub bytes: u64,
+    pub finished: u64,
+    pub has_found_damage: bool,
+    pub damage: Option<String>,
+}
+
+/// Which members serve, as seen from one node.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Redundancy {
+    /// `acceptor` or `replica`.
+    pub kind: String,
+    pub members: BTreeMap<String, Member>,
+    /// How many more members may fail. If negative, that many are missing for a quorum.
+    pub fault_tolerance: Option<i64>,
+}
+
+impl Redundancy {
+    /// Whether too few members serve reads. A member that is out of space still serves them.
+    pub fn lacks_quorum(&self) -> bool {
+        let full = self.members.values().filter(|member| member.is_full).count() as i64;
+        self.fault_tolerance.is_some_and(|spare| spare + full < 0)
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Member {
+    #[serde(skip_serializing_if = "is_default")]
+    pub serving: Option<bool>,
+    pub problem: Option<String>,
+    /// Whether the problem is a full disk or full memory. Such a member still serves reads.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_full: bool,
+    /// Whether the member is unresponsive. Known only to the node that measured it.
+    #[serde(skip)]
+    pub is_silent: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct V3Status {
+    pub revision: Option<i64>,
+    pub compacted_revision: Option<i64>,
+    /// The earliest time that the history covers, since the Unix epoch.
+    #[serde(skip_serializing_if = "is_default")]
+    pub history_start_ms: Option<i64>,
+    /// Whether automatic compaction keeps as much history as fits.
+    #[serde(skip_serializing_if = "is_default")]
+    pub fits_history: bool,
+    pub keys: u64,
+    pub leases: Option<u64>,
+    pub watchers: Option<u64>,
+    pub size_bytes: Option<u64>,
+    pub quota_bytes: Option<u64>,
+    pub has_quota: bool,
+    pub alarms: Alarms,
+    #[serde(flatten)]
+    pub other: Map<String, Value>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "UPPERCASE")]
+pub struct Alarms {
+    pub nospace: bool,
+    pub corrupt: bool,
+}
+
+/// The response to `GET /raft`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ReplicaStatus {
+    pub id: Option<u64>,
+    pub role: Option<String>,
+    pub term: Option<u64>,
+    pub voted_for: Option<u64>,
+    pub leader: Option<u64>,
+    pub log: LogStatus,
+    pub changes: u64,
+    pub voters: Vec<u64>,
+    pub voter_sets: Vec<BTreeSet<u64>>,
+    pub is_confirmed: bool,
+    pub full_members: BTreeSet<u64>,
+    pub unfit_members: BTreeSet<u64>,
+    pub learners: Vec<u64>,
+    pub retired: Vec<u64>,
+    pub replication: Option<BTreeMap<String, Progress>>,
+    pub contacts: BTreeMap<String, Contact>,
+    pub suggested_election_ms: f64,
+    pub learner_lag_ms: Option<f64>,
+    pub leader_changes: u64,
+    pub generation: u64,
+    pub known_generations: BTreeMap<String, u64>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct LogStatus {
+    pub last_index: Option<u64>,
+    pub commit_index: Option<u64>,
+    pub uncommitted: Option<u64>,
+    pub applied_index: Option<u64>,
+    pub purged_index: Option<u64>,
+    pub snapshot_index: Option<u64>,
+}
+
+/// A member's replication progress, as known to the leader.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Progress {
+    pub match_index: Option<u64>,
+    pub next_index: u64,
+    pub lag_ms: Option<f64>,
+    pub blocks_writes: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Contact {
+    pub silent_ms: f64,
+    pub round_trip_ms: f64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ProposerStatus {
+    pub cluster_id: Value,
+    pub unidentified: Option<String>,
+    pub ballot: String,
+    pub age: Value,
+    pub cached_promises: Value,
+    pub queues: Value,
+    pub counts: Value,
+    pub round_trip_ms: f64,
+    pub acceptors: BTreeMap<String, AcceptorLink>,
+    /// All shards, if there are several. The other fields are those of the first.
+    #[serde(skip_serializing_if = "is_default")]
+    pub shards: Vec<ProposerStatus>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct AcceptorLink {
+    pub queued: usize,
+    pub batches_under_way: usize,
+    pub round_trip_ms: f64,
+    pub problem: Option<String>,
+    pub silent_ms: f64,
+    pub blocks_writes: bool,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// Distinguishes a null from an absent field.
+fn present<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Option<String>>, D::Error> {
+    Option::deserialize(field).map(Some)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn recorded_statuses_survive_a_round_trip() {
+        let raft = include_str!("../../tests/recorded/raft.jsonl");
+        let caspaxos = include_str!("../../tests/recorded/caspaxos.jsonl");
+        for line in raft.lines().chain(caspaxos.lines()) {
+            let body: Value = serde_json::from_str(line).unwrap();
+            let status = NodeStatus::deserialize(&body).unwrap();
+            assert_eq!(status.replica.voters.len() + status.proposer.acceptors.len(), 3);
+            assert_eq!(json!(status), body);
+        }
+    }
+
+    #[test]
+    fn the_health_is_a_field_of_the_response() {
+        let health = Health::from_iter([crate::Cause::CorruptAlarm.into()]);
+        let status = NodeStatus { health: Some(health.clone()), ..NodeStatus::default() };
+        assert_eq!(json!(status)["health"], json!(health));
+        assert_eq!(read::<NodeStatus>(&json!(status)).health, Some(health));
+    }
+
+    #[test]
+    fn a_field_of_another_release_hides_no_other() {
+        let body =
+            json!({ "replication": { "2": 7 }, "term": 3, "disk": { "isFull": true }, "new": 1 });
+        let status: NodeStatus = read(&body);
+        assert!(status.is_disk_full());
+        assert_eq!(status.replica.term, Some(3));
+        assert_eq!(status.other["new"], 1);
+        assert_eq!(read::<NodeStatus>(&Value::Null), NodeStatus::default());
+    }
+}

@@ -1,0 +1,167 @@
+//! Load from `redis-benchmark`.
+//!
+//! That program exits at the first error reply, so each early exit counts as one failure.
+
+use std::io;
+use std::net::SocketAddr;
+use std::process::{Output, Stdio};
+use std::time::{Duration, Instant};
+
+use futures::future::try_join_all;
+use tokio::io::AsyncWriteExt;
+use tokio::process::{self, Child};
+
+use super::sample::{Meter, Outcome, Usage};
+use crate::bench::table::{KEYS, VALUE_BYTES};
+use crate::bench::{BenchError, RunningCluster};
+
+/// The requests in a warm-up. Keys are random, so it takes this many to write each almost surely.
+const WARM_UP_REQUESTS: u64 = 20 * KEYS;
+/// The placeholder that `redis-benchmark` replaces with a random number of twelve digits.
+const RANDOM: &str = "__rand_int__";
+
+#[derive(Clone, Copy, Debug)]
+pub enum Command {
+    Set,
+    Get,
+    Incr(Counters),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Counters {
+    /// All nodes use the same 1,000 counters.
+    Shared,
+    /// Each node has its own 1,000 counters.
+    PerNode,
+    One,
+}
+
+pub async fn measure(
+    command: Command,
+    cluster: &RunningCluster,
+    nodes: &[usize],
+    connections: usize,
+    duration: Duration,
+) -> Result<(Outcome, Usage), BenchError> {
+    let addresses: Vec<SocketAddr> = nodes.iter().map(|it| cluster.redis_address(*it)).collect();
+    let (key, value) = (format!("k{RANDOM}"), "v".repeat(VALUE_BYTES));
+    let set = ["SET", &key, &value];
+    let measured = match command {
+        Command::Set => plain(&set, &set, cluster, addresses[0], connections, duration).await,
+        Command::Get => {
+            plain(&set, &["GET", &key], cluster, addresses[0], connections, duration).await
+        }
+        Command::Incr(it) => increments(it, cluster, &addresses, connections, duration).await,
+    };
+    measured.map_err(|error| BenchError::Program { program: "redis-benchmark".into(), error })
+}
+
+/// Measures the command `words` with `redis-benchmark`, after `fill` has written the keys. That
+/// program takes a request count, so a warm-up finds how many requests last for `duration`.
+async fn plain(
+    fill: &[&str],
+    words: &[&str],
+    cluster: &RunningCluster,
+    address: SocketAddr,
+    connections: usize,
+    duration: Duration,
+) -> io::Result<(Outcome, Usage)> {
+    let run = async |words: &[&str], requests: u64| {
+        let output = spawn(address, connections, requests, words)?.wait_with_output().await?;
+        io::Result::Ok(outcome(&output, requests))
+    };
+    let mut warm_up = run(fill, WARM_UP_REQUESTS).await?;
+    let mut failed = warm_up.failed;
+    if words != fill {
+        warm_up = run(words, WARM_UP_REQUESTS).await?;
+        failed += warm_up.failed;
+    }
+    let requests = warm_up.succeeded as f64 * duration.div_duration_f64(warm_up.elapsed);
+    let meter = Meter::start(cluster);
+    let outcome = run(words, KEYS.max(requests as u64)).await?;
+    Ok((Outcome { failed: failed + outcome.failed, ..outcome }, meter.stop()))
+}
+
+/// Runs one `redis-benchmark` per node, all for `duration`, so that the nodes contend until the
+/// end. The counters start absent, so their final sum is the number of successful increments.
+async fn increments(
+    counters: Counters,
+    cluster: &RunningCluster,
+    addresses: &[SocketAddr],
+    connections: usize,
+    duration: Duration,
+) -> io::Result<(Outcome, Usage)> {
+    let pattern = |node: usize| match counters {
+        Counters::Shared => format!("shared{RANDOM}"),
+        Counters::PerNode => format!("own{node}-{RANDOM}"),
+        Counters::One => "hot".into(),
+    };
+    let mut patterns: Vec<String> = (0..addresses.len()).map(pattern).collect();
+    let (meter, began, mut children) = (Meter::start(cluster), Instant::now(), Vec::new());
+    for (node, address) in addresses.iter().enumerate() {
+        let share = (connections + node) / addresses.len();
+        children.push(spawn(*address, share, i32::MAX as u64, &["INCR", &patterns[node]])?);
+    }
+    tokio::time::sleep(duration).await;
+    children.iter_mut().try_for_each(Child::start_kill)?;
+    let (elapsed, usage) = (began.elapsed(), meter.stop());
+    let mut outputs = try_join_all(children.into_iter().map(Child::wait_with_output)).await?;
+    outputs.retain(|output| output.status.code().is_some());
+    outputs.iter().for_each(log_failure);
+    patterns.dedup();
+    let sums = patterns.iter().zip(addresses).map(|(pattern, address)| sum(*address, pattern));
+    let succeeded = try_join_all(sums).await?.iter().sum();
+    Ok((Outcome { succeeded, failed: outputs.len() as u64, elapsed, ..Outcome::default() }, usage))
+}
+
+async fn sum(address: SocketAddr, pattern: &str) -> io::Result<u64> {
+    let keys = if pattern.contains(RANDOM) { KEYS } else { 1 };
+    let get = |number| format!("GET {}\n", pattern.replace(RANDOM, &format!("{number:012}")));
+    let mut child = program("redis-cli", address).stdin(Stdio::piped()).spawn()?;
+    let input: String = (0..keys).map(get).collect();
+    child.stdin.take().expect("it is piped").write_all(input.as_bytes()).await?;
+    let output = child.wait_with_output().await?;
+    let unexpected = |line: &str| io::Error::other(format!("a counter was read as \"{line}\""));
+    let values = String::from_utf8_lossy(&output.stdout);
+    let values = values.lines().filter(|line| !line.is_empty());
+    values.map(|line| line.parse::<u64>().map_err(|_| unexpected(line))).sum()
+}
+
+fn program(name: &str, address: SocketAddr) -> process::Command {
+    let mut command = process::Command::new(name);
+    command.args(["-h", &address.ip().to_string(), "-p", &address.port().to_string()]);
+    command.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    command
+}
+
+fn spawn(to: SocketAddr, connections: usize, requests: u64, words: &[&str]) -> io::Result<Child> {
+    let options = format!("--csv -c {connections} -n {requests} -r {KEYS}");
+    program("redis-benchmark", to).args(options.split(' ')).args(words).spawn()
+}
+
+fn outcome(output: &Output, requests: u64) -> Outcome {
+    let figures = rate_and_p99(&String::from_utf8_lossy(&output.stdout));
+    let Some((per_second, p99_ms)) = figures.filter(|_| output.status.success()) else {
+        log_failure(output);
+        return Outcome { failed: 1, elapsed: Duration::from_secs(1), ..Outcome::default() };
+    };
+    let elapsed = Duration::from_secs_f64(requests as f64 / per_second);
+    let p99 = Some(Duration::from_secs_f64(p99_ms / 1e3));
+    Outcome { succeeded: requests, failed: 0, elapsed, median: None, p99 }
+}
+
+fn rate_and_p99(csv: &str) -> Option<(f64, f64)> {
+    let mut lines = csv.lines().rev();
+    let (values, names) = (lines.next()?, lines.next()?);
+    let column = |wanted: &str| {
+        let (_, value) =
+            names.split(',').zip(values.split(',')).find(|it| it.0.contains(wanted))?;
+        value.trim_matches('"').parse().ok()
+    };
+    Some((column("rps")?, column("p99_latency_ms")?))
+}
+
+fn log_failure(output: &Output) {
+    let errors = String::from_utf8_lossy(&output.stderr);
+    log::warn!("redis-benchmark failed: {}", errors.lines().last().unwrap_or_default());
+}

@@ -1,0 +1,92 @@
+//! Builds the gRPC requests of the speed workloads. They are encoded before the clock starts.
+
+use bytes::Bytes;
+use etcd_proto::compare::{CompareResult, CompareTarget, TargetUnion};
+use etcd_proto::request_op::Request;
+use etcd_proto::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest};
+use rand::RngCore;
+
+use super::http2::Call;
+use crate::bench::table::{KEYS, VALUE_BYTES};
+
+const OBJECTS: u64 = 20_000;
+const OBJECT_BYTES: usize = 2048;
+const PAGE_OBJECTS: usize = 500;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Grpc {
+    Put,
+    /// A linearizable read of one key.
+    Range,
+    /// A put of a value as large as a Kubernetes object.
+    CreateObject,
+    /// Kubernetes's update: compare the mod revision, then put, or else get.
+    UpdateObject,
+    /// A page of a list of all objects.
+    ListPage,
+}
+
+impl Grpc {
+    /// Returns the kind of request that creates the keys that this kind needs.
+    pub fn keys(self) -> Grpc {
+        match self {
+            Grpc::Put | Grpc::Range => Grpc::Put,
+            Grpc::CreateObject | Grpc::UpdateObject | Grpc::ListPage => Grpc::CreateObject,
+        }
+    }
+
+    /// One call for each key or page.
+    pub(crate) fn calls(self) -> Vec<Call> {
+        let small = (0..KEYS).map(|number| Bytes::from(format!("k{number}")));
+        let objects = (0..OBJECTS).map(|it| Bytes::from(format!("/registry/pods/default/{it:08}")));
+        let write = |request: PutRequest| Call::new("Put", &request, 1..usize::MAX);
+        match self {
+            Grpc::Put => small.map(|key| write(put(key, vec![b'x'; VALUE_BYTES]))).collect(),
+            Grpc::Range => {
+                small.map(|key| Call::new("Range", &get(key), VALUE_BYTES..usize::MAX)).collect()
+            }
+            Grpc::CreateObject => objects.map(|key| write(put(key, object()))).collect(),
+            // Count a large response as a failure: only a failed comparison returns the object.
+            Grpc::UpdateObject => {
+                objects.map(|key| Call::new("Txn", &update(key), 1..OBJECT_BYTES)).collect()
+            }
+            Grpc::ListPage => objects.step_by(PAGE_OBJECTS).map(page).collect(),
+        }
+    }
+}
+
+fn object() -> Vec<u8> {
+    let mut value = vec![0; OBJECT_BYTES];
+    rand::rng().fill_bytes(&mut value);
+    value
+}
+
+fn put(key: Bytes, value: Vec<u8>) -> PutRequest {
+    PutRequest { key, value: value.into(), ..Default::default() }
+}
+
+fn get(key: Bytes) -> RangeRequest {
+    RangeRequest { key, ..Default::default() }
+}
+
+fn update(key: Bytes) -> TxnRequest {
+    let exists = Compare {
+        result: CompareResult::Greater.into(),
+        target: CompareTarget::Mod.into(),
+        key: key.clone(),
+        range_end: Bytes::new(),
+        target_union: Some(TargetUnion::ModRevision(0)),
+    };
+    let only = |request| vec![RequestOp { request: Some(request) }];
+    TxnRequest {
+        compare: vec![exists],
+        success: only(Request::RequestPut(put(key.clone(), object()))),
+        failure: only(Request::RequestRange(get(key))),
+    }
+}
+
+fn page(first: Bytes) -> Call {
+    let range_end = Bytes::from_static(b"/registry/pods0");
+    let request = RangeRequest { range_end, limit: PAGE_OBJECTS as i64, ..get(first) };
+    Call::new("Range", &request, PAGE_OBJECTS * OBJECT_BYTES..usize::MAX)
+}

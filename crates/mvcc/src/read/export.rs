@@ -1,0 +1,51 @@
+//! All live keys and leases at one revision, for backups.
+
+use etcd_proto::{Error, KeyValue};
+
+use crate::command::Lease;
+use crate::index::Key;
+use crate::index::versions::Versions;
+use crate::key_range::Span;
+use crate::read::reader::Reader;
+use crate::rows::{Meta, Position, Version, load_leases};
+
+const PART_BYTES: usize = 128 << 10;
+
+/// Yields the live keys in order, in chunks of about 128 KiB.
+pub struct Export<'a> {
+    /// The revision of the keys.
+    pub revision: i64,
+    /// The leases at that revision.
+    pub leases: Vec<Lease>,
+    reader: &'a Reader,
+    live: Box<dyn Iterator<Item = (Key, Version)> + Send + 'a>,
+}
+
+impl Reader {
+    /// Exports the live keys and leases. Their revision may be newer than [`Reader::revision`].
+    pub fn export(&self) -> Result<Export<'_>, Error> {
+        let query = self.query();
+        let (revision, leases) = (Meta::load(query.rows)?.revision, load_leases(query.rows)?);
+        let live = move |versions: Versions| versions.live_before(Position::after(revision));
+        let live = Box::new(query.index.scan(Span::ALL, Position::after(revision)).select(live));
+        Ok(Export { revision, leases, reader: self, live })
+    }
+}
+
+impl Iterator for Export<'_> {
+    type Item = Result<Vec<KeyValue>, Error>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let (mut query, mut part) = (self.reader.query(), Vec::new());
+        let full_below = query.budget_bytes.saturating_sub(PART_BYTES);
+        while query.budget_bytes >= full_below
+            && let Some((key, version)) = self.live.next()
+        {
+            match query.read(&key, version) {
+                Ok(kv) => part.push(kv),
+                Err(error) => return Some(Err(error)),
+            }
+        }
+        (!part.is_empty()).then_some(Ok(part))
+    }
+}

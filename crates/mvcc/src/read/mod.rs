@@ -1,0 +1,12 @@
+//! Reads of the keyspace at one revision, and of its history.
+
+pub(crate) mod cursor;
+pub(crate) mod export;
+mod hash;
+pub(crate) mod history;
+pub(crate) mod query;
+pub(crate) mod reader;
+pub(crate) mod recent;
+mod response;
+mod sorting;
+pub(crate) mod timeline;

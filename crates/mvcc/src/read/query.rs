@@ -1,0 +1,269 @@
+//! Reads ranges and builds watch events for one request. Its *budget* limits both the size of the
+//! response and the work of scanning, in bytes. The index in memory finds each key's version, and
+//! the stored *rows* hold the values. A `Position` is a revision and a change's number within it.
+
+use bytes::Bytes;
+use etcd_proto::event::EventType;
+use etcd_proto::range_request::SortTarget;
+use etcd_proto::{Code, Error, Event, KeyValue, RangeRequest, RangeResponse};
+
+use crate::command::validation::require;
+use crate::index::counts::Tally;
+use crate::index::{Key, SharedIndex};
+use crate::key_range::Span;
+use crate::read::sorting::Order;
+use crate::rows::{self, Attributes, Position, Rows, Version};
+
+/// The default budget: the largest message that gRPC clients accept.
+pub const MAX_BUDGET_BYTES: usize = i32::MAX as usize;
+/// The budget charged for scanning one key in the index.
+pub const SCAN_BYTES: usize = 16;
+/// The budget charged for a result, in addition to its key and value.
+pub const ITEM_BYTES: usize = 192;
+
+/// The error of a read that exceeds its [budget](crate::Reader::set_budget).
+pub fn over_budget() -> Error {
+    Error::new(Code::ResourceExhausted, "the response is too large; use a limit or a smaller range")
+}
+
+/// Rejects a revision outside `compacted..=current`.
+pub fn check_revision(revision: i64, compacted: i64, current: i64) -> Result<(), Error> {
+    require(revision <= current, Error::FutureRevision)?;
+    require(revision >= compacted, Error::Compacted)
+}
+
+pub fn key_value(key: Bytes, attributes: Attributes, value: Bytes) -> KeyValue {
+    let Attributes { create_revision, mod_revision, version, lease, .. } = attributes;
+    KeyValue { key, create_revision, mod_revision, version, value, lease }
+}
+
+/// Reads keys for one request, and charges their size and the work against a budget.
+pub struct Query<'a> {
+    pub index: &'a SharedIndex,
+    pub rows: &'a dyn Rows,
+    /// The remaining budget. Work is counted in bytes too.
+    pub budget_bytes: usize,
+    /// An extra budget for scanning work, which holds no memory. It is used before `budget_bytes`.
+    pub spare_work_bytes: usize,
+}
+
+impl Query<'_> {
+    pub(crate) fn charge(&mut self, bytes: usize) -> Result<(), Error> {
+        self.budget_bytes = self.budget_bytes.checked_sub(bytes).ok_or_else(over_budget)?;
+        Ok(())
+    }
+
+    /// Charges for work that leaves nothing in memory.
+    pub(crate) fn charge_work(&mut self, bytes: usize) -> Result<(), Error> {
+        let spared_bytes = bytes.min(self.spare_work_bytes);
+        self.spare_work_bytes -= spared_bytes;
+        self.charge(bytes - spared_bytes)
+    }
+
+    pub fn read(&mut self, key: &[u8], version: Version) -> Result<KeyValue, Error> {
+        self.charge(ITEM_BYTES + key.len() + version.attributes.value_bytes)?;
+        let value = version.value(key, self.rows)?;
+        Ok(key_value(Bytes::copy_from_slice(key), version.attributes, value))
+    }
+
+    /// The event of a put. Its `prev_kv` is the key as of the preceding revision.
+    pub(crate) fn put_event(&mut self, kv: KeyValue, with_previous: bool) -> Result<Event, Error> {
+        let with_previous = with_previous && kv.create_revision != kv.mod_revision;
+        self.event(EventType::Put, kv, with_previous)
+    }
+
+    pub(crate) fn delete_event(
+        &mut self,
+        key: &[u8],
+        mod_revision: i64,
+        with_previous: bool,
+    ) -> Result<Event, Error> {
+        self.charge(ITEM_BYTES + key.len())?;
+        let kv = KeyValue { key: Bytes::copy_from_slice(key), mod_revision, ..KeyValue::default() };
+        self.event(EventType::Delete, kv, with_previous)
+    }
+
+    fn event(
+        &mut self,
+        kind: EventType,
+        kv: KeyValue,
+        with_previous: bool,
+    ) -> Result<Event, Error> {
+        let previous = || self.index.get(&kv.key, Position::start_of(kv.mod_revision));
+        let previous = with_previous.then(previous).flatten();
+        let prev_kv = previous.map(|version| self.read(&kv.key, version)).transpose()?;
+        Ok(Event { r#type: kind.into(), kv: Some(kv), prev_kv })
+    }
+
+    /// The event of a stored version or tombstone.
+    pub(crate) fn event_of(
+        &mut self,
+        key: &[u8],
+        version: Version,
+        with_previous: bool,
+    ) -> Result<Event, Error> {
+        if !version.is_live() {
+            return self.delete_event(key, version.position.revision, with_previous);
+        }
+        let kv = self.read(key, version)?;
+        self.put_event(kv, with_previous)
+    }
+
+    /// Reads `range` as of just before the position `before`. The response has no header.
+    pub fn range(
+        &mut self,
+        range: &RangeRequest,
+        before: Position,
+    ) -> Result<RangeResponse, Error> {
+        let limit = usize::try_from(range.limit).ok().filter(|it| *it > 0).unwrap_or(usize::MAX);
+        let order = Order::of(range);
+        // Fetch one key beyond the limit, to find out whether to set `more`.
+        let wanted = limit.saturating_add(1);
+        let (mut found, count) = if range.count_only {
+            self.find(range, before, 0, 0)?
+        } else if order == Order::BY_KEY {
+            self.find(range, before, wanted, if range.keys_only { 0 } else { limit })?
+        } else {
+            self.find_sorted(range, before, order, wanted)?
+        };
+        let more = found.len() > limit;
+        found.truncate(limit);
+        if range.keys_only {
+            found.iter_mut().for_each(|(_, version)| version.attributes.value_bytes = 0);
+        }
+        Ok(RangeResponse { header: None, kvs: self.key_values(found)?, more, count })
+    }
+
+    /// Reads the key-value pairs that the deletion of `span` at `position` removed.
+    pub(crate) fn deleted(
+        &mut self,
+        span: Span,
+        position: Position,
+    ) -> Result<Vec<KeyValue>, Error> {
+        let (index, mut found) = (self.index, Vec::new());
+        for key in index.deleted_at(span, position, span) {
+            self.charge(ITEM_BYTES + key.len())?;
+            found.extend(index.get(&key, position).map(|version| (key, version)));
+        }
+        self.key_values(found)
+    }
+
+    pub(crate) fn key_values(
+        &mut self,
+        found: Vec<(Key, Version)>,
+    ) -> Result<Vec<KeyValue>, Error> {
+        let values = self.values(&found)?;
+        let kvs = found.into_iter().zip(values).map(|((key, version), value)| {
+            key_value(key.into_boxed_slice().into(), version.attributes, value)
+        });
+        Ok(kvs.collect())
+    }
+
+    /// Returns the first `wanted` keys that pass the filters, and the number of keys in the range.
+    /// The caller will read the first `returned` values, so this fails early if they are too large.
+    fn find(
+        &mut self,
+        range: &RangeRequest,
+        before: Position,
+        wanted: usize,
+        returned: usize,
+    ) -> Result<(Vec<(Key, Version)>, i64), Error> {
+        let (mut found, mut count, mut value_bytes) = (Vec::new(), 0, 0);
+        let mut scan = self.index.scan(Span::new(&range.key, &range.range_end), before);
+        while found.len() < wanted && !scan.is_done() {
+            let mut bytes = 0;
+            let scanned = scan.visit_while(|key, versions| {
+                let version = versions.live_before(before);
+                count += usize::from(version.is_some());
+                if let Some(version) = version.filter(|it| passes_filters(range, it.attributes)) {
+                    bytes += ITEM_BYTES + key.len();
+                    if found.len() < returned {
+                        value_bytes += version.attributes.value_bytes;
+                    }
+                    found.push((Key::from_slice(key), version));
+                }
+                found.len() < wanted && bytes + value_bytes <= self.budget_bytes
+            });
+            self.charge(bytes)?;
+            self.charge_work(scanned.unwrap_or(0) * SCAN_BYTES)?;
+            if value_bytes > self.budget_bytes {
+                return Err(over_budget());
+            }
+        }
+        count += scan.rest().map_or(Ok(0), |rest| self.count(rest, before))?;
+        Ok((found, count as i64))
+    }
+
+    /// How many keys of a span are live just before a position.
+    fn count(&mut self, span: Span, before: Position) -> Result<usize, Error> {
+        let Tally { mut count, uncounted } = self.index.read().counts.tally(span, before);
+        for (key, end) in &uncounted {
+            let mut scan = self.index.scan(Span::new(key, end), before);
+            while let Some(scanned) = scan.visit_chunk(|_, versions| {
+                count += usize::from(versions.live_before(before).is_some());
+            }) {
+                self.charge_work(scanned * SCAN_BYTES)?;
+            }
+        }
+        Ok(count)
+    }
+
+    /// Like `find`, in another order. It scans the whole range, but keeps only the keys that may
+    /// still be among the first `wanted`.
+    fn find_sorted(
+        &mut self,
+        range: &RangeRequest,
+        before: Position,
+        order: Order,
+        wanted: usize,
+    ) -> Result<(Vec<(Key, Version)>, i64), Error> {
+        let reads_values = order.target == SortTarget::Value;
+        let value_bytes = |it: &Version| if reads_values { it.attributes.value_bytes } else { 0 };
+        let size = |(key, version): &(Key, Version)| ITEM_BYTES + key.len() + value_bytes(version);
+        let mut found = Vec::new();
+        let mut held_bytes = 0;
+        let mut count = 0;
+        let mut scan = self.index.scan(Span::new(&range.key, &range.range_end), before);
+        while !scan.is_done() {
+            let mut read_bytes = 0;
+            let scanned = scan.visit_while(|key, versions| {
+                let Some(version) = versions.live_before(before) else { return true };
+                count += 1;
+                if passes_filters(range, version.attributes) {
+                    let item = (Key::from_slice(key), version);
+                    held_bytes += size(&item);
+                    read_bytes += value_bytes(&version);
+                    found.push(item);
+                }
+                held_bytes <= self.budget_bytes
+            });
+            self.charge_work(scanned.unwrap_or(0) * SCAN_BYTES + read_bytes)?;
+            let is_over = held_bytes > self.budget_bytes;
+            // Trim only once many keys can be dropped, or the repeated sorts take quadratic time.
+            let least_count = wanted.saturating_add(if is_over { wanted / 4 } else { wanted });
+            if found.len() > least_count {
+                order.keep_first(&mut found, wanted, self.rows)?;
+                held_bytes = found.iter().map(size).sum();
+            }
+            require(held_bytes <= self.budget_bytes, over_budget())?;
+        }
+        order.keep_first(&mut found, wanted, self.rows)?;
+        if order.descends {
+            found.reverse();
+        }
+        self.charge(found.iter().map(|(key, _)| ITEM_BYTES + key.len()).sum())?;
+        Ok((found, count))
+    }
+
+    /// Reads the values of versions. It reads nothing unless all of them fit the budget.
+    fn values(&mut self, found: &[(Key, Version)]) -> Result<Vec<Bytes>, Error> {
+        self.charge(found.iter().map(|(_, version)| version.attributes.value_bytes).sum())?;
+        rows::values(self.rows, found)
+    }
+}
+
+fn passes_filters(range: &RangeRequest, attributes: Attributes) -> bool {
+    let within = |revision, min, max| min <= revision && (max == 0 || revision <= max);
+    within(attributes.mod_revision, range.min_mod_revision, range.max_mod_revision)
+        && within(attributes.create_revision, range.min_create_revision, range.max_create_revision)
+}

@@ -1,0 +1,160 @@
+//! Builds the responses to v3 requests from the history. Their headers carry only the revision.
+
+use std::slice::Iter;
+
+use etcd_proto::request_op::Request;
+use etcd_proto::response_op::Response;
+use etcd_proto::{
+    Code, DeleteRangeRequest, DeleteRangeResponse, Error, PutRequest, PutResponse, RangeRequest,
+    RangeResponse, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
+};
+
+use crate::command::Output;
+use crate::command::txn::{Plan, branch};
+use crate::command::validation::{RequestLimits, check_range, count_reads, is_read_only};
+use crate::key_range::Span;
+use crate::read::query::{Query, check_revision};
+use crate::read::reader::Reader;
+use crate::rows::Position;
+
+/// The response limit for a transaction with several reads, which may all return the same data.
+const MAX_COMBINED_BYTES: usize = if cfg!(test) { 32 << 20 } else { 256 << 20 };
+
+impl Reader {
+    /// Reads a range.
+    pub fn range(&self, range: &RangeRequest) -> Result<RangeResponse, Error> {
+        check_range(range)?;
+        let revision = if range.revision > 0 { range.revision } else { self.revision() };
+        check_revision(revision, self.compacted(), self.revision())?;
+        let response = self.query().range(range, Position::after(revision))?;
+        Ok(RangeResponse { header: header(self.revision()), ..response })
+    }
+
+    /// Runs a transaction that [does not write](is_read_only).
+    pub fn txn(&self, txn: &TxnRequest) -> Result<TxnResponse, Error> {
+        RequestLimits::HIGHEST.check_txn(txn)?;
+        if !is_read_only(txn) {
+            return Err(Error::new(Code::Internal, "a reader cannot write"));
+        }
+        let revision = self.revision();
+        let plan = Plan::new(txn, &mut self.query(), revision)?;
+        plan.check_ranges(self.compacted(), revision)?;
+        let branches = plan.branches;
+        self.txn_response(txn, &Output { revision, base: revision, branches, ..Output::default() })
+    }
+
+    /// The response to an applied transaction.
+    ///
+    /// Any keys in the response are read from history. So this reader must include the transaction,
+    /// and you must hold a [`Moment`](crate::Moment) from before proposing it, to delay compaction.
+    pub fn txn_response(&self, txn: &TxnRequest, output: &Output) -> Result<TxnResponse, Error> {
+        let mut replay = self.replay(output);
+        if count_reads(txn) > 1 {
+            replay.query.budget_bytes = replay.query.budget_bytes.min(MAX_COMBINED_BYTES);
+            replay.query.spare_work_bytes = replay.query.spare_work_bytes.min(MAX_COMBINED_BYTES);
+        }
+        Ok(TxnResponse { header: header(output.revision), ..replay.txn(txn)? })
+    }
+
+    /// The response to an applied put; see [`Reader::txn_response`].
+    pub fn put_response(&self, put: &PutRequest, output: &Output) -> Result<PutResponse, Error> {
+        self.replay(output).put(put)
+    }
+
+    /// The response to an applied deletion; see [`Reader::txn_response`].
+    pub fn delete_response(
+        &self,
+        delete: &DeleteRangeRequest,
+        output: &Output,
+    ) -> Result<DeleteRangeResponse, Error> {
+        self.replay(output).delete(delete)
+    }
+
+    fn replay<'a>(&'a self, output: &'a Output) -> Replay<'a> {
+        Replay {
+            query: self.query(),
+            is_applied: output.revision <= self.revision(),
+            next: Position::after(output.base),
+            branches: output.branches.iter(),
+            deleted: output.deleted.iter(),
+        }
+    }
+}
+
+fn header(revision: i64) -> Option<ResponseHeader> {
+    Some(ResponseHeader { revision, ..ResponseHeader::default() })
+}
+
+/// Rebuilds an applied command's response, by reading from history what each operation saw.
+struct Replay<'a> {
+    query: Query<'a>,
+    is_applied: bool,
+    /// The position of the command's next change.
+    next: Position,
+    branches: Iter<'a, bool>,
+    deleted: Iter<'a, i64>,
+}
+
+impl Replay<'_> {
+    /// An operation's response header. Its revision rises once the command has changed a key.
+    fn header(&self) -> Option<ResponseHeader> {
+        header(self.next.revision - i64::from(self.next.sub == 0))
+    }
+
+    fn txn(&mut self, txn: &TxnRequest) -> Result<TxnResponse, Error> {
+        let succeeded = self.branches.next() == Some(&true);
+        let responses = branch(txn, succeeded).map(|request| {
+            let response = match request {
+                Request::RequestRange(it) => Response::ResponseRange(self.range(it)?),
+                Request::RequestPut(it) => Response::ResponsePut(self.put(it)?),
+                Request::RequestDeleteRange(it) => Response::ResponseDeleteRange(self.delete(it)?),
+                Request::RequestTxn(it) => Response::ResponseTxn(self.txn(it)?),
+            };
+            Ok(ResponseOp { response: Some(response) })
+        });
+        let responses = responses.collect::<Result<_, Error>>()?;
+        // etcd leaves the header of a nested transaction empty.
+        Ok(TxnResponse { header: header(0), succeeded, responses })
+    }
+
+    fn range(&mut self, range: &RangeRequest) -> Result<RangeResponse, Error> {
+        let before = if range.revision > 0 { Position::after(range.revision) } else { self.next };
+        let response = self.read(before, |query| query.range(range, before))?;
+        Ok(RangeResponse { header: self.header(), ..response })
+    }
+
+    /// Runs a read of the state just before a position, if this replica has that state.
+    fn read<T>(
+        &mut self,
+        before: Position,
+        read: impl FnOnce(&mut Query) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        if !self.is_applied {
+            return Err(Error::new(Code::Unavailable, "this member has fallen behind"));
+        }
+        let result = read(&mut self.query);
+        // Checked afterwards, because compaction may remove versions during the read.
+        if before.revision <= self.query.index.read().floor {
+            return Err(Error::Compacted);
+        }
+        result
+    }
+
+    fn put(&mut self, put: &PutRequest) -> Result<PutResponse, Error> {
+        let range = || RangeRequest { key: put.key.clone(), ..RangeRequest::default() };
+        let prev_kv = if put.prev_kv { self.range(&range())?.kvs.pop() } else { None };
+        self.next.sub += 1;
+        Ok(PutResponse { header: self.header(), prev_kv })
+    }
+
+    fn delete(&mut self, delete: &DeleteRangeRequest) -> Result<DeleteRangeResponse, Error> {
+        let deleted = self.deleted.next().copied().unwrap_or(0);
+        let (span, position) = (Span::new(&delete.key, &delete.range_end), self.next);
+        let prev_kvs = match delete.prev_kv && deleted > 0 {
+            true => self.read(position, |query| query.deleted(span, position))?,
+            false => Vec::new(),
+        };
+        self.next.sub += u32::from(deleted > 0);
+        Ok(DeleteRangeResponse { header: self.header(), deleted, prev_kvs })
+    }
+}

@@ -1,0 +1,109 @@
+//! The parsed certificates, keys and CAs, in the form that new connections use.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{Error, ServerConfig};
+
+use super::error::TlsError;
+use super::go_compatibility::StandIn;
+use super::pem_file::{certificates, private_key};
+use super::policy::{ClientCertificates, Policy};
+use super::provider::provider;
+use super::trust::Trust;
+use super::validation::Chain;
+use super::verifiers::ClientVerifier;
+
+const UNSUPPORTED_KEY: &str =
+    "unsupported key; use RSA (2,048, 3,072 or 4,096 bits), P-256, P-384, P-521 or Ed25519";
+
+/// The paths of a process's PEM files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Files {
+    /// The certificates of the trusted CAs.
+    pub authorities: PathBuf,
+    /// The process's certificate, followed by any intermediate certificates, and its private key.
+    pub own: Option<(PathBuf, PathBuf)>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Loaded {
+    pub own: Option<Arc<CertifiedKey>>,
+    /// Replaces `own` on outgoing connections.
+    pub outgoing: Option<Arc<CertifiedKey>>,
+    pub trust: Arc<Trust>,
+    pub client_verifier: Arc<ClientVerifier>,
+    /// The configurations for incoming connections. `None` if the process has no certificate.
+    pub servers: Option<Servers>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Servers {
+    pub for_nodes: Arc<ServerConfig>,
+    pub for_all: Arc<ServerConfig>,
+    pub with_http2: Arc<ServerConfig>,
+}
+
+impl Loaded {
+    pub fn chain(&self) -> Option<Chain<'_>> {
+        self.chain_of(self.own.as_ref()?)
+    }
+
+    pub fn chain_of<'a>(&'a self, own: &'a CertifiedKey) -> Option<Chain<'a>> {
+        let (leaf, intermediates) = own.cert.split_first()?;
+        Some(Chain { leaf, intermediates, trust: &self.trust })
+    }
+
+    pub fn read(files: &Files, policy: &Policy) -> Result<Loaded, TlsError> {
+        let path = &files.authorities;
+        let trust = Trust::new(certificates(path)?).map_err(|why| TlsError::new(path, why))?;
+        let (trust, revoked) = (Arc::new(trust), policy.revoked()?);
+        let builder = ServerConfig::builder_with_provider(policy.provider())
+            .with_protocol_versions(&policy.versions())
+            .map_err(|error| TlsError::new(path, error))?;
+        let clients = |is_mandatory| {
+            let (trust, policy, revoked) = (trust.clone(), policy.clone(), revoked.clone());
+            Arc::new(ClientVerifier { trust, policy, revoked, is_mandatory })
+        };
+        let [outgoing, own] = [&policy.outgoing, &files.own]
+            .map(|pair| pair.as_ref().map(|(cert, key)| certified_key(cert, key)).transpose());
+        let (outgoing, own, client_verifier) = (outgoing?, own?, clients(true));
+        let servers = own.as_ref().map(|own| {
+            let server = |verifier| {
+                let resolver = Arc::new(SingleCertAndKey::from(own.clone()));
+                let builder = builder.clone().with_client_cert_verifier(verifier);
+                let mut config = builder.with_cert_resolver(resolver);
+                config.alpn_protocols = vec![b"http/1.1".to_vec()];
+                // No resumption: it would skip verifying a certificate that may have expired.
+                config.session_storage = Arc::new(NoServerSessionStorage {});
+                config.send_tls13_tickets = 0;
+                Arc::new(config)
+            };
+            let for_all = server(match policy.client_certificates {
+                ClientCertificates::Optional => clients(false),
+                ClientCertificates::Required => client_verifier.clone(),
+                ClientCertificates::Ignored => WebPkiClientVerifier::no_client_auth(),
+            });
+            let mut with_http2 = for_all.clone();
+            Arc::make_mut(&mut with_http2).alpn_protocols.insert(0, b"h2".to_vec());
+            Servers { for_nodes: server(client_verifier.clone()), for_all, with_http2 }
+        });
+        Ok(Loaded { own, outgoing, trust, client_verifier, servers })
+    }
+}
+
+fn certified_key(certificate: &Path, key: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
+    let chain = certificates(certificate)?;
+    let signer = provider().key_provider.load_private_key(private_key(key)?);
+    let signer = signer.map_err(|_| TlsError::new(key, UNSUPPORTED_KEY))?;
+    let leaf = StandIn::of_leaf(&chain[0]).der.into_owned();
+    match CertifiedKey::new(vec![leaf], signer.clone()).keys_match() {
+        Ok(()) => Ok(Arc::new(CertifiedKey::new(chain, signer))),
+        Err(Error::InconsistentKeys(_)) => {
+            Err(TlsError::new(key, format!("is not the key of {}", certificate.display())))
+        }
+        Err(error) => Err(TlsError::new(certificate, error)),
+    }
+}

@@ -1,0 +1,148 @@
+//! Queries that a member sends its peers before its replica starts, such as for its own member ID.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use actix_web::http::StatusCode;
+use bytes::Bytes;
+use client::peer_url;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use os::address::HttpUrl;
+use raft::ReplicaId;
+use serde_json::Value;
+use service::RepeatedWarning;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::timeouts;
+use super::transport::error::CallError;
+use super::transport::pool::Pool;
+use super::transport::schemes;
+
+/// The peer listener's path that lists the members, as a JSON object of peer URLs by ID.
+pub const MEMBERS_PATH: &str = "/peer/v1/members";
+/// The peer listener's path that reports the node's cluster, or its progress in bootstrapping one.
+pub const FOUNDING_PATH: &str = "/peer/v1/founding";
+
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
+
+type Members = BTreeMap<ReplicaId, HttpUrl>;
+type Reply = (StatusCode, Bytes);
+
+enum Failure {
+    /// Another member, or another attempt, may succeed.
+    Transient(String),
+    Permanent(String),
+}
+
+/// Asks the peers at `others` for the member list, retrying until `limit` has passed. Returns the
+/// ID of the member that has one of the `own` peer URLs, and the whole list.
+pub async fn discover(
+    own: &[HttpUrl],
+    others: &[HttpUrl],
+    limit: Duration,
+) -> Result<(ReplicaId, Members), String> {
+    let (pool, deadline) = (Inquirer::default(), Instant::now() + limit);
+    let mut warning = RepeatedWarning::default();
+    loop {
+        let mut responses: FuturesUnordered<_> = others.iter().map(|it| ask(&pool, it)).collect();
+        let mut reasons = Vec::new();
+        while let Some(response) = responses.next().await {
+            match response {
+                Ok(members) => {
+                    if let Some((id, _)) = members.iter().find(|(_, url)| own.contains(url)) {
+                        return Ok((*id, members));
+                    }
+                    let own = own.first().map(HttpUrl::to_string).unwrap_or_default();
+                    reasons = vec![format!(
+                        "no member has the peer URL {own}; add it with `etcdctl member add`"
+                    )];
+                    break;
+                }
+                Err(Failure::Transient(why)) => reasons.push(why),
+                Err(Failure::Permanent(why)) => return Err(why),
+            }
+        }
+        reasons.sort();
+        let why = format!("cannot join the cluster: {}", reasons.join("; "));
+        if Instant::now() >= deadline {
+            return Err(why);
+        }
+        warning.say(&why);
+        sleep(timeouts::RETRY_PAUSE).await;
+    }
+}
+
+async fn ask(pool: &Inquirer, peer: &HttpUrl) -> Result<Members, Failure> {
+    let transient = |why: String| Failure::Transient(format!("{peer}: {why}"));
+    match pool.get(peer, MEMBERS_PATH, "").await.map_err(transient)? {
+        (StatusCode::OK, body) => serde_json::from_slice(&body)
+            .map_err(|error| transient(format!("invalid member list: {error}"))),
+        (StatusCode::NOT_FOUND, _) => {
+            let (_, version) = pool.get(peer, "/version", "").await.map_err(transient)?;
+            let version: Value = serde_json::from_slice(&version).unwrap_or_default();
+            if version["etcdserver"].is_string() && version["gryadka"].is_null() {
+                return Err(Failure::Permanent(format!(
+                    "{peer} runs etcd, whose clusters gryadka-etcd cannot join; stop all members \
+                     and start gryadka-etcd on their data directories (docs/run/from-etcd.md)"
+                )));
+            }
+            Err(transient("not a peer listener of gryadka-etcd".into()))
+        }
+        (status, body) => {
+            let start: String = String::from_utf8_lossy(&body).chars().take(200).collect();
+            Err(transient(format!("{status}: {:?}", start.trim_end())))
+        }
+    }
+}
+
+/// An HTTP client for GET requests to peer listeners, using this process's peer certificate.
+pub struct Inquirer {
+    pool: Pool,
+    connected: Cell<Instant>,
+}
+
+impl Default for Inquirer {
+    fn default() -> Self {
+        Inquirer { pool: Pool::new(), connected: Cell::new(Instant::now()) }
+    }
+}
+
+impl Inquirer {
+    /// Sends a GET and returns its status and body. `body` is for an etcd route that expects one.
+    pub async fn get(&self, peer: &HttpUrl, path: &str, body: &str) -> Result<Reply, String> {
+        self.call(peer, path, body).await.map_err(|error| error.text)
+    }
+
+    /// Like [`Self::get`], but the error also carries the TLS cause, if any.
+    pub async fn call(&self, peer: &HttpUrl, path: &str, body: &str) -> Result<Reply, CallError> {
+        // Reconnect regularly to follow DNS changes. This member has no cluster ID yet, so it would
+        // not notice that an old address now leads to another cluster.
+        if self.connected.get().elapsed() >= timeouts::election() {
+            self.connected.set(Instant::now());
+            self.pool.disconnect();
+        }
+        let url = peer_url(&peer.to_string());
+        let attempt = async || {
+            let connection = self.pool.connection(&schemes::choose(&url)).await?;
+            let request = connection.request("GET", path, body.to_owned().into());
+            let response = connection.exchange(request, MAX_RESPONSE_BYTES).await?;
+            Ok((response.status, response.body))
+        };
+        let exchange = async {
+            let first: Result<Reply, CallError> = attempt().await;
+            let failure = match &first {
+                Ok((StatusCode::BAD_REQUEST, body)) => {
+                    &CallError::from(String::from_utf8_lossy(body).into_owned())
+                }
+                Ok(_) => return first,
+                Err(why) => why,
+            };
+            if schemes::learn(&url, failure) { attempt().await } else { first }
+        };
+        let limit = timeouts::discovery();
+        let silent = |_| Err(format!("no response within {limit:?}").into());
+        timeout(limit, exchange).await.unwrap_or_else(silent)
+    }
+}

@@ -1,0 +1,349 @@
+//! How a majority of the initial members agrees on a new cluster. No I/O and no clock.
+//!
+//! They choose one [`Charter`] by single-decree Paxos. Each member publishes its durable
+//! [`Candidate`], reads the other members' candidates, and takes one [`Step`] at a time. A reading
+//! may be outdated, like a delayed message. The charter's "founders" are the initial voters.
+//!
+//! 1. **No acknowledged write is lost.** Each member has replayed its whole etcd log. One proposes
+//!    only with the promises of a majority whose logs are no more complete than its own, as in a
+//!    Raft election (§5.4.1 of the Raft paper). A member locks etcd out before its first promise.
+//! 2. **The founders start equal.** Those with exactly the charter's state keep it. The others
+//!    discard theirs, and get a snapshot from the first leader.
+//! 3. **An emptied member counts towards no quorum.** The charter names the random nonce of each
+//!    founder. Every other member is admitted through the Raft log, like an added one.
+//! 4. **Nobody takes a step while a listed member responds with another history**: as etcd, from an
+//!    earlier cluster, or with contradicting data. If the latter two leave a member no majority, it
+//!    exits, which lets a majority that agrees go on.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use identity::{ClusterId, Founding, Nonce, ReplicaId};
+use os::address::HttpUrl;
+use serde::{Deserialize, Serialize};
+
+use crate::bootstrap::etcd::cluster_match::Roster;
+use crate::bootstrap::etcd::origin::{Data, Origin};
+
+/// A round, and the member that leads it.
+pub type Ballot = (u64, ReplicaId);
+
+/// The initial state of a new cluster, on which its initial members agree.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Charter {
+    pub cluster: ClusterId,
+    /// The members and the data that the cluster starts with.
+    pub origin: Origin,
+    /// The one peer URL of each member.
+    pub urls: BTreeMap<ReplicaId, HttpUrl>,
+    pub founders: BTreeMap<ReplicaId, Nonce>,
+}
+
+/// A member that has no cluster yet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Candidate {
+    pub id: ReplicaId,
+    pub nonce: Nonce,
+    pub origin: Origin,
+    pub promise: Ballot,
+    pub accepted: Option<(Ballot, Charter)>,
+}
+
+/// The status that a peer URL reports.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PeerStatus {
+    /// The peer is still converting etcd's files.
+    Converting,
+    Candidate(Box<Candidate>),
+    /// The peer's replica is running. `nonces` covers the members that it knows to have joined.
+    Running {
+        cluster: Option<ClusterId>,
+        nonces: BTreeMap<ReplicaId, Nonce>,
+        charter: Option<Box<Charter>>,
+        /// The members of the peer's cluster.
+        roster: Roster,
+    },
+    /// etcd, or something unknown.
+    Foreign,
+}
+
+/// The latest response from each URL, unless a later request to it has failed.
+pub type Statuses = BTreeMap<HttpUrl, PeerStatus>;
+
+/// A member's next action. Each step is made durable before its result is published.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Step {
+    Wait(String),
+    Promise(Ballot),
+    Accept(Ballot, Charter),
+    /// This charter has been chosen.
+    Enter(Charter),
+    Exit(String),
+}
+
+/// Which voters a member needs for a new cluster.
+pub(crate) enum Needs {
+    Majority,
+    /// All voters are needed at first. Once the member has waited long enough, a majority suffices.
+    AllForNow,
+    /// All voters are needed, however long that takes. The text gives the reason and the remedy.
+    All(String),
+}
+
+impl Candidate {
+    pub fn new(id: ReplicaId, nonce: Nonce, origin: Origin) -> Candidate {
+        Candidate { id, nonce, origin, promise: (0, 0), accepted: None }
+    }
+
+    /// Returns the first step that applies: enter a chosen charter, wait or exit under rule 4, let
+    /// the members with data go first, or accept the newest proposal. Failing those, the voter with
+    /// the most complete log leads, and the others promise the highest ballot.
+    pub(crate) fn next(&self, heard: &Statuses, needs: &Needs) -> Step {
+        if let Some(charter) = self.chosen(heard) {
+            return match charter.urls.contains_key(&self.id) {
+                true => Step::Enter(charter.clone()),
+                false => Step::Exit("it was removed just before etcd stopped".into()),
+            };
+        }
+        if let Some(step) = self.object(heard) {
+            return step;
+        }
+        let mut peers = Vec::from_iter(candidates(heard).map(|(_, it)| it));
+        let has_data = |it: &Candidate| it.origin.data.is_some();
+        let is_converting = heard.values().any(|it| *it == PeerStatus::Converting);
+        if !has_data(self) && (is_converting || peers.iter().any(|it| has_data(it))) {
+            return Step::Wait("this member is empty, and waits for those with etcd's data".into());
+        }
+        peers.retain(|it| it.id != self.id && has_data(it) == has_data(self));
+        peers.retain(|it| self.difference(it).is_none());
+        peers.push(self);
+        let latest = peers.iter().filter_map(|it| it.accepted.as_ref()).max_by_key(|it| it.0);
+        if let Some((ballot, charter)) = latest.filter(|it| it.0 >= self.promise)
+            && self.accepted.as_ref().is_none_or(|own| own.0 < *ballot)
+        {
+            return Step::Accept(*ballot, charter.clone());
+        }
+        let highest = peers.iter().map(|it| it.promise).fold(self.promise, Ord::max);
+        let voters = peers.iter().filter(|it| it.origin.voters.contains(&it.id));
+        // Under `Needs::All`, promise only once all voters are present. A leader that would settle
+        // for fewer voters must then wait too, because it cannot propose without promises.
+        let may_follow = !matches!(needs, Needs::All(_)) || self.absent(&peers).is_empty();
+        match voters.max_by_key(|it| (it.origin.position(), it.id)) {
+            Some(best) if best.id == self.id => self.lead(&peers, highest, heard, needs),
+            _ if highest > self.promise && may_follow => Step::Promise(highest),
+            _ => Step::Wait(self.missing(&peers, needs)),
+        }
+    }
+
+    /// Takes a step that changes only the candidate itself.
+    pub fn take(&mut self, step: Step) {
+        match step {
+            Step::Promise(ballot) => self.promise = ballot,
+            Step::Accept(ballot, charter) => {
+                (self.promise, self.accepted) = (ballot, Some((ballot, charter)));
+            }
+            Step::Wait(_) | Step::Enter(_) | Step::Exit(_) => {}
+        }
+    }
+
+    /// The charter of a cluster that has this candidate as its only member.
+    pub fn alone(&self) -> Charter {
+        let mut origin = self.origin.clone();
+        origin.members.retain(|id, _| *id == self.id);
+        (origin.voters, origin.committed_voters) = ([self.id].into(), [self.id].into());
+        Candidate { origin, ..self.clone() }.draft(&[self], &Statuses::new())
+    }
+
+    /// Finds a charter that a running cluster uses or a quorum accepted, if this member may enter.
+    fn chosen<'a>(&'a self, heard: &'a Statuses) -> Option<&'a Charter> {
+        let all = || candidates(heard).map(|(_, it)| it).chain([self]);
+        let has_quorum = |accepted: &&(Ballot, Charter)| {
+            let acceptors = all().filter(|it| it.accepted.as_ref() == Some(*accepted));
+            accepted.1.origin.is_quorum(&acceptors.map(|it| it.id).collect())
+        };
+        let accepted = all().filter_map(|it| it.accepted.as_ref()).filter(has_quorum);
+        let founded = heard.values().filter_map(|it| match it {
+            PeerStatus::Running { cluster, charter: Some(charter), .. } => {
+                Some(&**charter).filter(|it| Some(it.cluster) == *cluster)
+            }
+            _ => None,
+        });
+        let knows_another = |charter: &Charter| {
+            heard.values().any(|it| {
+                matches!(it, PeerStatus::Running { cluster, nonces, .. }
+                    if *cluster == Some(charter.cluster) && self.is_replaced_in(nonces))
+            })
+        };
+        founded.chain(accepted.map(|it| &it.1)).find(|it| self.fits(it) && !knows_another(it))
+    }
+
+    /// Whether this member has no data, but a running cluster knows its ID with another nonce.
+    pub fn has_lost_its_data(&self, heard: &Statuses) -> bool {
+        heard.values().any(|peer| self.is_known_with_other_data(peer))
+    }
+
+    /// Like `has_lost_its_data`, for one peer.
+    pub(crate) fn is_known_with_other_data(&self, peer: &PeerStatus) -> bool {
+        self.origin.data.is_none()
+            && matches!(peer, PeerStatus::Running { nonces, .. } if self.is_replaced_in(nonces))
+    }
+
+    fn is_replaced_in(&self, nonces: &BTreeMap<ReplicaId, Nonce>) -> bool {
+        nonces.get(&self.id).is_some_and(|nonce| *nonce != self.nonce)
+    }
+
+    /// Whether this member can enter the charter's cluster without losing an acknowledged write.
+    fn fits(&self, charter: &Charter) -> bool {
+        let is_included = |own: &Data| {
+            charter.origin.data.as_ref().is_some_and(|data| {
+                own.difference(data).is_none() && own.commit_index <= data.last.1
+            })
+        };
+        charter.origin.members.contains_key(&self.id)
+            && !self.is_replaced_in(&charter.founders)
+            && self.origin.data.as_ref().is_none_or(is_included)
+    }
+
+    /// Why two candidates cannot share a cluster, if so. An empty member can join any data.
+    pub fn difference(&self, other: &Candidate) -> Option<&'static str> {
+        let excludes = |one: &Candidate, other: &Candidate| {
+            one.accepted.as_ref().is_some_and(|(_, charter)| !other.fits(charter))
+        };
+        let of_origins = match (&self.origin.data, &other.origin.data) {
+            (Some(own), Some(other)) => own.difference(other),
+            (None, None) => (self.origin.members != other.origin.members)
+                .then_some("it has another --initial-cluster or --initial-cluster-token"),
+            _ => return None,
+        };
+        let is_excluded = excludes(self, other) || excludes(other, self);
+        of_origins.or(is_excluded.then_some("one of the two took part in an earlier founding"))
+    }
+
+    /// Applies rule 4: returns `Wait` or `Exit` if a listed member has a different history.
+    fn object(&self, heard: &Statuses) -> Option<Step> {
+        let (mut reasons, mut possible) = (Vec::new(), self.origin.all_voters());
+        for (id, urls) in &self.origin.members {
+            let objection = |url| Some((url, self.objection(heard.get(url)?)?));
+            if let Some((url, (why, is_lasting))) = urls.iter().find_map(objection) {
+                reasons.push(format!("member {id:x} at {url}: {why}"));
+                possible.retain(|voter| voter != id || !is_lasting);
+            }
+        }
+        let why = reasons.join("; ");
+        let is_hopeless = possible != self.origin.all_voters() && !self.origin.is_quorum(&possible);
+        match is_hopeless {
+            true => Some(Step::Exit(why)),
+            false => (!reasons.is_empty()).then_some(Step::Wait(why)),
+        }
+    }
+
+    /// Why a peer blocks the bootstrap, and whether waiting for an operator to fix that is futile.
+    fn objection(&self, status: &PeerStatus) -> Option<(&'static str, bool)> {
+        match status {
+            PeerStatus::Converting | PeerStatus::Running { cluster: None, .. } => None,
+            PeerStatus::Foreign => Some((
+                "etcd or another program still runs there; stop it, or if it is gryadka, upgrade \
+                 all members to 0.9.0 first",
+                false,
+            )),
+            PeerStatus::Running { nonces, .. } if self.is_replaced_in(nonces) => {
+                Some(("this was a member of its cluster, but its data is gone", true))
+            }
+            // The peer may belong to an old cluster that is being replaced host by host, so wait.
+            PeerStatus::Running { charter: Some(charter), .. }
+                if self.origin.data.is_none()
+                    && !charter.urls.keys().any(|id| self.origin.members.contains_key(id)) =>
+            {
+                Some(("it runs in a cluster with other member IDs; stop it, or join that", false))
+            }
+            PeerStatus::Running { .. } => {
+                Some(("it belongs to a cluster that was founded without this member's data", true))
+            }
+            PeerStatus::Candidate(other) => {
+                self.difference(other).map(|why| (why, self.origin.data.is_some()))
+            }
+        }
+    }
+
+    /// The next step of the voter with the most complete log. `peers` includes that voter. Once
+    /// enough voters are present, it starts a ballot of its own. Once enough have promised that
+    /// ballot, it proposes the latest charter that one of them has accepted, or else a new one.
+    fn lead(&self, peers: &[&Candidate], highest: Ballot, heard: &Statuses, needs: &Needs) -> Step {
+        let (last, commit) = (self.origin.position().1, |it: &Data| it.commit_index);
+        if let Some(ahead) =
+            peers.iter().find(|it| it.origin.data.as_ref().map(commit) > Some(last))
+        {
+            return Step::Wait(format!("member {:x} has writes that the voters lack", ahead.id));
+        }
+        let mut voters = peers.to_vec();
+        let all = self.origin.all_voters();
+        voters.retain(|it| all.contains(&it.id) && it.origin.position() <= self.origin.position());
+        let is_enough = |some: &[&Candidate], expected: usize| {
+            let ids = BTreeSet::from_iter(some.iter().map(|it| it.id));
+            self.origin.is_quorum(&ids)
+                && (matches!(needs, Needs::Majority) || ids.len() == expected)
+        };
+        if self.promise != highest || highest.1 != self.id {
+            return match is_enough(&voters, all.len()) {
+                true => Step::Promise((highest.0.saturating_add(1), self.id)),
+                false => Step::Wait(self.missing(peers, needs)),
+            };
+        }
+        let present = BTreeSet::from_iter(voters.iter().map(|it| it.id)).len();
+        voters.retain(|it| it.promise == highest);
+        let has_proposed = self.accepted.as_ref().is_some_and(|it| it.0 == highest);
+        if has_proposed || !is_enough(&voters, present) {
+            return Step::Wait(self.missing(peers, needs));
+        }
+        let earlier = voters.iter().filter_map(|it| it.accepted.as_ref()).max_by_key(|it| it.0);
+        Step::Accept(highest, earlier.map_or_else(|| self.draft(&voters, heard), |it| it.1.clone()))
+    }
+
+    fn draft(&self, voters: &[&Candidate], heard: &Statuses) -> Charter {
+        let voters = voters.iter().filter(|it| self.origin.voters.contains(&it.id));
+        let founders = BTreeMap::from_iter(voters.map(|it| (it.id, it.nonce)));
+        let mut founding = Founding::new(self.id);
+        founders.values().for_each(|nonce| founding.add(*nonce));
+        // Pick each member's URL that responds. Failing that, assume this member's network, and
+        // pick the URL at the same position in the list as this member's own.
+        let responding = |urls: &Vec<HttpUrl>| urls.iter().position(|url| heard.contains_key(url));
+        let own = self.origin.members.get(&self.id).and_then(responding).unwrap_or(0);
+        let url = |(id, urls): (&ReplicaId, &Vec<HttpUrl>)| {
+            Some((*id, urls.get(responding(urls).unwrap_or(own)).or(urls.first())?.clone()))
+        };
+        let staying =
+            self.origin.members.iter().filter(|(id, _)| !self.origin.removed.contains(id));
+        let urls = staying.filter_map(url).collect();
+        Charter { cluster: founding.id(), origin: self.origin.clone(), urls, founders }
+    }
+
+    fn absent(&self, peers: &[&Candidate]) -> BTreeSet<ReplicaId> {
+        &self.origin.all_voters() - &peers.iter().map(|it| it.id).collect()
+    }
+
+    fn missing(&self, peers: &[&Candidate], needs: &Needs) -> String {
+        let describe =
+            |id| Some(format!("member {id:x} at {}", self.origin.members.get(&id)?.first()?));
+        let absent = Vec::from_iter(self.absent(peers).into_iter().filter_map(describe)).join(", ");
+        let is_majority = self.origin.is_quorum(&peers.iter().map(|it| it.id).collect());
+        match needs {
+            _ if absent.is_empty() => "agreeing with the other members".into(),
+            Needs::All(why) => format!("waiting for all members; not ready: {absent}; {why}"),
+            _ if !is_majority => format!("waiting for a majority; not ready: {absent}"),
+            Needs::AllForNow => format!("a majority is ready, and waits a while for {absent}"),
+            Needs::Majority => format!(
+                "waiting for the members that are ready to agree; their logs say whether they \
+                 need {absent}"
+            ),
+        }
+    }
+}
+
+pub fn candidates(heard: &Statuses) -> impl Iterator<Item = (&HttpUrl, &Candidate)> {
+    heard.iter().filter_map(|(url, status)| match status {
+        PeerStatus::Candidate(candidate) => Some((url, &**candidate)),
+        _ => None,
+    })
+}

@@ -1,0 +1,11 @@
+//! How a replica without data finds its cluster, or bootstraps a new one.
+//!
+//! `gryadka` and `raftkvd` wait for all initial members (`all_members.rs`). The members of
+//! `gryadka-etcd` need only a majority, as etcd's do (`etcd`).
+
+pub mod all_members;
+pub mod cluster_match;
+pub mod discovery;
+pub mod etcd;
+pub mod single_member;
+mod unknown_callers;

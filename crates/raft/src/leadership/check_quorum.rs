@@ -1,0 +1,255 @@
+//! Makes a leader step down if it loses its quorum, no quorum can call it, or its disk hangs.
+//!
+//! Raft elects no new leader while heartbeats arrive, even if their sender cannot commit. Two
+//! checks prevent that:
+//!
+//! 1. A leader that has not heard from a quorum for the longest election timeout stops sending
+//!    heartbeats and entries, so that its lease expires on the followers. It no longer counts as
+//!    the leader (§6.2 of the dissertation: it steps down). It resumes once a quorum responds to
+//!    its probes, unless another leader was elected. The same applies if a disk write has been
+//!    pending for four times as long: some disks stall at times, and the followers' disks may be no
+//!    better.
+//! 2. A leader whose heartbeats arrive, but that no quorum can call, or whose disk or memory is
+//!    full, hands over to a healthier voter. A follower in that condition lets the others campaign
+//!    first. A leader that [keeps losing its quorum](super::flapping), as behind a congested link,
+//!    hands over too.
+//!
+//! So a leader withholds heartbeats only while it cannot commit, and never stops a working quorum.
+//!
+//! openraft keeps such a leader, and only rejects its appends. Its own setting for the first check
+//! (`quorum_loss_probe_interval`) periodically lets heartbeats through.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use identity::ReplicaId;
+use os::lock;
+use tokio::time::Instant;
+
+use super::flapping::Outages;
+use crate::message::{Call, Lane, Probed, Reply};
+use crate::planted::{Bug, ShortcutBug, is_planted};
+use crate::replica::Replica;
+use crate::transport::reachability::{UNREACHED_ELECTIONS, is_quorum};
+use crate::types::{Metrics, elapsed_since};
+
+/// The state that the quorum check keeps from one tick to the next.
+struct Looks {
+    /// The term in which this replica leads, and when this check first saw it lead in that term.
+    leads: Option<(u64, Instant)>,
+    outages: Outages,
+    /// When this replica last probed the voters, and its last log index at that time.
+    probed: Option<(Instant, Option<u64>)>,
+    hands_over_at: Instant,
+    /// The end of a forced silence, which only a planted bug sets.
+    silent_until: Option<Instant>,
+    /// The last leader that was seen.
+    leader: Option<ReplicaId>,
+    is_stalled: bool,
+}
+
+impl Replica {
+    /// Checks the quorum periodically until the replica stops.
+    pub(crate) async fn check_quorum(self) {
+        let now = Instant::now();
+        let mut looks = Looks {
+            leads: None,
+            outages: Outages::default(),
+            probed: None,
+            hands_over_at: now,
+            silent_until: None,
+            leader: None,
+            is_stalled: false,
+        };
+        loop {
+            let leads = self.consensus.elected() == Some(self.settings.id);
+            self.tick(self.settings.heartbeat * if leads { 1 } else { 2 }).await;
+            let metrics = self.metrics();
+            if metrics.running_state.is_err() {
+                return;
+            }
+            if let Some(leader) = self.leader().filter(|leader| looks.leader != Some(*leader)) {
+                looks.leader = Some(leader);
+                self.quorum.leader_changes.fetch_add(1, Ordering::Relaxed);
+            }
+            let now = Instant::now();
+            looks.is_stalled = self.check_stall(now, &metrics, looks.is_stalled);
+            let voters = metrics.membership_config.membership().voter_ids();
+            let voters: Vec<ReplicaId> = voters.collect();
+            // A replica that is being removed may lead until its removal is committed.
+            let me = self.settings.id;
+            if !voters.contains(&me) && metrics.current_leader != Some(me) {
+                continue;
+            }
+            let is_due = |(at, index)| now >= at + self.probe_interval(&metrics, index);
+            if looks.probed.is_none_or(is_due) {
+                looks.probed = Some((now, metrics.last_log_index));
+                self.probe(now, &voters);
+            }
+            self.check_responses(now, &metrics, &mut looks);
+            self.check_callable(now, &metrics, &mut looks).await;
+        }
+    }
+
+    /// The time between probes. It is longer if all is healthy and the log has not grown since.
+    fn probe_interval(&self, metrics: &Metrics, probed_index: Option<u64>) -> Duration {
+        let (me, (shortest, longest)) = (self.settings.id, self.settings.election);
+        let mut voters = metrics.membership_config.membership().voter_ids();
+        let is_idle = metrics.last_log_index == probed_index
+            && (self.leader() == Some(me) || self.leader_contact.silence() < shortest)
+            && voters.all(|id| id == me || self.quorum.reachability.is_healthy(id));
+        if is_idle { 2 * longest } else { longest / 2 }
+    }
+
+    /// Probes all other voters.
+    fn probe(&self, now: Instant, voters: &[ReplicaId]) {
+        for id in voters.iter().copied().filter(|id| *id != self.settings.id) {
+            let Some(url) = self.consensus.url_of(id) else { continue };
+            // A probe may have to connect first.
+            let timeout = 2 * self.settings.election.1;
+            let reply = self.peers.call(id, &url, Lane::Control, Call::Probe, timeout);
+            self.quorum.reachability.note_sent(now, id);
+            let replica = self.clone();
+            tokio::task::spawn_local(async move {
+                if let Ok(Reply::Probed(said)) = reply.await {
+                    replica.quorum.reachability.note_answer(now, id, said);
+                }
+            });
+        }
+    }
+
+    /// Responds to another voter's probe.
+    pub(crate) fn answer_probe(&self, from: ReplicaId) -> Reply {
+        let (now, reachability) = (Instant::now(), &self.quorum.reachability);
+        let account = self.state.disk().account();
+        let is_full = account.shortage().is_some();
+        Reply::Probed(Probed {
+            reaches_prober: reachability.reaches(now, from),
+            is_eligible: (!is_full || self.frees_enough(&account))
+                && !self.disk_hangs()
+                && !self.is_displaced()
+                && self.doubt().is_none()
+                && self.consensus.with_membership(|it| reachability.is_eligible(now, it)),
+            is_full,
+        })
+    }
+
+    /// Checks that a quorum responds to this leader, and that its disk completes writes. Without
+    /// acknowledgements the quorum `is_lost`. The leader also withholds heartbeats (`is_silent`) if
+    /// no quorum responds to its probes either, or if its disk hangs.
+    fn check_responses(&self, now: Instant, metrics: &Metrics, looks: &mut Looks) {
+        if is_planted(self.settings.bug, Bug::HeartbeatsWithoutQuorum) {
+            return;
+        }
+        let (me, longest) = (self.settings.id, self.settings.election.1);
+        let term = metrics.current_term;
+        looks.leads = match looks.leads {
+            _ if metrics.current_leader != Some(me) => None,
+            Some((known, since)) if known == term => Some((term, since)),
+            Some(_) | None => Some((term, now)),
+        };
+        let membership = metrics.membership_config.membership();
+        let is_alone = is_quorum(&[me].into(), membership);
+        let leads = looks.leads.filter(|_| !is_alone);
+        let silence = leads.map_or(Duration::ZERO, |(_, since)| {
+            let leading = now.duration_since(since);
+            metrics.last_quorum_acked.map_or(leading, |acked| elapsed_since(acked).min(leading))
+        });
+        let writing_since = lock(&self.log).waiting_since().filter(|_| leads.is_some());
+        let writing = writing_since.map_or(Duration::ZERO, |since| now.duration_since(since));
+        // Allow one more round trip, because `silence` starts when a heartbeat is sent.
+        let distance = self.placement.quorum_round_trip();
+        let is_lost = silence > longest + distance;
+        let hangs = writing > UNREACHED_ELECTIONS * longest;
+        let answers = self.quorum.reachability.reaches_quorum(now - longest - distance, membership);
+        match leads {
+            Some(_) => self.check_outages(now, silence, distance, looks),
+            None => {
+                looks.outages.note_following(metrics.current_leader.is_some());
+                looks.silent_until = None;
+            }
+        }
+        let is_silent = hangs || (is_lost && !answers) || looks.silent_until > Some(now);
+        let was_silent = self.quorum.set(is_lost || is_silent, is_silent);
+        if is_silent && !was_silent {
+            let (why, time) = match hangs {
+                true => ("its disk has not completed a write", writing),
+                false => ("no majority has answered", silence),
+            };
+            log::warn!(
+                "replica {me}: stepping down as leader of term {term} because {why} for {} ms; it \
+                 stops its heartbeats so that another member can be elected",
+                time.as_millis()
+            );
+        } else if was_silent && !is_silent {
+            log::info!(
+                "replica {me}: no longer withholding heartbeats: it has recovered, or another \
+                 replica leads"
+            );
+        }
+    }
+
+    /// Starts a transfer if this leader keeps losing its quorum, and a follower can take over.
+    fn check_outages(
+        &self,
+        now: Instant,
+        silence: Duration,
+        distance: Duration,
+        looks: &mut Looks,
+    ) {
+        let longest = self.settings.election.1;
+        if ShortcutBug::FallsSilentForNobody.is_planted() {
+            // A long outage counts again only while a quorum responds to probes.
+            let is_counted = || !self.quorum.is_silent();
+            if looks.outages.makes_way(now, silence, distance, longest, is_counted) {
+                looks.silent_until = Some(now + 8 * longest);
+            }
+            return;
+        }
+        let has_replacement = || self.placement.replacement().is_some();
+        if looks.outages.makes_way(now, silence, distance, longest, has_replacement) {
+            let (replica, deadline) = (self.clone(), now + self.transfer_time());
+            tokio::task::spawn_local(async move { replica.placement.make_way(deadline).await });
+        }
+    }
+
+    /// Checks that a quorum can call this replica, and that it can store data. If not, and another
+    /// voter can lead, this replica lets the others campaign first, and hands over if it leads.
+    async fn check_callable(&self, now: Instant, metrics: &Metrics, looks: &mut Looks) {
+        if is_planted(self.settings.bug, Bug::LeadsUnreachable) {
+            return;
+        }
+        let (me, longest) = (self.settings.id, self.settings.election.1);
+        let membership = metrics.membership_config.membership();
+        let reachability = &self.quorum.reachability;
+        let (cut_off, eligible) = (reachability.cut_off(now), reachability.eligible(now));
+        let is_uncalled = !cut_off.is_empty() && !reachability.is_eligible(now, membership);
+        let why_unwritable = self.why_unwritable();
+        let yields = (is_uncalled || why_unwritable.is_some()) && !eligible.is_empty();
+        self.quorum.allow_campaigns(!yields);
+        // Waits for the successor to catch up: it would otherwise reject the transfer.
+        let may_hand_over = is_uncalled || self.placement.is_successor_caught_up();
+        if yields && self.leader() == Some(me) && now >= looks.hands_over_at && may_hand_over {
+            looks.hands_over_at = now + UNREACHED_ELECTIONS * longest;
+            match is_uncalled {
+                true => log::warn!(
+                    "replica {me}: transferring leadership because no majority can connect to it \
+                     (failing: {cut_off:?}); check that {:?} is its peer address and that no \
+                     firewall blocks it",
+                    self.consensus.url_of(me).unwrap_or_default()
+                ),
+                false => log::warn!(
+                    "replica {me}: transferring leadership because {}",
+                    why_unwritable.unwrap_or_default()
+                ),
+            }
+            if is_uncalled {
+                self.restart_all_countdowns().await;
+            }
+            // The checks continue while the successor catches up.
+            let replica = self.clone();
+            let deadline = looks.hands_over_at;
+            tokio::task::spawn_local(async move { replica.hand_over(deadline).await });
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! When a replica sends heartbeats and when it campaigns.
+//!
+//! openraft's own timers are off. It adds the election timeout to the leader's lease, which doubles
+//! failover time, and it gives a heartbeat only one interval to return, which excludes distant
+//! members. No safety rule depends on timing.
+
+use std::time::Duration;
+
+use identity::ReplicaId;
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+
+use crate::consensus::ElectionState;
+use crate::replica::Replica;
+
+/// A member skips this many campaigns if its priority is 0, its disk or memory is full, or no
+/// quorum can call it. Then it campaigns anyway, since the others' logs may lack entries (§5.4.1).
+const SKIPPED_CAMPAIGNS: u32 = 2;
+
+impl ElectionState {
+    /// How long after `self.since` the replica campaigns. `min` and `max` bound the election
+    /// timeout, and `random` is in `0..1`.
+    ///
+    /// Followers grant no vote until the leader's lease, `max`, has expired. They then campaign in
+    /// id order, in separate time slots, so that the first attempt does not split the vote.
+    fn timeout(
+        &self,
+        me: ReplicaId,
+        (min, max): (Duration, Duration),
+        round_trip: Duration,
+        random: f64,
+    ) -> Duration {
+        let spread = max - min + 6 * round_trip;
+        let Some(leader) = self.leader else { return min + spread.mul_f64(random) };
+        let rivals = self.voters.iter().filter(|id| ![me, leader].contains(id));
+        let rank = rivals.clone().filter(|id| **id < me).count();
+        let slot = (rank as f64 + 0.5 + random / 2.0) / (rivals.count() + 1) as f64;
+        max + spread.mul_f64(slot * 2.0 / 3.0)
+    }
+}
+
+impl Replica {
+    /// Sleeps until the next multiple of `period`, so that periodic tasks share wakeups.
+    /// That works for periods that are multiples of one another.
+    pub(crate) async fn tick(&self, period: Duration) {
+        let now = Instant::now();
+        let elapsed = (now - self.started).as_nanos() % period.as_nanos().max(1);
+        sleep_until(now + period - Duration::from_nanos(elapsed as u64)).await;
+    }
+
+    /// Sends heartbeats or campaigns until the replica stops.
+    pub(crate) async fn keep_time(self) {
+        let (me, election) = (self.settings.id, self.settings.election);
+        let mut dice = SmallRng::seed_from_u64(self.settings.seed);
+        let (mut random, mut retry_at) = (dice.random(), Instant::now());
+        // How many campaigns it has skipped since it last heard from a leader or voted.
+        let mut skipped = 0;
+        while let Ok(standing) = self.consensus.election_state().await {
+            if standing.is_leading {
+                self.send_heartbeats().await;
+                continue;
+            }
+            let mut rivals = self.contacts();
+            rivals.retain(|id, _| Some(*id) != standing.leader);
+            let round_trip = rivals.values().map(|it| it.round_trip).min().unwrap_or_default();
+            let is_alone = standing.voters == [me];
+            let timeout = match is_alone {
+                true => Duration::ZERO,
+                false => standing.timeout(me, election, round_trip, random),
+            };
+            let first_due = standing.since.unwrap_or(self.started) + timeout;
+            let due = retry_at.max(first_due);
+            if Instant::now() < first_due {
+                skipped = 0;
+            }
+            if Instant::now() < due {
+                self.follow_until(due).await;
+                continue;
+            }
+            let is_waiting_for_disk = is_alone && standing.is_candidate;
+            let is_reluctant = self.options.priority() == 0 || !self.quorum.may_campaign();
+            if is_reluctant && !is_alone && skipped < SKIPPED_CAMPAIGNS {
+                // Keep `random`: a new one could postpone `first_due`, which would reset `skipped`.
+                skipped += u32::from(self.takes_part());
+            } else {
+                if !is_waiting_for_disk
+                    && self.prepare_campaign(standing.voters.contains(&me)).await
+                {
+                    self.consensus.campaign(!is_alone).await;
+                }
+                random = dice.random();
+            }
+            retry_at = Instant::now() + round_trip + dice.random_range(election.0..election.1);
+        }
+    }
+
+    async fn send_heartbeats(&self) {
+        loop {
+            self.tick(self.settings.heartbeat).await;
+            if !self.consensus.is_leading() || self.consensus.send_heartbeats().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Waits until `due`, unless this replica becomes leader first.
+    async fn follow_until(&self, due: Instant) {
+        let leads = self.consensus.until_leading();
+        // If the process was stalled past `due`, sleep so that it reads the waiting heartbeats.
+        if timeout_at(due, leads).await.is_err() && due.elapsed() > self.settings.heartbeat / 2 {
+            sleep(self.settings.heartbeat).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ELECTION: (Duration, Duration) = (Duration::from_millis(150), Duration::from_millis(300));
+
+    #[test]
+    fn followers_campaign_in_separate_slots_soon_after_the_lease() {
+        for count in [3, 5, 7] {
+            let standing = ElectionState {
+                is_leading: false,
+                is_candidate: false,
+                since: None,
+                leader: Some(2),
+                voters: (1..=count).collect(),
+            };
+            let mut previous = ELECTION.1;
+            for id in (1..=count).filter(|id| *id != 2) {
+                let at = |random| standing.timeout(id, ELECTION, Duration::ZERO, random);
+                assert!(at(0.0) > previous + Duration::from_millis(5), "{id} of {count}");
+                previous = at(1.0);
+            }
+            assert!(previous <= Duration::from_millis(400));
+        }
+    }
+}

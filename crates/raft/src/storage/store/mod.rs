@@ -1,0 +1,365 @@
+//! The storage thread's work, and the order in which writes become durable.
+//!
+//! All writes of a replica pass through here, in order, on one thread. They are grouped: each group
+//! has the jobs that were queued while the previous group was written.
+//!
+//! 1. Entries, votes and truncations of the log are staged, and the [`Syncer`] makes them durable.
+//!    Only then is openraft notified: "before responding to RPCs" (§5, figure 2).
+//! 2. Committed entries are applied. The changed records and the applied index go to the disk in
+//!    one write without a sync, because the log replays them after a crash. Then the clients get
+//!    their responses. Earlier log writes of the same group are written first, so that the log is
+//!    never behind the state.
+//!
+//! Writes become durable in the order in which they were made. So the effects of an entry are
+//! durable before its purge is.
+
+mod apply;
+mod install;
+mod offline;
+mod records;
+mod recovery;
+mod repair_facts;
+mod seeding;
+mod syncer;
+#[cfg(test)]
+mod tests;
+#[cfg(test)]
+mod tree_tests;
+mod unpacking;
+#[cfg(test)]
+mod unpacking_tests;
+mod v3;
+#[cfg(test)]
+mod v3_tests;
+
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
+
+use identity::{ClusterId, Nonce};
+use kv::{Cache, Record};
+use os::lock;
+use storage::{Disk, DiskView, Durability, Space, StoreError, Writes};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+pub use self::offline::Remains;
+use self::records::{decode_entry, fact, index_of, key_of, put_fact, read_fact};
+pub use self::repair_facts::{first_condition, write_doubt, write_superseded};
+pub use self::seeding::Seeding;
+use self::syncer::Staged;
+pub use self::syncer::Syncer;
+use super::job::Job;
+use super::log::{CHUNK_BYTES, LogIndex, SharedLog};
+use super::log_sizes::LogSizes;
+use super::log_tail::LogTail;
+use crate::format::Formatted;
+use crate::membership::generations::{ReplicaGenerations, StoredGeneration};
+use crate::planted::{Bug, is_planted};
+use crate::state_machine::command::Observer;
+use crate::state_machine::resident::Resident;
+use crate::state_machine::rows::restore_mark;
+use crate::state_machine::state::{Applied, Members, State, Summary};
+use crate::state_machine::sweep::Sweep;
+use crate::state_machine::v3_rows::{Current, broken};
+use crate::support::clock::Clock;
+use crate::types::{Entry, LogId, Vote, level_of};
+
+/// The writer of a replica's disk.
+pub struct Store {
+    disk: Disk,
+    state: State,
+    log: SharedLog,
+    syncer: Arc<Syncer>,
+    bug: Option<Bug>,
+    resident: Resident,
+    observer: Option<Box<dyn Observer>>,
+    v3: mvcc::Machine,
+    v3_observer: Option<Box<dyn mvcc::Observer>>,
+}
+
+impl Store {
+    /// Opens the store, and durably advances its generation (the counter that exposes stale copies)
+    /// if due. `drawn` is a random number that tags the generation, and is a new store's nonce.
+    pub fn open(disk: Disk, drawn: Nonce, bug: Option<Bug>) -> Result<Self, StoreError> {
+        Self::open_with_clock(disk, drawn, bug, Clock::default())
+    }
+
+    /// As [`Store::open`], with the clock that counts TTLs down.
+    pub fn open_with_clock(
+        disk: Disk,
+        drawn: Nonce,
+        bug: Option<Bug>,
+        clock: Clock,
+    ) -> Result<Self, StoreError> {
+        let view = disk.view();
+        let kept: StoredGeneration = read_fact(&view, fact::STORE_GENERATION)?.unwrap_or_default();
+        let opened = kept.open(drawn.0);
+        let nonce = read_fact(&view, fact::NONCE)?.unwrap_or(drawn);
+        if opened != kept {
+            let mut writes = Writes::default();
+            put_fact(&mut writes, fact::NONCE, &nonce);
+            put_fact(&mut writes, fact::STORE_GENERATION, &opened);
+            disk.commit(writes, Durability::Now)?;
+        }
+        // Drop the view, or it would keep the key indices of the states dropped below in memory.
+        drop(view);
+        let state_number = unpacking::recover_state(&disk)?;
+        let view = disk.view();
+        let purged: Option<LogId> = read_fact(&view, fact::PURGED)?.map(|Formatted(id)| id);
+        let last = view.last(Space::Log)?.map(|(_, entry)| decode_entry(&entry)).transpose()?;
+        let log = LogIndex {
+            nonce,
+            belonging: read_fact(&view, fact::CLUSTER)?,
+            was_converted: view.get(Space::Meta, fact::ORIGIN.as_bytes())?.is_some(),
+            generations: ReplicaGenerations {
+                own: opened.own,
+                known: read_fact(&view, fact::KNOWN)?.unwrap_or_default(),
+                is_mark_due: false,
+            },
+            vote: read_fact(&view, fact::VOTE)?.map(|Formatted(vote)| vote),
+            last: last.map(|entry| entry.log_id).max(purged),
+            purged,
+            tail: LogTail::default(),
+            sizes: read_sizes(&view, purged.map_or(0, |id| id.index + 1)),
+            writing_since: None,
+            staging_since: None,
+            sync_times: Default::default(),
+            synced_at: None,
+        };
+        let applied: Applied = read_fact(&view, fact::APPLIED)?.unwrap_or_default();
+        let members: Members = read_fact(&view, fact::MEMBERS)?.unwrap_or_default();
+        let level = read_fact(&view, fact::LEVEL)?.unwrap_or_default();
+        let mut v3 = mvcc::Machine::with_bug(bug.and_then(Bug::v3));
+        v3.load(&Current(&disk, state_number)).map_err(broken)?;
+        let (members, restore) = (Arc::new(members), restore_mark(&disk, state_number)?);
+        let summary = Summary { applied, members, state_number, level, v3: v3.moment(), restore };
+        drop(view);
+        finish_sweep(&disk, state_number, &mut Cache::new(0))?;
+        let resident = Resident::load(&disk, state_number)?;
+        let state = State::new(disk.clone(), summary.clone()).with_clock(clock);
+        let leases = resident.leases().map(|(kind, key, mut lease)| {
+            if is_planted(bug, Bug::RestartEndsTtls) {
+                lease.remaining_ms = 0;
+            }
+            (kind, key, lease)
+        });
+        state.advance(summary, |expiry, now| expiry.timers.replace(leases, now));
+        let log = Arc::new(Mutex::new(log));
+        let syncer = Arc::new(Syncer::new(disk.clone(), log.clone()));
+        Ok(Store { disk, state, log, syncer, bug, resident, observer: None, v3, v3_observer: None })
+    }
+
+    /// Reports all later changes to `observer`, in place of any previous one.
+    pub fn observe(&mut self, observer: impl Observer + 'static) {
+        self.observer = Some(Box::new(observer));
+    }
+
+    /// The applied state.
+    pub fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// The cluster, if it is known.
+    pub fn cluster(&self) -> Option<ClusterId> {
+        lock(&self.log).belonging.as_ref().map(|belonging| belonging.cluster)
+    }
+
+    /// The in-memory part of the Raft log.
+    pub fn log(&self) -> &SharedLog {
+        &self.log
+    }
+
+    /// Runs the jobs, in order where that matters. An error must stop the replica, because the
+    /// contents of the disk are then unknown.
+    pub fn run(&mut self, jobs: Vec<Job>) -> Result<(), StoreError> {
+        self.stage_jobs(jobs)?;
+        self.syncer.sync()
+    }
+
+    /// The syncer, which may be used on another thread.
+    pub fn syncer(&self) -> Arc<Syncer> {
+        self.syncer.clone()
+    }
+
+    /// Whether the staged writes are better synced on another thread.
+    pub fn should_overlap_sync(&self) -> bool {
+        self.syncer.should_overlap(self.state.summary().applied.index())
+    }
+
+    /// As [`Store::run`], but leaves the last sync to the caller. Returns whether one is needed.
+    /// Jobs that write add to a `Group`, and get their responses after its sync. `Read` and
+    /// `Install` sync the group first, whereas `Apply` only passes its writes to the disk.
+    pub fn stage_jobs(&mut self, jobs: Vec<Job>) -> Result<bool, StoreError> {
+        let mut group = Group::default();
+        for job in jobs {
+            match job {
+                Job::Append(entries, done) => {
+                    for entry in &entries {
+                        self.put_entry(&mut group.writes, entry)?;
+                        group.staged.first_appended.get_or_insert(entry.log_id.index);
+                        group.staged.last_appended = Some(entry.log_id.index);
+                        if group.writes.size_bytes() > CHUNK_BYTES {
+                            self.stage_writes(std::mem::take(&mut group.writes))?;
+                        }
+                    }
+                    group.staged.takes_part = true;
+                    group.then(move || done.io_completed(Ok(())));
+                }
+                Job::Belong(belonging, done) => {
+                    put_fact(&mut group.writes, fact::CLUSTER, &belonging);
+                    let log = self.log.clone();
+                    group.then(move || {
+                        lock(&log).belonging = Some(belonging);
+                        tell(done, ());
+                    });
+                }
+                Job::Note(announced, done) => {
+                    let generations = &mut lock(&self.log).generations;
+                    if generations.note_all(&announced) {
+                        put_fact(&mut group.writes, fact::KNOWN, &generations.known);
+                    }
+                    let known = generations.known.clone();
+                    group.then(move || tell(done, known));
+                }
+                Job::SaveVote(vote, done) => self.save_vote(vote, done, &mut group)?,
+                Job::Truncate(after, done) => {
+                    self.truncate(after, &mut group)?;
+                    group.then(move || tell(done, ()));
+                }
+                Job::Purge(upto, done) => {
+                    put_fact(&mut group.writes, fact::PURGED, &Formatted(&upto));
+                    group.staged.purged = Some(upto.index);
+                    group.then(move || tell(done, ()));
+                }
+                Job::Read(range, max_bytes, answer) => {
+                    self.finish(&mut group)?;
+                    let max_bytes = self.disk.ledger().chunk_bytes(max_bytes);
+                    tell(answer, self.read_log(range, max_bytes)?);
+                }
+                Job::Apply(entries, done) => {
+                    // Write the log first, so that a crash cannot leave an applied entry out of it.
+                    self.stage_writes(std::mem::take(&mut group.writes))?;
+                    self.apply(entries)?;
+                    tell(done, ());
+                }
+                Job::Look(look) => look(),
+                Job::Reclaim(done) => self.reclaim(done, &mut group)?,
+                Job::Install(meta, snapshot, done) => {
+                    self.finish(&mut group)?;
+                    self.install(meta, &snapshot)?;
+                    tell(done, ());
+                }
+            }
+        }
+        self.stage_group(group)
+    }
+
+    /// Adds an entry to the writes, and raises the store's recorded feature level if it needs that.
+    fn put_entry(&self, writes: &mut Writes, entry: &Entry) -> Result<(), StoreError> {
+        let level = level_of(entry);
+        writes.put_shared(Space::Log, key_of(entry.log_id.index), level, &Formatted(entry));
+        // The store already records the applied level, so skip `stamp`, which costs a read.
+        if level <= self.state.feature_level() { Ok(()) } else { self.disk.stamp(level, writes) }
+    }
+
+    fn save_vote(
+        &self,
+        vote: Vote,
+        done: oneshot::Sender<()>,
+        group: &mut Group,
+    ) -> Result<(), StoreError> {
+        assert!(lock(&self.log).vote <= Some(vote), "rule 1: {vote} is older");
+        put_fact(&mut group.writes, fact::VOTE, &Formatted(&vote));
+        group.staged.takes_part = true;
+        let log = self.log.clone();
+        let answer = move || {
+            lock(&log).vote = Some(vote);
+            tell(done, ());
+        };
+        if is_planted(self.bug, Bug::VoteNotDurable) {
+            self.stage_writes(std::mem::take(&mut group.writes))?;
+            answer();
+        } else {
+            group.then(answer);
+        }
+        Ok(())
+    }
+
+    /// Makes all writes durable, and then responds to their jobs.
+    fn finish(&self, group: &mut Group) -> Result<(), StoreError> {
+        self.stage_group(std::mem::take(group))?;
+        self.syncer.sync()
+    }
+
+    /// Passes a group to the syncer. Returns whether it has anything to sync.
+    fn stage_group(&self, Group { writes, staged }: Group) -> Result<bool, StoreError> {
+        if staged.answers.is_empty() && writes.is_empty() {
+            return Ok(false);
+        }
+        self.stage_writes(writes)?;
+        self.syncer.stage(staged);
+        Ok(true)
+    }
+
+    /// Passes writes to the disk without a sync. That may still wait for space, and so may hang.
+    fn stage_writes(&self, writes: Writes) -> Result<(), StoreError> {
+        if writes.is_empty() {
+            return Ok(());
+        }
+        lock(&self.log).staging_since = Some(Instant::now());
+        self.disk.commit(writes, Durability::Later)?;
+        lock(&self.log).staging_since = None;
+        Ok(())
+    }
+
+    fn truncate(&mut self, after: Option<LogId>, group: &mut Group) -> Result<(), StoreError> {
+        let first = after.map_or(0, |id| id.index + 1);
+        // Entries appended in this group may have to be removed too.
+        let on_disk = self.disk.view().last(Space::Log)?.map(|(key, _)| index_of(&key));
+        let last = on_disk.max(group.staged.last_appended);
+        for index in first..last.map_or(0, |last| last + 1) {
+            group.writes.remove(Space::Log, key_of(index));
+        }
+        group.staged.last_appended = group.staged.last_appended.filter(|last| *last < first);
+        Ok(())
+    }
+
+    fn read_log(&self, range: Range<u64>, max_bytes: usize) -> Result<Vec<Entry>, StoreError> {
+        let (from, to) = (key_of(range.start), key_of(range.end));
+        let found = self.disk.view().scan(Space::Log, &from, Some(&to), max_bytes)?;
+        found.iter().map(|(_, bytes)| decode_entry(bytes)).collect()
+    }
+}
+
+/// Writes that become durable together, and the responses that are sent then.
+#[derive(Default)]
+struct Group {
+    writes: Writes,
+    staged: Staged,
+}
+
+impl Group {
+    fn then(&mut self, answer: impl FnOnce() + Send + 'static) {
+        self.staged.answers.push(Box::new(answer));
+    }
+}
+
+/// Finishes deleting the key ranges that `fact::SWEEP` lists, if any, and then removes that fact.
+fn finish_sweep(disk: &Disk, state: u32, cache: &mut Cache<Record>) -> Result<(), StoreError> {
+    let Some(sweep) = read_fact::<Sweep>(&disk.view(), fact::SWEEP)? else { return Ok(()) };
+    sweep.run(disk, state, cache)?;
+    let mut writes = Writes::default();
+    writes.remove(Space::Meta, fact::SWEEP);
+    disk.commit(writes, Durability::Later)
+}
+
+fn tell<T>(who: oneshot::Sender<T>, what: T) {
+    // Ignore the error, which only means that the requesting task has stopped.
+    let _ = who.send(what);
+}
+
+fn read_sizes(view: &DiskView, first: u64) -> LogSizes {
+    let mut sizes = LogSizes::default();
+    view.sizes(Space::Log, &key_of(first), |key, bytes| sizes.push(index_of(key), bytes as u64));
+    sizes
+}

@@ -1,0 +1,55 @@
+//! Applies the batches of a restore, and keeps clients' writes out while it runs (the *hold*).
+//!
+//! The replicated *restore mark* says which restore is running, if any. Only that restore's batches
+//! may then take effect. From [`LEVEL_3`] on, every replica checks this when it applies a command.
+//! Below that level it must apply whatever is committed, as older replicas do, so the checks can
+//! only run as close to the append as possible.
+
+use futures::future::LocalBoxFuture;
+use identity::RestoreMark;
+use kv::Refusal;
+use kv::v2::Indexed;
+use tokio::time::Instant;
+
+use crate::feature_levels::LEVEL_3;
+use crate::replica::Replica;
+use crate::state_machine::command::{Command, Output, RestoreBatch};
+
+impl Replica {
+    /// Applies a batch of the restore `run`, unless that has finished or been superseded. The
+    /// output is the same as for [`Command::Load`] or [`Command::V3`].
+    pub fn restore(
+        &self,
+        run: RestoreMark,
+        batch: RestoreBatch,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'_, Result<Indexed<Output>, Refusal>> {
+        Box::pin(async move {
+            if self.state.feature_level() < LEVEL_3 {
+                self.catch_up(deadline).await?;
+            }
+            if self.state.feature_level() >= LEVEL_3 {
+                return self.execute(Command::Restore(run, batch), deadline).await;
+            }
+            let mark = self.state.restore_mark();
+            if !mark.admits(Some(run)) {
+                return Err(Refusal::Failed(mark.rejection().into()));
+            }
+            let command = match batch {
+                RestoreBatch::Nodes(writes) => Command::Load(writes),
+                RestoreBatch::V3(proposal) => Command::V3(proposal),
+            };
+            self.execute(command, deadline).await
+        })
+    }
+
+    /// Fails if a restore blocks this command. Below [`LEVEL_3`], the leader calls this before the
+    /// append and after applying. Unlike the member that received the command, it cannot lag.
+    pub(crate) fn check_hold(&self, command: &Command) -> Result<(), String> {
+        let mark = self.state.restore_mark();
+        match command.is_admitted(mark) || command.is_unmarked_batch() {
+            true => Ok(()),
+            false => Err(mark.rejection().into()),
+        }
+    }
+}

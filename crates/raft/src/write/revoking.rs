@@ -1,0 +1,68 @@
+//! Determines the outcome of a forwarded write whose connection broke while its leader still leads.
+//!
+//! The write may be in transit, appended or lost, and the log cannot show which before the term
+//! ends. So the follower asks the leader to *revoke* its IDs. The leader stops appending writes
+//! with those IDs, waits for the entries in flight, and commits an empty entry. A write whose ID is
+//! in no earlier entry is lost, and may be sent again. A leader that restarts never leads the same
+//! term again, so it needs to remember the IDs only in memory.
+
+use identity::ReplicaId;
+use tokio::time::{Instant, timeout_at};
+
+use crate::feature_levels::LEVEL_6;
+use crate::message::Lane;
+use crate::message::envelope::{PeerRequest, PeerResponse};
+use crate::replica::Replica;
+use crate::state_machine::command::Command;
+use crate::state_machine::receipts::{Receipts, WriteId};
+use crate::types::Request;
+
+impl Replica {
+    /// On the leader: revokes a follower's write IDs up to `last`, and commits an empty entry.
+    /// Returns that entry's index. A revoked write that is in no earlier entry is lost.
+    pub(crate) async fn revoke_writes(
+        &self,
+        last: WriteId,
+        deadline: Instant,
+    ) -> Result<u64, &str> {
+        let leads = self.term() == last.term && self.leader() == Some(self.settings.id);
+        if !leads || !self.queues.revocations().revoke(last) {
+            return Err("this replica cannot revoke the writes of that term");
+        }
+        let drained = timeout_at(deadline, self.placement.handover.await_entries_in_flight()).await;
+        drained.map_err(|_| "earlier entries are not committed yet")?;
+        let nothing = Request::of(vec![Command::Receipts(Receipts::default())]);
+        let admitted = self.placement.handover.admit_entry_by(deadline).await;
+        let _in_flight = admitted.map_err(|_| "new entries are being delayed")?;
+        match self.consensus.propose_in(last.term, nothing, deadline).await {
+            Ok(Ok(committed)) => Ok(committed.position.index),
+            Ok(Err(_)) | Err(_) => Err("no quorum has confirmed the revocation"),
+        }
+    }
+
+    /// On the follower: asks the leader to revoke `count` write IDs, and resolves once the log
+    /// shows their outcomes. It never resolves if the revocation fails.
+    pub(crate) async fn settle(
+        &self,
+        leader: ReplicaId,
+        (first, count): (WriteId, usize),
+        deadline: Instant,
+    ) {
+        let request =
+            PeerRequest::Revoke(WriteId { number: first.number + count as u64 - 1, ..first });
+        while self.state.feature_level() >= LEVEL_6
+            && self.term() <= first.term
+            && Instant::now() < deadline
+            && let Some(url) = self.consensus.url_of(leader)
+        {
+            let timeout = self.settings.election.1;
+            let response = self.peers.request(leader, &url, Lane::Forward, &request, timeout).await;
+            if let Ok(PeerResponse::Revoked(index)) = response {
+                self.state.applied(index).await;
+                return self.state.forwarded_writes().note_revoked(first);
+            }
+            self.pause(deadline).await;
+        }
+        std::future::pending().await
+    }
+}

@@ -1,0 +1,380 @@
+//! Parses the commands that connections, transactions and scripts have in common. A *word* is a
+//! command's name or one argument. `identify` checks the name and the number of words, and `parse`
+//! builds the `Command`.
+
+use bytes::Bytes;
+use kv::MAX_VALUE_BYTES;
+
+use crate::command::{Command, SetReply, not_an_integer, parse_integer};
+use crate::execution::draft::Expiry;
+use crate::limits::MAX_TTL_MS;
+use crate::protocol::reply::{Reply, quoted};
+
+const ANY: usize = usize::MAX;
+/// A deadline that passed less than this long ago may have been in the future when the client sent
+/// it. An older deadline is taken as an intended deletion.
+const MAX_LATENESS_MS: i64 = 86_400_000;
+
+/// Each command's name, and its minimum and maximum number of words.
+const COMMANDS: &[(&str, usize, usize)] = &[
+    ("get", 2, 2),
+    ("set", 3, ANY),
+    ("del", 2, ANY),
+    ("incr", 2, 2),
+    ("evalsha", 3, ANY),
+    ("eval", 3, ANY),
+    ("pexpire", 3, ANY),
+    ("pttl", 2, 2),
+    ("exists", 2, ANY),
+    ("incrby", 3, 3),
+    ("auth", 2, 3),
+    ("client", 2, ANY),
+    ("dbsize", 1, 1),
+    ("decr", 2, 2),
+    ("decrby", 3, 3),
+    ("discard", 1, 1),
+    ("echo", 2, 2),
+    ("exec", 1, 1),
+    ("expire", 3, ANY),
+    ("expireat", 3, ANY),
+    ("getdel", 2, 2),
+    ("getex", 2, ANY),
+    ("getrange", 4, 4),
+    ("getset", 3, 3),
+    ("hello", 1, ANY),
+    ("info", 1, ANY),
+    ("mget", 2, ANY),
+    ("mset", 3, ANY),
+    ("msetnx", 3, ANY),
+    ("multi", 1, 1),
+    ("persist", 2, 2),
+    ("pexpireat", 3, ANY),
+    ("ping", 1, 2),
+    ("psetex", 4, 4),
+    ("psubscribe", 2, ANY),
+    ("punsubscribe", 1, ANY),
+    ("quit", 1, ANY),
+    ("role", 1, 1),
+    ("scan", 2, ANY),
+    ("script", 2, ANY),
+    ("select", 2, 2),
+    ("sentinel", 2, ANY),
+    ("setex", 4, 4),
+    ("setnx", 3, 3),
+    ("slowlog", 2, ANY),
+    ("subscribe", 2, ANY),
+    ("ttl", 2, 2),
+    ("type", 2, 2),
+    ("unlink", 2, ANY),
+    ("unsubscribe", 1, ANY),
+    ("unwatch", 1, 1),
+    ("wait", 3, 3),
+    ("watch", 2, ANY),
+];
+
+/// The hash commands that lock and counter libraries send first. They get a more specific error.
+const HASH_COMMANDS: [&str; 7] =
+    ["hexists", "hget", "hgetall", "hincrby", "hmget", "hmset", "hsetnx"];
+
+/// When a command arrived.
+#[derive(Clone, Copy, PartialEq, Debug, Default)]
+pub(crate) struct Time {
+    pub unix_ms: i64,
+    /// Whether an absolute deadline is written as such, or as the time that is left.
+    pub keeps_deadlines: bool,
+}
+
+/// Why a command is rejected. The variants affect a transaction or script differently.
+pub(crate) enum Rejection {
+    /// Redis reports this error when the command runs, so the rest of a transaction still runs.
+    Argument(Reply),
+    /// Redis reports a wrong number of arguments when the command is queued.
+    Arity(&'static str),
+    /// Redis may accept the command, but this server does not. If it makes a transaction or a
+    /// script fail, none of their writes apply.
+    Unsupported(Reply),
+    /// The command names a second key. Its whole transaction or script fails without any effect.
+    SecondKey,
+}
+
+impl Rejection {
+    pub fn argument(text: impl Into<String>) -> Rejection {
+        Rejection::Argument(Reply::error(text))
+    }
+
+    pub fn unsupported(text: impl Into<String>) -> Rejection {
+        Rejection::Unsupported(Reply::error(text))
+    }
+
+    pub fn subcommand(command: &str, word: &[u8], supported: &str) -> Rejection {
+        let word = quoted(word);
+        Rejection::unsupported(format!(
+            "ERR unknown subcommand {word}. {command} supports {supported}"
+        ))
+    }
+
+    pub fn into_reply(self) -> Reply {
+        match self {
+            Rejection::Argument(reply) | Rejection::Unsupported(reply) => reply,
+            Rejection::Arity(name) => {
+                Reply::error(format!("ERR wrong number of arguments for '{name}' command"))
+            }
+            Rejection::SecondKey => Reply::error(
+                "ERR this server supports one key per command, script or transaction, and a \
+                 script must declare its key; nothing was changed",
+            ),
+        }
+    }
+}
+
+/// Whether a client's word equals a keyword, ignoring ASCII case.
+pub(crate) fn is(word: &[u8], keyword: &str) -> bool {
+    word.eq_ignore_ascii_case(keyword.as_bytes())
+}
+
+/// The lowercase name of a known command that has a valid number of words.
+pub(crate) fn identify(words: &[Bytes]) -> Result<&'static str, Rejection> {
+    let first = words.first().map_or(&[][..], |word| word);
+    match COMMANDS.iter().find(|(name, ..)| is(first, name)) {
+        Some((name, least, most)) if (*least..=*most).contains(&words.len()) => Ok(name),
+        Some((name, ..)) => Err(Rejection::Arity(name)),
+        None => Err(Rejection::unsupported(format!(
+            "ERR unknown command {}: {}",
+            quoted(first),
+            why_unknown(first)
+        ))),
+    }
+}
+
+pub(crate) fn why_unknown(name: &[u8]) -> &'static str {
+    if HASH_COMMANDS.iter().any(|it| is(name, it)) {
+        "this server does not support hashes, so libraries that need them, such as Redisson, do \
+         not work; use one that needs only strings"
+    } else {
+        "this server supports only locks, counters and strings on single keys"
+    }
+}
+
+/// Parses a command whose `name` came from [`identify`]. Returns the command and its key, if any.
+pub(crate) fn parse<'a>(
+    name: &'static str,
+    words: &'a [Bytes],
+    (database, now): (u8, Time),
+) -> Result<(Command, Option<&'a Bytes>), Rejection> {
+    let constant = |reply| Ok((Command::Constant(reply), None));
+    let command = match (name, &words[1..]) {
+        ("ping", []) => return constant(Reply::Status(Bytes::from_static(b"PONG"))),
+        ("ping" | "echo", [text]) => return constant(Reply::Bulk(text.clone())),
+        ("select", [number]) if integer(number)? == i64::from(database) => {
+            return constant(Reply::OK);
+        }
+        ("select", _) => {
+            let text = "ERR a transaction or script cannot select another database";
+            return Err(Rejection::unsupported(text));
+        }
+        ("get", _) => Command::Get,
+        ("getrange", [_, first, last]) => Command::GetRange(integer(first)?, integer(last)?),
+        ("getex", [_, options @ ..]) => get_with_expiry(options, now)?,
+        ("getset", [_, value]) => set(value, None, Expiry::Never, SetReply::Previous)?,
+        ("type", _) => Command::Type,
+        ("mset", pairs) => set_pairs(name, pairs, None, SetReply::Status)?,
+        ("msetnx", pairs) => set_pairs(name, pairs, Some(false), SetReply::Count)?,
+        ("getdel", _) => Command::GetDel,
+        ("mget", keys) => single_key(keys).map(|_| Command::MGet(keys.len()))?,
+        ("exists", keys) => single_key(keys).map(|_| Command::Exists(keys.len()))?,
+        ("del" | "unlink", keys) => single_key(keys).map(|_| Command::Del)?,
+        ("set", [_, value, options @ ..]) => set_with_options(value, options, now)?,
+        ("setnx", [_, value]) => set(value, Some(false), Expiry::Never, SetReply::Count)?,
+        ("setex", [_, ttl, value]) => {
+            set(value, None, positive_expiry(name, ttl, Unit::SECONDS)?, SetReply::Status)?
+        }
+        ("psetex", [_, ttl, value]) => {
+            set(value, None, positive_expiry(name, ttl, Unit::MILLIS)?, SetReply::Status)?
+        }
+        ("incr", _) => Command::Add(1),
+        ("decr", _) => Command::Add(-1),
+        ("incrby", [_, step]) => Command::Add(integer(step)?),
+        ("decrby", [_, step]) => match integer(step)?.checked_neg() {
+            Some(step) => Command::Add(step),
+            None => return Err(Rejection::argument("ERR decrement would overflow")),
+        },
+        ("ttl", _) => Command::Ttl { unit_ms: 1000 },
+        ("pttl", _) => Command::Ttl { unit_ms: 1 },
+        ("persist", _) => Command::Persist,
+        ("expire", [_, ttl, options @ ..]) => expire(name, ttl, Unit::SECONDS, options)?,
+        ("pexpire", [_, ttl, options @ ..]) => expire(name, ttl, Unit::MILLIS, options)?,
+        ("expireat", [_, at, options @ ..]) => {
+            expire(name, at, Unit::SECONDS.absolute(now), options)?
+        }
+        ("pexpireat", [_, at, options @ ..]) => {
+            expire(name, at, Unit::MILLIS.absolute(now), options)?
+        }
+        _ => {
+            let text = format!("ERR '{name}' is not supported in a transaction or script");
+            return Err(Rejection::unsupported(text));
+        }
+    };
+    Ok((command, words.get(1)))
+}
+
+/// Returns the one key that `keys` name, if any. Fails if they name different keys.
+pub(crate) fn single_key(keys: &[Bytes]) -> Result<Option<&Bytes>, Rejection> {
+    if keys.iter().all(|key| *key == keys[0]) {
+        Ok(keys.first())
+    } else {
+        Err(Rejection::SecondKey)
+    }
+}
+
+pub(crate) fn integer(word: &[u8]) -> Result<i64, Rejection> {
+    parse_integer(word).ok_or_else(|| Rejection::Argument(not_an_integer()))
+}
+
+fn set(
+    value: &Bytes,
+    if_exists: Option<bool>,
+    expiry: Expiry,
+    returns: SetReply,
+) -> Result<Command, Rejection> {
+    if value.len() > MAX_VALUE_BYTES {
+        let text = format!("ERR the value is larger than {MAX_VALUE_BYTES} bytes");
+        return Err(Rejection::unsupported(text));
+    }
+    Ok(Command::Set { value: value.clone(), if_exists, expiry, returns })
+}
+
+fn set_pairs(
+    name: &'static str,
+    pairs: &[Bytes],
+    if_exists: Option<bool>,
+    returns: SetReply,
+) -> Result<Command, Rejection> {
+    if !pairs.len().is_multiple_of(2) {
+        return Err(Rejection::Argument(Rejection::Arity(name).into_reply()));
+    }
+    if pairs.iter().step_by(2).any(|key| *key != pairs[0]) {
+        return Err(Rejection::SecondKey);
+    }
+    set(&pairs[pairs.len() - 1], if_exists, Expiry::Never, returns)
+}
+
+fn get_with_expiry(options: &[Bytes], now: Time) -> Result<Command, Rejection> {
+    Ok(Command::GetEx(match options {
+        [] => Ok(Expiry::Keep),
+        [option] if is(option, "persist") => Ok(Expiry::Never),
+        [option, time] => {
+            let unit = Unit::of_option(option, now).ok_or_else(syntax_error)?;
+            positive_expiry("getex", time, unit).map_err(Rejection::into_reply)
+        }
+        _ => return Err(syntax_error()),
+    }))
+}
+
+pub(crate) fn syntax_error() -> Rejection {
+    Rejection::argument("ERR syntax error")
+}
+
+/// Parses the options of `SET`. An option may repeat, but `NX` excludes `XX`, and `KEEPTTL`, `EX`,
+/// `PX`, `EXAT` and `PXAT` exclude one another.
+fn set_with_options(value: &Bytes, options: &[Bytes], now: Time) -> Result<Command, Rejection> {
+    let (mut if_exists, mut returns) = (None, SetReply::Status);
+    let (mut keeps_ttl, mut ttl) = (false, None::<(&Bytes, Unit)>);
+    let mut options = options.iter();
+    while let Some(option) = options.next() {
+        if is(option, "nx") && if_exists != Some(true) {
+            if_exists = Some(false);
+        } else if is(option, "xx") && if_exists != Some(false) {
+            if_exists = Some(true);
+        } else if is(option, "get") {
+            returns = SetReply::Previous;
+        } else if is(option, "keepttl") && ttl.is_none() {
+            keeps_ttl = true;
+        } else if let Some(unit) = Unit::of_option(option, now) {
+            if keeps_ttl || ttl.is_some_and(|(_, earlier)| earlier != unit) {
+                return Err(syntax_error());
+            }
+            ttl = Some((options.next().ok_or_else(syntax_error)?, unit));
+        } else {
+            return Err(syntax_error());
+        }
+    }
+    let expiry = match ttl {
+        Some((ttl, unit)) => positive_expiry("set", ttl, unit)?,
+        None if keeps_ttl => Expiry::Keep,
+        None => Expiry::Never,
+    };
+    set(value, if_exists, expiry, returns)
+}
+
+fn expire(name: &str, ttl: &[u8], unit: Unit, options: &[Bytes]) -> Result<Command, Rejection> {
+    let is_known = |option: &Bytes| ["nx", "xx", "gt", "lt"].iter().any(|known| is(option, known));
+    if let Some(option) = options.iter().find(|option| !is_known(option)) {
+        let option = option[..option.len().min(128)].escape_ascii();
+        return Err(Rejection::argument(format!("ERR Unsupported option {option}")));
+    }
+    let has = |keyword| options.iter().any(|option| is(option, keyword));
+    if has("gt") || has("lt") {
+        let text = "ERR GT and LT are not supported, because the remaining time is approximate";
+        return Err(Rejection::unsupported(text));
+    }
+    if has("nx") && has("xx") {
+        let text = "ERR NX and XX, GT or LT options at the same time are not compatible";
+        return Err(Rejection::argument(text));
+    }
+    let if_expiring = (!options.is_empty()).then(|| has("xx"));
+    Ok(Command::Expire { expiry: expiry(name, ttl, unit)?, if_expiring })
+}
+
+/// The unit of a command's expiry argument, and whether it is absolute.
+#[derive(Clone, Copy, PartialEq)]
+struct Unit {
+    ms: i64,
+    /// The current time, if the argument is a Unix time instead of a TTL.
+    now: Option<Time>,
+}
+
+impl Unit {
+    const SECONDS: Unit = Unit { ms: 1000, now: None };
+    const MILLIS: Unit = Unit { ms: 1, now: None };
+
+    fn absolute(self, now: Time) -> Unit {
+        Unit { now: Some(now), ..self }
+    }
+
+    fn of_option(option: &[u8], now: Time) -> Option<Unit> {
+        let (seconds, millis) = (Unit::SECONDS, Unit::MILLIS);
+        let units = [
+            ("ex", seconds),
+            ("px", millis),
+            ("exat", seconds.absolute(now)),
+            ("pxat", millis.absolute(now)),
+        ];
+        units.into_iter().find(|(name, _)| is(option, name)).map(|(_, unit)| unit)
+    }
+}
+
+/// Parses an expiry for the commands that reject a time of zero or less, such as `SETEX`.
+fn positive_expiry(name: &str, time: &[u8], unit: Unit) -> Result<Expiry, Rejection> {
+    match expiry(name, time, unit)? {
+        Expiry::PAST if integer(time)? <= 0 => Err(invalid_ttl(name)),
+        expiry => Ok(expiry),
+    }
+}
+
+fn expiry(name: &str, time: &[u8], unit: Unit) -> Result<Expiry, Rejection> {
+    let ms = integer(time)?.checked_mul(unit.ms).ok_or_else(|| invalid_ttl(name))?;
+    let left_ms = unit.now.map_or(ms, |now| ms.saturating_sub(now.unix_ms).min(MAX_TTL_MS));
+    match left_ms {
+        ..=0 if unit.now.is_some() && ms > 0 && left_ms > -MAX_LATENESS_MS => Ok(Expiry::Missed),
+        ..=0 => Ok(Expiry::PAST),
+        _ if left_ms > MAX_TTL_MS => Err(invalid_ttl(name)),
+        _ if unit.now.is_some_and(|now| now.keeps_deadlines) => {
+            Ok(Expiry::At { unix_ms: ms as u64, left_ms: left_ms as u64 })
+        }
+        _ => Ok(Expiry::After(left_ms as u64)),
+    }
+}
+
+fn invalid_ttl(name: &str) -> Rejection {
+    Rejection::argument(format!("ERR invalid expire time in '{name}' command"))
+}

@@ -1,0 +1,421 @@
+//! Evaluates the requests that wait for one key, in order, on a copy of its value. Their changes
+//! become one write, which must be committed before any reply is sent.
+//!
+//! A CASPaxos proposer may try the batch on several states of the key. Each such *trial* is cached,
+//! so that `replies_at` can return the replies of the one that was chosen. The batch also records
+//! which request stored a value without a TTL, the value's *origin* (`origin.rs`).
+
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use bytes::Bytes;
+use kv::Key;
+
+use crate::execution::draft::{Draft, Effect, Lifetime, State, Write};
+use crate::execution::observer::{KeyChange, Observer};
+use crate::execution::origin::{Origin, Origins};
+use crate::execution::request::{Request, Step, Verdict};
+use crate::limits::{MAX_RENEWAL_REPLY_BYTES, MAX_REPLY_BYTES};
+use crate::planted::Bug;
+use crate::protocol::reply::Reply;
+use crate::script::interpreter::Interpreter;
+use crate::script::meter::Abort;
+
+/// Requests on one key that commit together in one write. Clones share the requests and results.
+#[derive(Clone, Debug)]
+pub struct Batch(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    requests: Vec<Request>,
+    /// Each key state on which the proposer has tried this batch, with the cached evaluation.
+    trials: Mutex<Vec<(State, Result<Evaluation, TooLong>)>>,
+    /// Each state on which the batch stored a value without a TTL, with the request that stored it.
+    stored: Mutex<Vec<(State, Option<Origin>)>>,
+    observed: Mutex<Vec<Observed>>,
+    found_bytes: AtomicUsize,
+}
+
+/// What the evaluation on one state reported to each request's `Observer`.
+#[derive(Debug)]
+struct Observed {
+    state: State,
+    changes: Vec<Option<KeyChange>>,
+}
+
+/// The reply to a *withdrawn* request: one that was canceled without taking effect.
+pub const WITHDRAWN: Reply = Reply::Error(Bytes::from_static(
+    b"TRYAGAIN the command was not applied, because it waited too long or its client had gone",
+));
+
+/// The result of evaluating a batch on one state.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Evaluation {
+    /// The replies to the leading requests. The other requests did not run, and need a new batch.
+    pub replies: Vec<Reply>,
+    /// The write that must be committed before the replies are sent.
+    pub write: Option<Write>,
+}
+
+/// The error for a script that needs more than [`Budget::QUICK`](crate::Budget::QUICK).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct TooLong;
+
+impl Batch {
+    /// A batch of these requests, in the order of their arrival.
+    pub fn new(requests: Vec<Request>) -> Batch {
+        Batch(Arc::new(Shared { requests, ..Shared::default() }))
+    }
+
+    /// The batch's requests, in order of arrival.
+    pub fn requests(&self) -> &[Request] {
+        &self.0.requests
+    }
+
+    /// Whether evaluating the batch runs Lua.
+    pub fn has_script(&self) -> bool {
+        self.requests().iter().any(Request::has_script)
+    }
+
+    /// Whether evaluating the batch needs the time that the key has left, not only the TTL as set.
+    pub(crate) fn needs_remaining_ttl(&self) -> bool {
+        self.requests().iter().any(|request| request.has_script() || request.is_attempt)
+    }
+
+    /// The size of the largest new value that its commands may store.
+    pub fn value_bytes(&self) -> usize {
+        let scripted = match self.trials().first() {
+            Some((_, Ok(Evaluation { write: Some(Write::Set(value, _)), .. }))) => value.len(),
+            _ => 0,
+        };
+        self.requests().iter().map(Request::value_bytes).fold(scripted, usize::max)
+    }
+
+    /// The size of the largest value on which the batch has been evaluated.
+    pub fn found_bytes(&self) -> usize {
+        self.0.found_bytes.load(Relaxed)
+    }
+
+    /// The CASPaxos change function for any batch. `state` has the TTL as it was set, not the time
+    /// left. `started` is the index of the write that began its countdown. `evaluate` runs scripts.
+    ///
+    /// Cancellations and scripts depend on time, yet a proposer may try one state twice and later
+    /// find either attempt chosen. So each state is evaluated only once, and the result is cached.
+    pub fn change_at(
+        &self,
+        mut state: State,
+        started: u64,
+        evaluate: impl FnOnce(&State) -> Result<Evaluation, TooLong>,
+    ) -> Option<Write> {
+        let mut trials = self.trials();
+        let known = trials.iter().position(|(tried, _)| is_same(tried, &state));
+        let position = known.unwrap_or_else(|| {
+            if let Some((earlier, _)) = trials.first().filter(|(it, _)| started <= it.index) {
+                state.ttl_ms = state.ttl_ms.map(|full| earlier.ttl_ms.unwrap_or(full));
+            }
+            let evaluation = match self.has_script() {
+                true => evaluate(&state),
+                false => Ok(self.evaluate_commands(&state)),
+            };
+            trials.push((state, evaluation));
+            trials.len() - 1
+        });
+        trials[position].1.as_ref().ok()?.write.clone()
+    }
+
+    /// Caches `evaluation` for `state`, so that `change_at` reuses it if the key is unchanged.
+    pub(crate) fn expect(&self, state: State, evaluation: Evaluation) {
+        *self.trials() = vec![(state, Ok(evaluation))];
+    }
+
+    /// Returns the replies of the committed attempt, which found the key in the state `before`.
+    /// Returns `None` if the batch has scripts and no successful evaluation on that state.
+    pub(crate) fn replies_at(&self, before: &State) -> Option<Vec<Reply>> {
+        // Give the observers the changes of the chosen attempt, which need not be the latest one.
+        if let Some(chosen) = self.observed().drain(..).rfind(|it| is_same(&it.state, before)) {
+            self.observers().zip(chosen.changes).for_each(|(it, change)| it.set(change));
+        }
+        let trial = self.trials().drain(..).find(|(tried, _)| is_same(tried, before));
+        match trial.map(|(_, evaluation)| evaluation) {
+            evaluation if self.has_script() => Some(evaluation?.ok()?.replies),
+            Some(Ok(Evaluation { replies, .. }))
+                if self.requests().iter().any(Request::reads_ttl) =>
+            {
+                // The cached evaluation saw the key's original TTL, but the replies need the time
+                // left, which only `before` has. So evaluate again, with the same verdicts.
+                let as_before = |position, effect| match replies.get(position) {
+                    None => Verdict::Wait,
+                    Some(reply) if *reply == WITHDRAWN => Verdict::Withdraw,
+                    Some(Reply::Array(each))
+                        if each.last() == Some(&WITHDRAWN)
+                            && !matches!(effect, Effect::AddsTtl | Effect::AddsTtlToNewer) =>
+                    {
+                        Verdict::Withdraw
+                    }
+                    Some(_) => Verdict::Run,
+                };
+                Some(self.evaluate_with(before, None, as_before).ok()?.replies)
+            }
+            Some(it) if !Bug::ForgetsEvaluations.is_planted() => Some(it.ok()?.replies),
+            _ => Some(self.evaluate_commands(before).replies),
+        }
+    }
+
+    /// After a commit, records which request stored the key's value, if the value has no TTL.
+    pub(crate) fn on_committed(&self, before: &State, after: &State) {
+        let is_change = after.version() != before.version();
+        let Some((key, origins)) = self.origins().filter(|_| is_change) else { return };
+        match after.value.as_ref().filter(|_| after.is_permanent()).zip(self.stored_on(before)) {
+            Some((value, origin)) => origins.on_done(key, after.index, value, origin),
+            None => origins.forget(key),
+        }
+    }
+
+    /// After an unknown outcome, records which request stored the value that may have been written.
+    pub(crate) fn on_unknown(&self, index_floor: u64) {
+        let Some((key, origins)) = self.origins() else { return };
+        for (before, evaluation) in self.trials().iter() {
+            if let Ok(Evaluation { write: Some(Write::Set(value, _)), .. }) = evaluation
+                && let Some(origin) = self.stored_on(before)
+            {
+                origins.on_unknown(key, before.index.max(index_floor) + 1, value, origin);
+            }
+        }
+    }
+
+    /// The origin of the value that the batch stored when run on `before`, unless that has a TTL.
+    fn stored_on(&self, before: &State) -> Option<Origin> {
+        self.stored().iter().find(|(it, _)| is_same(it, before))?.1
+    }
+
+    fn origin_of(&self, state: &State) -> Option<Origin> {
+        let (key, origins) = self.origins().filter(|_| state.is_permanent())?;
+        origins.get(key, state.index, state.value.as_ref()?)
+    }
+
+    fn origins(&self) -> Option<(&Key, &Origins)> {
+        self.requests().iter().find_map(|it| Some((it.key()?, &*it.sender.as_ref()?.origins)))
+    }
+
+    fn stored(&self) -> MutexGuard<'_, Vec<(State, Option<Origin>)>> {
+        self.0.stored.lock().expect("a panic ends the process")
+    }
+
+    fn observers(&self) -> impl Iterator<Item = &Observer> {
+        self.requests().iter().flat_map(Request::members).filter_map(|it| it.observer.as_ref())
+    }
+
+    fn observed(&self) -> MutexGuard<'_, Vec<Observed>> {
+        self.0.observed.lock().expect("a panic ends the process")
+    }
+
+    /// How many leading requests the proposer's attempts may have run. All, if none is recorded.
+    pub(crate) fn tried(&self) -> usize {
+        let trials = self.trials();
+        let evaluations = trials.iter().filter_map(|(_, evaluation)| evaluation.as_ref().ok());
+        evaluations.map(|it| it.replies.len()).max().unwrap_or(self.requests().len())
+    }
+
+    fn trials(&self) -> MutexGuard<'_, Vec<(State, Result<Evaluation, TooLong>)>> {
+        self.0.trials.lock().expect("a panic ends the process")
+    }
+
+    pub(crate) fn evaluate_commands(&self, state: &State) -> Evaluation {
+        let decide = |position: usize, effect| self.requests()[position].verdict(effect);
+        self.evaluate_with(state, None, decide).expect("only scripts have a budget")
+    }
+
+    /// Evaluates the batch, or as much of it as fits the interpreter's time for one batch.
+    ///
+    /// # Errors
+    /// Returns `TooLong` if a script exceeds a reduced budget. Retry with the full one.
+    pub fn evaluate(&self, state: &State, lua: &mut Interpreter) -> Result<Evaluation, TooLong> {
+        self.evaluate_with(state, Some(lua), |position, it| self.requests()[position].verdict(it))
+    }
+
+    /// Runs each request on a copy of the draft, and asks `decide` about its effect. `Run` keeps
+    /// the copy, `Wait` ends the batch, and `Withdraw` drops the copy. If a group is withdrawn, its
+    /// leading requests may still run, provided that they only give the key its first TTL.
+    fn evaluate_with(
+        &self,
+        state: &State,
+        mut lua: Option<&mut Interpreter>,
+        decide: impl Fn(usize, Effect) -> Verdict,
+    ) -> Result<Evaluation, TooLong> {
+        self.0.found_bytes.fetch_max(state.value.as_ref().map_or(0, Bytes::len), Relaxed);
+        let mut replies = Vec::with_capacity(self.requests().len());
+        let mut draft = Draft::new(state);
+        draft.origin = self.origin_of(state);
+        let end = lua.as_ref().map(|lua| lua.now() + lua.budget().batch_time);
+        for (position, request) in self.requests().iter().enumerate() {
+            let mut lua = lua.as_deref_mut().filter(|_| request.has_script());
+            if position > 0 && lua.as_ref().is_some_and(|lua| Some(lua.now()) > end) {
+                break;
+            }
+            let mut changed = draft.clone();
+            changed.writer = request.sender.as_ref().map(|sender| sender.origin);
+            let mut first_ttl = None;
+            let result = match request.is_group() {
+                true => run_group(request, &mut changed, &mut first_ttl, lua.as_deref_mut()),
+                false => run_member(request, &mut changed, lua.as_deref_mut()),
+            };
+            let mut reply = match result {
+                // A long script runs in its turn, so that attempts do not crowd the thread for those.
+                Err(TooLong)
+                    if request.is_attempt && !lua.is_some_and(|it| it.ran_out_of_time()) =>
+                {
+                    replies.push(WITHDRAWN);
+                    continue;
+                }
+                result => result?,
+            };
+            let adds_ttl = request.first_ttl_effect(draft.origin);
+            let effect = match draft.effect_of(&changed) {
+                Effect::AddsTtl => adds_ttl,
+                Effect::Lengthens { .. }
+                    if request.is_attempt && reply.size_bytes() > MAX_RENEWAL_REPLY_BYTES =>
+                {
+                    Effect::Harmless
+                }
+                effect => effect,
+            };
+            match decide(position, effect) {
+                Verdict::Run => draft = changed,
+                Verdict::Wait => break,
+                Verdict::Withdraw => match (first_ttl, &mut reply) {
+                    (Some((count, kept)), Reply::Array(each))
+                        if decide(position, adds_ttl) == Verdict::Run =>
+                    {
+                        each[count..].fill(WITHDRAWN);
+                        draft = kept;
+                    }
+                    _ => reply = WITHDRAWN,
+                },
+            }
+            replies.push(reply);
+        }
+        let changes = Vec::from_iter(self.observers().map(Observer::get));
+        if !changes.is_empty() {
+            self.observed().push(Observed { state: state.clone(), changes });
+        }
+        let origin = draft.origin;
+        let write = draft.into_write(state);
+        if let Some(Write::Set(_, Lifetime::Permanent)) = write {
+            let mut stored = self.stored();
+            stored.retain(|(earlier, _)| !is_same(earlier, state));
+            stored.push((state.clone(), origin));
+        }
+        Ok(Evaluation { replies, write })
+    }
+}
+
+/// Whether two states are the same, apart from the remaining TTL. The values are compared too,
+/// because values that were never chosen can share an index.
+fn is_same(one: &State, other: &State) -> bool {
+    (one.index, &one.value, one.ttl_ms.is_some())
+        == (other.index, &other.value, other.ttl_ms.is_some())
+}
+
+/// Runs all requests of a group (see `Request::join`). If the leading requests together only
+/// give the key its first TTL, `first_ttl` receives their number and the draft after them. An
+/// attempt changes nothing unless each of its requests is a renewal.
+fn run_group(
+    group: &Request,
+    draft: &mut Draft,
+    first_ttl: &mut Option<(usize, Draft)>,
+    mut lua: Option<&mut Interpreter>,
+) -> Result<Reply, TooLong> {
+    let before = draft.clone();
+    let mut replies = Vec::new();
+    for member in group.members() {
+        let previous = group.is_attempt.then(|| draft.clone());
+        replies.push(run_member(member, draft, lua.as_deref_mut())?);
+        if previous.is_some_and(|it| !matches!(it.effect_of(draft), Effect::Lengthens { .. })) {
+            *draft = before;
+            return Ok(WITHDRAWN);
+        }
+        if before.effect_of(draft) == Effect::AddsTtl {
+            *first_ttl = Some((replies.len(), draft.clone()));
+        }
+    }
+    Ok(Reply::Array(replies))
+}
+
+/// Runs one request of a group on `draft`, and reports its effect to its observer, if it has one.
+fn run_member(
+    request: &Request,
+    draft: &mut Draft,
+    lua: Option<&mut Interpreter>,
+) -> Result<Reply, TooLong> {
+    let watched = request.watched.filter(|_| !Bug::IgnoresWatch.is_planted());
+    let writes = draft.writes;
+    let reply = match lua.filter(|_| request.runs_lua()) {
+        _ if watched.is_some_and(|version| !draft.is_at(version)) => Ok(Reply::NullArray),
+        None => run(request, draft, None),
+        Some(lua) if request.size_bytes > lua.budget().request_bytes => Err(TooLong),
+        Some(lua) => match run_scripts(request, draft, lua) {
+            // A page fault or the hypervisor may have used up the time. Retry once, so that a short
+            // lock script does not end up in the queue for long-running scripts.
+            Err(TooLong) if lua.ran_out_of_time() => run_scripts(request, draft, lua),
+            reply => reply,
+        },
+    };
+    if let Some(observer) = &request.observer {
+        observer.set(Some(match draft.value() {
+            _ if draft.writes == writes => KeyChange::Unchanged,
+            Some(_) => {
+                draft.unjudged_deadline().map_or(KeyChange::Written, KeyChange::WrittenUntil)
+            }
+            None => KeyChange::Deleted,
+        }));
+    }
+    reply
+}
+
+fn run_scripts(
+    request: &Request,
+    draft: &mut Draft,
+    lua: &mut Interpreter,
+) -> Result<Reply, TooLong> {
+    lua.begin_request();
+    let reply = run(request, draft, Some(lua));
+    lua.end_request();
+    reply
+}
+
+/// Runs one request. If it is aborted, the draft stays as it was.
+fn run(
+    request: &Request,
+    draft: &mut Draft,
+    mut lua: Option<&mut Interpreter>,
+) -> Result<Reply, TooLong> {
+    let budget = lua.as_ref().map(|lua| lua.budget());
+    let (mut changed, mut reply_bytes) = (draft.clone(), 0);
+    let mut replies = request.steps.iter().map(|step| {
+        let reply = match (step, &mut lua) {
+            (Step::Command(command), _) => command.apply(&mut changed),
+            (Step::Eval(eval), Some(lua)) => lua.eval(eval, request.rights, &mut changed)?,
+            (Step::Load(script), Some(lua)) => lua.load(script)?,
+            (_, None) => unreachable!("scripts are evaluated with an interpreter"),
+        };
+        reply_bytes += reply.size_bytes();
+        if reply_bytes > MAX_REPLY_BYTES { Err(Abort::reply_too_large()) } else { Ok(reply) }
+    });
+    let result = if request.is_transaction() {
+        replies.collect::<Result<_, _>>().map(Reply::Array)
+    } else {
+        replies.next().expect("a request has a command")
+    };
+    match result {
+        Ok(reply) => {
+            *draft = changed;
+            Ok(reply)
+        }
+        Err(Abort::Refused(reply)) => Ok(reply),
+        Err(Abort::Exhausted(_)) if budget.is_some_and(|budget| !budget.is_final) => Err(TooLong),
+        Err(Abort::Exhausted(resource)) => Ok(Reply::error(format!(
+            "ERR the script exceeded its {resource} limit; nothing was changed"
+        ))),
+    }
+}

@@ -1,0 +1,209 @@
+//! Shares the end of the quota among etcd's users. This module does no I/O.
+//!
+//! Each member ranks the users by the entries that it applies, so it also knows those who write
+//! through other members. Near the quota, the user who has added the most gives way to lighter
+//! ones, and each of those gets half of the room that is left. A sole user gets the whole quota.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use health::capacity::Account;
+use mvcc::{Growth, Written};
+use os::lock;
+
+use crate::clients::{DECAY_INTERVAL, decayed, is_modest};
+
+/// A user is forgotten after this many decay intervals without a put or a grant, which is an hour.
+const REMEMBERED_INTERVALS: u32 = 120;
+
+/// The users who have lately written.
+#[derive(Default)]
+pub struct QuotaUsers {
+    users: BTreeMap<String, User>,
+    /// The bytes of each user's writes that this member has admitted, and that are not applied yet.
+    in_flight: BTreeMap<String, u64>,
+    decayed_at: Duration,
+}
+
+#[derive(Clone, Copy, Default)]
+struct User {
+    /// What the user has lately added.
+    added: Amount,
+    /// The part of that which came after the quota had become scarce.
+    added_while_scarce: Amount,
+    /// The decay intervals until the user is forgotten.
+    intervals_left: u32,
+}
+
+/// Added bytes, less those that the same user has deleted.
+#[derive(Clone, Copy, Default)]
+struct Amount {
+    live_bytes: u64,
+    /// The live data and the history.
+    stored_bytes: u64,
+}
+
+impl Amount {
+    fn add(&mut self, growth: Growth) {
+        self.live_bytes = self.live_bytes.saturating_add_signed(growth.live_bytes);
+        self.stored_bytes = self.stored_bytes.saturating_add_signed(growth.stored_bytes);
+    }
+
+    fn decay(&mut self) {
+        self.live_bytes = decayed(self.live_bytes);
+        self.stored_bytes = decayed(self.stored_bytes);
+    }
+
+    /// The amount without the history that is compacted already, or that `fit` will discard.
+    fn lasting_bytes(self, account: &Account) -> u64 {
+        match account.fits_history {
+            true => self.live_bytes,
+            false => self.stored_bytes.min(self.live_bytes + account.quota.history_bytes),
+        }
+    }
+}
+
+/// A write that needs room in the quota.
+#[derive(Clone, Copy)]
+pub struct Write<'a> {
+    pub user: &'a str,
+    /// Whether the user has the role root, and so may be undoing another user's mistake.
+    pub is_root: bool,
+    /// The bytes that it adds, without the history that the mode `fit` will discard.
+    pub bytes: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Admit,
+    /// The verdict depends on writes in flight, so the caller asks again later.
+    Wait,
+    Reject,
+}
+
+/// Counts an admitted write as in flight, until it is dropped.
+pub struct InFlight {
+    pub users: Arc<Mutex<QuotaUsers>>,
+    pub user: String,
+    pub bytes: u64,
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        lock(&self.users).settle(&self.user, self.bytes);
+    }
+}
+
+impl QuotaUsers {
+    /// Assumes for ten minutes that these users have lately written, if half of the quota is used.
+    /// A member that has just started does not know, and a leak that it had stopped is still trying.
+    pub fn presume(&mut self, account: &Account, names: impl Iterator<Item = String>) {
+        let history_bytes = account.quota.history_bytes + account.tombstone_quota_bytes;
+        let used_bytes =
+            account.quota.live_bytes + if account.fits_history { 0 } else { history_bytes };
+        if account.quota.limit_bytes.is_none_or(|limit_bytes| used_bytes < limit_bytes / 2) {
+            return;
+        }
+        for name in names {
+            let user = User { intervals_left: REMEMBERED_INTERVALS / 6, ..User::default() };
+            self.users.entry(name).or_insert(user);
+        }
+    }
+
+    /// Records a user's applied commands. Deletes alone give no claim to a share, or else an
+    /// operator who frees some space would cut a sole user's quota.
+    pub fn note(&mut self, name: String, Written { growth, needs_room }: Written) {
+        if !needs_room && !self.users.contains_key(&name) {
+            return;
+        }
+        let user = self.users.entry(name).or_default();
+        user.added.add(growth);
+        user.added_while_scarce.add(growth);
+        if needs_room {
+            user.intervals_left = REMEMBERED_INTERVALS;
+        }
+    }
+
+    /// Follows the use of the quota, and lets the amounts decay. Call it periodically.
+    pub fn tick(&mut self, now: Duration, account: &Account) {
+        self.note_use(account);
+        if now < self.decayed_at + DECAY_INTERVAL {
+            return;
+        }
+        self.decayed_at = now;
+        self.users.retain(|_, user| user.intervals_left > 0);
+        for user in self.users.values_mut() {
+            user.added.decay();
+            user.added_while_scarce.decay();
+            user.intervals_left -= 1;
+        }
+    }
+
+    fn note_use(&mut self, account: &Account) {
+        if account.scarce_quota_bytes(0).is_none() {
+            self.users.values_mut().for_each(|user| user.added_while_scarce = Amount::default());
+        }
+    }
+
+    /// Whether anybody but this user has lately written.
+    pub fn has_others(&self, user: &str) -> bool {
+        self.users.keys().any(|name| name != user)
+    }
+
+    /// Decides on a write. The caller must create an [`InFlight`] for an admitted one.
+    /// Each of the cluster's `members` may have admitted as many writes as this one.
+    pub fn admit(&mut self, account: &Account, members: u64, write: Write) -> Verdict {
+        self.note_use(account);
+        if self.must_yield(account, 0, write, write.bytes) {
+            // Without this, the decay would let a persistent user take the rest piece by piece.
+            // A user whose only fault is the size of this write keeps its rank.
+            if self.must_yield(account, 0, write, 0) {
+                let bytes = write.bytes as i64;
+                let growth = Growth { live_bytes: bytes, stored_bytes: bytes };
+                self.note(write.user.into(), Written { growth, needs_room: true });
+            }
+            return Verdict::Reject;
+        }
+        if self.must_yield(account, members, write, write.bytes) {
+            return Verdict::Wait;
+        }
+        *self.in_flight.entry(write.user.into()).or_default() += write.bytes;
+        Verdict::Admit
+    }
+
+    /// Records that an admitted write, which adds at least one byte, is no longer in flight.
+    fn settle(&mut self, user: &str, bytes: u64) {
+        let left_bytes = self.in_flight.get_mut(user).expect("the write was admitted");
+        *left_bytes -= bytes;
+        if *left_bytes == 0 {
+            self.in_flight.remove(user);
+        }
+    }
+
+    /// Whether the write must give way, if each write in flight counts `copies` times, and its user
+    /// is charged `charge_bytes` for it.
+    fn must_yield(&self, account: &Account, copies: u64, write: Write, charge_bytes: u64) -> bool {
+        let own = self.users.get(write.user).copied().unwrap_or_default();
+        // Unless `fit` discards them, the tombstones that will end a leak need room too.
+        let tombstone_bytes = if account.fits_history { 0 } else { account.tombstone_quota_bytes };
+        let coming_bytes = write.bytes
+            + copies * self.in_flight.values().sum::<u64>()
+            + tombstone_bytes.min(own.added.live_bytes);
+        let Some(room_bytes) = account.scarce_quota_bytes(coming_bytes) else { return false };
+
+        let in_flight_bytes = copies * self.in_flight.get(write.user).unwrap_or(&0);
+        let own_bytes = own.added.lasting_bytes(account) + in_flight_bytes;
+        let others = self.users.iter().filter(|(name, _)| *name != write.user);
+        let others = others.map(|(_, user)| user.added.lasting_bytes(account));
+        let Some(lightest_bytes) = others.clone().min() else { return false };
+        let is_heavy = !write.is_root
+            && own_bytes > lightest_bytes
+            && !is_modest(own_bytes, others.fold(own_bytes, u64::max), u64::MAX);
+        let taken_bytes = own.added_while_scarce.lasting_bytes(account) + in_flight_bytes;
+        is_heavy || taken_bytes + charge_bytes > room_bytes
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,169 @@
+//! Per-node state: the node's limits, clients and environment, and its knowledge of its peers.
+//!
+//! This crate passes the context explicitly. The networking code has released signatures that take
+//! no context, so it gets the current thread's from [`context`].
+
+use std::cell::RefCell;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::{Duration, SystemTime};
+
+use config::{MemoryBudget, ReportedVersion};
+use kv::Refusal;
+use tokio::sync::oneshot;
+
+use crate::clients::{Limit, Registry, SlowLog};
+use crate::limits::accountant::Accountant;
+use crate::memory::{Calls, Memory};
+use crate::node::clocks::Clocks;
+use crate::node::environment::{Environment, System};
+use crate::node::round_trips::Distances;
+
+/// The default timeout of a command, followed by the maximum.
+pub const TIMEOUT: Duration = Duration::from_secs(3);
+pub const MAX_TIMEOUT: Duration = Duration::from_secs(60);
+/// Each byte of a value extends the timeout by this, because large writes are slow on a busy disk.
+const TIME_PER_BYTE: Duration = Duration::from_micros(3);
+/// If a link is slow or distant, a value of at least `LARGE_BYTES` gets `SLOW_TIME_PER_BYTE`
+/// instead. That is enough to reach the leader and then a follower at 1 Mbit/s.
+const LARGE_BYTES: usize = 32 << 10;
+const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(24);
+/// The maximum number of gRPC streams of one kind.
+pub(crate) const MAX_STREAMS: usize = 65_536;
+
+thread_local! {
+    static CURRENT: RefCell<Arc<Context>> = Context::new(Arc::new(System)).into();
+}
+
+/// The context of the node that this thread works for. A thread that has not called
+/// [`Context::enter`] gets a fresh context of its own.
+pub fn context() -> Arc<Context> {
+    CURRENT.with_borrow(Arc::clone)
+}
+
+pub struct Context {
+    pub environment: Arc<dyn Environment>,
+    pub settings: Settings,
+    pub clients: Arc<Registry>,
+    pub slow_log: SlowLog,
+    pub clocks: Clocks,
+    pub distances: Distances,
+    memory: OnceLock<Memory>,
+    pub accountant: Accountant,
+    pub calls: Calls,
+    /// Limits lease renewals forwarded by other members, which may have far more memory than this
+    /// node, and so admit more renewals than it can hold.
+    pub forwarded_renewals: Limit,
+    /// The watchers of all APIs.
+    pub watchers: Limit,
+    /// Limits watch streams and the calls that wait for a lock or an election, by available memory.
+    pub waiters: Limit,
+    /// When the node last began to close connections for memory, and their heap bytes at that time.
+    pub(crate) closing: Mutex<Option<(Duration, u64)>>,
+    /// Limits the other gRPC streams, such as lease renewals, which must work when memory is full.
+    pub streams: Limit,
+    /// The threads that encode and decode large messages.
+    pub codec_threads: Limit,
+    /// Limits concurrent backups, because each reads all keys.
+    pub backups: Limit,
+    pub rescans: Limit,
+    pub scrub: Mutex<health::status::Scrub>,
+    pub keeps_safety_copy: AtomicBool,
+    /// Whether another replica has called this one since the process started.
+    pub is_called: AtomicBool,
+    /// Advice sent instead of the error asking for a restore, if a peer has an old cluster's data.
+    pub survivor_advice: OnceLock<String>,
+    /// On a learner that has caught up at least once, the time up to which it has every write.
+    pub complete_until: Mutex<Option<SystemTime>>,
+}
+
+/// Settings that a binary may set once, before its node starts.
+#[derive(Default)]
+pub struct Settings {
+    /// The timeout of a command, if it differs from the default [`TIMEOUT`].
+    pub request_timeout: OnceLock<Duration>,
+    /// The minimum timeout for connecting to another node, and for calling it.
+    pub least_peer_timeout: OnceLock<Duration>,
+    /// The minimum timeout for a heartbeat or a vote.
+    pub least_control_timeout: OnceLock<Duration>,
+    pub grpc_keepalive_interval: OnceLock<Duration>,
+    pub reported_version: OnceLock<ReportedVersion>,
+}
+
+impl Context {
+    pub fn new(environment: Arc<dyn Environment>) -> Arc<Context> {
+        let calls = Calls::default();
+        Arc::new(Context {
+            forwarded_renewals: calls.track(Limit::with_unbounded_queue(u32::MAX as usize)),
+            calls,
+            clocks: Clocks::new(environment.clone()),
+            environment,
+            settings: Settings::default(),
+            clients: Arc::default(),
+            slow_log: SlowLog::default(),
+            distances: Distances::default(),
+            memory: OnceLock::new(),
+            accountant: Accountant::default(),
+            watchers: Limit::new(100_000),
+            waiters: Limit::new(MAX_STREAMS),
+            closing: Mutex::default(),
+            streams: Limit::new(MAX_STREAMS),
+            codec_threads: Limit::with_unbounded_queue(4),
+            backups: Limit::new(2),
+            rescans: Limit::new(1),
+            scrub: Mutex::default(),
+            keeps_safety_copy: AtomicBool::default(),
+            is_called: AtomicBool::default(),
+            survivor_advice: OnceLock::new(),
+            complete_until: Mutex::default(),
+        })
+    }
+
+    /// Makes this the current thread's context.
+    pub fn enter(self: Arc<Self>) {
+        CURRENT.set(self);
+    }
+
+    pub fn memory(&self) -> &Memory {
+        self.memory_within(None)
+    }
+
+    /// Returns the node's memory budgets. `setting` applies only if they are not yet initialized.
+    pub fn memory_within(&self, setting: Option<MemoryBudget>) -> &Memory {
+        self.memory.get_or_init(|| Memory::new(setting, &self.clients))
+    }
+
+    /// How long a command may take.
+    pub fn timeout(&self) -> Duration {
+        self.settings.request_timeout.get().copied().unwrap_or(TIMEOUT)
+    }
+
+    /// How long a command with a value of this size may take.
+    pub(crate) fn timeout_for(&self, bytes: usize) -> Duration {
+        let is_slow = bytes >= LARGE_BYTES && self.distances.has_slow_link();
+        let time_per_byte = if is_slow { SLOW_TIME_PER_BYTE } else { TIME_PER_BYTE };
+        self.timeout() + time_per_byte * bytes as u32
+    }
+
+    pub(crate) fn random<const BYTES: usize>(&self) -> [u8; BYTES] {
+        let mut bytes = [0; BYTES];
+        self.environment.fill_random(&mut bytes);
+        bytes
+    }
+
+    /// Runs work on a thread that may block. `held`, such as a permit, is dropped only when the
+    /// work is done, even if the caller is canceled. It fails only if the node stops.
+    pub async fn blocking<T: Send + 'static>(
+        &self,
+        held: impl Send + 'static,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Refusal> {
+        let (reply, result) = oneshot::channel();
+        self.environment.spawn_blocking(Box::new(move || {
+            let output = work();
+            drop(held);
+            let _ = reply.send(output);
+        }));
+        result.await.map_err(|_| Refusal::Stopping)
+    }
+}

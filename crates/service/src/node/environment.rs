@@ -1,0 +1,75 @@
+//! A node's clocks, randomness, memory usage and blocking threads. A simulator supplies its own.
+//!
+//! Timeouts use tokio's clock instead, which a simulator pauses.
+
+use std::path::Path;
+use std::sync::{LazyLock, Mutex};
+use std::time::{Duration, Instant, SystemTime};
+
+use health::capacity::Measurement;
+use os::lock;
+use redis_commands::pipeline::Pause;
+use rustix::time::{ClockId, clock_gettime};
+
+use crate::memory::meter::Meter;
+use crate::node::pauses;
+
+pub trait Environment: Send + Sync {
+    /// The time since any fixed moment. It also passes while the node is paused.
+    fn now(&self) -> Duration;
+
+    /// The node's latest pause before `now`.
+    fn latest_pause(&self, now: Duration) -> Option<Pause>;
+
+    /// The wall clock, in milliseconds since 1970.
+    fn unix_ms(&self) -> i64;
+
+    /// A clock that advances only while the calling thread runs.
+    fn thread_clock(&self) -> fn() -> Instant;
+
+    fn fill_random(&self, bytes: &mut [u8]);
+
+    /// The memory limit and the current usage, if they are known.
+    fn memory(&self) -> Option<Measurement>;
+
+    /// Starts work that may wait for a disk, or take long.
+    fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>);
+}
+
+/// The environment of a real node.
+pub(crate) struct System;
+
+impl Environment for System {
+    fn now(&self) -> Duration {
+        pauses::now()
+    }
+
+    fn latest_pause(&self, now: Duration) -> Option<Pause> {
+        pauses::latest(now)
+    }
+
+    fn unix_ms(&self) -> i64 {
+        SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64
+    }
+
+    fn thread_clock(&self) -> fn() -> Instant {
+        static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+        || {
+            let used = clock_gettime(ClockId::ThreadCPUTime);
+            *ORIGIN + Duration::new(used.tv_sec as u64, used.tv_nsec as u32)
+        }
+    }
+
+    fn fill_random(&self, bytes: &mut [u8]) {
+        rand::fill(bytes);
+    }
+
+    fn memory(&self) -> Option<Measurement> {
+        static METER: LazyLock<Mutex<Meter>> = LazyLock::new(|| Meter::new(Path::new("/")).into());
+        lock(&METER).measure()
+    }
+
+    fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {
+        tokio::task::spawn_blocking(work);
+    }
+}

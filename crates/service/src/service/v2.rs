@@ -1,0 +1,224 @@
+//! The v2 requests of a [`Service`]. They go to the [`Keyspace`] once the feature level permits it.
+//! Until then, *plain* requests, which one `kv::Command` can express, run as such commands.
+
+use std::time::Duration;
+
+use futures::future::LocalBoxFuture;
+use health::capacity::Cost;
+use identity::RestoreMark;
+use kv::v2::{Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write};
+use kv::{
+    Consistency, Key, Listed, MAX_LISTING_BYTES, MAX_VALUE_BYTES, Refusal, Submission, Verdict,
+};
+
+use super::Service;
+use crate::Permit;
+use crate::limits::admission::Admission;
+use crate::v2::keyspace::{Keyspace, TtlCounts};
+use crate::v2::subscription::{Subscription, WatchCounts};
+
+impl Service {
+    /// Whether TTLs, directories and watches are known to be available.
+    pub fn has_keyspace(&self) -> bool {
+        self.enabled_keyspace().is_some()
+    }
+
+    /// Applies a write. Unless it is plain, the caller has checked the feature level. A TTL renewal
+    /// may take as long as its client waits (`wait`), because a timeout could cost a lock.
+    pub async fn write(
+        &self,
+        write: Write,
+        wait: Option<Duration>,
+    ) -> Result<Indexed<Event>, Failure> {
+        if self.has_keyspace() || !write.is_plain() {
+            let cost = self.admit_write(&write.name, write.cost()).await?;
+            let admission = match write.is_renewal() {
+                true => self.admitter.admit_refresh().await?.extended_to(wait.unwrap_or_default()),
+                false => self.admitter.admit(write.size_bytes()).await?,
+            };
+            let event = self.keyspace()?.write(write, admission).await?;
+            self.settle(cost, event.value.prev_node.is_some());
+            return Ok(event);
+        }
+        let key = Key::try_from(write.name.as_str()).expect("a plain write names a key");
+        let submission = Submission::new(write.command(), write.request_id);
+        let answer = self.submit(key.clone(), submission).await?;
+        if answer.outcome.verdict != Verdict::Done {
+            return Err(Error::from_answer(&write.name, write.operation.compare(), &answer).into());
+        }
+        let event = Event::from_outcome(write.operation.action(), key, answer.outcome);
+        Ok(Indexed::new(event, answer.index, answer.position))
+    }
+
+    /// Checks a command on the named v2 node against the resource account, and returns its cost.
+    pub(super) async fn admit_write(&self, name: &str, cost: Cost) -> Result<Cost, Refusal> {
+        // A delete costs memory only on CASPaxos, where it leaves a tombstone.
+        let is_raft = self.v3.is_some() || matches!(self.route, super::Route::Replica(_));
+        if !cost.adds_data() && (cost.history_bytes == 0 || is_raft) {
+            return Ok(Cost::default());
+        }
+        // Deleting a key with a TTL frees more than it takes, so a lock can always be released.
+        let exact = async || match !cost.adds_data() && self.has_ttl(name).await {
+            true => Ok(Cost::default()),
+            false => Ok(cost),
+        };
+        self.context().accountant.admit_write(cost, exact).await
+    }
+
+    fn has_ttl<'a>(&'a self, name: &'a str) -> LocalBoxFuture<'a, bool> {
+        Box::pin(async move {
+            let Ok(key) = Key::try_from(name) else { return false };
+            let read = self.get_node(key, Consistency::Linearizable).await;
+            read.is_ok_and(|node| node.value.is_some_and(|node| node.ttl.is_some()))
+        })
+    }
+
+    /// Corrects the client's charge after a write: if the key existed, the write cost nothing.
+    pub(super) fn settle(&self, cost: Cost, has_existed: bool) {
+        self.context().accountant.settle(cost, if has_existed { Cost::default() } else { cost });
+    }
+
+    /// Applies a restore's writes, as [`Keyspace::load`]. The caller has checked the feature level.
+    pub async fn load(&self, run: RestoreMark, writes: Vec<Write>) -> Result<Vec<Error>, Failure> {
+        let bytes = writes.iter().map(|it| it.name.len() + it.size_bytes()).sum();
+        let admission = self.admitter.admit(bytes).await?;
+        Ok(self.keyspace()?.load(run, writes, admission).await?.value)
+    }
+
+    /// The cluster's restore state as this node knows it, which may be out of date.
+    pub fn restore_mark(&self) -> RestoreMark {
+        self.keyspace.as_ref().map(|keyspace| keyspace.restore_mark()).unwrap_or_default()
+    }
+
+    /// Reads the key `key`, or the stored directory of that name if there is no such key.
+    pub async fn get_node(
+        &self,
+        key: Key,
+        consistency: Consistency,
+    ) -> Result<Indexed<Option<Node>>, Failure> {
+        if !self.has_keyspace() {
+            let answer = self.get(key.clone(), consistency).await?;
+            // Check again, because the read may have revealed a higher feature level.
+            if !self.has_keyspace() {
+                let record = answer.outcome.after;
+                let node = record.is_live().then(|| Node::from_record(key, record));
+                return Ok(Indexed::new(node, answer.index, answer.position));
+            }
+        }
+        self.keyspace()?.get(key, consistency, self.admitter.admit(0).await?).await
+    }
+
+    /// Lists a directory and renders it on a thread that may block.
+    pub async fn list_nodes<T: Send + 'static>(
+        &self,
+        name: String,
+        recursive: bool,
+        consistency: Consistency,
+        connection: u64,
+        render: impl FnOnce(Indexed<Listing>) -> T + Send + 'static,
+    ) -> Result<T, Failure> {
+        let Some(keyspace) = self.enabled_keyspace() else {
+            let prefix = if name.is_empty() { name } else { name + "/" };
+            return Ok(self.list(prefix, consistency, |listed| render(to_listing(listed))).await?);
+        };
+        let permit = self.admitter.scan_permit(MAX_LISTING_BYTES).await?;
+        let admission =
+            Admission { timeout: self.context().timeout(), permit: permit.clone(), connection };
+        let listing = keyspace.list(name, recursive, consistency, admission).await?;
+        Ok(self.context().blocking(permit, move || render(listing)).await?)
+    }
+
+    /// Lists part of a directory and renders it on a thread that may block.
+    pub async fn page<T: Send + 'static>(
+        &self,
+        request: PageRequest,
+        consistency: Consistency,
+        render: impl FnOnce(Page) -> T + Send + 'static,
+    ) -> Result<Indexed<T>, Failure> {
+        let permit = self.admitter.scan_permit(request.max_bytes + MAX_VALUE_BYTES).await?;
+        let page = self.page_with(request, consistency, permit.clone()).await?;
+        Ok(self.context().blocking(permit, move || page.map(render)).await?)
+    }
+
+    /// Like [`Service::list_nodes`], but reads page by page and joins the pages. Only the nodes
+    /// that the pages return count toward the size limit.
+    pub async fn join_pages<T: Send + 'static>(
+        &self,
+        mut request: PageRequest,
+        consistency: Consistency,
+        render: impl FnOnce(Indexed<Listing>) -> T + Send + 'static,
+    ) -> Result<T, Failure> {
+        let permit = self.admitter.scan_permit(MAX_LISTING_BYTES).await?;
+        let max_bytes = self.context().accountant.ledger.largest_listing_bytes();
+        // On Raft, this normally fits the whole listing into one page, and so into one snapshot.
+        request.max_bytes = max_bytes;
+        let first = self.page_with(request.clone(), consistency, permit.clone()).await?;
+        let mut all = Indexed::new(Listing::default(), first.index, first.position);
+        let (mut page, mut bytes) = (first.value, 0);
+        loop {
+            request.limit -= page.nodes.iter().filter(|node| request.counts(node)).count();
+            bytes += page.nodes.iter().map(Node::size_bytes).sum::<usize>();
+            if bytes > max_bytes {
+                if max_bytes < MAX_LISTING_BYTES {
+                    // More memory would have allowed this listing, so log and count the rejection.
+                    self.context().memory().listings.reject();
+                }
+                let why = format!("the listing exceeds {max_bytes} bytes");
+                return Err(Refusal::TooLarge(why).into());
+            }
+            all.value.directory = all.value.directory.or(page.directory);
+            all.value.nodes.append(&mut page.nodes);
+            let is_satisfied =
+                request.limit == 0 && (request.name.is_empty() || all.value.directory.is_some());
+            let Some(next) = page.next.filter(|_| !is_satisfied) else { break };
+            request.after = next;
+            page = self.page_with(request.clone(), consistency, permit.clone()).await?.value;
+        }
+        Ok(self.context().blocking(permit, move || render(all)).await?)
+    }
+
+    async fn page_with(
+        &self,
+        request: PageRequest,
+        consistency: Consistency,
+        permit: Permit,
+    ) -> Result<Indexed<Page>, Failure> {
+        let admission = Admission { timeout: self.context().timeout(), permit, connection: 0 };
+        self.keyspace()?.page(request, consistency, admission).await
+    }
+
+    /// Whether the service can list in pages. One that was created by `Service::new` alone cannot.
+    pub fn has_pages(&self) -> bool {
+        self.keyspace.is_some()
+    }
+
+    /// Starts a watch, which takes no permit. The caller has checked the feature level.
+    pub async fn watch(&self, watch: Watch) -> Result<Indexed<Subscription>, Failure> {
+        let (sink, subscription) = self.subscriptions.open(watch.stream)?;
+        self.admitter.check_open()?;
+        self.check_serving().await?;
+        Ok(self.keyspace()?.watch(watch, sink).await?.map(|()| subscription))
+    }
+
+    pub fn watch_counts(&self) -> WatchCounts {
+        self.subscriptions.counts()
+    }
+
+    pub fn ttl_counts(&self) -> TtlCounts {
+        self.keyspace.as_ref().map(|keyspace| keyspace.ttl_counts()).unwrap_or_default()
+    }
+
+    fn enabled_keyspace(&self) -> Option<&dyn Keyspace> {
+        self.keyspace.as_deref().filter(|keyspace| keyspace.is_enabled())
+    }
+
+    pub(super) fn keyspace(&self) -> Result<&dyn Keyspace, Refusal> {
+        let missing = || Refusal::Failed("this node has no TTLs, directories or watches".into());
+        self.keyspace.as_deref().ok_or_else(missing)
+    }
+}
+
+fn to_listing(Listed { records, index, position }: Listed) -> Indexed<Listing> {
+    let nodes = records.into_iter().map(|(key, record)| Node::from_record(key, record));
+    Indexed::new(Listing::new(None, nodes.collect()), index, position)
+}

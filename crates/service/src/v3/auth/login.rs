@@ -1,0 +1,141 @@
+//! The credentials of one call, and the user that they authenticate.
+
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{LazyLock, OnceLock};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use config::Token;
+use etcd_proto::Error;
+use mvcc::{Auth, Principal};
+use tokio::time::Instant;
+
+use super::password_file::PasswordFile;
+use super::passwords::Passwords;
+use super::tokens::Tokens;
+use crate::clients;
+use crate::node::clocks::Clocks;
+
+static ANONYMOUS: LazyLock<Principal> = LazyLock::new(Principal::default);
+
+/// The identity that a call requires while authentication is enabled.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Requirement {
+    Anyone,
+    User,
+    Root,
+}
+
+/// A call's credentials, which are checked only once authentication is seen to be enabled. The
+/// result then holds for the whole call, so a stream outlasts the TTL of its token.
+pub struct Login {
+    requirement: Requirement,
+    credentials: Option<Vec<u8>>,
+    proved: OnceLock<Principal>,
+    /// The version (epoch) of the stored password that failed to match, so a retry skips the hash.
+    failed_epoch: AtomicU64,
+}
+
+impl Login {
+    /// Creates a call's login. A certificate's `common_name` counts only without other credentials.
+    pub fn new(
+        requirement: Requirement,
+        credentials: Option<&[u8]>,
+        common_name: Option<&str>,
+    ) -> Self {
+        let credentials = credentials.filter(|it| !it.is_empty()).map(<[u8]>::to_vec);
+        let name = common_name.filter(|_| credentials.is_none());
+        let certified = name.map(|name| Principal { name: name.into(), ..Principal::default() });
+        let proved = certified.map_or_else(OnceLock::new, OnceLock::from);
+        Login { requirement, credentials, proved, failed_epoch: AtomicU64::new(0) }
+    }
+
+    pub(crate) fn principal(&self) -> &Principal {
+        self.proved.get().unwrap_or(&ANONYMOUS)
+    }
+
+    pub(crate) fn is_optional(&self) -> bool {
+        self.requirement == Requirement::Anyone
+    }
+
+    /// Checks that the authenticated user meets the requirement.
+    pub(crate) fn check(&self, auth: &Auth) -> Result<(), Error> {
+        match self.requirement {
+            Requirement::Anyone => Ok(()),
+            Requirement::User => auth.rights(self.principal()).map(drop),
+            Requirement::Root => auth.rights(self.principal())?.check_root(),
+        }
+    }
+
+    /// Like `check`, for the time before any user exists. Accepts only root's initial password.
+    pub(crate) fn check_first_root(
+        &self,
+        file: impl FnOnce() -> Option<PasswordFile>,
+    ) -> Result<(), Error> {
+        if self.is_optional() {
+            return Ok(());
+        }
+        let given = self.credentials.as_deref().and_then(without_scheme).ok_or(Error::UserEmpty)?;
+        let file = file().ok_or(Error::AuthFailed)?;
+        // Hashes are compared, so that timing reveals nothing about the password.
+        let expected = file.readings().map(|password| Token::of(&format!("root:{password}")));
+        if expected.contains(&Token::of(&given)) { Ok(()) } else { Err(Error::AuthFailed) }
+    }
+
+    /// Verifies the credentials: a token or `NAME:PASSWORD`, optionally after `Bearer` or `Basic`.
+    pub(crate) async fn prove(
+        &self,
+        auth: &Auth,
+        tokens: &Tokens,
+        passwords: &Passwords,
+        clocks: &Clocks,
+    ) -> Result<(), Error> {
+        let unproved = self.credentials.as_deref().filter(|_| self.proved.get().is_none());
+        let Some(credentials) = unproved else { return Ok(()) };
+        let secret = without_scheme(credentials).ok_or(Error::InvalidAuthToken)?;
+        let principal = match secret.split_once(':') {
+            Some((name, password)) => {
+                // A name with a colon can only be written with an escape.
+                let unescaped = name.replace("%3A", ":");
+                let name = if auth.account(name).is_ok() { name } else { &unescaped };
+                let account =
+                    auth.account(name).ok().inspect(|_| clients::note_login_attempt(name));
+                let account = account.filter(|it| it.epoch != self.failed_epoch.load(Relaxed));
+                let account = account.ok_or(Error::AuthFailed)?;
+                let mut verified =
+                    Box::pin(passwords.verify(password, &account.user.password)).await;
+                // Retry without a BOM and line ends, in case a tool sent the raw password file.
+                let cleaned = config::secret_text(password);
+                if verified == Err(Error::AuthFailed) && cleaned != password {
+                    verified = Box::pin(passwords.verify(cleaned, &account.user.password)).await;
+                }
+                if verified == Err(Error::AuthFailed) {
+                    self.failed_epoch.store(account.epoch, Relaxed);
+                }
+                verified?;
+                Principal { name: name.into(), epoch: account.epoch, is_member: false }
+            }
+            None => auth
+                .token_key()
+                .and_then(|key| {
+                    tokens
+                        .verify(key, &secret, Instant::now(), || clocks.of_replicas(tokens.member))
+                })
+                .ok_or(Error::InvalidAuthToken)?,
+        };
+        clients::identify(&self.proved.get_or_init(|| principal).name);
+        Ok(())
+    }
+}
+
+fn without_scheme(credentials: &[u8]) -> Option<String> {
+    let credentials = str::from_utf8(credentials).ok()?;
+    match credentials.split_once(' ') {
+        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("bearer") => Some(rest.trim().into()),
+        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("basic") => {
+            String::from_utf8(STANDARD.decode(rest.trim()).ok()?).ok()
+        }
+        _ => Some(credentials.into()),
+    }
+}

@@ -1,0 +1,118 @@
+//! The compaction mode `fit`, which discards old history only when memory, disk or quota is short.
+
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::time::Duration;
+
+use etcd_proto::Error;
+use health::capacity::{Budget, Excess, Resource};
+use mvcc::Proposal;
+use raft::ShortcutBug;
+use tokio::time::{Instant, sleep};
+
+use crate::v3::V3;
+use crate::v3::metrics::COUNTERS;
+
+pub(crate) const INTERVAL: Duration = Duration::from_millis(100);
+/// How long a write waits for room in the quota.
+pub(crate) const QUOTA_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Resets `awaited_bytes` when a write stops waiting for quota. Other waiting writes set it again.
+struct Awaited<'a>(&'a AtomicU64);
+
+impl Drop for Awaited<'_> {
+    fn drop(&mut self) {
+        self.0.store(0, SeqCst);
+    }
+}
+
+impl V3 {
+    /// Whether this member discards the oldest history when room is short.
+    pub fn fits_history(&self) -> bool {
+        self.member.fits_history.load(Relaxed)
+    }
+
+    pub(crate) async fn keep_what_fits(&self) {
+        self.member.fits_history.store(true, Relaxed);
+        loop {
+            sleep(INTERVAL).await;
+            let budgets = self.context().accountant.take_budgets();
+            if self.excess(&budgets).is_none() {
+                continue;
+            }
+            // Catch up before trimming: another member's compaction may have ended the shortage.
+            let is_voter = !self.replica().state().members().is_learner(self.member.id);
+            let is_done = is_voter && self.catch_up().await.is_ok() && self.trim(&budgets).await;
+            if !is_done {
+                sleep(5 * INTERVAL).await;
+            }
+        }
+    }
+
+    /// How much history to discard, given the voters' budgets and any write awaiting the quota.
+    fn excess(&self, budgets: &[Option<Budget>]) -> Option<Excess> {
+        let status = self.status();
+        // Report no excess while the sizes still include versions that are already compacted.
+        if status.reclaimed < status.compacted || status.versions <= status.keys {
+            return None;
+        }
+        let mut account = self.count_data();
+        // Read after the usage, so a write that was just applied is not also counted as waiting.
+        let awaited_bytes = self.member.awaited_bytes.load(SeqCst);
+        if account.quota.limit_bytes > Some(account.quota.live_bytes + awaited_bytes) {
+            account.quota.live_bytes += awaited_bytes;
+        }
+        match ShortcutBug::FitsAlone.is_planted() {
+            true => account.excess(&[Some(account.present_budget().map(|it| it.or(Some(0))))]),
+            false => account.excess(budgets),
+        }
+    }
+
+    /// Compacts enough history to remove the excess. Returns whether it compacted.
+    async fn trim(&self, budgets: &[Option<Budget>]) -> bool {
+        let compacted = self.status().compacted;
+        let Some(excess) = self.excess(budgets) else { return false };
+        let v3 = self.clone();
+        let search = move || {
+            let reader = v3.reader(usize::MAX);
+            // Another member may have freed the same excess meanwhile.
+            if reader.compacted() == compacted { reader.revision_freeing(excess) } else { Ok(None) }
+        };
+        let Ok(Ok(Some(revision))) = self.context().blocking((), search).await else {
+            return false;
+        };
+        let why = match excess.resource {
+            Resource::Quota => "the quota is nearly reached",
+            Resource::Memory => "memory is short",
+            Resource::Disk => "disk space is short",
+        };
+        let is_done = self.discard_before(revision, why).await;
+        COUNTERS.fitting_compactions.inc_by(is_done.into());
+        is_done
+    }
+
+    /// Waits until compaction makes room in the quota. On failure it raises no NOSPACE alarm,
+    /// because only an operator could clear that.
+    pub(crate) async fn await_quota(&self, proposal: &Proposal) -> Result<(), Error> {
+        let deadline = Instant::now() + QUOTA_TIMEOUT;
+        let bytes = proposal.size_bytes() as u64;
+        let awaited = Awaited(&self.member.awaited_bytes);
+        while self.exceeds_quota(proposal) {
+            let status = self.status();
+            // Each deleted key that a compaction has kept counts as two versions.
+            if self.replica().unblocks_compaction(proposal)
+                && status.reclaimed == status.compacted
+                && status.versions > status.keys + 1
+            {
+                break;
+            }
+            let is_hopeless = status.versions <= status.keys || Some(bytes) > self.quota_bytes();
+            if is_hopeless || Instant::now() >= deadline {
+                return Err(Error::NoSpace);
+            }
+            awaited.0.fetch_max(bytes, SeqCst);
+            sleep(INTERVAL / 4).await;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,5 @@
+//! Automatic compaction, on a schedule or when space is short.
+
+pub(crate) mod fit;
+mod retention;
+mod schedule;

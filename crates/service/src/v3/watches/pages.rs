@@ -1,0 +1,148 @@
+//! Reads history for lagging watchers, in bounded memory.
+//!
+//! A *page* is a batch of events from whole revisions, read for one watcher, so one event may be
+//! copied many times. Each page therefore reserves memory until it has been sent. A revision that
+//! exceeds the watchers' memory budget is read in chunks, if its watcher accepts fragments.
+
+use std::sync::Arc;
+
+use etcd_proto::Error;
+use mvcc::over_budget;
+use mvcc::watch::{Fetch, Page};
+use raft::State;
+use storage::Ledger;
+use tokio::time::Instant;
+
+use crate::clients::{Limit, Transfer};
+use crate::memory::read_steps::ReadSteps;
+use crate::memory::{Encoding, LARGE_BYTES, RESPONSE_TIMEOUT, Reservation};
+use crate::node::context::Context;
+use crate::v3::errors::v3_error;
+
+/// How many small pages are read concurrently.
+const MAX_SMALL_READS: usize = 2;
+const SMALL_BYTES: usize = 512 << 10;
+
+/// The pool memory that a page of this size needs until it is sent. gRPC sends large events as they
+/// are, and frees the others as it copies them, so only a huge page's copy takes notable memory.
+fn pooled_bytes(page_bytes: usize, encoding: Encoding) -> usize {
+    match encoding {
+        Encoding::Protobuf if page_bytes <= LARGE_BYTES => page_bytes,
+        _ => encoding.pooled_bytes(page_bytes),
+    }
+}
+
+/// Holds a page's memory until its last event has been sent. If others wait for that memory, a
+/// connection that reads its pages slowly is closed.
+struct Unsent {
+    _memory: Reservation,
+    transfer: Transfer,
+    bytes: usize,
+}
+
+impl Drop for Unsent {
+    fn drop(&mut self) {
+        self.transfer.advance(self.bytes);
+    }
+}
+
+fn with_memory(mut page: Page, memory: Reservation, encoding: Encoding) -> Page {
+    let bytes = page.size_bytes();
+    let transfer = Transfer::pinning(pooled_bytes(bytes, encoding));
+    page.attach(Unsent { _memory: memory, transfer, bytes });
+    page
+}
+
+/// Reads pages of history for all lagging watchers of a member, a few at a time.
+#[derive(Clone)]
+pub(crate) struct Pages {
+    context: Arc<Context>,
+    state: State,
+    small_reads: Limit,
+    large_read: Limit,
+}
+
+impl Pages {
+    pub fn new(context: Arc<Context>, state: State) -> Self {
+        let [small_reads, large_read] = [MAX_SMALL_READS, 1].map(Limit::with_unbounded_queue);
+        Pages { context, state, small_reads, large_read }
+    }
+
+    pub(crate) fn ledger(&self) -> &Ledger {
+        &self.context.accountant.ledger
+    }
+
+    /// Reads a page. Cancel-safe: a read that has begun keeps its concurrency slot until it ends.
+    pub async fn read(&self, fetch: Fetch, encoding: Encoding) -> Result<Page, Error> {
+        match self.read_small(&fetch, encoding).await {
+            Err(error) if error == over_budget() => self.read_large(fetch, encoding).await,
+            result => result,
+        }
+    }
+
+    /// Reads a page of up to `SMALL_BYTES`. Its size is known only afterwards, so if that much
+    /// memory is not free, the page is dropped and read again once it is. Waiters hold no memory.
+    async fn read_small(&self, fetch: &Fetch, encoding: Encoding) -> Result<Page, Error> {
+        let budget = &self.context.memory().small_pages;
+        let mut memory = budget.nothing();
+        loop {
+            let turn = self.small_reads.take(1).await;
+            let (result, turn) = self.run(fetch.clone(), SMALL_BYTES, turn).await?;
+            let page = result?;
+            let bytes = pooled_bytes(page.size_bytes(), encoding);
+            if memory.try_resize(bytes) {
+                return Ok(with_memory(page, memory, encoding));
+            }
+            drop((page, memory, turn));
+            memory = budget.reserve_eventually(bytes, bytes).await;
+        }
+    }
+
+    async fn read_large(&self, mut fetch: Fetch, encoding: Encoding) -> Result<Page, Error> {
+        let shares = self.context.memory();
+        let deadline = Instant::now() + RESPONSE_TIMEOUT;
+        let mut steps =
+            ReadSteps::new(shares, &shares.v3_watchers, Encoding::Protobuf, 2 * SMALL_BYTES);
+        loop {
+            let turn = self.large_read.take(1).await;
+            let memory = steps.reserve(None).await.map_err(v3_error)?;
+            if steps.is_huge() {
+                fetch = fetch.in_parts();
+            }
+            let (result, (turn, mut memory)) =
+                self.run(fetch.clone(), steps.limit_bytes, (turn, memory)).await?;
+            drop(turn);
+            match result {
+                Err(error) if error == over_budget() => drop(memory),
+                result => {
+                    let page = result?;
+                    let bytes = pooled_bytes(page.size_bytes(), encoding);
+                    memory.shrink_with_pool(page.size_bytes(), bytes);
+                    // Leave the share if possible, which a few dozen stalled watchers would fill.
+                    let is_small = page.size_bytes() <= LARGE_BYTES;
+                    let moved = is_small.then(|| shares.small_pages.try_reserve(bytes)).flatten();
+                    return Ok(with_memory(page, moved.unwrap_or(memory), encoding));
+                }
+            }
+            if let Err(error) = steps.advance(deadline).await {
+                log::warn!("a v3 watcher is canceled: {error}");
+                return Ok(Page::refused(error.to_string()));
+            }
+        }
+    }
+
+    async fn run<Turn: Send + 'static>(
+        &self,
+        fetch: Fetch,
+        budget_bytes: usize,
+        turn: Turn,
+    ) -> Result<(Result<Page, Error>, Turn), Error> {
+        let state = self.state.clone();
+        let task = self.context.blocking((), move || {
+            let mut reader = state.v3();
+            reader.set_budget(budget_bytes);
+            (fetch.run(&reader), turn)
+        });
+        task.await.map_err(|_| Error::Stopped)
+    }
+}

@@ -1,0 +1,150 @@
+//! `--force-new-cluster`: gathers the facts for [the decision](raft::bootstrap::etcd::forced_recovery),
+//! carries out the recovery, and records that a start has had the flag.
+
+use std::collections::BTreeSet;
+use std::error::Error;
+use std::path::PathBuf;
+use std::{fs, io};
+
+use actix_web::http::StatusCode;
+use config::Deployment;
+use futures::future::join_all;
+use identity::{Nonce, ReplicaId};
+use os::address::HttpUrl;
+use peer::{FOUNDING_PATH, Inquirer};
+use raft::Store;
+use raft::bootstrap::etcd::agreement::PeerStatus;
+use raft::bootstrap::etcd::directory::Owner;
+use raft::bootstrap::etcd::forced_recovery::{Facts, Ignored, check};
+use raft::bootstrap::etcd::origin::Origin;
+use serde::Deserialize;
+
+use crate::data_directory::conversion::{Source, open_store};
+use crate::data_directory::identity::STORE;
+use crate::data_directory::inspection::survey;
+use crate::data_directory::layout::{Layout, failed};
+use crate::flags::initial_cluster::is_among;
+use crate::flags::plan::Member;
+
+/// The path at which etcd's peer listener lists the members.
+const ETCD_MEMBERS_PATH: &str = "/members";
+
+/// An empty file, which exists while the latest start has had the flag.
+fn marker(layout: &Layout) -> PathBuf {
+    layout.own().join("force-new-cluster")
+}
+
+/// Returns why the flag must be ignored at this start, if it must.
+pub fn why_ignored(member: &Member) -> Result<Option<Ignored>, String> {
+    if marker(&member.layout).exists() {
+        return Ok(check(&Facts::WasGiven).err());
+    }
+    let facts = match stored_members(member)? {
+        None => Facts::Empty,
+        Some((id, origin)) => {
+            let listed_by = actix::System::new().block_on(listed_by(member, id, &origin));
+            Facts::Member { voters: origin.voters, listed_by }
+        }
+    };
+    Ok(check(&facts).err())
+}
+
+/// Durably records whether this start has the flag. Call it after the recovery, if there is one.
+pub fn record(layout: &Layout, is_given: bool) -> Result<(), String> {
+    let path = marker(layout);
+    let recorded: io::Result<()> = match (is_given, path.exists()) {
+        (true, false) => os::files::replace(&path, b"", 0o600),
+        (false, true) => {
+            fs::remove_file(&path).and_then(|()| storage::sync_directory(&layout.own()))
+        }
+        (true, true) | (false, false) => Ok(()),
+    };
+    recorded.map_err(failed(&path))
+}
+
+/// Says how to recover although the flag is ignored, for a member that has no quorum.
+pub fn advice(layout: &Layout) -> String {
+    format!(
+        "--force-new-cluster acts only once. If a majority is permanently lost, stop all members, \
+         delete {}, and start this one again with that flag",
+        marker(layout).display()
+    )
+}
+
+/// Makes this stopped member the only member of a new cluster.
+pub fn recover(deployment: &mut Deployment, url: &HttpUrl) -> Result<(), Box<dyn Error>> {
+    let raft = deployment.actors.raft.as_mut().expect("it runs a replica");
+    (raft.members, raft.join) = ([(raft.id, url.clone())].into(), false);
+    let recover = async { gryadka::recovery::recover(deployment, kv::DEFAULT_INDEX_BUMP) };
+    let (cluster, removed) = actix::System::new().block_on(recover)?;
+    log::warn!(
+        "this is now the only member of the new cluster {cluster}; {} members were removed",
+        removed.len()
+    );
+    gryadka::recovery::describe_loss(deployment).iter().for_each(|loss| log::warn!("{loss}"));
+    Ok(())
+}
+
+/// This member's ID and the members in its data, or `None` if it has no data of a cluster.
+fn stored_members(member: &Member) -> Result<Option<(ReplicaId, Origin)>, String> {
+    let id = match survey(member, false)? {
+        (facts, Owner::Member(it) | Owner::Converted(it)) if facts.has_store => it.id,
+        (_, Owner::Etcd) => {
+            let source = Source::open(&member.layout, false)?;
+            return Ok(Some((source.history.id, source.members())));
+        }
+        (_, Owner::Candidate(record)) if record.candidate.origin.data.is_some() => {
+            return Ok(Some((record.candidate.id, record.candidate.origin)));
+        }
+        _ => return Ok(None),
+    };
+    let disk = open_store(&member.layout.own().join(STORE), id)?;
+    let store = Store::open(disk, Nonce(rand::random()), None);
+    let members = store.and_then(|it| it.latest_members()).map_err(|error| error.to_string())?;
+    let urls = members.nodes().map(|(id, it)| (*id, Vec::from_iter(it.peer_url.parse().ok())));
+    let origin = Origin { voters: members.voter_ids().collect(), ..Origin::empty(urls.collect()) };
+    Ok((!origin.members.is_empty()).then_some((id, origin)))
+}
+
+/// Asks the other members whether they list the member `own` under its peer URL.
+async fn listed_by(member: &Member, own: ReplicaId, origin: &Origin) -> BTreeSet<ReplicaId> {
+    let inquirer = &Inquirer::default();
+    let others = origin.members.iter().filter(|(id, _)| **id != own);
+    let asked = others.flat_map(|(id, urls)| urls.iter().map(move |url| (*id, url)));
+    let asked = asked.map(async |(id, url)| {
+        let urls = listed_urls(inquirer, url, own, origin).await?;
+        is_among(&member.peer_url, &urls).then_some(id)
+    });
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+/// The peer URLs that the server at `peer`, which may be etcd, lists for the member `own`.
+async fn listed_urls(
+    inquirer: &Inquirer,
+    peer: &HttpUrl,
+    own: ReplicaId,
+    origin: &Origin,
+) -> Option<Vec<HttpUrl>> {
+    #[derive(Deserialize)]
+    struct EtcdMember {
+        id: ReplicaId,
+        #[serde(rename = "peerURLs")]
+        urls: Vec<String>,
+    }
+    let (status, body) = inquirer.get(peer, FOUNDING_PATH, "").await.ok()?;
+    if status == StatusCode::NOT_FOUND {
+        let (_, body) = inquirer.get(peer, ETCD_MEMBERS_PATH, "").await.ok()?;
+        let members: Vec<EtcdMember> = serde_json::from_slice(&body).ok()?;
+        let urls = members.into_iter().find(|it| it.id == own)?.urls;
+        return Some(urls.iter().filter_map(|url| url.parse().ok()).collect());
+    }
+    match serde_json::from_slice(&body).ok()? {
+        PeerStatus::Running { roster, .. } => Some(vec![roster.members.get(&own)?.1.parse().ok()?]),
+        PeerStatus::Candidate(mut other) if other.origin.data.is_some() => {
+            other.origin.members.remove(&own)
+        }
+        // It is reading the files of the same etcd cluster, which list the same members.
+        PeerStatus::Converting => origin.members.get(&own).cloned(),
+        PeerStatus::Candidate(_) | PeerStatus::Foreign => None,
+    }
+}

@@ -1,0 +1,217 @@
+//! Executes the [plans](raft::bootstrap::etcd::directory) that make a data directory ready for a replica.
+//! `prepare` alternates between reading the directory and executing the actions planned for it,
+//! such as converting etcd's data, bootstrapping a cluster or joining a running one.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use ::identity::Nonce;
+use ::identity::start::Flags;
+use gryadka::node::EtcdFront;
+use os::address::HttpUrl;
+use raft::bootstrap::etcd::agreement::{Candidate, Charter};
+use raft::bootstrap::etcd::directory;
+use raft::bootstrap::etcd::directory::{Action, Identity, Record, Responses};
+use raft::bootstrap::etcd::origin::Origin;
+use raft::{Admission, Member, Seeding};
+use storage::{Directory, RealDirectory, replace_json};
+
+use crate::bootstrap::{Bootstrapping, Outcome};
+use crate::data_directory::conversion::{Source, open_store};
+use crate::data_directory::identity::STORE;
+use crate::data_directory::inspection::{CONVERTED, RECORD, explain, inspect, read_facts};
+use crate::data_directory::layout::{Layout, create_private, failed, remove, rename};
+use crate::data_directory::{identity, inspection};
+use crate::flags::initial_cluster::Bootstrap;
+use crate::flags::plan::Plan;
+
+/// If this variable is on, `--await-restore` does not count as an operator's request for a restore.
+/// The Helm chart sets it, because it passes that flag automatically.
+const RESTORE_NEEDS_ALL: &str = "GRYADKA_RESTORE_NEEDS_ALL";
+
+/// The file to which the [`Record`] is renamed once the member has its identity.
+const FOUNDED: &str = "founded.json";
+/// How long a new member looks for itself in the member list before it exits.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Returns the member's identity and whether it has data. Afterwards etcd cannot use the directory.
+/// `forces_new_cluster` says that `--force-new-cluster` takes effect at this start.
+pub fn prepare(
+    plan: &Plan,
+    front: &EtcdFront,
+    forces_new_cluster: bool,
+) -> Result<(Identity, bool), String> {
+    let (layout, own) = (&plan.member.layout, plan.member.layout.own());
+    let flags = directory::Flags { forces_new_cluster, ..plan.directory_flags() };
+    let mut responses = Responses::default();
+    loop {
+        let actions = directory::plan(&read_facts(&plan.member)?, &flags, &responses);
+        for action in actions.map_err(|error| explain(layout, error))? {
+            match action {
+                Action::Inspect(inspection) => inspect(layout, inspection, false, &mut responses)?,
+                Action::Guard => layout.guard()?,
+                Action::Discard => discard(layout)?,
+                Action::DeleteStore => {
+                    log::info!("this member gets the cluster's data from the leader");
+                    remove(&own.join(STORE))?;
+                }
+                Action::LookUp => responses.listed = Some(look_up(plan)),
+                Action::Bootstrap { source, is_alone, member_urls } => {
+                    bootstrap(plan, front, source, is_alone, member_urls)?;
+                }
+                Action::Seed { record, keeps_state } => seed(&own, *record, keeps_state)?,
+                Action::WriteIdentity(identity) => identity::write(&identity, &own)?,
+                Action::DeleteConverted => {
+                    let removed = fs::remove_file(own.join(CONVERTED));
+                    removed.and_then(|()| storage::sync_directory(&own)).map_err(failed(&own))?;
+                }
+                Action::RetireRecord => rename(&own.join(RECORD), &own.join(FOUNDED))?,
+                Action::Run { identity, has_data } => return Ok((identity, has_data)),
+            }
+        }
+    }
+}
+
+fn look_up(plan: &Plan) -> Result<Identity, String> {
+    let Ok(Bootstrap::Existing { own, others }) = &plan.bootstrap else { unreachable!("it joins") };
+    let (id, members) = actix::System::new().block_on(peer::discover(own, others, JOIN_TIMEOUT))?;
+    Ok(Identity { id, members, join: true })
+}
+
+/// Returns the agreed initial state of the cluster, for initial members that start late. `None` on
+/// a member that was added later.
+pub fn charter(layout: &Layout) -> Option<Charter> {
+    let record = inspection::read::<Record>(&layout.own().join(FOUNDED)).ok().flatten();
+    record?.charter
+}
+
+/// Deletes this server's data. It is renamed first, so a partly deleted store never looks complete.
+fn discard(layout: &Layout) -> Result<(), String> {
+    let (own, staged) = (layout.own(), layout.staged());
+    remove(&staged)?;
+    if own.exists() { rename(&own, &staged).and_then(|()| remove(&staged)) } else { Ok(()) }
+}
+
+fn convert(layout: &Layout, bcrypt_cost: u32) -> Result<Candidate, String> {
+    let (source, began) = (Source::open(layout, false)?, Instant::now());
+    let (own, staged) = (layout.own(), layout.staged());
+    log::info!("converting etcd's data in {}", layout.member().display());
+    discard(layout)?;
+    let converted = source.convert(&staged.join(STORE), bcrypt_cost).and_then(|origin| {
+        let candidate = Candidate::new(source.history.id, Nonce(rand::random()), origin);
+        let record = Record { candidate, charter: None, member_urls: Vec::new() };
+        write_record(&staged, &record)?;
+        rename(&staged, &own).map(|()| record.candidate)
+    });
+    match &converted {
+        Ok(_) => log::info!("converted etcd's data in {:.1?}", began.elapsed()),
+        // Remove the partial store, as etcd may need the disk. The next start removes any rest.
+        Err(_) => drop(remove(&staged)),
+    }
+    converted
+}
+
+fn bootstrap(
+    plan: &Plan,
+    front: &EtcdFront,
+    source: directory::Source,
+    is_alone: bool,
+    member_urls: Vec<HttpUrl>,
+) -> Result<(), String> {
+    let (layout, cost) = (&plan.member.layout, front.options.bcrypt_cost);
+    let initial = match &plan.bootstrap {
+        Ok(Bootstrap::New(initial)) => initial.clone(),
+        Ok(Bootstrap::Existing { .. }) | Err(_) => Default::default(),
+    };
+    let (id, origin, files) = (initial.own, Origin::empty(initial.urls.clone()), layout.clone());
+    // The wait for the other members may be long, and a disk may be mounted meanwhile.
+    let opened = RealDirectory::at(&layout.data_dir).map_err(failed(&layout.data_dir))?;
+    let same = opened.clone();
+    let prepare = move || match source {
+        directory::Source::Etcd => check_in_place(&same).and_then(|()| convert(&files, cost)),
+        directory::Source::Recorded(candidate) => Ok(*candidate),
+        directory::Source::Flags => Ok(Candidate::new(id, Nonce(rand::random()), origin)),
+    };
+    let bootstrapping = Bootstrapping {
+        front,
+        election_timeout: plan.member.election_timeout(),
+        initial,
+        initial_urls: plan.bootstrap.as_ref().map(Bootstrap::urls).unwrap_or_default(),
+        flags: Flags {
+            self_repair: plan.member.self_repair,
+            replaces_cluster: plan.member.await_restore,
+            can_be_called: true,
+            ..Flags::default()
+        },
+        awaits_restore: plan.member.await_restore && !gryadka::process::is_on(RESTORE_NEEDS_ALL),
+        member_urls,
+        save: &|me, urls| {
+            check_in_place(&opened)?;
+            bind(layout, &Record { candidate: me.clone(), charter: None, member_urls: urls.into() })
+        },
+    };
+    let (candidate, charter) = if is_alone {
+        let mut candidate = prepare()?;
+        candidate.origin.members.insert(candidate.id, vec![plan.member.peer_url.clone()]);
+        let charter = candidate.alone();
+        (candidate, charter)
+    } else {
+        let outcome = bootstrapping.run(prepare)?;
+        check_in_place(&opened)?;
+        match outcome {
+            (candidate, Outcome::Bootstrap(charter)) => (candidate, *charter),
+            (_, Outcome::Rejoin(identity)) => return identity::write(&identity, &layout.own()),
+        }
+    };
+    let (cluster, founders, all) = (charter.cluster, charter.founders.len(), charter.urls.len());
+    log::info!("cluster {cluster} has been founded by {founders} of {all} members");
+    bind(layout, &Record { candidate, charter: Some(charter), member_urls: Vec::new() })
+}
+
+/// Fails if the data directory's path no longer leads to the directory that the start inspected.
+fn check_in_place(opened: &RealDirectory) -> Result<(), String> {
+    let path = opened.location();
+    opened.is_at_its_path().map_err(failed(path))?.then_some(()).ok_or_else(|| {
+        format!(
+            "{} is no longer the directory that this member opened: it was deleted, moved or \
+             mounted over; start the member again",
+            path.display()
+        )
+    })
+}
+
+/// Persists the bootstrap state. Once this member has promised a ballot or knows the cluster's
+/// initial state, others may rely on its data, so etcd is first locked out of the directory.
+fn bind(layout: &Layout, record: &Record) -> Result<(), String> {
+    create_private(&layout.own())?;
+    if record.charter.is_some() || record.candidate.promise != (0, 0) {
+        layout.guard()?;
+    }
+    write_record(&layout.own(), record)
+}
+
+fn write_record(own: &Path, record: &Record) -> Result<(), String> {
+    replace_json(&own.join(RECORD), record).map_err(failed(own))
+}
+
+/// Prepares an initial member's store for the initial cluster state that the members agreed on.
+fn seed(own: &Path, record: Record, keeps_state: bool) -> Result<(), String> {
+    let Record { candidate, charter, .. } = record;
+    let Charter { cluster, origin, urls, founders } = charter.expect("it is chosen");
+    let disk = open_store(&own.join(STORE), candidate.id)?;
+    if keeps_state {
+        let member = |(id, url): (&u64, &HttpUrl)| match origin.voters.contains(id) {
+            true => (*id, Member { peer_url: url.to_string(), nonce: founders.get(id).copied() }),
+            false => (*id, Member::new(url.to_string(), Admission::Learner)),
+        };
+        let members = BTreeMap::from_iter(urls.iter().map(member));
+        Seeding::new(disk.clone())
+            .and_then(|it| it.finish(members, origin.voters, origin.removed))
+            .map_err(|error| error.to_string())?;
+    }
+    Seeding::belong(&disk, cluster, candidate.nonce).map_err(|error| error.to_string())?;
+    identity::note_joined(own);
+    Ok(())
+}

@@ -1,0 +1,93 @@
+//! The output of `--help` and `--version`.
+
+use std::fmt::Write;
+
+use config::ReportedVersion;
+
+use crate::flags::table::{NO_DISCOVERY, SETTINGS, Treatment};
+use crate::flags::values::Kind;
+
+const INTRODUCTION: &str = "\
+Run a member of a Raft cluster with etcd's settings and data directory.
+
+USAGE:
+    gryadka-etcd [--FLAG=VALUE]...
+    gryadka-etcd --check [--FLAG=VALUE]...
+    gryadka-etcd snapshot save FILE [--FLAG=VALUE]...
+    gryadka-etcd snapshot restore FILE [--drop-later-writes] [--FLAG=VALUE]...
+    gryadka-etcd undo-conversion [--FLAG=VALUE]...
+
+--check lists what would stop a switch from etcd or behave differently. It
+changes nothing, and etcd may be running. snapshot save writes all that a
+stopped member holds. snapshot restore turns a stopped member's directory into
+one that etcd starts from. It refuses if the member has writes that FILE lacks,
+unless all members get --drop-later-writes. undo-conversion gives etcd its
+files back if the new cluster has never served. Give each command the member's
+usual flags.
+
+Each flag is also a variable (--data-dir is ETCD_DATA_DIR) and a key of
+--config-file, where TLS settings belong in client-transport-security and
+peer-transport-security. Any flag may have the prefix experimental-. Lists are
+separated by commas. If etcd lacks a flag, its variable may also begin with
+GRYADKA_. See docs/reference/gryadka-etcd.md.
+";
+
+const END: &str = "
+EXAMPLES:
+    gryadka-etcd
+        runs a single member that serves clients at http://localhost:2379
+    gryadka-etcd --config-file /etc/etcd/etcd.yaml
+        runs in place of etcd, and converts its data at the first start
+
+EXIT CODES:
+    0   clean shutdown, or removed from the cluster
+    1   failed to run, or --check found a problem
+    2   invalid or unsupported settings
+    69  self-repair has failed too often
+    70  a consensus or storage invariant was violated
+    74  disk failure";
+
+/// The text of `--version`. Deployment tools read the first line to learn which API they get.
+pub fn version(reported: ReportedVersion) -> String {
+    format!("etcd Version: {reported}\ngryadka Version: {}", gryadka::process::version())
+}
+
+pub fn help() -> String {
+    let [mut honoured, mut needless, mut rejected] = [const { String::new() }; 3];
+    for setting in SETTINGS {
+        let (section, mut text) = match setting.treatment {
+            Treatment::Honoured { default: "", help } => (&mut honoured, help.to_owned()),
+            Treatment::Honoured { default, help } => {
+                (&mut honoured, format!("{help} (default: {default})"))
+            }
+            Treatment::Needless(why) => (&mut needless, why.to_owned()),
+            Treatment::Rejected { why, .. } => (&mut rejected, why.to_owned()),
+            Treatment::Discovery => (&mut rejected, NO_DISCOVERY.to_owned()),
+        };
+        text.extend(setting.is_added.then_some("; etcd lacks this flag"));
+        let value = match setting.kind {
+            Kind::Bool => "",
+            Kind::Count | Kind::Signed => " N",
+            Kind::Time => " DURATION",
+            Kind::Text => " VALUE",
+        };
+        writeln!(section, "    --{}{value}", setting.name).expect("it is a string");
+        section.push_str(&wrapped(&text));
+    }
+    format!(
+        "gryadka-etcd {}\n{INTRODUCTION}\nOPTIONS:\n{honoured}\nACCEPTED WITHOUT EFFECT:\n{needless}\n\
+         REJECTED:\n{rejected}{END}",
+        env!("CARGO_PKG_VERSION")
+    )
+}
+
+fn wrapped(text: &str) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.split(' ') {
+        match lines.last_mut().filter(|line| line.len() + word.len() < 80) {
+            Some(line) => line.extend([" ", word]),
+            None => lines.push(format!("        {word}")),
+        }
+    }
+    lines.join("\n") + "\n"
+}

@@ -1,0 +1,290 @@
+//! `snapshot save` and `snapshot restore`, on the directory of a stopped member.
+//!
+//! A restore stages etcd's files, sets this server's data aside, and finally puts the database in
+//! place of the guard (the directory at `snap/db`). Until then etcd cannot start, and the command
+//! can be repeated from any point.
+
+mod comparison;
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::{Path, PathBuf};
+
+use ::identity::Nonce;
+use backup::etcd::{Database, Listed, NewMember, Provenance, Snapshot, verify_hash};
+use backup::replace::commit_backup;
+use gryadka::http::provenance;
+use kv::DEFAULT_INDEX_BUMP;
+use raft::bootstrap::etcd::directory::{Identity, Owner, Record};
+use raft::{Remains, Store};
+use storage::Disk;
+use xxhash_rust::xxh3::Xxh3;
+
+use crate::data_directory::conversion::Source;
+use crate::data_directory::identity::STORE;
+use crate::data_directory::inspection::{RECORD, survey};
+use crate::data_directory::layout::{
+    Layout, create_private, failed, files, free_name, last_numbered, remove, rename,
+};
+use crate::data_directory::{identity, inspection};
+use crate::flags::plan::Member;
+
+const SET_ASIDE: &str = "gryadka-before-restore";
+/// The staging directory's name, in both `snap/` and `wal/`.
+const STAGED: &str = "restoring";
+
+/// The data of a stopped `gryadka-etcd` member.
+struct Held {
+    id: u64,
+    provenance: Provenance,
+    remains: Remains,
+}
+
+impl Held {
+    /// Reads the data in the member's directory. Returns `None` if the member has no cluster.
+    fn current(member: &Member) -> Result<Option<Held>, String> {
+        let own = member.layout.own();
+        match survey(member, false)? {
+            (_, Owner::Converted(identity)) => {
+                identity::write(&identity, &own).and_then(|()| Held::read(&own))
+            }
+            (facts, Owner::Member(_)) if facts.has_joined || inspection::has_served(&own)? => {
+                Held::read(&own)
+            }
+            _ => Ok(None),
+        }
+    }
+
+    fn read(own: &Path) -> Result<Option<Held>, String> {
+        let Identity { id, .. } =
+            identity::read(own)?.ok_or_else(|| identity::unusable(own, "missing"))?;
+        let disk = Disk::open(&own.join(STORE)).map_err(|error| error.to_string())?;
+        let store = Store::open(disk, Nonce(rand::random()), None).map_err(|it| it.to_string())?;
+        let Some(cluster) = store.cluster() else { return Ok(None) };
+        let remains = store.into_remains()?;
+        Ok(Some(Held {
+            id,
+            provenance: provenance(cluster, remains.last, &remains.members),
+            remains,
+        }))
+    }
+}
+
+/// Saves all of the member's data, including Raft entries that may not have been committed.
+pub fn save(member: &Member, file: &Path) -> Result<String, String> {
+    let layout = &member.layout;
+    as_owner(layout, || {
+        let held = Held::current(member)?.filter(|it| !it.provenance.members.is_empty());
+        let nothing =
+            || format!("{} holds no data of a gryadka-etcd cluster", layout.data_dir.display());
+        let Held { provenance, remains, .. } = held.ok_or_else(nothing)?;
+        let write = || {
+            let snapshot = Snapshot::new(&remains.v3, Some(provenance))?;
+            let mut out =
+                BufWriter::with_capacity(1 << 20, os::files::Replacement::begin(file, 0o600)?);
+            snapshot.write(&mut out)?;
+            out.flush()?;
+            commit_backup(out.into_parts().0).map(|()| snapshot.revision())
+        };
+        let revision = write().map_err(failed(file))?;
+        let omitted = if remains.has_other_keys { ", without the v2 keys" } else { "" };
+        Ok(format!("Saved revision {revision} to {}{omitted}.", file.display()))
+    })
+}
+
+/// Leaves a directory from which etcd starts with the snapshot's data and the current members.
+pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result<String, String> {
+    let (layout, opened) = (&member.layout, File::open(file).map_err(failed(file))?);
+    let has_hash = verify_hash(&opened).map_err(failed(file))?;
+    let data = Database::open(&opened).map_err(failed(file))?;
+    if !has_hash {
+        return Err(format!("{} has no hash; take it with `snapshot save`", file.display()));
+    }
+    as_owner(layout, || {
+        let saved = data.provenance().map_err(failed(file))?;
+        if saved.as_ref().is_some_and(|it| it.protected) {
+            return Err(format!(
+                "{} comes from a cluster with a users file, which it lacks, so everybody could \
+                 read its keys; restore it with `gryadkactl restore`",
+                file.display()
+            ));
+        }
+        let current = Held::current(member)?;
+        let is_own = current.is_some();
+        let etcd = if is_own { None } else { etcd_that_ran(layout)? };
+        // A member that was down during the switch from etcd has no name in the snapshot's list.
+        let was_down = |id| {
+            saved.iter().flat_map(|it| &it.members).any(|it| it.id == id && it.name.is_empty())
+        };
+        // Without current data, use the data that an earlier restore set aside, unless etcd has run
+        // since. Ignore that data if it is from another cluster and its member `was_down`.
+        let held = match (current, last_numbered(&layout.member().join(SET_ASIDE))) {
+            (None, Some((_, earlier))) if etcd.is_none() => Held::read(&earlier)?.filter(|held| {
+                let is_current =
+                    saved.as_ref().is_some_and(|it| it.cluster == held.provenance.cluster);
+                is_current || !was_down(held.id)
+            }),
+            (current, _) => current,
+        };
+        let members = members(held.as_ref().map(|it| &it.provenance), saved.as_ref());
+        let skipped_revisions = match drops_later_writes {
+            true => revisions_to_skip(held.as_ref(), &data).map_err(failed(file))?,
+            false => 0,
+        };
+        let cluster = cluster_id(&opened, members, skipped_revisions).map_err(failed(file))?;
+        // Find this member by the ID in our data, else by the ID in etcd's data, else by its peer
+        // URL. etcd's data counts only if the member missed the switch; otherwise it is an error.
+        let listed = match (&held, etcd) {
+            (Some(held), _) => members.iter().find(|it| it.id == held.id),
+            (None, Some((id, of, false))) if was_down(id) && of != cluster => {
+                members.iter().find(|it| it.id == id)
+            }
+            (None, Some(_)) => {
+                return Err(format!(
+                    "etcd has run on {}, and no gryadka-etcd cluster has since; see the table of \
+                     failures in docs/run/from-etcd.md",
+                    layout.data_dir.display()
+                ));
+            }
+            (None, None) => {
+                members.iter().find(|it| it.peer_urls.contains(&member.peer_url.to_string()))
+            }
+        };
+        let unlisted = match members {
+            [] => {
+                "neither the snapshot nor the directory comes from a gryadka-etcd cluster. Nothing \
+                 was restored; use `etcdutl snapshot restore`, and start either server"
+            }
+            _ => "neither the snapshot nor the directory lists this member",
+        };
+        let id = listed.ok_or(unlisted)?.id;
+        if let Some(held) = held.as_ref().filter(|_| !drops_later_writes) {
+            check_nothing_is_lost(held, &data)?;
+        }
+        install(layout, &NewMember { id, cluster, members, skipped_revisions }, &data, is_own)?;
+        let learners = match members.iter().filter(|it| it.is_learner).count() {
+            0 | 1 => String::new(),
+            count => format!(" From release 3.6 on, it needs --max-learners={count}."),
+        };
+        let count = members.len();
+        Ok(format!(
+            "Restored member {id:x} of {count} in cluster {cluster:x}; start etcd.{learners}"
+        ))
+    })
+}
+
+fn check_nothing_is_lost(held: &Held, snapshot: &Database) -> Result<(), String> {
+    let lacking = comparison::lacking(&held.remains.v3, &held.provenance, snapshot);
+    let (what, remedy) = match lacking.map_err(|error| error.to_string())? {
+        Some(what) => (what, "Take a snapshot here with `snapshot save`, or"),
+        None if held.remains.has_other_keys => {
+            ("v2 keys".into(), "Copy them with `gryadkactl backup`, and")
+        }
+        None => return Ok(()),
+    };
+    Err(format!(
+        "this member may have writes that the snapshot lacks: {what}. Nothing was changed. {remedy} \
+         pass --drop-later-writes; restore alike on every member"
+    ))
+}
+
+/// Returns how many revisions the restore skips, so that no revision is reused. The number is
+/// rounded, so that lagging members compute the same one.
+fn revisions_to_skip(held: Option<&Held>, snapshot: &Database) -> io::Result<i64> {
+    let (step, revision) = (DEFAULT_INDEX_BUMP as i64, snapshot.live_keys(|_| Ok(()))?);
+    let ahead = held.map_or(0, |it| it.remains.v3.revision().saturating_sub(revision).max(0));
+    Ok((ahead + step / 2) / step * step + step)
+}
+
+/// Returns three things about etcd's data: the member ID, the cluster ID, and whether etcd may have
+/// run on it since a rollback. `None` if there is no such data, or it is an unused restore.
+fn etcd_that_ran(layout: &Layout) -> Result<Option<(u64, u64, bool)>, String> {
+    if layout.snap().join(STAGED).join("db").exists() {
+        return Ok(None);
+    }
+    if layout.has_etcd_files()? {
+        let history = Source::open(layout, false)?.history;
+        let found = (history.id, history.cluster, layout.has_set_aside());
+        return Ok((!history.is_restored).then_some(found));
+    }
+    let candidate = inspection::read::<Record>(&layout.own().join(RECORD))?.map(|it| it.candidate);
+    Ok(candidate.and_then(|it| Some((it.id, it.origin.data?.cluster, false))))
+}
+
+/// Returns the newer of the member's and the snapshot's member lists, as the member may lag.
+fn members<'a>(own: Option<&'a Provenance>, saved: Option<&'a Provenance>) -> &'a [Listed] {
+    let is_newer = |saved: &&Provenance| {
+        own.is_none_or(|own| {
+            own.cluster == saved.cluster && own.members_position <= saved.members_position
+        })
+    };
+    saved.filter(is_newer).or(own).map_or(&[], |it| &it.members)
+}
+
+/// Derives the cluster ID. Members that were restored differently get different IDs, so etcd keeps
+/// them apart.
+fn cluster_id(snapshot: &File, members: &[Listed], skipped_revisions: i64) -> io::Result<u64> {
+    use backup::etcd::Source as _;
+    const HASH_BYTES: usize = 32;
+    let mut hash = Xxh3::with_seed(skipped_revisions.unsigned_abs());
+    hash.update(&snapshot.read(snapshot.size_bytes()? - HASH_BYTES as u64, HASH_BYTES)?);
+    for Listed { id, peer_urls, is_learner, .. } in members {
+        hash.update(&storage::encode(&(id, peer_urls, is_learner)));
+    }
+    Ok(hash.digest().max(1))
+}
+
+fn install(layout: &Layout, new: &NewMember, data: &Database, is_own: bool) -> Result<(), String> {
+    let [snap, wal] = [layout.snap(), layout.wal()].map(|it| it.join(STAGED));
+    layout.guard()?;
+    [&snap, &wal].into_iter().try_for_each(|it| remove(it).and_then(|()| create_private(it)))?;
+    if let Err(error) = new.write(data, &snap, &wal) {
+        // Remove the partial database, which may have filled the disk.
+        return remove(&snap).and(Err(error.to_string()));
+    }
+    give_back(layout)?;
+    match is_own {
+        true => rename(&layout.own(), &free_name(&layout.member().join(SET_ASIDE)))?,
+        false => remove(&layout.staged()).and_then(|()| remove(&layout.own()))?,
+    }
+    for (staged, place) in [(&wal, layout.wal()), (&snap, layout.snap())] {
+        for name in files(staged)?.into_iter().filter(|name| name != "db") {
+            rename(&staged.join(&name), &place.join(&name))?;
+        }
+    }
+    remove(&layout.database())?;
+    rename(&snap.join("db"), &layout.database())?;
+    remove(&snap).and_then(|()| remove(&wal))
+}
+
+/// Runs a command with the data directory locked. If the process runs as root, it then gives the
+/// root-owned files to the directory's owner.
+pub fn as_owner(
+    layout: &Layout,
+    run: impl FnOnce() -> Result<String, String>,
+) -> Result<String, String> {
+    let _lock = layout.lock()?;
+    let result = run();
+    let given = give_back(layout);
+    result.and_then(|said| given.map(|()| said))
+}
+
+fn give_back(layout: &Layout) -> Result<(), String> {
+    let owners = [layout.member(), layout.data_dir.clone()].map(|it| fs::metadata(it).ok());
+    let owner = owners.into_iter().flatten().find(|it| it.uid() != 0);
+    let Some(owner) = owner.filter(|_| rustix::process::geteuid().is_root()) else { return Ok(()) };
+    let mut paths: Vec<PathBuf> = [layout.member(), layout.snap(), layout.wal()].into();
+    // Each of these may be a symbolic link, which the trailing `.` follows.
+    paths.iter_mut().for_each(|path| path.push("."));
+    while let Some(path) = paths.pop() {
+        let Ok(found) = fs::symlink_metadata(&path) else { continue };
+        if found.uid() == 0 && (found.is_dir() || found.nlink() == 1) {
+            lchown(&path, Some(owner.uid()), Some(owner.gid())).map_err(failed(&path))?;
+        }
+        if found.is_dir() {
+            paths.extend(fs::read_dir(&path).map_err(failed(&path))?.flatten().map(|it| it.path()));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,232 @@
+//! `gryadkactl watch`, `lock` and `elect`.
+
+use std::ffi::OsString;
+use std::time::Duration;
+
+use cli::{KeyError, KeyFormat, Keys, V3Contender, boxed, hold_lock};
+use client::{Connection, Watcher};
+use futures::FutureExt;
+use gryadka::process::fail;
+use kv::v2::MAX_TTL_SECONDS;
+use structopt::StructOpt;
+
+use super::keys::Target;
+use crate::connection::hints::with_hints;
+use crate::connection::settings::Settings;
+use crate::connection::variables::Effect;
+use crate::runtime;
+
+const DEFAULT_TTL: Duration = Duration::from_secs(10);
+
+/// Print the changes of a key or directory
+///
+/// Each line is `set KEY VALUE`, `delete KEY` or `expire KEY`, separated by tabs, with control
+/// characters and backslashes escaped and invalid UTF-8 as U+FFFD. The watch resumes at another
+/// node after a failure. It may skip or repeat values, but never misses the latest.
+#[derive(StructOpt)]
+#[structopt(after_help = "EXAMPLES:
+    gryadkactl watch config/color
+    gryadkactl watch --recursive --initial -w json services/web")]
+pub struct Watch {
+    #[structopt(flatten)]
+    target: Target,
+    /// The key, which need not exist
+    #[structopt(name = "KEY")]
+    key: String,
+    /// Treat KEY as a directory and watch the keys under it, except hidden ones
+    #[structopt(long)]
+    recursive: bool,
+    /// Print the current values first
+    #[structopt(long)]
+    initial: bool,
+    /// Exit after N lines
+    #[structopt(long, value_name = "N")]
+    count: Option<usize>,
+    /// Output format (default: simple)
+    #[structopt(short = "w", long, alias = "write-out", value_name = "FORMAT")]
+    #[structopt(possible_values = &["simple", "json"])]
+    write: Option<KeyFormat>,
+}
+
+/// Run a command while holding a lock
+///
+/// The command gets GRYADKA_LOCK_KEY and GRYADKA_FENCING_TOKEN, a number that grows with each
+/// holder. If the lock cannot be renewed or gryadkactl dies, the command and its descendants get
+/// SIGTERM, then SIGKILL before the lock can expire. Processes that outlive the command are
+/// stopped too. The command keeps the terminal, and gets each signal once.
+#[derive(StructOpt)]
+#[structopt(after_help = "EXAMPLES:
+    gryadkactl lock locks/report -- make report
+    gryadkactl v3 lock report -- make report
+        takes the same lock as `etcdctl lock report`
+    gryadkactl lock locks/report --wait 0s -- make report
+        gives up if the lock is held
+
+EXIT CODES:
+    The command's exit code (128 + N for signal N), or:
+    1    no node responded, the cluster was replaced, or the command could not be supervised
+    2    invalid arguments, or the cluster rejected the request
+    4    --wait elapsed
+    5    unknown outcome: nothing ran, but the lock may be taken for one TTL
+    75   the lock was lost
+    126  the command could not be run; 127 if it was not found")]
+pub struct Lock {
+    #[structopt(flatten)]
+    contender: Contender,
+    /// The command (default: print the token and hold the lock until interrupted)
+    #[structopt(name = "COMMAND", last = true)]
+    _command: Vec<String>,
+}
+
+/// Campaign in a leader election, or observe it
+///
+/// An election is a lock whose holder publishes a value. See `gryadkactl lock --help` for the
+/// command's environment and the exit codes.
+#[derive(StructOpt)]
+#[structopt(after_help = "EXAMPLES:
+    gryadkactl elect leaders/scheduler host-a:9000 -- ./scheduler
+    gryadkactl elect leaders/scheduler --observe
+    gryadkactl v3 elect scheduler host-a:9000 -- ./scheduler")]
+pub struct Elect {
+    #[structopt(flatten)]
+    contender: Contender,
+    /// The value to publish while leading, such as an address
+    #[structopt(name = "VALUE", required_unless = "observe")]
+    value: Option<String>,
+    /// Print each leader's token and value, or `none`, instead of campaigning
+    #[structopt(long, alias = "listen", conflicts_with_all = &["VALUE", "COMMAND", "ttl", "wait"])]
+    observe: bool,
+    /// The command to run while leading (default: print the token and lead until interrupted)
+    #[structopt(name = "COMMAND", last = true)]
+    _command: Vec<String>,
+}
+
+#[derive(StructOpt)]
+struct Contender {
+    #[structopt(flatten)]
+    target: Target,
+    /// The name of the lock
+    #[structopt(name = "NAME")]
+    key: String,
+    /// How long others wait for a holder that has died (default: 10s)
+    #[structopt(long, value_name = "TIME", parse(try_from_str = parse_ttl))]
+    ttl: Option<Duration>,
+    /// Wait at most this long for another holder (default: forever)
+    #[structopt(long, value_name = "TIME", parse(try_from_str = parse_wait))]
+    wait: Option<Duration>,
+}
+
+/// Replaces invalid UTF-8 in the COMMAND of `lock` and `elect`, which clap would reject. The
+/// original bytes are read later by [`command`].
+pub fn with_lossy_command(mut words: Vec<OsString>) -> Vec<OsString> {
+    let position = if words.get(1).is_some_and(|name| name == "v3") { 2 } else { 1 };
+    if words.get(position).is_some_and(|name| name == "lock" || name == "elect") {
+        for word in words.iter_mut().skip_while(|word| *word != "--") {
+            *word = word.to_string_lossy().into_owned().into();
+        }
+    }
+    words
+}
+
+/// The words after the first `--`, byte for byte.
+fn command() -> Vec<OsString> {
+    std::env::args_os().skip_while(|word| word != "--").skip(1).collect()
+}
+
+/// Parses `--wait`, which may be zero, unlike other durations.
+fn parse_wait(text: &str) -> Result<Duration, String> {
+    match humantime::parse_duration(text) {
+        Ok(Duration::ZERO) => Ok(Duration::ZERO),
+        _ => gryadka::process::parse_duration(text),
+    }
+}
+
+/// Parses a TTL. A bare number means seconds, as in etcdctl.
+pub fn parse_ttl(text: &str) -> Result<Duration, String> {
+    let ttl = text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text));
+    let range = 1..=u64::from(MAX_TTL_SECONDS);
+    ttl.ok().filter(|ttl| ttl.subsec_nanos() == 0 && range.contains(&ttl.as_secs())).ok_or_else(
+        || format!("{text:?} is not a TTL; use 1 to {MAX_TTL_SECONDS} whole seconds, such as 30s"),
+    )
+}
+
+/// Prints changes, then exits.
+pub fn watch(Watch { target, key, recursive, initial, count, write }: Watch) -> ! {
+    let settings = target.settings(Effect::Reads);
+    let shown = async {
+        let watcher = match recursive {
+            true => connect(&settings).await?.watch_directory(&key).await?,
+            false => watch_key(&settings, &key).await?,
+        };
+        boxed::show_changes(watcher, initial, count, write.unwrap_or(KeyFormat::Simple)).await
+    };
+    runtime::run(shown, KeyError::exit_status, "interrupted")
+}
+
+async fn connect(settings: &Settings) -> Result<Connection, KeyError> {
+    Keys::of(&settings.handle().await, KeyFormat::Simple).into_connection().await
+}
+
+async fn watch_key(settings: &Settings, key: &str) -> Result<Watcher, KeyError> {
+    let mut connection = connect(settings).await?;
+    if connection.entry(key).await?.is_some_and(|entry| entry.is_directory) {
+        return Err(KeyError::Arguments(format!("{key:?} is a directory; use watch --recursive")));
+    }
+    Ok(connection.watch(key).await?)
+}
+
+/// Whether a lock or an election uses v2 keys or v3 keys.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Keyspace {
+    V2,
+    V3,
+}
+
+/// Holds a lock, then exits.
+pub fn lock(Lock { contender, .. }: Lock, keyspace: Keyspace) -> ! {
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    contend(contender, format!("pid {} on {}", std::process::id(), host.trim()), keyspace)
+}
+
+/// Campaigns or observes, then exits.
+pub fn elect(Elect { contender, value, observe, .. }: Elect, keyspace: Keyspace) -> ! {
+    if !observe {
+        contend(contender, value.expect("required without --observe"), keyspace);
+    }
+    let Contender { target, key, .. } = contender;
+    let settings = target.settings(Effect::Reads);
+    let shown = async {
+        if keyspace == Keyspace::V2 {
+            return boxed::show_leaders(watch_key(&settings, &key).await?).await;
+        }
+        let keys = boxed::v3_keys(&settings.handle().await, KeyFormat::Simple).await?;
+        boxed::v3_observe(keys, key).await
+    };
+    runtime::run(shown, KeyError::exit_status, "interrupted")
+}
+
+fn contend(
+    Contender { target, key, ttl, wait }: Contender,
+    value: String,
+    keyspace: Keyspace,
+) -> ! {
+    let (settings, ttl) = (target.settings(Effect::Writes), ttl.unwrap_or(DEFAULT_TTL));
+    let held = match keyspace {
+        Keyspace::V2 => {
+            let lock = async { Ok(connect(&settings).await?.lock(&key, &value, ttl)) };
+            hold_lock(lock.boxed_local(), &key, wait, &command())
+        }
+        Keyspace::V3 => {
+            let contender = V3Contender { name: key, value, ttl, wait };
+            contender.hold(settings.handle(), &command())
+        }
+    };
+    match held {
+        Ok(0) => runtime::end(),
+        Ok(code) => std::process::exit(code),
+        Err(error) => {
+            let (status, system) = (error.exit_status(), actix::System::new());
+            fail(status, system.block_on(with_hints(status, error.to_string())))
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! The key commands (`gryadkactl get`, `put` and so on), and `gryadkactl debug`.
+
+use std::fs::File;
+use std::io::{Read, stdin};
+use std::num::NonZeroU16;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cli::{
+    ClusterHandle, ControlError, KeyCommand, KeyError, KeyFormat, Keys, Timeouts, boxed, say,
+};
+use client::Endpoint;
+use config::{Cluster, EXIT_BAD_CONFIG};
+use futures::future::LocalBoxFuture;
+use gryadka::process::{fail, parse_duration};
+use kv::MAX_VALUE_BYTES;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use structopt::StructOpt;
+
+use crate::connection::cluster_file::ClusterFile;
+use crate::connection::credentials::variable;
+use crate::connection::hints;
+use crate::connection::nodes::Nodes;
+use crate::connection::settings::{Settings, admin_urls};
+use crate::connection::variables::Effect;
+use crate::runtime;
+
+#[derive(StructOpt)]
+pub struct Target {
+    #[structopt(flatten)]
+    nodes: Nodes,
+    #[structopt(
+        long,
+        help = "Total timeout, including retries on other nodes (default: 10s) \
+                [env: GRYADKA_TIMEOUT=]",
+        value_name = "TIME",
+        parse(try_from_str = parse_duration)
+    )]
+    timeout: Option<Duration>,
+}
+
+#[derive(StructOpt)]
+pub struct KeyOptions {
+    #[structopt(flatten)]
+    target: Target,
+    /// Output format: simple (default; adds a newline to text values), raw (exact bytes), json
+    /// or table (both replace invalid UTF-8 with U+FFFD)
+    #[structopt(short = "w", long, alias = "write-out", value_name = "FORMAT")]
+    write: Option<KeyFormat>,
+}
+
+#[derive(StructOpt)]
+pub struct DebugOptions {
+    #[structopt(flatten)]
+    cluster: ClusterFile,
+    /// For `debug key`, the key. Then, optionally, the admin address as IP PORT (default: the
+    /// nodes in the cluster file)
+    #[structopt(name = "ADDRESS")]
+    address: Vec<String>,
+}
+
+impl KeyOptions {
+    /// Returns these options with the output format `raw`.
+    pub fn raw(self) -> KeyOptions {
+        KeyOptions { write: Some(KeyFormat::Raw), ..self }
+    }
+}
+
+impl Target {
+    pub fn settings(&self, effect: Effect) -> Settings {
+        self.nodes.settings_with(effect, Timeouts::within(self.timeout()))
+    }
+
+    fn timeout(&self) -> Duration {
+        let read = |name| {
+            let invalid = |why| fail(EXIT_BAD_CONFIG, format!("{name}: {why}"));
+            Some(parse_duration(&variable(name)?).unwrap_or_else(invalid))
+        };
+        let etcdctls = self.nodes.follows_etcdctl().then_some("ETCDCTL_COMMAND_TIMEOUT");
+        let ours =
+            self.timeout.or(self.nodes.command_timeout()).or_else(|| read("GRYADKA_TIMEOUT"));
+        ours.or_else(|| read(etcdctls?)).unwrap_or(TIMEOUT)
+    }
+}
+
+fn cluster(file: &ClusterFile) -> Cluster {
+    Cluster::load(&file.choose(Effect::Reads)).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error))
+}
+
+/// Reads a value argument: the text itself, a file for `@FILE`, or standard input for `-`.
+///
+/// This must not be a structopt parser: those run twice, and a pipe can be read only once.
+pub fn value(name: &str, given: &str) -> Bytes {
+    value_up_to(MAX_VALUE_BYTES, name, given)
+}
+
+/// Like `value`, but reads at most `max_bytes + 1` bytes from a file or from standard input.
+pub fn value_up_to(max_bytes: usize, name: &str, given: &str) -> Bytes {
+    read_value(given, max_bytes).unwrap_or_else(|why| {
+        fail(EXIT_BAD_CONFIG, format!("error: Invalid value for '<{name}>': {why}"))
+    })
+}
+
+fn read_value(given: &str, max_bytes: usize) -> Result<Bytes, String> {
+    let source: Box<dyn Read> = match given.strip_prefix('@') {
+        Some(path) => Box::new(File::open(path).map_err(|error| format!("{path}: {error}"))?),
+        None if given == "-" => Box::new(stdin()),
+        None => return Ok(given.to_owned().into()),
+    };
+    let mut value = Vec::new();
+    // Read one byte over the limit, so that an oversized value is rejected, not truncated.
+    let read = source.take(max_bytes as u64 + 1).read_to_end(&mut value);
+    read.map_err(|error| format!("{given}: {error}"))?;
+    Ok(value.into())
+}
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Runs a key command and exits.
+pub fn perform(options: &KeyOptions, command: KeyCommand) -> ! {
+    perform_with_ttl(options, command, None)
+}
+
+/// Runs a key command and exits. A put makes its key expire after `ttl`, if that is given.
+pub fn perform_with_ttl(options: &KeyOptions, command: KeyCommand, ttl: Option<Duration>) -> ! {
+    let effect = match command {
+        KeyCommand::Get(_) | KeyCommand::Save(..) | KeyCommand::List { .. } => Effect::Reads,
+        KeyCommand::Put(..)
+        | KeyCommand::Swap(..)
+        | KeyCommand::Delete(_)
+        | KeyCommand::Increment(_) => Effect::Writes,
+        KeyCommand::DeleteAll { .. } => Effect::Destroys,
+    };
+    let format = options.write.unwrap_or(KeyFormat::Simple);
+    let perform = async |cluster: &ClusterHandle| {
+        boxed::perform(&mut Keys::of(cluster, format).with_ttl(ttl), command).await
+    };
+    let hint = async |cluster: &ClusterHandle, key: &str| boxed::hint_at_v3(cluster, key).await;
+    let interrupted = "interrupted; the outcome is unknown";
+    run_with_hint(&options.target, effect, perform, hint, interrupted)
+}
+
+/// Runs a key command and exits. If the key is missing, `hint` may report that the other keyspace
+/// (v2 or v3) has it. `interrupted` is the message for Ctrl-C.
+pub fn run_with_hint(
+    target: &Target,
+    effect: Effect,
+    command: impl AsyncFnOnce(&ClusterHandle) -> Result<(), KeyError>,
+    hint: impl AsyncFnOnce(&ClusterHandle, &str) -> Option<String>,
+    interrupted: &str,
+) -> ! {
+    let settings = target.settings(effect);
+    let explained = async {
+        let cluster = open(&settings, effect).await;
+        let cluster = cluster.map_err(|error| (error.exit_status(), error.to_string()))?;
+        let Err(error) = command(&cluster).await else { return Ok(()) };
+        let hint = match &error {
+            KeyError::Absent(key) => hint(&cluster, key).await.map(|hint| format!(", but {hint}")),
+            _ => None,
+        };
+        Err((error.exit_status(), format!("{error}{}", hint.unwrap_or_default())))
+    };
+    runtime::run_boxed(Box::pin(explained), interrupted)
+}
+
+/// Opens the cluster. The future is boxed, so that it is not compiled again for each command.
+fn open(
+    settings: &Settings,
+    effect: Effect,
+) -> LocalBoxFuture<'_, Result<ClusterHandle, KeyError>> {
+    Box::pin(async move {
+        if effect != Effect::Destroys {
+            return Ok(settings.handle().await);
+        }
+        settings.open_destructive().await.map_err(|error| match error {
+            ControlError::Refused(mismatch) => KeyError::Failed(mismatch),
+            error => error.into(),
+        })
+    })
+}
+
+/// Prints a node's internal state, and exits.
+pub fn debug(options: &DebugOptions, variable: &str) -> ! {
+    let (mut path, mut address) = (String::new(), &options.address[..]);
+    if variable == "key" {
+        let Some((key, rest)) = address.split_first() else {
+            fail(EXIT_BAD_CONFIG, "give the key: gryadkactl debug key KEY")
+        };
+        let key = utf8_percent_encode(key, NON_ALPHANUMERIC);
+        (path, address) = (format!("/copies?key={key}"), rest);
+    }
+    let path = match variable {
+        "key" => path,
+        "all" => "/debug".to_owned(),
+        name => format!("/debug/{}", utf8_percent_encode(name, NON_ALPHANUMERIC)),
+    };
+    let urls: Vec<String> = match address {
+        [] => admin_urls(&cluster(&options.cluster)),
+        [ip, port] => match port.parse::<NonZeroU16>() {
+            Ok(port) => match authority(ip, port).parse::<Endpoint>() {
+                Ok(endpoint) => vec![endpoint.url().to_owned()],
+                Err(error) => fail(EXIT_BAD_CONFIG, error),
+            },
+            Err(_) => fail(EXIT_BAD_CONFIG, format!("{port:?} is not a port; use 1 to 65535")),
+        },
+        _ => fail(EXIT_BAD_CONFIG, "give the admin listener as IP PORT"),
+    };
+    let shown = async {
+        if urls.is_empty() {
+            return Err(KeyError::Silent(
+                "no node of the cluster file has an admin listener".into(),
+            ));
+        }
+        let cluster = ClusterHandle::at(urls);
+        hints::expect_listeners(&cluster, "admin");
+        // On Raft, each node knows only its own copy, so `debug key` asks all of them.
+        let answer = boxed::debug(&cluster, &path, variable == "key").await?;
+        say(&serde_json::to_string_pretty(&answer).expect("a value"));
+        Ok(())
+    };
+    runtime::run(shown, KeyError::exit_status, "interrupted")
+}
+
+fn authority(host: &str, port: NonZeroU16) -> String {
+    match host.parse::<std::net::Ipv6Addr>() {
+        Ok(address) => format!("[{address}]:{port}"),
+        Err(_) => format!("{host}:{port}"),
+    }
+}

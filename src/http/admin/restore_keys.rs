@@ -1,0 +1,162 @@
+//! Writes the v2, raw and Redis keys of a batch from a backup, and names them in the audit log.
+//! `run` identifies the restore that the batch belongs to.
+
+use std::collections::{HashMap, HashSet};
+
+use backup::Loaded;
+use futures::{StreamExt, TryStreamExt, stream};
+use identity::RestoreMark;
+use kv::v2::{Error, ErrorCode, Failure, Operation, Write};
+use kv::{Compare, Consistency};
+use service::clients::amend_audit;
+
+use crate::frontend::body;
+use crate::http::api::v2::response;
+use crate::http::{ApiResult, ClientState, Protocol};
+
+const CONCURRENT_KEYS: usize = 128;
+/// The most attempts at a key that clients keep changing between its read and its write.
+const MAX_ATTEMPTS: usize = 32;
+
+pub async fn write(
+    state: &ClientState,
+    run: RestoreMark,
+    writes: Vec<Write>,
+    loaded: &mut Loaded,
+) -> ApiResult<()> {
+    amend_audit(|entry| entry.plan_writes(writes.iter().map(path)));
+    let errors = state.service.load(run, writes.clone()).await?;
+    audit_results(&writes, || match_errors(&writes, &errors));
+    loaded.written += (writes.len() - errors.len()) as u64;
+    loaded.skipped.extend(errors.iter().filter(|it| !is_conflict(it)).map(describe));
+    Ok(())
+}
+
+/// Writes the keys that are absent or have no TTL. Each write is conditional on the state that was
+/// read, so it never overwrites a lock that a client has taken since the read.
+pub async fn replace_permanent(
+    state: &ClientState,
+    run: RestoreMark,
+    mut writes: Vec<Write>,
+    loaded: &mut Loaded,
+) -> ApiResult<()> {
+    loaded.written += remove_superseded(&mut writes);
+    // The first reads may be local, because the caller has just made a linearizable read.
+    let mut consistency = Consistency::Stale;
+    for _ in 0..MAX_ATTEMPTS {
+        let reads = stream::iter(std::mem::take(&mut writes))
+            .map(|it| with_condition(state, it, consistency));
+        let due: Vec<_> = reads.buffered(CONCURRENT_KEYS).try_collect().await?;
+        let due = Vec::from_iter(due.into_iter().flatten());
+        if due.is_empty() {
+            break;
+        }
+        let errors = attempt(state, run, &due).await?;
+        for (write, error) in due.into_iter().zip(errors) {
+            match error {
+                None => loaded.written += 1,
+                Some(error) if is_conflict(&error) => writes.push(write),
+                Some(error) => loaded.skipped.push(describe(&error)),
+            }
+        }
+        consistency = Consistency::Linearizable;
+    }
+    loaded
+        .skipped
+        .extend(writes.iter().map(|it| format!("{:?}: clients keep changing it", it.name)));
+    Ok(())
+}
+
+/// Keeps the last write of each key, and returns the number of the others.
+fn remove_superseded(writes: &mut Vec<Write>) -> u64 {
+    let count = writes.len();
+    let mut names = HashSet::new();
+    writes.reverse();
+    writes.retain(|write| names.insert(write.name.clone()));
+    writes.reverse();
+    (count - writes.len()) as u64
+}
+
+/// Makes a write conditional on the key's current state. Returns `None` if the key has a TTL.
+async fn with_condition(
+    state: &ClientState,
+    mut write: Write,
+    consistency: Consistency,
+) -> ApiResult<Option<Write>> {
+    let found = match state.service.get_node(body::key(&write.name)?, consistency).await {
+        Err(Failure::Rejected(_)) => None,
+        found => found?.value.filter(|node| !node.dir),
+    };
+    write.operation = match found {
+        None => Operation::Create,
+        Some(node) if node.ttl.is_some() => return Ok(None),
+        Some(node) => {
+            Operation::CompareAndSwap(Compare { value: None, index: Some(node.modified_index) })
+        }
+    };
+    Ok(Some(write))
+}
+
+/// Tries each write once, and returns its error, or `None` if it succeeded.
+async fn attempt(
+    state: &ClientState,
+    run: RestoreMark,
+    writes: &[Write],
+) -> Result<Vec<Option<Error>>, Failure> {
+    amend_audit(|entry| entry.plan_writes(writes.iter().map(path)));
+    let errors: Vec<_> = if state.protocol == Protocol::Caspaxos {
+        // Send the writes singly, as CASPaxos does anyway. On CASPaxos, keys can share a modified
+        // index, so `match_errors` could not tell which write an error belongs to.
+        let loads = stream::iter(writes).map(|it| state.service.load(run, vec![it.clone()]));
+        loads.buffered(CONCURRENT_KEYS).map_ok(|mut errors| errors.pop()).try_collect().await?
+    } else {
+        match_errors(writes, &state.service.load(run, writes.to_vec()).await?)
+    };
+    audit_results(writes, || errors.clone());
+    Ok(errors)
+}
+
+/// Matches errors to writes. An error names the key, a parent of it, or the expected index.
+fn match_errors(writes: &[Write], errors: &[Error]) -> Vec<Option<Error>> {
+    let by_cause: HashMap<&str, &Error> = HashMap::from_iter(errors.iter().map(|error| {
+        let expected = error.cause.strip_prefix('[').and_then(|it| it.split(' ').next());
+        (expected.unwrap_or(&error.cause), error)
+    }));
+    let error_of = |write: &Write| {
+        let path = path(write);
+        let of_index = || by_cause.get(&*write.operation.compare()?.index?.to_string());
+        let of_key = by_cause.get(&*path).filter(|it| it.code != ErrorCode::NotADirectory);
+        let mut of_parents =
+            path.match_indices('/').filter_map(|(end, _)| by_cause.get(&path[..end]));
+        let of_parent = of_parents.find(|it| it.code == ErrorCode::NotADirectory);
+        of_key.or(of_parent).or_else(of_index).copied().cloned()
+    };
+    writes.iter().map(error_of).collect()
+}
+
+fn audit_results(writes: &[Write], errors: impl FnOnce() -> Vec<Option<Error>>) {
+    amend_audit(|entry| {
+        let done = writes.iter().zip(errors()).filter(|(_, error)| error.is_none());
+        entry.confirm_writes(done.map(|(write, _)| path(write)));
+    });
+}
+
+fn path(write: &Write) -> String {
+    format!("/{}", write.name)
+}
+
+/// Whether only the condition of a write has failed.
+fn is_conflict(error: &Error) -> bool {
+    match error.code {
+        ErrorCode::NodeExists => error.found_index.is_some(),
+        code => matches!(code, ErrorCode::CompareFailed | ErrorCode::KeyNotFound),
+    }
+}
+
+fn describe(error: &Error) -> String {
+    let why = match error.code {
+        ErrorCode::NodeExists | ErrorCode::NotAFile => "a directory has its name",
+        code => response::message(code as u16),
+    };
+    format!("{:?}: {why}", error.cause.trim_start_matches('/'))
+}

@@ -1,0 +1,337 @@
+//! The peer API: batches of calls from other nodes. Start at `batch`. The submodules deduplicate
+//! resent batches, track replicas' connections, and serve inquiries outside the protocols.
+
+pub(crate) mod connections;
+pub(crate) mod inquiries;
+mod once;
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::future::pending;
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use actix::Recipient;
+use actix_web::http::StatusCode;
+use actix_web::http::header::HeaderName;
+use actix_web::web::{self, Bytes};
+use actix_web::{HttpRequest, HttpResponse, ResponseError};
+use caspaxos::{AcceptorId, Call};
+use futures::FutureExt;
+use identity::FeatureLevel;
+use net::chaos::Chaos;
+use net::tls::Caller;
+use peer::{
+    Batch, BatchCalls, BatchReplies, Held, MAX_OVERSIZED_BYTES, MAX_REQUEST_BYTES, ServeAcceptor,
+    ServeReplica, TRAFFIC, WIRE_VERSION, WRONG_NODE_HEADER, WireError, check_peer, decode_batch,
+    encode_replies,
+};
+use raft::{Message, ReplicaId};
+use service::clients::{Grant, Holder};
+use service::node::clocks;
+use service::node::context::context;
+use service::shard_of;
+use storage::Disk;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use tokio::task::spawn_local;
+
+use crate::actors::{Preempted, overhear};
+use crate::frontend::body;
+use crate::operations::AcceptorAdmin;
+
+/// A batch up to this size is decoded inline. A larger one may hold enough items to stall the event
+/// loop, so it is decoded on another thread.
+const SMALL_BYTES: usize = 64 << 10;
+
+const NOT_A_NODE: &str = "not a node certificate: it needs serverAuth in extendedKeyUsage and at least two entries in \
+     subjectAltName, such as the node's name and address, and must not name a current or removed user\n";
+
+static DECODER: Decoder = Decoder::new();
+
+/// The parts of a node that the peer API uses.
+#[derive(Clone)]
+pub struct PeerState {
+    /// The cluster's name.
+    pub cluster: String,
+    /// The node's name.
+    pub node: String,
+    /// The node's acceptor, if it runs one.
+    pub acceptor: Option<(AcceptorId, Recipient<ServeAcceptor>)>,
+    /// The proposer's shards, which are notified of other nodes' ballots. [`shard_of`] assigns the
+    /// keys to them.
+    pub proposers: Vec<Recipient<Preempted>>,
+    /// The node's replica, if it runs one.
+    pub replica: Option<(ReplicaId, Recipient<ServeReplica>)>,
+    /// Fault injection, which may be simulating a crash of this node.
+    pub chaos: Chaos,
+}
+
+type SharedState = web::Data<PeerState>;
+
+/// `POST /peer/v1/batch`: checks the sender, and passes its calls to the acceptor or the replica.
+pub async fn batch(
+    request: HttpRequest,
+    payload: web::Payload,
+    state: SharedState,
+) -> HttpResponse {
+    // With TLS, only a node may send a batch, and only in its own name.
+    let caller = request.conn_data::<Caller>();
+    if caller.is_some_and(|caller| !caller.is_any_node()) {
+        return HttpResponse::Forbidden().body(NOT_A_NODE);
+    }
+    let max_bytes = state.replica.as_ref().map_or(MAX_REQUEST_BYTES, |_| MAX_OVERSIZED_BYTES);
+    let (body, held) = match body::read_batch(request.headers(), payload, max_bytes).await {
+        Ok((body, mut memory)) => {
+            memory.release_large();
+            (body, Some(memory))
+        }
+        Err(error) => return error.error_response(),
+    };
+    TRAFFIC.received_bytes.inc_by(body.len() as u64);
+    // Any batch that can be decoded starts with its wire version.
+    let version = body.first().copied().unwrap_or_default();
+    let from = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
+    let (batch, held) = match decoded(body, held, from).await {
+        Ok(decoded) => decoded,
+        Err(error) => return HttpResponse::BadRequest().body(format!("{error}\n")),
+    };
+    if caller.is_some_and(|caller| !caller.is_node(&batch.sender)) {
+        let why = "its certificate does not name this node";
+        return HttpResponse::Forbidden().body(format!("node {}: {why}\n", batch.sender));
+    }
+    if let Err(why) = check_release(&request, version) {
+        return HttpResponse::BadRequest().body(format!("{why}\n"));
+    }
+    let clock = request.headers().get(clocks::HEADER);
+    let reading = clock.and_then(|it| clocks::Reading::parse(it.as_bytes(), None));
+    if let BatchCalls::Replica { from, to, .. } = &batch.calls
+        && from != to
+        && batch.cluster == state.cluster
+        && state.replica.as_ref().is_some_and(|(own, _)| own == to)
+    {
+        connections::note_caller(&request, *from);
+        context().is_called.store(true, Relaxed);
+        // A follower seldom calls its leader, so take the sender's clock from incoming batches.
+        if let Some(reading) = reading {
+            context().clocks.note(clocks::replica_name(*from), reading);
+        }
+    }
+    let mut response =
+        once::respond(&request, process(request.clone(), state, version, batch, held)).await;
+    if response.status() == StatusCode::MISDIRECTED_REQUEST {
+        // Respond with 409 and a header, by which every release recognizes this rejection.
+        *response.status_mut() = StatusCode::CONFLICT;
+        response.headers_mut().insert(HeaderName::from_static(WRONG_NODE_HEADER), 1.into());
+    }
+    if reading.is_some() {
+        response.headers_mut().insert(
+            HeaderName::from_static(clocks::HEADER),
+            context().environment.unix_ms().into(),
+        );
+    }
+    response
+}
+
+async fn process(
+    request: HttpRequest,
+    state: SharedState,
+    version: u8,
+    batch: Batch,
+    held: Held,
+) -> once::Response {
+    let timeout = Duration::from_millis(batch.timeout_ms.into());
+    let answer = async {
+        silent_if_dead(&state.chaos).await;
+        state.chaos.note_received(&batch.sender, batch.calls.count());
+        let answer = serve(batch, held, &state, request.app_data()).await;
+        silent_if_dead(&state.chaos).await;
+        // Check again, because the feature level may have risen meanwhile. A sender that does not
+        // support the new level must not act on the replies.
+        check_release(&request, version).map_err(|why| (StatusCode::CONFLICT, why))?;
+        answer.map_err(|why| (StatusCode::MISDIRECTED_REQUEST, why))
+    };
+    match tokio::time::timeout(timeout, answer).await {
+        Ok(Ok(Some(replies))) => {
+            let body = encode_replies(version, replies);
+            TRAFFIC.sent_bytes.inc_by(body.len() as u64);
+            (StatusCode::OK, body.into())
+        }
+        Ok(Err((status, why))) => (status, format!("{why}\n").into()),
+        Ok(Ok(None)) | Err(_) => once::UNANSWERED,
+    }
+}
+
+/// Rejects a sender whose release is too old, or does not support the store's feature level.
+fn check_release(request: &HttpRequest, version: u8) -> Result<(), String> {
+    check_peer(version)?;
+    let Some(disk) = request.app_data::<Disk>().filter(|_| version < WIRE_VERSION) else {
+        return Ok(());
+    };
+    let level = disk.feature_level().map_err(|error| error.to_string())?;
+    match level <= FeatureLevel::of_wire_version(version) {
+        true => Ok(()),
+        false => Err(format!("the cluster is at feature level {level}; upgrade the sending node")),
+    }
+}
+
+/// Never returns during a simulated crash, so that the sender times out as after a real one.
+async fn silent_if_dead(chaos: &Chaos) {
+    if chaos.is_cut() {
+        pending().await
+    }
+}
+
+async fn decoded(body: Bytes, held: Held, from: IpAddr) -> Result<(Batch, Held), WireError> {
+    if body.len() <= SMALL_BYTES {
+        return Ok((decode_batch(&body)?, held));
+    }
+    let turn = DECODER.turn(from).await;
+    // Decoding continues if the sender disconnects, and holds its turn and memory until it is done.
+    let decoding = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        Ok((decode_batch(&body)?, held))
+    });
+    decoding.await.unwrap_or_else(|_| Err(WireError::Malformed("the node stops".into())))
+}
+
+/// Decodes one large batch at a time. Source addresses take turns, so a sender of many large
+/// batches delays mainly its own.
+struct Decoder {
+    one: Semaphore,
+    /// The addresses with pending batches. Only one batch per address waits for `one`.
+    addresses: Mutex<BTreeMap<IpAddr, Weak<Semaphore>>>,
+}
+
+impl Decoder {
+    const fn new() -> Decoder {
+        Decoder { one: Semaphore::const_new(1), addresses: Mutex::new(BTreeMap::new()) }
+    }
+
+    /// Waits for this address's turn, which ends when the permits are dropped.
+    async fn turn(&self, from: IpAddr) -> (SemaphorePermit<'_>, OwnedSemaphorePermit) {
+        let own = {
+            let mut addresses = self.addresses.lock().expect("nothing panics while it is held");
+            addresses.retain(|_, own| own.strong_count() > 0);
+            addresses.get(&from).and_then(Weak::upgrade).unwrap_or_else(|| {
+                let own = Arc::new(Semaphore::new(1));
+                addresses.insert(from, Arc::downgrade(&own));
+                own
+            })
+        };
+        let own = own.acquire_owned().await.expect("it is never closed");
+        (self.one.acquire().await.expect("it is never closed"), own)
+    }
+}
+
+/// Passes the calls to the addressed actor. `Err` says why that actor does not run here. `Ok(None)`
+/// means that there are no replies, although the calls may have been served.
+async fn serve(
+    batch: Batch,
+    held: Held,
+    state: &PeerState,
+    acceptors: Option<&AcceptorAdmin>,
+) -> Result<Option<BatchReplies>, String> {
+    let Batch { cluster, sender, calls, .. } = batch;
+    if cluster != state.cluster {
+        return Err(format!(
+            "node {sender} belongs to cluster {cluster:?}, node {} to {:?}; check the peers \
+             of both deployment files",
+            state.node, state.cluster
+        ));
+    }
+    Ok(match calls {
+        BatchCalls::Acceptor { to, calls } => {
+            let acceptor = wanted("acceptor", &to, &state.acceptor, &sender, &state.node)?;
+            match acceptors {
+                Some(acceptors) => overhear(&calls, acceptors.shards().proposers),
+                // Embedding programs have no `AcceptorAdmin`, so use the shards in `PeerState`.
+                None => announce_ballots(&calls, &state.proposers),
+            }
+            ServeAcceptor::ask(acceptor, calls, held).await.map(BatchReplies::Acceptor)
+        }
+        BatchCalls::Replica { from, to, calls } => {
+            let replica = wanted("replica", &to, &state.replica, &sender, &state.node)?;
+            let turn = await_turn_of_renewals(from, &calls).await;
+            let served = replica.send(ServeReplica { from, calls, held }).map(Result::ok);
+            let replies = match turn {
+                // A separate task holds the renewals' permit even if the sender stops waiting.
+                Some(turn) => spawn_local(served.inspect(|_| drop(turn))).await.ok().flatten(),
+                None => served.await,
+            };
+            replies.map(BatchReplies::Replica)
+        }
+    })
+}
+
+/// Waits until there is memory for the lease renewals among the calls. Members take turns.
+async fn await_turn_of_renewals(from: ReplicaId, calls: &[Message]) -> Option<Grant> {
+    let renews = |it: &&Message| match &it.call {
+        raft::Call::Execute { command, .. } => command.is_renewal(),
+        _ => false,
+    };
+    let count = Some(calls.iter().filter(renews).count()).filter(|count| *count > 0)?;
+    let holder = Holder { client: from, connection: from };
+    context().forwarded_renewals.take_for(holder, count).await.ok()
+}
+
+fn wanted<'a, Id: PartialEq + Display, Actor>(
+    kind: &str,
+    wanted: &Id,
+    here: &'a Option<(Id, Actor)>,
+    sender: &str,
+    node: &str,
+) -> Result<&'a Actor, String> {
+    let here = match here {
+        Some((id, actor)) if id == wanted => return Ok(actor),
+        Some((id, _)) => id.to_string(),
+        None => "none".to_owned(),
+    };
+    Err(format!(
+        "node {sender} wants {kind} {wanted}, but node {node} runs {here}; check the {kind}s \
+         of both deployment files"
+    ))
+}
+
+/// Notifies this node's proposers of the ballots that another node asks the local acceptor to
+/// promise, because the acceptor will then reject the proposers' lower ballots on those keys.
+fn announce_ballots(calls: &[Call], proposers: &[Recipient<Preempted>]) {
+    if proposers.is_empty() {
+        return;
+    }
+    let mut parts: Vec<_> = proposers.iter().map(|_| Vec::with_capacity(calls.len())).collect();
+    for (key, ballot) in calls.iter().filter_map(|call| call.request.promise()) {
+        parts[shard_of(key, proposers.len())].push((key.clone(), ballot));
+    }
+    for (proposer, part) in proposers.iter().zip(parts).filter(|(_, part)| !part.is_empty()) {
+        proposer.do_send(Preempted(part));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[actix::test]
+    async fn a_batch_does_not_wait_for_all_those_of_another_address() {
+        static DECODER: Decoder = Decoder::new();
+        static DECODED: Mutex<Vec<u8>> = Mutex::new(Vec::new());
+        let from = |last: u8| IpAddr::from([10, 0, 0, last]);
+        let busy = DECODER.turn(from(1)).await;
+        let senders = [[1; 20].as_slice(), &[2]].concat();
+        let batches = senders.into_iter().map(|last| {
+            actix_web::rt::spawn(async move {
+                let _turn = DECODER.turn(from(last)).await;
+                DECODED.lock().unwrap().push(last);
+            })
+        });
+        let batches: Vec<_> = batches.collect();
+        // By the end of this sleep, all of them are waiting.
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        drop(busy);
+        futures::future::join_all(batches).await;
+        let decoded = DECODED.lock().unwrap();
+        assert!(decoded[..2].contains(&2), "{decoded:?}");
+    }
+}

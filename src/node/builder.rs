@@ -1,0 +1,286 @@
+//! The steps that start a node. `Node::start` calls them in order.
+
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use actix::Arbiter;
+use config::{ChaosAccess, Deployment, EtcdOptions, Serving};
+use identity::ClusterId;
+use net::chaos::Chaos;
+use os::spawn_background;
+use raft::Replica;
+use service::Service;
+use service::node::context::context;
+
+use super::caspaxos::{start_own_acceptor, start_proposer};
+use super::error::StartError;
+use super::front::EtcdFront;
+use super::listeners::{Clients, Listener, listen_as_etcd, listen_for_peers};
+use super::monitors::health::HealthWatch;
+use super::monitors::memory::MemoryWatch;
+use super::monitors::voters::Voters;
+use super::replica::{farewell, start_replica};
+use super::security::{Security, reload_when_replaced};
+use super::store::disk::NodeDisk;
+use super::store::repair::Repair;
+use super::store::safety_copies;
+use super::threads::Pool;
+use crate::frontend::credentials::BOTH_KINDS_OF_USERS;
+use crate::http::{ClientState, PeerState};
+use crate::operations::{AcceptorAdmin, scrub};
+
+/// The parts of a node that have started so far.
+pub struct Assembly<'a> {
+    deployment: &'a Deployment,
+    front: Option<EtcdFront>,
+    /// The event loops of acceptors and shards.
+    pub arbiters: Vec<Arbiter>,
+    pub services: Vec<Service>,
+    /// The replica, and the message to log if it is removed from the cluster.
+    pub replica: Option<(Replica, String)>,
+    pub repair: Option<(Repair, Option<ClusterId>)>,
+    pub security: Security,
+    /// The client-facing state of the protocol that serves clients, if any.
+    clients: Option<ClientState>,
+    acceptors: Option<AcceptorAdmin>,
+    peer_state: PeerState,
+    chaos: Chaos,
+    pub disk: NodeDisk,
+}
+
+impl<'a> Assembly<'a> {
+    /// Loads the certificates and users, and checks for safety copies in the data directory.
+    pub fn prepare(
+        deployment: &'a Deployment,
+        front: Option<EtcdFront>,
+    ) -> Result<Self, StartError> {
+        let security = match front {
+            Some(_) => Security::none(&deployment.node),
+            None => Security::load(deployment)?,
+        };
+        let disk = NodeDisk::new(&deployment.data_dir);
+        safety_copies::review(&deployment.data_dir);
+        spawn_background(safety_copies::watch(deployment.data_dir.clone()));
+        let chaos = match deployment.chaos {
+            ChaosAccess::Nobody => Chaos::default(),
+            ChaosAccess::Loopback => Chaos::allowed(&deployment.node, false),
+            ChaosAccess::Anywhere => Chaos::allowed(&deployment.node, true),
+        };
+        let peer_state = PeerState {
+            cluster: deployment.cluster.clone(),
+            node: deployment.node.clone(),
+            acceptor: None,
+            proposers: Vec::new(),
+            replica: None,
+            chaos: chaos.clone(),
+        };
+        Ok(Assembly {
+            deployment,
+            front,
+            arbiters: Vec::new(),
+            services: Vec::new(),
+            replica: None,
+            repair: None,
+            security,
+            clients: None,
+            acceptors: None,
+            peer_state,
+            chaos,
+            disk,
+        })
+    }
+
+    /// Starts the acceptor, if the deployment has one.
+    pub fn start_acceptor(&mut self) -> Result<(), StartError> {
+        let Some(acceptor) = &self.deployment.actors.acceptor else { return Ok(()) };
+        let (address, arbiter) = start_own_acceptor(self.deployment, &acceptor.id, &mut self.disk)?;
+        self.peer_state.acceptor = Some((acceptor.id.clone(), address));
+        self.arbiters.push(arbiter);
+        Ok(())
+    }
+
+    /// Starts the proposer, if the deployment has one. It calls a local acceptor without HTTP.
+    pub fn start_proposer(&mut self, threads: &mut Vec<JoinHandle<()>>) -> Result<(), StartError> {
+        let Some(proposer) = &self.deployment.actors.proposer else { return Ok(()) };
+        let running = start_proposer(
+            self.deployment,
+            proposer,
+            self.peer_state.acceptor.clone(),
+            &self.disk,
+            &self.chaos,
+            threads,
+        )?;
+        self.peer_state.proposers = running.proposers;
+        self.acceptors = Some(running.acceptors);
+        self.arbiters.extend(running.arbiters);
+        self.add_service(Serving::Proposer, running.clients);
+        Ok(())
+    }
+
+    /// Starts the replica, if the deployment has one.
+    pub async fn start_replica(
+        &mut self,
+        threads: &mut Vec<JoinHandle<()>>,
+    ) -> Result<(), StartError> {
+        let deployment = self.deployment;
+        let Some(actor) = &deployment.actors.raft else { return Ok(()) };
+        let mut running = start_replica(
+            deployment,
+            actor,
+            self.front.as_ref(),
+            &mut self.disk,
+            &self.chaos,
+            threads,
+        )
+        .await?;
+        if deployment.users.is_some() && running.replica.state().pin_v3().auth().is_enabled() {
+            return Err(StartError::Security(BOTH_KINDS_OF_USERS.into()));
+        }
+        let members = running.replica.state().members();
+        self.security.add_nodes(members.profiles.values().map(|profile| profile.name.clone()));
+        self.security
+            .guard_members(deployment, &running.replica, &mut running.clients.service)
+            .await?;
+        self.peer_state.replica = Some(running.address);
+        self.repair = running.repair;
+        self.add_service(Serving::Raft, running.clients);
+        self.replica = Some((running.replica, farewell(deployment, actor)));
+        if deployment.self_repair && deployment.actors.acceptor.is_some() {
+            log::warn!("self-repair does not cover a store that an acceptor and a replica share");
+        }
+        Ok(())
+    }
+
+    fn add_service(&mut self, protocol: Serving, clients: ClientState) {
+        self.services.push(clients.service.clone());
+        if self.deployment.serving() == Some(protocol) {
+            self.clients = Some(clients);
+        }
+    }
+
+    /// Starts the tasks that scrub the store and compare it with the other members' stores.
+    pub fn start_store_checks(&self) {
+        let etcd: Arc<EtcdOptions> =
+            self.front.as_ref().map(|front| front.options.clone()).unwrap_or_default();
+        let v3 = self.services.iter().find_map(Service::v3);
+        if let Some(disk) = self.disk.opened() {
+            if let Some(v3) = v3.clone() {
+                spawn_background(scrub::scrub_on_request(disk.clone(), v3));
+            }
+            // The periodic check compares states only with self-repair or an explicit scrub
+            // interval, because a mismatch stops all writes until the member is repaired.
+            let compares = self.repair.is_some() || etcd.scrub_interval.is_some();
+            let interval = etcd.scrub_interval.unwrap_or(scrub::DAILY);
+            let node = self.deployment.node.clone();
+            spawn_background(scrub::repeat(node, interval, disk, v3.clone(), compares));
+        }
+        if let Some(v3) = v3 {
+            spawn_background(scrub::raise_alarms(v3.clone()));
+            if let Some(interval) = etcd.compaction_check_interval {
+                spawn_background(scrub::compare_after_compactions(v3, interval));
+            }
+        }
+    }
+
+    /// Starts the tasks that account for memory usage and release freed memory.
+    pub fn start_memory_watch(&self) {
+        if let Some(directory) = self.disk.data.opened() {
+            context().memory().spool.set_directory(directory);
+        }
+        let chaos = self.chaos.clone();
+        MemoryWatch { voters: self.voters(), disk: self.disk.opened(), chaos }.start();
+        for arbiter in &self.arbiters {
+            arbiter.spawn(context().keep_releasing());
+        }
+    }
+
+    fn voters(&self) -> Voters {
+        Voters {
+            deployment: self.deployment.clone(),
+            services: self.services.clone(),
+            acceptors: self.acceptors.clone(),
+        }
+    }
+
+    /// Starts the connection threads, unless the node serves no clients.
+    pub fn start_connection_threads(
+        &self,
+        threads: &mut Vec<JoinHandle<()>>,
+    ) -> Result<Pool, StartError> {
+        match self.clients {
+            Some(_) => Pool::start(&self.deployment.node, self.deployment.threads, threads),
+            None => Ok(Pool::local()),
+        }
+    }
+
+    /// With `--await-restore`, makes the node reject clients until a restore ends. With
+    /// `--root-password-file`, enables authentication. Call it before `ClientState` is cloned.
+    pub fn restrict_clients(&mut self) {
+        let Some(state) = &mut self.clients else { return };
+        if self.deployment.await_restore {
+            state.await_restore();
+        }
+        state.require_users();
+    }
+
+    /// Returns the task that reports the node's health, or `None` if the node serves no clients.
+    pub fn health_watch(&self) -> Option<HealthWatch> {
+        Some(HealthWatch {
+            state: self.clients.clone()?,
+            acceptor: self.deployment.actors.acceptor.as_ref().map(|it| it.id.clone()),
+            advice_without_quorum: self
+                .front
+                .as_ref()
+                .and_then(|it| it.advice_without_quorum.clone()),
+        })
+    }
+
+    /// Opens the listeners for peers, clients and operators.
+    pub fn listen(&mut self, pool: &Pool) -> Result<Vec<Listener>, StartError> {
+        if let Some(front) = self.front.take() {
+            return self.listen_as_etcd(front, pool);
+        }
+        let mut listeners = Vec::from_iter(self.listen_for_peers(pool)?);
+        if let Some(mut state) = self.clients.take() {
+            let redis = self.deployment.listen.redis;
+            state.service.redis_address = redis;
+            state.service.start_monitor();
+            let clients = Clients::new(self.deployment, &self.security, pool, state);
+            if let Some(address) = redis {
+                listeners.push(clients.listen_for_redis(address)?);
+            }
+            listeners.extend(clients.listen()?);
+        }
+        Ok(listeners)
+    }
+
+    fn listen_as_etcd(
+        &mut self,
+        front: EtcdFront,
+        pool: &Pool,
+    ) -> Result<Vec<Listener>, StartError> {
+        let parts = self.disk.opened().zip(self.replica.clone()).zip(self.clients.take());
+        let ((disk, (replica, _)), state) = parts.expect("it runs a replica");
+        state.service.start_monitor();
+        let clients = Clients::new(self.deployment, &self.security, pool, state);
+        let listeners = listen_as_etcd(&front, (self.peer_state.clone(), disk, replica), &clients)?;
+        spawn_background(reload_when_replaced(self.deployment.node.clone(), front));
+        Ok(listeners)
+    }
+
+    fn listen_for_peers(&self, pool: &Pool) -> Result<Option<Listener>, StartError> {
+        // Peers call only a proposer, an acceptor or a replica. The latter two open the disk.
+        if self.disk.opened().is_none() && self.acceptors.is_none() {
+            return Ok(None);
+        }
+        let replica = self.replica.as_ref().map(|(replica, _)| replica.clone());
+        listen_for_peers(
+            self.deployment,
+            &self.security,
+            pool,
+            self.peer_state.clone(),
+            (self.disk.opened(), replica),
+            self.acceptors.clone(),
+        )
+    }
+}

@@ -1,0 +1,246 @@
+//! The listeners of `gryadka-etcd`, the drop-in replacement for etcd. `listen_as_etcd` opens those
+//! of a running member, and `listen_for_bootstrap` the temporary ones of a member without a
+//! cluster.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use actix_web::{HttpRequest, HttpResponse, web};
+use bytes::Bytes;
+use net::tls::Callers;
+use os::spawn_background;
+use peer::{BATCH_PATH, BatchCalls, FOUNDING_PATH, decode_batch};
+use raft::bootstrap::etcd::peer_discovery::ClusterCall;
+use raft::{Call, Replica};
+use socket2::SockRef;
+use storage::Disk;
+use tokio::net::TcpSocket;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep};
+
+use super::caps::{Cap, Descriptors};
+use super::dispatch::Entrance;
+use super::http1::{Routes, Site};
+use super::sockets::Socket;
+use super::{Clients, Listener, bind, bind_socket, serve};
+use crate::http::routes::etcd::{
+    DASHBOARD_ROUTES, METRICS_ROUTES, V2_AND_V3_ROUTES, V2_DASHBOARD_ROUTES, V3_ROUTES,
+};
+use crate::http::{self, ClientState, PeerState, member_list};
+use crate::node::error::StartError;
+use crate::node::front::{Endpoint, EtcdFront, Serves};
+use crate::node::threads::Pool;
+
+const JOIN_PAUSE: Duration = Duration::from_millis(50);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A restarted member that hears from no leader for this long serves gRPC anyway.
+const ALONE_AFTER: Duration = Duration::from_millis(1500);
+
+/// Listens on every endpoint. Endpoints of the same kind share their limits. The connection threads
+/// serve clients, and the consensus loop serves peers, metrics and the dashboard.
+pub fn listen_as_etcd(
+    front: &EtcdFront,
+    (peer_state, disk, replica): (PeerState, Disk, Replica),
+    clients: &Clients,
+) -> Result<Vec<Listener>, StartError> {
+    let (descriptors, local) = (Descriptors::available(clients.pool.size()), Pool::local());
+    let (peers, scrapers) = (descriptors.cap(), descriptors.cap());
+    let has_joined = watch_joining(replica.clone(), clients.state.clone());
+    let peer_parts = (web::Data::new(peer_state), disk, replica);
+    let listen = |endpoint: &Endpoint| {
+        let Endpoint { serves, is_tls, .. } = *endpoint;
+        let (cap, pool) = match serves {
+            Serves::Peers => (&peers, &local),
+            Serves::Metrics => (&scrapers, &local),
+            Serves::Dashboard => (&clients.cap, &local),
+            Serves::Clients | Serves::Grpc | Serves::Http => (&clients.cap, clients.pool),
+        };
+        let mut entrance = entrance(front, endpoint, cap.clone());
+        entrance.has_joined = Some(has_joined.clone());
+        let site = site(front, endpoint, clients, &peer_parts);
+        let socket = bind_endpoint(endpoint)?;
+        log::info!("{}: {} listener at {}", clients.state.node, serves.name(), socket.url(is_tls));
+        let listener = serve(socket, entrance, site, pool);
+        Ok(if serves == Serves::Peers { listener } else { clients.drained(listener) })
+    };
+    front.listeners.endpoints.iter().map(listen).collect()
+}
+
+/// Returns the first call in a batch that carries a cluster ID.
+fn cluster_call(body: &Bytes) -> Option<ClusterCall> {
+    let BatchCalls::Replica { from, to, calls } = decode_batch(body).ok()?.calls else {
+        return None;
+    };
+    let mut members = BTreeMap::new();
+    let (cluster, call) = calls.into_iter().find_map(|it| Some((it.cluster?, it.call)))?;
+    if let Call::Announce(announcement) = call {
+        let nodes = announcement.members.nodes();
+        members.extend(nodes.filter_map(|(id, member)| Some((*id, member.peer_url.parse().ok()?))));
+    }
+    Some(ClusterCall { cluster, from, to, members })
+}
+
+/// Listens until the result is dropped, while the member has no cluster and no replica yet. Peers
+/// get `standing`, the member's bootstrap status as JSON. Probes learn that it is alive but not
+/// ready. The Raft calls of running members are rejected, and reported to `calls`.
+pub fn listen_for_bootstrap(
+    front: &EtcdFront,
+    standing: watch::Receiver<String>,
+    calls: mpsc::Sender<ClusterCall>,
+) -> Result<impl Sized + use<>, StartError> {
+    let cap = Descriptors::available(0).cap();
+    let listen = |endpoint: &Endpoint| {
+        let (standing, calls, serves) = (standing.clone(), calls.clone(), endpoint.serves);
+        let routes = Routes::Peers(Box::new(move |config| {
+            let (standing, calls) = (standing.clone(), calls.clone());
+            config.default_service(web::to(move |request: HttpRequest, batch: Option<Bytes>| {
+                let batch = batch
+                    .filter(|_| serves == Serves::Peers && request.path().starts_with(BATCH_PATH));
+                if let Some(call) = batch.as_ref().and_then(cluster_call) {
+                    // Drop the report if the queue is full: the member will call again.
+                    let _ = calls.try_send(call);
+                }
+                let is_serializable = request.query_string().contains("serializable=true");
+                let (mut response, body) = match (serves, request.path()) {
+                    (Serves::Peers, FOUNDING_PATH) => {
+                        (HttpResponse::Ok(), standing.borrow().clone())
+                    }
+                    (Serves::Metrics, "/livez") => (HttpResponse::Ok(), "ok\n".into()),
+                    (Serves::Metrics, "/health") if is_serializable => {
+                        (HttpResponse::Ok(), r#"{"health":"true"}"#.into())
+                    }
+                    _ => (HttpResponse::ServiceUnavailable(), "no cluster yet\n".into()),
+                };
+                std::future::ready(response.body(body))
+            }));
+        }));
+        let site = Site { names_callers: false, ..bare_site(front, endpoint, routes) };
+        let entrance = entrance(front, endpoint, cap.clone());
+        Ok(serve(bind_endpoint(endpoint)?, entrance, site, &Pool::local()))
+    };
+    let endpoints = front.listeners.endpoints.iter();
+    let endpoints = endpoints.filter(|it| matches!(it.serves, Serves::Peers | Serves::Metrics));
+    endpoints.map(listen).collect::<Result<Vec<_>, _>>()
+}
+
+/// Returns a flag that says when gRPC may be served. It turns true permanently once the replica has
+/// caught up with a leader. Before that, it is true only while a replica with data hears from no
+/// leader, so that an operator can get its status or a snapshot.
+fn watch_joining(replica: Replica, state: ClientState) -> watch::Receiver<bool> {
+    let (sender, has_joined) = watch::channel(false);
+    spawn_background(async move {
+        let catch_up = async {
+            while replica.catch_up(Instant::now() + JOIN_TIMEOUT).await.is_err() {
+                sleep(JOIN_PAUSE).await;
+            }
+        };
+        tokio::select! {
+            () = catch_up => {}
+            never = watch_isolation(&replica, &sender) => match never {},
+        }
+        sender.send_replace(true);
+        // Log etcd's ready line only once this member's client URLs are in the member list, because
+        // launchers wait for that line and then look them up.
+        while !replica.is_published() || state.lacks_users() {
+            sleep(JOIN_PAUSE).await;
+        }
+        log::info!("ready to serve client requests");
+    });
+    has_joined
+}
+
+async fn watch_isolation(replica: &Replica, is_alone: &watch::Sender<bool>) -> Infallible {
+    let (id, mut since) = (replica.metrics().id, Instant::now());
+    loop {
+        sleep(JOIN_PAUSE).await;
+        if replica.hears_leader() || replica.state().members().url(id).is_none() {
+            since = Instant::now();
+        }
+        let now = since.elapsed() >= ALONE_AFTER;
+        is_alone.send_if_modified(|before| std::mem::replace(before, now) != now);
+    }
+}
+
+fn entrance(front: &EtcdFront, endpoint: &Endpoint, cap: Cap) -> Entrance {
+    let Endpoint { serves, is_tls, is_also_plain, .. } = *endpoint;
+    let tls = if serves == Serves::Peers { &front.peer_tls } else { &front.client_tls };
+    let tls = is_tls.then(|| (tls.clone().expect("https has certificates"), Callers::All));
+    let mut entrance = Entrance::new(serves.name(), tls, cap);
+    entrance.rules.checks_hosts = serves == Serves::Peers && front.listeners.checks_peer_hosts;
+    entrance.rules.is_grpc_only = serves == Serves::Grpc;
+    entrance.rules.is_also_plain = is_also_plain;
+    entrance
+}
+
+/// Returns a site with the endpoint's rule for `Host`, and without the v3 API.
+fn bare_site(front: &EtcdFront, endpoint: &Endpoint, routes: Routes) -> Site {
+    let serves_keys = !matches!(endpoint.serves, Serves::Peers | Serves::Metrics);
+    let hosts = front.listeners.hosts.rule(endpoint.is_plain_loopback(), serves_keys);
+    Site::new(endpoint.address, endpoint.is_tls, hosts, routes)
+}
+
+fn site(
+    front: &EtcdFront,
+    endpoint: &Endpoint,
+    clients: &Clients,
+    peer_parts: &(web::Data<PeerState>, Disk, Replica),
+) -> Site {
+    let serves = endpoint.serves;
+    let with = |routes| bare_site(front, endpoint, Routes::Clients(clients.apis.clone(), routes));
+    let has_v2 = front.options.serves_v2;
+    match serves {
+        Serves::Peers => {
+            let (state, disk, replica) = peer_parts.clone();
+            let (cluster, charter) = (clients.state.cluster_id.clone(), front.charter.clone());
+            let routes = Routes::Peers(Box::new(move |config| {
+                config.app_data(state.clone()).app_data(disk.clone()).app_data(replica.clone());
+                member_list::add(config, replica.clone(), cluster.clone(), charter.clone());
+                http::peer_routes(config);
+                http::peer::inquiries::add_room(config);
+            }));
+            // Do not identify callers: any certificate from the peers' CA may act as any member.
+            Site { names_callers: false, ..bare_site(front, endpoint, routes) }
+        }
+        Serves::Metrics => with(METRICS_ROUTES),
+        Serves::Dashboard => {
+            let routes = if has_v2 { V2_DASHBOARD_ROUTES } else { DASHBOARD_ROUTES };
+            Site { has_gateway: true, is_dashboard: true, ..with(routes) }
+        }
+        Serves::Clients | Serves::Grpc | Serves::Http => Site {
+            is_measured: true,
+            has_grpc: serves != Serves::Http,
+            has_gateway: front.listeners.has_gateway,
+            ..with(if has_v2 { V2_AND_V3_ROUTES } else { V3_ROUTES })
+        },
+    }
+}
+
+/// Checks that all addresses can be bound together, before anything is written. Needs a runtime.
+pub fn try_endpoints(endpoints: &[Endpoint]) -> Result<(), StartError> {
+    endpoints.iter().map(bind_endpoint).collect::<Result<Vec<_>, _>>().map(drop)
+}
+
+/// As in Go, `0.0.0.0` and `[::]` both mean IPv4 and IPv6, where the system has IPv6.
+fn bind_endpoint(endpoint: &Endpoint) -> Result<Socket, StartError> {
+    let Endpoint { serves, address, .. } = *endpoint;
+    if let Some(path) = &endpoint.path {
+        // Use the `Security` error: `Listen` needs an IP address, and no variant can be added.
+        let why = |error| format!("cannot listen at {}: {error}", path.display());
+        return Socket::bind_unix(path).map_err(|error| StartError::Security(why(error)));
+    }
+    let dual_stack = || {
+        let socket = TcpSocket::new_v6()?;
+        SockRef::from(&socket).set_only_v6(false)?;
+        bind_socket(socket, (Ipv6Addr::UNSPECIFIED, address.port()).into())
+    };
+    let ipv4 = SocketAddr::from((Ipv4Addr::UNSPECIFIED, address.port()));
+    let bound = match address.ip().is_unspecified() {
+        true => dual_stack().or_else(|_| bind(ipv4)),
+        false => bind(address),
+    };
+    let listener = serves.name();
+    bound.map(Socket::Tcp).map_err(|error| StartError::Listen { listener, address, error })
+}

@@ -1,0 +1,160 @@
+//! Decides under which names a listener serves plain HTTP/1, as a protection against DNS rebinding.
+//!
+//! A web page can point its own name at 127.0.0.1, and then read whatever a listener there returns.
+//! Only the `Host` header, which shows the page's name, gives it away. TLS needs no such check,
+//! because the browser compares the name with the certificate. Neither does gRPC, because browsers
+//! speak HTTP/2 only over TLS.
+
+use std::net::SocketAddr;
+
+use actix_web::dev::RequestHead;
+use actix_web::http::uri::Authority;
+use config::Deployment;
+
+use crate::frontend::cross_site::{host, is_an_address};
+use crate::http::ApiError;
+use crate::node::variables::variable;
+
+/// The whitelist's entry that applies the rule of loopback listeners to every listener. A container
+/// needs it, because it cannot see that its ports are published only on loopback.
+const LOCAL: &str = "local";
+
+/// The host names that a node's settings mention.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HostNames {
+    /// The entries of `--host-whitelist`, if it is set.
+    pub whitelist: Vec<String>,
+    /// The node's name, and the hosts that it advertises.
+    pub own: Vec<String>,
+}
+
+/// The values of `Host` that one listener accepts.
+#[derive(Debug)]
+pub enum HostRule {
+    Any,
+    /// These names, and all that no web page can have. Health checks and logins may use any name.
+    Local(Vec<String>),
+    /// Only these names, for every request, as in etcd.
+    Only(Vec<String>),
+}
+
+impl HostNames {
+    /// The names of `gryadka` and `raftkvd`, which take the whitelist from a variable.
+    pub(crate) fn of(deployment: &Deployment) -> HostNames {
+        let whitelist = variable("GRYADKA_HOST_WHITELIST").unwrap_or_default();
+        let whitelist = whitelist.split(',').map(str::trim).filter(|name| !name.is_empty());
+        let urls = [deployment.peer_url(), deployment.client_url(), deployment.admin_url()];
+        let hosts = urls.iter().flatten().map(|url| url.host().to_owned());
+        HostNames {
+            whitelist: whitelist.map(str::to_owned).collect(),
+            own: hosts.chain([deployment.node.clone()]).collect(),
+        }
+    }
+
+    /// The rule for a listener. As in etcd, a whitelist restricts only those that serve keys. On
+    /// the others it adds names, so that a list of the clients' names locks out no peer or probe.
+    pub(crate) fn rule(&self, is_loopback: bool, serves_keys: bool) -> HostRule {
+        let HostNames { whitelist, own } = self;
+        let lists = |entry: &str| whitelist.iter().any(|it| it == entry);
+        if lists("*") {
+            HostRule::Any
+        } else if serves_keys && !whitelist.is_empty() && !lists(LOCAL) {
+            HostRule::Only(whitelist.clone())
+        } else if is_loopback || lists(LOCAL) {
+            HostRule::Local([&whitelist[..], own, &["localhost".into()]].concat())
+        } else {
+            HostRule::Any
+        }
+    }
+}
+
+impl HostRule {
+    /// Rejects a request under a foreign name. `is_exempt` says whether it may use any name.
+    pub fn check(
+        &self,
+        head: &RequestHead,
+        is_exempt: impl FnOnce() -> bool,
+    ) -> Result<(), ApiError> {
+        let is_accepted = match self {
+            HostRule::Any => true,
+            // HTTP/1.0 requests may lack a Host, but browsers do not use HTTP/1.0.
+            HostRule::Local(names) => {
+                host(head).is_none_or(|host| is_an_address(host) || is_listed(host, names))
+                    || is_exempt()
+            }
+            HostRule::Only(names) => host(head).is_some_and(|host| is_listed(host, names)),
+        };
+        match is_accepted {
+            true => Ok(()),
+            false => Err(ApiError::Misdirected(name(host(head).unwrap_or_default()))),
+        }
+    }
+}
+
+pub fn is_loopback(address: SocketAddr) -> bool {
+    address.ip().to_canonical().is_loopback()
+}
+
+fn is_listed(host: &str, names: &[String]) -> bool {
+    let own = name(host);
+    names.iter().any(|listed| bare(listed).eq_ignore_ascii_case(bare(&own)))
+}
+
+/// A value of `Host` without its port, as a whitelist must have it.
+fn name(host: &str) -> String {
+    host.parse::<Authority>().map_or_else(|_| host.to_owned(), |it| it.host().to_owned())
+}
+
+/// A host without the brackets of an IPv6 address, and without the final dot of an absolute name.
+fn bare(host: &str) -> &str {
+    host.trim_matches(['[', ']']).trim_end_matches('.')
+}
+
+#[cfg(test)]
+mod tests {
+    use actix_web::test::TestRequest;
+
+    use super::*;
+
+    fn rule(whitelist: &str, is_loopback: bool, serves_keys: bool) -> HostRule {
+        let whitelist = whitelist.split_whitespace().map(str::to_owned).collect();
+        HostNames { whitelist, own: vec!["own.example".into()] }.rule(is_loopback, serves_keys)
+    }
+
+    #[test]
+    fn each_listener_accepts_its_names() {
+        let hosts = ["[::1]:1", "localhost.", "OWN.example:1", "proxy.example.:1", "page.example"];
+        // The last column is for an exempt request under the page's name.
+        for (whitelist, is_loopback, serves_keys, expected) in [
+            ("", true, true, "yyynny"),
+            ("", true, false, "yyynny"),
+            ("", false, true, "yyyyyy"),
+            ("*", true, true, "yyyyyy"),
+            ("local *", false, true, "yyyyyy"),
+            ("local", false, true, "yyynny"),
+            ("local proxy.example", false, false, "yyyyny"),
+            ("proxy.example ::1", true, true, "ynnynn"),
+            ("proxy.example", false, true, "nnnynn"),
+            ("proxy.example", true, false, "yyyyny"),
+            ("proxy.example", false, false, "yyyyyy"),
+        ] {
+            let rule = rule(whitelist, is_loopback, serves_keys);
+            let cases = hosts.map(|host| (host, false)).into_iter().chain([(hosts[4], true)]);
+            let found = String::from_iter(cases.map(|(host, is_exempt)| {
+                let request = TestRequest::default().insert_header(("host", host));
+                let checked = rule.check(request.to_http_request().head(), || is_exempt);
+                if checked.is_ok() { 'y' } else { 'n' }
+            }));
+            assert_eq!(found, expected, "{whitelist:?} {is_loopback} {serves_keys}");
+        }
+    }
+
+    #[test]
+    fn the_target_counts_before_the_header_and_only_a_whitelist_needs_either() {
+        let bare = TestRequest::default().to_http_request();
+        assert!(rule("", true, true).check(bare.head(), || false).is_ok());
+        assert!(rule("localhost", true, true).check(bare.head(), || false).is_err());
+        let both = TestRequest::with_uri("http://page.example/k").insert_header(("host", "[::1]"));
+        assert!(rule("", true, true).check(both.to_http_request().head(), || false).is_err());
+    }
+}

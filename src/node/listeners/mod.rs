@@ -1,0 +1,241 @@
+//! A node's listeners. `Clients` opens those for clients and operators, and a `Listener` is the
+//! handle of an open one. Read `accept` first, then follow a connection down the table.
+//!
+//! | file | job |
+//! |---|---|
+//! | `caps` | divides the file descriptors among listeners |
+//! | `sockets` | listens on TCP or on a Unix socket |
+//! | `accept` | accepts sockets and hands each to a thread |
+//! | `dispatch` | begins TLS and chooses the protocol |
+//! | `http1` | the HTTP/1 server and its checks |
+//! | `relay` | forwards non-gRPC requests from HTTP/2 to that server |
+//! | `front`, `hosts` | the listeners of `gryadka-etcd` |
+
+mod accept;
+mod caps;
+mod dispatch;
+mod etcd;
+pub(crate) mod host_rule;
+mod hosts;
+mod http1;
+mod relay;
+mod sockets;
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use actix_web::web;
+use config::{Deployment, Listen};
+use host_rule::{HostNames, is_loopback};
+use net::tls::{Callers, Tls};
+use storage::Disk;
+use tokio::net::{TcpListener, TcpSocket};
+
+use self::caps::{Cap, Descriptors};
+use self::dispatch::{Client, Entrance, Handler, Server};
+pub use self::etcd::{listen_as_etcd, listen_for_bootstrap, try_endpoints};
+use self::http1::{Apis, Routes, Site};
+use self::sockets::Socket;
+use super::error::StartError;
+use super::security::Security;
+use super::threads::{PerThread, Pool};
+use crate::http::{self, ClientState, PeerState};
+use crate::operations::AcceptorAdmin;
+use crate::{grpc, redis};
+
+const BACKLOG: u32 = 1024;
+
+/// Opens the peer listener, if the deployment has one. It runs on the consensus loop, which is the
+/// main thread's event loop.
+pub fn listen_for_peers(
+    deployment: &Deployment,
+    security: &Security,
+    pool: &Pool,
+    state: PeerState,
+    (disk, replica): (Option<Disk>, Option<raft::Replica>),
+    acceptors: Option<AcceptorAdmin>,
+) -> Result<Option<Listener>, StartError> {
+    let Some(address) = deployment.listen.peer else { return Ok(None) };
+    let state = web::Data::new(state);
+    let routes = Routes::Peers(Box::new(move |config| {
+        config.app_data(state.clone()).configure(http::peer_routes);
+        http::peer::inquiries::add_room(config);
+        if let Some(disk) = &disk {
+            config.app_data(disk.clone());
+        }
+        if let Some(replica) = &replica {
+            config.app_data(replica.clone());
+        }
+        if let Some(acceptors) = &acceptors {
+            http::peer::inquiries::add(config, acceptors.clone());
+        }
+    }));
+    let tls = security.tls.clone().map(|tls| (tls, Callers::Certified));
+    let hosts = HostNames::of(deployment).rule(is_loopback(address), false);
+    let site = Site::new(address, tls.is_some(), hosts, routes);
+    let entrance = Entrance::new("peer", tls, Descriptors::available(pool.size()).cap());
+    Ok(Some(serve(bind_named("peer", address)?, entrance, site, &Pool::local())))
+}
+
+/// The state that the listeners for clients and operators share.
+pub struct Clients<'a> {
+    deployment: &'a Deployment,
+    pool: &'a Pool,
+    state: ClientState,
+    tls: Option<Tls>,
+    grpc: grpc::Api,
+    apis: PerThread<Apis>,
+    /// The connection limit that clients of all protocols share.
+    cap: Cap,
+}
+
+impl<'a> Clients<'a> {
+    /// Starts the v3 API and sets the connection limit. Must be called on the consensus loop.
+    pub fn new(
+        deployment: &'a Deployment,
+        security: &Security,
+        pool: &'a Pool,
+        state: ClientState,
+    ) -> Self {
+        let grpc = grpc::Api::start(state.clone());
+        let shared = (state.clone(), security.users(), grpc.clone());
+        let apis = PerThread::new(move || {
+            let (state, users, grpc) = &shared;
+            let users = users.as_ref().map(|users| users.copy());
+            let grpc = grpc.server(users.clone());
+            Apis { state: web::Data::new(state.clone()), users, grpc }
+        });
+        let has_chaos = deployment.chaos != Default::default();
+        let cap =
+            Descriptors::available(pool.size()).cap_with_watchers(has_chaos, Some(&state.metrics));
+        Clients { deployment, pool, state, tls: security.tls.clone(), grpc, apis, cap }
+    }
+
+    /// Listens to clients and operators. The consensus loop serves operators, so that they reach
+    /// a node whose connection threads are saturated.
+    pub fn listen(&self) -> Result<Vec<Listener>, StartError> {
+        let Deployment { node, chaos, listen: Listen { client, admin, .. }, .. } = self.deployment;
+        let scheme = if self.tls.is_some() { "https" } else { "http" };
+        let site = |address, routes| {
+            let routes = Routes::Clients(self.apis.clone(), routes);
+            let hosts = HostNames::of(self.deployment).rule(is_loopback(address), true);
+            Site { has_gateway: true, ..Site::new(address, self.tls.is_some(), hosts, routes) }
+        };
+        let mut listeners = Vec::new();
+        if let Some(address) = *client {
+            let site =
+                Site { is_measured: true, has_grpc: true, ..site(address, http::CLIENT_ROUTES) };
+            let socket = bind_named("client", address)?;
+            listeners.push(self.drained(serve(socket, self.entrance("client"), site, self.pool)));
+            log::info!("{node}: clients at {scheme}://{address}");
+        }
+        if let Some(address) = *admin {
+            let site = Site { is_dashboard: true, ..site(address, http::ADMIN_ROUTES) };
+            let descriptors = Descriptors::available(self.pool.size());
+            let cap = descriptors.cap_with_watchers(*chaos != Default::default(), None);
+            let entrance = Entrance::new("admin", self.tls(), cap);
+            let socket = bind_named("admin", address)?;
+            listeners.push(self.drained(serve(socket, entrance, site, &Pool::local())));
+            log::info!("{node}: admin API and dashboard at {scheme}://{address}");
+        }
+        Ok(listeners)
+    }
+
+    /// Listens to Redis clients.
+    pub fn listen_for_redis(&self, address: SocketAddr) -> Result<Listener, StartError> {
+        let Deployment { cluster, node, host, .. } = self.deployment.clone();
+        let scheme = if self.tls.is_some() { "rediss" } else { "redis" };
+        let identity = redis::Identity { cluster, node, host, address, tls: self.tls.clone() };
+        let api = redis::Api::start(&self.state, identity, self.deployment.redis_order);
+        let shared = api.clone();
+        let (socket, apis) = (bind_named("redis", address)?, self.apis.clone());
+        let task = accept::start(socket, self.entrance("redis"), self.pool, move || {
+            let server = redis::Server::new(shared.clone(), apis.get().users.clone());
+            let handler: Handler = Box::new(move |Client { stream, connection, caller }| {
+                Box::pin(redis::serve(server.clone(), stream, connection, caller))
+            });
+            Box::pin(std::future::ready(Server::Streams(handler)))
+        });
+        log::info!("{}: Redis clients at {scheme}://{address}", self.deployment.node);
+        Ok(Listener { task, grpc: None, redis: Some(api) })
+    }
+
+    fn tls(&self) -> Option<(Tls, Callers)> {
+        self.tls.clone().map(|tls| (tls, Callers::All))
+    }
+
+    fn entrance(&self, name: &'static str) -> Entrance {
+        let mut entrance = Entrance::new(name, self.tls(), self.cap.clone());
+        entrance.chaos = self.state.chaos.clone();
+        entrance
+    }
+
+    /// Attaches the v3 API to `listener`, so that `Listener::drain` stops that API too.
+    fn drained(&self, mut listener: Listener) -> Listener {
+        listener.grpc = Some(self.grpc.clone());
+        listener
+    }
+}
+
+/// An open listener. Dropping it closes the socket and all of its connections.
+pub struct Listener {
+    task: accept::AcceptLoop,
+    grpc: Option<grpc::Api>,
+    redis: Option<Arc<redis::Api>>,
+}
+
+impl Listener {
+    /// Tells v3 and Redis clients to move to another node.
+    pub fn drain(&self) {
+        if let Some(grpc) = &self.grpc {
+            grpc.stop();
+        }
+        if let Some(redis) = &self.redis {
+            redis.stop();
+        }
+    }
+
+    /// Closes a listener for clients, and waits until its connections are idle. Does nothing for
+    /// the peer listener, which serves until it is dropped.
+    pub async fn close(&self) {
+        if self.grpc.is_some() || self.redis.is_some() {
+            self.task.close().await;
+        }
+    }
+}
+
+/// Starts an HTTP server on `socket`, under the TLS settings and connection limit of `entrance`.
+///
+/// It accepts on the caller's event loop, and serves on the loops of `pool`. With `Pool::local`, a
+/// request never waits for another thread to wake up, which on a small machine takes longer than
+/// the request itself. actix-web's own server is not used, because it cannot serve on the caller's
+/// loop, and balances its threads only by their number of connections.
+fn serve(socket: Socket, entrance: Entrance, site: Site, pool: &Pool) -> Listener {
+    let (site, shared) = (Arc::new(site), entrance.clone());
+    let task = accept::start(socket, entrance, pool, move || http1::build(site.clone(), &shared));
+    Listener { task, grpc: None, redis: None }
+}
+
+fn bind_named(listener: &'static str, address: SocketAddr) -> Result<Socket, StartError> {
+    bind(address).map(Socket::Tcp).map_err(|error| StartError::Listen { listener, address, error })
+}
+
+fn bind(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    bind_socket(socket, address)
+}
+
+fn bind_socket(socket: TcpSocket, address: SocketAddr) -> io::Result<TcpListener> {
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
+/// Checks that every listener's address can be bound. Call it before anything is written.
+pub fn try_addresses(deployment: &Deployment) -> Result<(), StartError> {
+    for (listener, address) in deployment.listen.each() {
+        bind_named(listener, address)?;
+    }
+    Ok(())
+}
