@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use acceptor_store::{AcceptorStore, StoreError};
-use caspaxos::repair::readiness::{OwnAcceptor, Reach};
+use caspaxos::repair::readiness::{OwnAcceptor, Reachability};
 use caspaxos::{AcceptorId, Call, Reply};
 use health::status::Repair;
 use identity::ClusterId;
@@ -24,7 +24,7 @@ pub struct StoreProblems {
     /// The cluster whose quorums may include the embedded acceptor, if any.
     counts_in: Mutex<Option<ClusterId>>,
     /// Whether the peers can reach the embedded acceptor.
-    reach: Mutex<Reach>,
+    reach: Mutex<Reachability>,
     observed: Mutex<BTreeMap<AcceptorId, Problems>>,
     /// The repair in progress, if any.
     repair: Mutex<Option<Repair>>,
@@ -57,7 +57,7 @@ impl StoreProblems {
         *self.counts_in.lock().unwrap_or_else(PoisonError::into_inner) = cluster;
     }
 
-    pub fn set_reach(&self, reach: Reach) {
+    pub fn set_reach(&self, reach: Reachability) {
         *self.reach.lock().unwrap_or_else(PoisonError::into_inner) = reach;
     }
 

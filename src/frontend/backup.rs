@@ -7,13 +7,13 @@ use std::io::{self, BufWriter, Write};
 use std::time::Duration;
 
 use backup::etcd::{Listed, Provenance, Snapshot};
-use backup::{Entry, EtcdHeading, Format, Writer};
+use backup::{Entry, Format, SnapshotMetadata, Writer};
 use bytes::Bytes;
 use futures::SinkExt;
 use futures::channel::mpsc;
 use futures::executor::block_on;
 use identity::{ClusterId, FeatureLevel};
-use kv::Refusal;
+use kv::RequestError;
 use os::spawn_background;
 use raft::{LogId, Member, Members, Replica, State, V3Reader};
 use service::LocalView;
@@ -81,7 +81,7 @@ fn take_turn() -> Result<Grant, ApiError> {
 pub(crate) async fn stream_etcd(
     local: Local,
     has_users_file: bool,
-) -> Result<(EtcdHeading, Parts), ApiError> {
+) -> Result<(SnapshotMetadata, Parts), ApiError> {
     let (turn, state, is_current) = (take_turn()?, local.replica.state().clone(), local.is_current);
     let ((mut lines, parts), (announce, heading)) = (mpsc::channel(MAX_PARTS), oneshot::channel());
     let cluster = local.cluster;
@@ -99,7 +99,7 @@ pub(crate) async fn stream_etcd(
         let (_, reader) = state.export_with_v3(look).map_err(io::Error::other)?;
         let snapshot = Snapshot::new(&reader, provenance)?;
         let (size_bytes, revision) = (snapshot.size_bytes(), snapshot.revision());
-        let _ = announce.send(EtcdHeading { size_bytes, revision, is_current, has_v2_keys });
+        let _ = announce.send(SnapshotMetadata { size_bytes, revision, is_current, has_v2_keys });
         let written = snapshot.write(&mut out).and_then(|()| out.flush());
         // Discard the buffer, because dropping the `BufWriter` would try to flush it again.
         drop(out.into_parts());
@@ -254,7 +254,7 @@ struct Export {
 
 impl Export {
     /// Writes all lines, and returns the Raft log index that they reflect. v3 keys need `stored`.
-    fn run(mut self, view: &dyn LocalView, stored: Option<State>) -> Result<u64, Refusal> {
+    fn run(mut self, view: &dyn LocalView, stored: Option<State>) -> Result<u64, RequestError> {
         let is_extended = self.writer.format() >= Format::Extended;
         let mut sent = Ok(());
         let mut take = |nodes| {
@@ -274,7 +274,7 @@ impl Export {
         send(&mut self.lines, self.writer.end(Some(log_index))).map(|()| log_index)
     }
 
-    fn v3(&mut self, reader: &V3Reader) -> Result<(), Refusal> {
+    fn v3(&mut self, reader: &V3Reader) -> Result<(), RequestError> {
         let export = reader.export().map_err(failed)?;
         self.entries([Entry::Revision(export.revision)])?;
         let auth = reader.export_auth().map_err(failed)?;
@@ -295,17 +295,17 @@ impl Export {
         Ok(())
     }
 
-    fn entries(&mut self, entries: impl IntoIterator<Item = Entry>) -> Result<(), Refusal> {
+    fn entries(&mut self, entries: impl IntoIterator<Item = Entry>) -> Result<(), RequestError> {
         send(&mut self.lines, self.writer.entries(entries))
     }
 }
 
 /// Sends one chunk, with a timeout so that a stalled client cannot pin a store snapshot forever.
-fn send(lines: &mut Lines, part: Vec<u8>) -> Result<(), Refusal> {
+fn send(lines: &mut Lines, part: Vec<u8>) -> Result<(), RequestError> {
     let sent = tokio::time::timeout(STALL_TIMEOUT, lines.send(Ok(part.into())));
     block_on(sent).ok().and_then(Result::ok).ok_or_else(|| failed("its client stopped reading"))
 }
 
-fn failed(why: impl ToString) -> Refusal {
-    Refusal::Failed(why.to_string())
+fn failed(why: impl ToString) -> RequestError {
+    RequestError::Failed(why.to_string())
 }

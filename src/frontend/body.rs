@@ -8,7 +8,7 @@ use std::time::Duration;
 use actix_web::http::header::{CONTENT_LENGTH, HeaderMap, TRANSFER_ENCODING};
 use actix_web::web::{Bytes, BytesMut, Payload};
 use futures::StreamExt;
-use kv::{Key, MAX_VALUE_BYTES, Refusal};
+use kv::{Key, MAX_VALUE_BYTES, RequestError};
 use os::address::HttpUrl;
 use percent_encoding::percent_decode_str;
 use service::clients;
@@ -128,7 +128,7 @@ async fn read_all(
 
 /// Waits for the memory of a large body. Meanwhile the part of it that a client's buffers can hold
 /// is charged to the share `backlog`, as for a gRPC call.
-async fn reserve(budget: &Arc<Budget>, body_bytes: usize) -> Result<Reservation, Refusal> {
+async fn reserve(budget: &Arc<Budget>, body_bytes: usize) -> Result<Reservation, RequestError> {
     let (bytes, buffered_bytes) = (OVERHEAD_BYTES + body_bytes, body_bytes.min(OVERHEAD_BYTES));
     let (mut memory, mut waiting) = (budget.nothing(), context().memory().backlog.nothing());
     if memory.try_resize_or_borrow(bytes) {
@@ -273,7 +273,10 @@ mod tests {
         let held = budget.try_reserve(140 << 10).unwrap();
         assert_eq!(read(SMALL_BYTES).await.unwrap().0.len(), SMALL_BYTES);
         let rejected = read(SMALL_BYTES + 1).await.err();
-        assert!(matches!(rejected, Some(ApiError::Refused(Refusal::Overloaded))), "{rejected:?}");
+        assert!(
+            matches!(rejected, Some(ApiError::Refused(RequestError::Overloaded))),
+            "{rejected:?}"
+        );
         let mut waiting = Box::pin(read(2 * SMALL_BYTES));
         assert!(futures::poll!(&mut waiting).is_pending());
         drop(held);

@@ -4,7 +4,7 @@ use actix_web::http::StatusCode;
 use actix_web::http::header::{ALLOW, CONNECTION, WWW_AUTHENTICATE};
 use actix_web::{HttpResponse, ResponseError};
 use kv::v2::Failure;
-use kv::{BadConsistency, BadKey, BadRequestId, Refusal};
+use kv::{BadConsistency, BadKey, BadRequestId, RequestError};
 use raft::ChangeError;
 use serde_json::json;
 
@@ -64,19 +64,24 @@ pub enum ApiError {
     TooManyConnections(usize),
     /// The consensus protocol did not complete the request.
     #[error(transparent)]
-    Refused(#[from] Refusal),
+    Refused(#[from] RequestError),
 }
 
 impl ApiError {
     /// `unknown` if the command may have run, `failed` if not, or `None` for a client error.
     pub(crate) fn outcome(&self) -> Option<&'static str> {
         match self {
-            ApiError::Refused(Refusal::Unknown(_)) => Some("unknown"),
+            ApiError::Refused(RequestError::Unknown(_)) => Some("unknown"),
             ApiError::Refused(
-                Refusal::Failed(_) | Refusal::Stopping | Refusal::Overloaded | Refusal::Full(_),
+                RequestError::Failed(_)
+                | RequestError::Stopping
+                | RequestError::Overloaded
+                | RequestError::Full(_),
             )
             | ApiError::TooManyConnections(_) => Some("failed"),
-            ApiError::Refused(Refusal::TooLarge(_) | Refusal::IdReused | Refusal::Superseded)
+            ApiError::Refused(
+                RequestError::TooLarge(_) | RequestError::IdReused | RequestError::Superseded,
+            )
             | ApiError::Malformed(_)
             | ApiError::Forbidden(_)
             | ApiError::Unauthorized(_)
@@ -109,7 +114,7 @@ impl ApiError {
             | ApiError::TooSlow(_)
             | ApiError::TooManyConnections(_)
             // A stopping node closes it too, so that the client does not reuse it.
-            | ApiError::Refused(Refusal::Stopping) => {
+            | ApiError::Refused(RequestError::Stopping) => {
                 response.insert_header((CONNECTION, "close")).force_close();
             }
             ApiError::NotFound(_)
@@ -177,18 +182,18 @@ impl ResponseError for ApiError {
             ApiError::NotFound(_) => StatusCode::NOT_FOUND,
             ApiError::Conflict(_) => StatusCode::CONFLICT,
             ApiError::MethodNotAllowed(_) => StatusCode::METHOD_NOT_ALLOWED,
-            ApiError::TooLarge(_) | ApiError::Refused(Refusal::TooLarge(_)) => {
+            ApiError::TooLarge(_) | ApiError::Refused(RequestError::TooLarge(_)) => {
                 StatusCode::PAYLOAD_TOO_LARGE
             }
             ApiError::TooSlow(_) => StatusCode::REQUEST_TIMEOUT,
-            ApiError::Refused(Refusal::Overloaded) => StatusCode::TOO_MANY_REQUESTS,
+            ApiError::Refused(RequestError::Overloaded) => StatusCode::TOO_MANY_REQUESTS,
             ApiError::TooManyConnections(_)
-            | ApiError::Refused(Refusal::Failed(_) | Refusal::Stopping) => {
+            | ApiError::Refused(RequestError::Failed(_) | RequestError::Stopping) => {
                 StatusCode::SERVICE_UNAVAILABLE
             }
-            ApiError::Refused(Refusal::Unknown(_)) => StatusCode::GATEWAY_TIMEOUT,
-            ApiError::Refused(Refusal::Full(_)) => StatusCode::INSUFFICIENT_STORAGE,
-            ApiError::Refused(Refusal::IdReused | Refusal::Superseded) => {
+            ApiError::Refused(RequestError::Unknown(_)) => StatusCode::GATEWAY_TIMEOUT,
+            ApiError::Refused(RequestError::Full(_)) => StatusCode::INSUFFICIENT_STORAGE,
+            ApiError::Refused(RequestError::IdReused | RequestError::Superseded) => {
                 StatusCode::UNPROCESSABLE_ENTITY
             }
         }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use health::status::Redundancy;
 use health::{Cause, Facts, Finding, Health};
-use kv::Refusal;
+use kv::RequestError;
 use service::node::context::context;
 
 use super::{ClientState, Configurations};
@@ -32,7 +32,7 @@ impl ClientState {
     /// can tell that it has no quorum only from `redundancy`, a survey of its acceptors.
     pub(crate) async fn observe_health(&self, redundancy: Option<&Redundancy>) -> Health {
         let facts = self.health_facts().await;
-        let outage = self.service.quorum.outage().map(|lag| Refusal::from(lag).to_string());
+        let outage = self.service.quorum.outage().map(|lag| RequestError::from(lag).to_string());
         let is_alone = self.acceptors().and(redundancy).is_some_and(Redundancy::lacks_quorum);
         let read_error = outage.or(is_alone.then(|| "too few acceptors respond to it".into()));
         Facts { read_error: facts.read_error.clone().or(read_error), ..facts }.assess()
@@ -54,15 +54,15 @@ impl ClientState {
     }
 
     /// Fails while the node rejects clients, or is not yet shown in the member list.
-    fn check_open(&self) -> Result<(), Refusal> {
+    fn check_open(&self) -> Result<(), RequestError> {
         self.check_no_restore_began(true)?;
         if self.service.v3().is_some_and(|v3| v3.awaits_users()) {
-            return Err(Refusal::Failed(
+            return Err(RequestError::Failed(
                 "clients are rejected until --root-password-file has been applied".into(),
             ));
         }
         let unlisted =
-            || Refusal::Failed("the members do not show this node's client URL yet".into());
+            || RequestError::Failed("the members do not show this node's client URL yet".into());
         self.service.is_shown().then_some(()).ok_or_else(unlisted)
     }
 

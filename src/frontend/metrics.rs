@@ -12,7 +12,7 @@ use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntGauge, Registry, exponential_buckets};
 use service::RepeatedWarning;
-use service::clients::Described;
+use service::clients::LogSuffix;
 use storage::{Disk, Work};
 
 use super::v2_counts::Operations;
@@ -119,7 +119,7 @@ impl Metrics {
             let mut slow = self.slow_ones.lock().expect("nothing panics while it holds it");
             let seconds = took.as_secs_f64();
             slow.say(&format_args!(
-                "slow: {api} {method} took {seconds:.1} s (outcome: {outcome}){Described}"
+                "slow: {api} {method} took {seconds:.1} s (outcome: {outcome}){LogSuffix}"
             ));
         }
     }
@@ -163,7 +163,7 @@ impl Metrics {
             let mut slow = self.slow_ones.lock().expect("nothing panics while it holds it");
             let id = id().map_or_else(String::new, |id| format!(" (request {id:?})"));
             slow.say(&format_args!(
-                "slow: {method} {path}{id} took {:.1} s and was answered with {status}{Described}",
+                "slow: {method} {path}{id} took {:.1} s and was answered with {status}{LogSuffix}",
                 took.as_secs_f64()
             ));
         }

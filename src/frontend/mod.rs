@@ -16,7 +16,7 @@ mod state;
 mod v2_counts;
 
 pub use connection::activity::Activity;
-pub use connection::chunked_reads::{Portions, Stream};
+pub use connection::chunked_reads::{ChunkedReader, Stream};
 pub use connection::connections::Connections;
 pub use cross_site::Guard;
 pub use error::ApiError;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use config::{ChaosNode, EtcdOptions};
 use identity::{FeatureLevel, OwnCluster, ReplicaId, RestoreMark};
-use kv::{Consistency, Refusal};
+use kv::{Consistency, RequestError};
 use net::chaos::Chaos;
 use net::tls::Caller;
 use os::address::HttpUrl;
@@ -93,7 +93,7 @@ impl ClientState {
 
     /// The restore mark, which says whether a restore is running, as confirmed by a quorum. No
     /// write under a lower mark can commit any more.
-    pub(crate) async fn restore_mark(&self) -> Result<RestoreMark, Refusal> {
+    pub(crate) async fn restore_mark(&self) -> Result<RestoreMark, RequestError> {
         loop {
             // A proposer may learn of a restore from a single acceptor. Only a read that begins
             // afterwards shows that a quorum rejects earlier writes, so retry if the mark changed.
@@ -113,17 +113,19 @@ impl ClientState {
 
     /// Rejects a request early during a restore. The protocol checks writes again as it orders
     /// them.
-    pub(crate) async fn check_not_restoring(&self) -> Result<(), Refusal> {
+    pub(crate) async fn check_not_restoring(&self) -> Result<(), RequestError> {
         match self.is_restoring() {
-            true => self.check_mark(Box::pin(self.restore_mark()).await?).map_err(Refusal::Failed),
+            true => {
+                self.check_mark(Box::pin(self.restore_mark()).await?).map_err(RequestError::Failed)
+            }
             false => Ok(()),
         }
     }
 
     /// Fails if a restore is running. Call this after a request completes, because a lagging node
     /// may have learned of the restore only while serving the request.
-    pub(crate) fn check_no_restore_began(&self, is_read: bool) -> Result<(), Refusal> {
-        let refusal = if is_read { Refusal::Failed } else { Refusal::Unknown };
+    pub(crate) fn check_no_restore_began(&self, is_read: bool) -> Result<(), RequestError> {
+        let refusal = if is_read { RequestError::Failed } else { RequestError::Unknown };
         self.check_mark(self.service.restore_mark()).map_err(refusal)
     }
 

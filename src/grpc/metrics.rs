@@ -12,7 +12,7 @@ use prometheus::{
     register_int_counter, register_int_counter_vec,
 };
 use service::clients;
-use service::clients::Ended;
+use service::clients::RequestSummary;
 
 use super::call::Requests;
 use super::method::{Access, Method, Shape};
@@ -180,7 +180,7 @@ impl Measurement {
         if let Some(Error::AuthFailed | Error::InvalidAuthToken) = error {
             clients::update_audit(|entry| entry.login_failed = true);
         }
-        clients::end_request(Ended { api: "v3", operation: name, outcome, took });
+        clients::end_request(RequestSummary { api: "v3", operation: name, outcome, took });
     }
 }
 
@@ -189,7 +189,7 @@ impl Drop for Measurement {
         if !self.has_ended {
             self.method.handled("Canceled").inc();
             let ([.., operation], took) = (self.method.labels, self.took());
-            clients::end_request(Ended { api: "v3", operation, outcome: "unknown", took });
+            clients::end_request(RequestSummary { api: "v3", operation, outcome: "unknown", took });
         }
         if let Some(handling) = &self.method.handling {
             handling.observe(self.began.elapsed().as_secs_f64());

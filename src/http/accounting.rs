@@ -8,7 +8,7 @@ use actix_web::http::header::{AUTHORIZATION, ETAG};
 use actix_web::http::{Method, StatusCode};
 use service::clients;
 use service::clients::audit::{Action, Entry};
-use service::clients::{Ended, audit};
+use service::clients::{RequestSummary, audit};
 
 use super::access;
 use super::routes::{RAW_KEYS, Route, V2_KEYS};
@@ -77,7 +77,7 @@ impl Drop for Accounting {
     fn drop(&mut self) {
         let (operation, outcome) = (self.method.as_str(), self.outcome.label());
         let took = self.began.elapsed();
-        clients::end_request(Ended { api: self.api, operation, outcome, took });
+        clients::end_request(RequestSummary { api: self.api, operation, outcome, took });
     }
 }
 

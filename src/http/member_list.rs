@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use actix_web::{HttpResponse, web};
 use identity::OwnCluster;
-use kv::Refusal;
+use kv::RequestError;
 use peer::{FOUNDING_PATH, MEMBERS_PATH};
-use raft::bootstrap::etcd::cluster_match::Roster;
+use raft::bootstrap::etcd::cluster_match::MemberList;
 use raft::{Replica, ReplicaId};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -45,7 +45,7 @@ pub fn add(config: &mut web::ServiceConfig, replica: Replica, cluster: OwnCluste
         let name = |id| members.profiles.get(id).map(|it| it.name.clone()).unwrap_or_default();
         let listed =
             members.membership.nodes().map(|(id, it)| (*id, (name(id), it.peer_url.clone())));
-        let roster = Roster { members: listed.collect(), removed: members.retired.clone() };
+        let roster = MemberList { members: listed.collect(), removed: members.retired.clone() };
         let (cluster, nonces) = (cluster.get(), &members.nonces);
         let running =
             json!({ "cluster": cluster, "nonces": nonces, "charter": charter, "roster": roster });
@@ -78,7 +78,9 @@ fn list_as_etcd(replica: &Replica, cluster: &OwnCluster) -> ApiResult {
     }));
     // An error makes Patroni ask another member, whereas it would accept an empty list.
     if listed.is_empty() {
-        return Err(Refusal::Failed("this member has not joined its cluster yet".into()).into());
+        return Err(
+            RequestError::Failed("this member has not joined its cluster yet".into()).into()
+        );
     }
     Ok(with_cluster(HttpResponse::Ok(), cluster).json(listed))
 }

@@ -25,7 +25,7 @@ pub use routes::{ADMIN_ROUTES, CLIENT_ROUTES, Route, add_all as add_routes, peer
 
 pub use crate::frontend::backup::provenance;
 pub use crate::frontend::{
-    Activity, ApiError, ClientState, Configurations, Connections, Guard, Metrics, Portions,
+    Activity, ApiError, ChunkedReader, ClientState, Configurations, Connections, Guard, Metrics,
     Protocol, SEND_TIMEOUT, Stream,
 };
 

@@ -10,7 +10,7 @@ use actix_web::http::header::{AUTHORIZATION, HeaderValue};
 use actix_web::middleware::Next;
 use actix_web::{HttpMessage, HttpRequest, web};
 use etcd_proto::{Code, Error};
-use kv::Refusal;
+use kv::RequestError;
 use net::tls::Caller;
 use service::V3;
 use service::consensus::raft_loop::Task;
@@ -85,7 +85,7 @@ async fn readmit(client: V3, response: ServiceResponse) -> ServiceResponse {
     let why = "permissions changed during the request; it may have taken effect";
     let error = match is_read(response.request()) {
         true => rejection(error),
-        false => Refusal::Unknown(why.into()).into(),
+        false => RequestError::Unknown(why.into()).into(),
     };
     let refusal = refuse(response.request().path(), error);
     response.into_response(refusal)
@@ -155,7 +155,7 @@ fn rejection(error: Error) -> ApiError {
         Error::PermissionDenied | Error::UserNotFound => {
             ApiError::Forbidden("this needs a user with the role root".into())
         }
-        Error::TooManyRequests => Refusal::Overloaded.into(),
+        Error::TooManyRequests => RequestError::Overloaded.into(),
         error if error.code() == Code::FailedPrecondition => ApiError::Forbidden(error.to_string()),
         Error::AuthFailed | Error::InvalidAuthToken => ApiError::Unauthorized(WRONG_LOGIN),
         _ => ApiError::Unauthorized(UNAUTHORIZED),

@@ -30,7 +30,7 @@ use crate::http::{ClientState, PeerState};
 use crate::operations::{AcceptorAdmin, scrub};
 
 /// The parts of a node that have started so far.
-pub struct Assembly<'a> {
+pub struct NodeBuilder<'a> {
     deployment: &'a Deployment,
     front: Option<EtcdFront>,
     /// The event loops of acceptors and shards.
@@ -48,7 +48,7 @@ pub struct Assembly<'a> {
     pub disk: NodeDisk,
 }
 
-impl<'a> Assembly<'a> {
+impl<'a> NodeBuilder<'a> {
     /// Loads the certificates and users, and checks for safety copies in the data directory.
     pub fn prepare(
         deployment: &'a Deployment,
@@ -74,7 +74,7 @@ impl<'a> Assembly<'a> {
             replica: None,
             chaos: chaos.clone(),
         };
-        Ok(Assembly {
+        Ok(NodeBuilder {
             deployment,
             front,
             arbiters: Vec::new(),

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use acceptor_store::{
-    AcceptorIdentity, AcceptorStore, ConfigurationFileError, EmbeddedStore, Protected, RedisError,
-    RedisStore, StoreError, read_configuration,
+    AcceptorIdentity, AcceptorStore, ConfigurationFileError, EmbeddedStore, RedisError, RedisStore,
+    SafetyCopyStore, StoreError, read_configuration,
 };
 use actix::{Addr, Arbiter, ArbiterHandle, Recipient};
 use caspaxos::{AcceptorAddress, AcceptorId, Configuration, Settings};
-use config::{AcceptorPlace, AcceptorRef, Deployment, ProposerActor};
+use config::{AcceptorLocation, AcceptorRef, Deployment, ProposerActor};
 use identity::Nonce;
 use identity::start::Flags;
 use kv::Consistency;
@@ -27,7 +27,7 @@ use service::node::context::context;
 use storage::{DataDirectory, OpenError};
 
 use super::error::StartError;
-use super::store::acceptor_repair::{Followed, StandIn};
+use super::store::acceptor_repair::{CorruptStore, MonitoredStore};
 use super::store::disk::NodeDisk;
 use super::store::repair::Repair;
 use super::store::safety_copies::SafetyCopies;
@@ -77,7 +77,7 @@ pub fn start_own_acceptor(
     let store: Box<dyn AcceptorStore> = match repair.start(disk, open, unopened)?.0 {
         None => {
             log::warn!("acceptor {acceptor} waits for a proposer with self-repair to repair it");
-            Box::new(StandIn(repair, Nonce(rand::random())))
+            Box::new(CorruptStore(repair, Nonce(rand::random())))
         }
         Some(opened) => {
             if self_repair && deployment.actors.proposer.is_none() {
@@ -87,9 +87,9 @@ pub fn start_own_acceptor(
             let heeds_callers = deployment.listen.peer.is_some() && !deployment.await_restore;
             let guard = heeds_callers.then(Default::default);
             let copies = SafetyCopies::new(acceptor.clone(), &disk.data);
-            // `Protected` saves safety copies, and `Followed` keeps the repair record current.
-            Box::new(Followed::new(
-                Protected::new(acceptor.clone(), opened, copies),
+            // `SafetyCopyStore` saves safety copies, and `MonitoredStore` keeps the repair record current.
+            Box::new(MonitoredStore::new(
+                SafetyCopyStore::new(acceptor.clone(), opened, copies),
                 self_repair.then_some(repair),
                 guard,
                 disk.problems.clone(),
@@ -293,10 +293,10 @@ fn check_redis(deployment: &Deployment, configuration: &Configuration) -> Result
 /// Returns the initial configuration that the deployment file defines.
 fn founding(deployment: &Deployment, proposer: &ProposerActor) -> Configuration {
     let location = |acceptor: &AcceptorRef| match &acceptor.place {
-        AcceptorPlace::Redis { storage, is_transient } => {
+        AcceptorLocation::Redis { storage, is_transient } => {
             Some(Location::Redis { address: storage.clone(), is_transient: *is_transient })
         }
-        AcceptorPlace::Node { node } => {
+        AcceptorLocation::Node { node } => {
             let own = || deployment.peer_url();
             deployment.peers.get(node).cloned().or_else(own).map(Location::Peer)
         }
@@ -338,7 +338,7 @@ impl Links {
                 let mut store = RedisStore::new(address, &self.cluster, id, is_transient);
                 let name = clocks::acceptor_name(id);
                 store.report_clock(Box::new(move |unix_ms, requested| {
-                    if let Some(reading) = clocks::Reading::new(unix_ms, Some(requested)) {
+                    if let Some(reading) = clocks::ClockReading::new(unix_ms, Some(requested)) {
                         context().clocks.note(name.clone(), reading);
                     }
                 }));
@@ -346,7 +346,9 @@ impl Links {
                 let store = match is_transient {
                     // A transient store gets no safety copies: it may be stale after each restart.
                     true => self.problems.observe(id, store),
-                    false => self.problems.observe(id, Protected::new(id.clone(), store, copies)),
+                    false => {
+                        self.problems.observe(id, SafetyCopyStore::new(id.clone(), store, copies))
+                    }
                 };
                 let route = match Acceptor::start_over(id, store) {
                     Ok((acceptor, _)) => AcceptorRoute::Local(acceptor.recipient()),

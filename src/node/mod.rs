@@ -1,7 +1,7 @@
 //! Starts a node's actors and listeners from its deployment file, and shuts them down cleanly.
 //!
 //! `run` is the entry point, and `StartError` says why a start failed. Read `builder.rs` first:
-//! its `Assembly` starts the protocols (`caspaxos.rs`, `replica.rs`) and then the `listeners`.
+//! its `NodeBuilder` starts the protocols (`caspaxos.rs`, `replica.rs`) and then the `listeners`.
 
 mod builder;
 mod caspaxos;
@@ -40,7 +40,7 @@ pub use store::directories::{check_directories, is_volume};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
-use self::builder::Assembly;
+use self::builder::NodeBuilder;
 use self::listeners::Listener;
 use self::monitors::health::HealthWatch;
 pub use self::monitors::peers::probe_peer;
@@ -149,7 +149,7 @@ impl Node {
         try_addresses(deployment)?;
         let replacement = front.as_ref().map(|front| front.replacement.clone());
 
-        let mut assembly = Assembly::prepare(deployment, front)?;
+        let mut assembly = NodeBuilder::prepare(deployment, front)?;
         assembly.start_acceptor()?;
         assembly.start_proposer(threads)?;
         assembly.start_replica(threads).await?;
@@ -161,7 +161,7 @@ impl Node {
         let listeners = assembly.listen(&pool)?;
 
         let disk = assembly.disk.opened();
-        let Assembly { security, services, replica, repair, arbiters, .. } = assembly;
+        let NodeBuilder { security, services, replica, repair, arbiters, .. } = assembly;
         spawn_background(security.reload_at(hangup));
         let load = deployment.actors.load.as_ref().map(start_load);
         let name = deployment.node.clone();

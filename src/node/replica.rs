@@ -15,8 +15,8 @@ use os::address::HttpUrl;
 use os::{lock, spawn_background};
 use peer::{OtherReplicas, ReplicaLinks, ServeReplica, raised};
 use raft::{
-    Blocking, Doubt, Jobs, Options, Profile, Replica, ReplicaId, SelfRepair, Settings, Snapshots,
-    Store,
+    Blocking, DistrustReason, Jobs, Options, Profile, Replica, ReplicaId, SelfRepair, Settings,
+    Snapshots, Store,
 };
 use serde_json::json;
 use service::consensus::raft_loop::RaftLoop;
@@ -91,7 +91,7 @@ pub async fn start_replica(
             (None, false) => SelfRepair::Off,
         },
         // A doubt is a reason not to trust the store until it has been checked or repaired.
-        doubt: Doubt::in_mode(mode),
+        doubt: DistrustReason::in_mode(mode),
         ..Options::default()
     };
     if extra.doubt.is_some() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use health::status::{Contact, LogStatus, Progress, ReplicaStatus};
 use identity::FeatureLevel;
 use kv::v2::Node;
-use kv::{Answer, Key, Listed, Refusal, Scope};
+use kv::{Key, KeyListing, KeyResponse, RequestError, Scope};
 use serde_json::{Value, json};
 use service::node::context::context;
 use service::node::round_trips;
@@ -15,15 +15,15 @@ use super::{election_timeout, standby};
 use crate::actors::Replica;
 
 impl LocalView for Replica {
-    fn get(&self, key: &Key) -> Result<Answer, Refusal> {
+    fn get(&self, key: &Key) -> Result<KeyResponse, RequestError> {
         self.0.state().get(key)
     }
 
-    fn list(&self, prefix: &str, scope: Scope) -> Result<Listed, Refusal> {
+    fn list(&self, prefix: &str, scope: Scope) -> Result<KeyListing, RequestError> {
         self.0.state().list(prefix, scope)
     }
 
-    fn export_nodes(&self, take: &mut dyn FnMut(Vec<Node>) -> bool) -> Result<u64, Refusal> {
+    fn export_nodes(&self, take: &mut dyn FnMut(Vec<Node>) -> bool) -> Result<u64, RequestError> {
         self.0.state().export_nodes(take)
     }
 
@@ -141,8 +141,9 @@ impl LocalView for Replica {
         json!(status)
     }
 
-    fn hash(&self) -> Result<Value, Refusal> {
-        let hash = self.0.state().hash().map_err(|error| Refusal::Failed(error.to_string()))?;
+    fn hash(&self) -> Result<Value, RequestError> {
+        let hash =
+            self.0.state().hash().map_err(|error| RequestError::Failed(error.to_string()))?;
         Ok(json!({
             "appliedIndex": hash.applied.index(),
             "changes": hash.applied.changes,

@@ -4,7 +4,7 @@
 use caspaxos::{Configuration, ReconfigurationError};
 use futures::future::join_all;
 use identity::{FeatureLevel, Raise};
-use kv::{Command, Key, Refusal};
+use kv::{Command, Key, RequestError};
 use peer::{Batch, BatchCalls, PeerClient};
 use raft::ChangeError;
 use service::Service;
@@ -39,19 +39,21 @@ impl Upgrader<'_> {
     }
 
     /// The feature level, confirmed by a quorum.
-    pub async fn level(&self) -> Result<FeatureLevel, Refusal> {
+    pub async fn level(&self) -> Result<FeatureLevel, RequestError> {
         self.index().await.map(|_| self.known_level())
     }
 
     /// Returns the cluster's change index, confirmed by a quorum. A new key gets a higher index.
-    pub async fn index(&self) -> Result<u64, Refusal> {
+    pub async fn index(&self) -> Result<u64, RequestError> {
         let absent = Key::try_from("\0absent").expect("a constant");
         let Some(acceptors) = self.acceptors else {
             let index = self.service.submit(absent.clone(), Command::Get).await?.index;
             let Some(level) = self.service.level_due() else { return Ok(index) };
             // A new cluster serves reads before its initial level is committed, so commit it now.
             let raised = self.service.raise(Raise::FeatureLevel(level)).await;
-            raised.map_err(|error| Refusal::Failed(format!("the cluster is starting: {error}")))?;
+            raised.map_err(|error| {
+                RequestError::Failed(format!("the cluster is starting: {error}"))
+            })?;
             return Ok(self.service.submit(absent, Command::Get).await?.index);
         };
         let collected = acceptors.service().submit(absent, Command::Get).await?.index;
@@ -87,8 +89,10 @@ impl Upgrader<'_> {
             // Call all acceptors, so that any that missed the step record the new feature level.
             // The result of the call does not matter.
             Ok(_) => drop(acceptors.copies(&Key::configuration()).await),
-            Err(error @ ReconfigurationError::Unknown) => Err(Refusal::Unknown(error.to_string()))?,
-            Err(error) => Err(Refusal::Failed(error.to_string()))?,
+            Err(error @ ReconfigurationError::Unknown) => {
+                Err(RequestError::Unknown(error.to_string()))?
+            }
+            Err(error) => Err(RequestError::Failed(error.to_string()))?,
         }
         Ok(())
     }
@@ -96,7 +100,7 @@ impl Upgrader<'_> {
     async fn check_members(&self, level: FeatureLevel) -> Result<(), ChangeError> {
         if let Some(target) = self.acceptors.and_then(|it| it.configuration().repairing()) {
             let why = format!("acceptor {} is being repaired; wait for that", target.id);
-            return Err(Refusal::Failed(why).into());
+            return Err(RequestError::Failed(why).into());
         }
         let checks = self.peers().into_iter().map(|peer| self.check_member(peer, level));
         join_all(checks).await.into_iter().collect()
@@ -109,7 +113,7 @@ impl Upgrader<'_> {
         let client = PeerClient::new(&url);
         if let Err(error) = client.exchange(&Batch { cluster, sender, timeout_ms, calls }).await {
             let why = format!("{name} did not report its release ({error}); start it or remove it");
-            return Err(Refusal::Failed(why).into());
+            return Err(RequestError::Failed(why).into());
         }
         match client.shared_level() >= level {
             true => Ok(()),

@@ -9,7 +9,7 @@ use os::lock;
 use redis_commands::{KEY_PREFIX, KeyChange, Observer, Request};
 use service::clients;
 use service::clients::audit::Action;
-use service::clients::{Ended, RedisState, Session, audit, slow_log};
+use service::clients::{RedisState, RequestSummary, Session, audit, slow_log};
 use service::node::context::context;
 
 use crate::frontend::outcome::Outcome;
@@ -131,5 +131,10 @@ impl Accounting {
 }
 
 pub(super) fn end_command(operation: &'static str, outcome: Outcome, took: Duration) {
-    clients::end_request(Ended { api: "redis", operation, outcome: outcome.label(), took });
+    clients::end_request(RequestSummary {
+        api: "redis",
+        operation,
+        outcome: outcome.label(),
+        took,
+    });
 }

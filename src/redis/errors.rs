@@ -1,6 +1,6 @@
 //! The replies for requests that the node rejects or cannot finish.
 
-use kv::Refusal;
+use kv::RequestError;
 use redis_commands::Reply;
 
 use crate::frontend::outcome::Outcome;
@@ -9,15 +9,16 @@ pub(super) const REVOKED: &str = "NOAUTH this connection's user was removed or i
 
 /// Maps a failure to a Redis error. Some clients resend a command after `TRYAGAIN`, `READONLY`,
 /// `LOADING` or `CLUSTERDOWN`, so a command that may have run gets `UNKNOWN`, which none retries.
-pub(super) fn explain(refusal: &Refusal) -> (Outcome, Reply) {
+pub(super) fn explain(refusal: &RequestError) -> (Outcome, Reply) {
     let (outcome, code) = match refusal {
-        Refusal::Unknown(_) | Refusal::Superseded => {
+        RequestError::Unknown(_) | RequestError::Superseded => {
             (Outcome::Unknown, "UNKNOWN the command may or may not take effect:")
         }
-        Refusal::Failed(_) | Refusal::Stopping | Refusal::Overloaded | Refusal::Full(_) => {
-            (Outcome::Failed, "TRYAGAIN")
-        }
-        Refusal::TooLarge(_) | Refusal::IdReused => (Outcome::Refused, "ERR"),
+        RequestError::Failed(_)
+        | RequestError::Stopping
+        | RequestError::Overloaded
+        | RequestError::Full(_) => (Outcome::Failed, "TRYAGAIN"),
+        RequestError::TooLarge(_) | RequestError::IdReused => (Outcome::Refused, "ERR"),
     };
     (outcome, Reply::error(format!("{code} {refusal}")))
 }

@@ -8,9 +8,9 @@ use std::sync::{Mutex, MutexGuard};
 
 use config::User;
 use kv::v2::{Failure, Page, PageRequest};
-use kv::{Consistency, Refusal};
+use kv::{Consistency, RequestError};
 use redis_commands::{Reply, Scan};
-use service::clients::{Crowd, Traits};
+use service::clients::{ConnectionAttributes, DominantGroup};
 use service::{Service, clients};
 
 use super::login::may_use;
@@ -28,14 +28,14 @@ pub(super) struct Scans {
 
 /// Maps each cursor to the key name that it continues after, and to its client. Oldest first.
 #[derive(Default)]
-struct Cursors(BTreeMap<u64, (String, Traits)>);
+struct Cursors(BTreeMap<u64, (String, ConnectionAttributes)>);
 
 impl Cursors {
     /// Stores a key name and returns its new cursor. Cursors start at a random number, so that
     /// another node's cursor is not mistaken for one, and stay below 2^53 for JavaScript clients.
-    fn remember(&mut self, after: String, owner: Traits) -> u64 {
+    fn remember(&mut self, after: String, owner: ConnectionAttributes) -> u64 {
         if self.0.len() >= MAX_CURSORS {
-            let crowd = Crowd::among(self.0.values().map(|(_, owner)| *owner), owner);
+            let crowd = DominantGroup::among(self.0.values().map(|(_, owner)| *owner), owner);
             let first = self.0.iter().find(|(_, (_, owner))| !crowd.spares(*owner));
             let first = *first.expect("there are cursors").0;
             self.0.remove(&first);
@@ -53,7 +53,7 @@ impl Scans {
     }
 
     /// The next page of the keys that `user` may read.
-    pub async fn scan(&self, scan: &Scan, user: Option<&User>) -> Result<Reply, Refusal> {
+    pub async fn scan(&self, scan: &Scan, user: Option<&User>) -> Result<Reply, RequestError> {
         let after = self.cursors().0.get(&scan.cursor).map(|(after, _)| after.clone());
         let Some(after) = after.or((scan.cursor == 0).then(String::new)) else {
             let text = "ERR invalid cursor: it is too old, or belongs to another node";
@@ -67,7 +67,7 @@ impl Scans {
     }
 
     /// Counts the keys that `user` may read, page by page.
-    pub async fn count(&self, scan: &Scan, user: Option<&User>) -> Result<Reply, Refusal> {
+    pub async fn count(&self, scan: &Scan, user: Option<&User>) -> Result<Reply, RequestError> {
         self.service.registers().probe().await?;
         let (mut count, mut next) = (0, Some(String::new()));
         while let Some(after) = next {
@@ -82,7 +82,7 @@ impl Scans {
         scan: &Scan,
         after: String,
         user: Option<&User>,
-    ) -> Result<(Vec<Reply>, Option<String>), Refusal> {
+    ) -> Result<(Vec<Reply>, Option<String>), RequestError> {
         let mut request = PageRequest::new(scan.directory());
         (request.after, request.max_bytes) = (after, MAX_PAGE_BYTES);
         request.limit = scan.count.max(MIN_PAGE_KEYS);
@@ -98,7 +98,7 @@ impl Scans {
         match self.service.page(request, Consistency::Linearizable, select).await {
             Ok(page) => Ok(page.value),
             Err(Failure::Refused(refusal)) => Err(refusal),
-            Err(Failure::Rejected(error)) => Err(Refusal::Failed(error.cause)),
+            Err(Failure::Rejected(error)) => Err(RequestError::Failed(error.cause)),
         }
     }
 
@@ -113,7 +113,8 @@ mod tests {
 
     #[test]
     fn a_client_that_scans_without_end_displaces_only_its_own_cursors() {
-        let [modest, greedy] = [1, 2].map(|host| Traits::of_address([10, 0, 0, host].into()));
+        let [modest, greedy] =
+            [1, 2].map(|host| ConnectionAttributes::of_address([10, 0, 0, host].into()));
         let mut cursors = Cursors::default();
         let kept = cursors.remember("a".into(), modest);
         let all = Vec::from_iter((0..=MAX_CURSORS).map(|_| cursors.remember("b".into(), greedy)));

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut, BytesMut};
 use futures::FutureExt;
-use kv::Refusal;
+use kv::RequestError;
 use redis_commands::{MAX_REQUEST_BYTES, Protocol, Reply};
 use service::clients::Transfer;
 use service::memory::{Reservation, SMALL_BYTES};
@@ -79,7 +79,7 @@ impl Socket {
 
     /// Reserves memory for a large request before the next read. `parsed_bytes` is the input that
     /// was parsed but not yet executed. Returns whether the socket holds a reservation.
-    pub async fn reserve_input(&mut self, parsed_bytes: usize) -> Result<bool, Refusal> {
+    pub async fn reserve_input(&mut self, parsed_bytes: usize) -> Result<bool, RequestError> {
         let bytes = parsed_bytes + self.input.len();
         if bytes <= SMALL_BYTES {
             if self.request_memory.take().is_some() {
@@ -150,7 +150,7 @@ impl Socket {
     }
 
     /// Appends a reply. A large one is dropped if no memory becomes available for it.
-    pub async fn push(&mut self, reply: Reply, protocol: Protocol) -> Result<(), Refusal> {
+    pub async fn push(&mut self, reply: Reply, protocol: Protocol) -> Result<(), RequestError> {
         let start = self.output.len();
         reply.encode(protocol, &mut self.output);
         drop(reply);
@@ -178,12 +178,12 @@ impl Socket {
     }
 
     /// Sends the earlier replies, then reserves memory for the reply at offset `start` of `output`.
-    async fn wait_for_memory(&mut self, start: usize) -> Result<(), Refusal> {
+    async fn wait_for_memory(&mut self, start: usize) -> Result<(), RequestError> {
         let reply = self.output.split_off(start);
         let node = context();
         let backlog = &node.memory().backlog;
         let waiting = backlog.try_reserve(reply.len()).ok_or_else(|| backlog.reject())?;
-        self.flush().await.map_err(|error| Refusal::Failed(error.to_string()))?;
+        self.flush().await.map_err(|error| RequestError::Failed(error.to_string()))?;
         let deadline = Instant::now() + Service::TIMEOUT;
         self.reply_memory = node.memory().read_responses.reserve(reply.len(), deadline).await?;
         self.peak_output_bytes = reply.len();

@@ -8,10 +8,10 @@ use identity::bootstrap_evidence::Observation;
 use identity::start::Flags;
 use identity::{ClusterId, Nonce};
 use os::address::HttpUrl;
-use raft::bootstrap::etcd::agreement::{Candidate, Charter, PeerStatus, Step};
-use raft::bootstrap::etcd::cluster_match::Roster;
+use raft::bootstrap::etcd::agreement::{BootstrapRecord, Candidate, PeerStatus, Step};
+use raft::bootstrap::etcd::cluster_match::MemberList;
 use raft::bootstrap::etcd::origin::Origin;
-use raft::bootstrap::etcd::peer_discovery::Lookout;
+use raft::bootstrap::etcd::peer_discovery::PeerDiscovery;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
@@ -34,8 +34,8 @@ enum Intent {
 struct Member {
     candidate: Candidate,
     intent: Intent,
-    lookout: Lookout,
-    entered: Option<Charter>,
+    lookout: PeerDiscovery,
+    entered: Option<BootstrapRecord>,
 }
 
 struct World {
@@ -62,7 +62,7 @@ fn survivor(size: usize) -> PeerStatus {
         cluster: ClusterId::new(1),
         nonces,
         charter: None,
-        roster: Roster::default(),
+        roster: MemberList::default(),
     }
 }
 
@@ -75,7 +75,7 @@ impl World {
         let member = |id| Member {
             candidate: Candidate::new(id as u64, Nonce(random.random()), origin.clone()),
             intent: Intent::None,
-            lookout: Lookout::default(),
+            lookout: PeerDiscovery::default(),
             entered: None,
         };
         let members = (1..=size - usize::from(survivor.is_some())).map(member).collect();
@@ -107,7 +107,7 @@ impl World {
                 cluster: Some(charter.cluster),
                 nonces: charter.founders.clone(),
                 charter: Some(charter.clone().into()),
-                roster: Roster::default(),
+                roster: MemberList::default(),
             }),
             Some(other) => Some(PeerStatus::Candidate(other.candidate.clone().into())),
         };
@@ -124,7 +124,7 @@ impl World {
         lookout.awaits_restore = *intent == Intent::AwaitRestore;
         let urls = lookout.urls_to_remember(candidate, flags);
         let forgets = self.flaw == Some(Flaw::BootstrapForgetsSigns);
-        *lookout = Lookout::remembering(if forgets { &[] } else { &urls });
+        *lookout = PeerDiscovery::remembering(if forgets { &[] } else { &urls });
         if self.flaw == Some(Flaw::BootstrapNotDurable) {
             (candidate.promise, candidate.accepted) = ((0, 0), None);
         }

@@ -11,9 +11,9 @@ use caspaxos::{
     AcceptorId, Age, Call, Configuration, Epoch, Fence, Membership, MembershipRequest, Request,
 };
 use identity::ClusterId;
-use raft::bootstrap::cluster_match::{Evidence, Match, Testimony};
+use raft::bootstrap::cluster_match::{Evidence, Match, PeerReport};
 use raft::bootstrap::etcd::cluster_match as etcd;
-use raft::bootstrap::etcd::cluster_match::{InitialCluster, Roster};
+use raft::bootstrap::etcd::cluster_match::{InitialCluster, MemberList};
 
 /// The ID and the host of each member. The empty member is 1, at host 1.
 type Members = &'static [(u64, u64)];
@@ -42,8 +42,8 @@ fn urls(members: Members) -> BTreeMap<u64, String> {
     members.iter().map(|(id, host)| (*id, url(*host))).collect()
 }
 
-fn retired(ids: impl IntoIterator<Item = u64>) -> Testimony {
-    Testimony::Retired { cluster: ClusterId::new(1).unwrap(), ids: ids.into_iter().collect() }
+fn retired(ids: impl IntoIterator<Item = u64>) -> PeerReport {
+    PeerReport::Retired { cluster: ClusterId::new(1).unwrap(), ids: ids.into_iter().collect() }
 }
 
 impl Case {
@@ -51,7 +51,7 @@ impl Case {
         urls(self.founders).into_keys().filter(|id| !urls(self.members).contains_key(id))
     }
 
-    fn raft_match(&self, testimonies: Vec<Testimony>) -> Match {
+    fn raft_match(&self, testimonies: Vec<PeerReport>) -> Match {
         let given = &urls(self.flags);
         let has_same_initial_ids = urls(self.founders).keys().eq(given.keys());
         let announced = &urls(self.members);
@@ -60,7 +60,8 @@ impl Case {
 
     fn raft_joins(&self) -> bool {
         let shares_flags = self.founders == self.flags;
-        let testimony = if shares_flags { Testimony::SharesFlags } else { retired(self.removed()) };
+        let testimony =
+            if shares_flags { PeerReport::SharesFlags } else { retired(self.removed()) };
         self.raft_match(vec![testimony]) == Match::Own
     }
 
@@ -74,7 +75,7 @@ impl Case {
         };
         let hashed = |id| if self.is_own { id } else { id + 100 };
         let member = |(id, url)| (hashed(id), (format!("m{}", hashed(id)), url));
-        let roster = Roster {
+        let roster = MemberList {
             members: urls(self.members).into_iter().map(member).collect(),
             removed: self.removed().map(hashed).collect(),
         };

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use health::capacity::{Account, Measurement};
+use health::capacity::{Measurement, ResourceAccount};
 use rand::Rng;
 use rand::rngs::SmallRng;
 use service::clients::Session;
@@ -61,7 +61,7 @@ impl Host {
         Unsent(self.clone(), bytes as u64)
     }
 
-    pub fn used_bytes(&self, account: &Account) -> u64 {
+    pub fn used_bytes(&self, account: &ResourceAccount) -> u64 {
         let holdings = account.memory.holdings;
         BASE_BYTES + holdings.live_bytes() + holdings.history_bytes + self.response_bytes.get()
     }
@@ -85,7 +85,7 @@ impl Host {
     }
 
     /// Gives it another limit, unless that would take memory which the node has been promised.
-    pub fn change_limit(&self, random: &mut SmallRng, account: &Account) {
+    pub fn change_limit(&self, random: &mut SmallRng, account: &ResourceAccount) {
         let bytes = self.usual_bytes * random.random_range(80..125) / 100;
         let promised_bytes =
             account.memory.counted_bytes() + account.memory.holdings.set_aside_bytes;

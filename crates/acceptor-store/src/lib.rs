@@ -29,7 +29,7 @@ pub use configuration_file::{
     ConfigurationFileError, StoredConfiguration, read_configuration, write_configuration,
 };
 pub use embedded::EmbeddedStore;
-pub use safety_copy::{Protected, SaveCopy};
+pub use safety_copy::{SafetyCopyStore, SaveCopy};
 pub use store::{AcceptorStore, StoreError};
 
 pub use self::redis::{OriginalAcceptor, OriginalBallot, OriginalRegister, RedisError, RedisStore};

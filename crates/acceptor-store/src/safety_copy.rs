@@ -13,7 +13,7 @@ pub trait SaveCopy<Store>: Send {
 
 /// Wraps a store, and saves a copy of it before serving a call that needs one. If the copy cannot
 /// be saved, that call gets [`Reply::Full`].
-pub struct Protected<Store, Copies> {
+pub struct SafetyCopyStore<Store, Copies> {
     id: AcceptorId,
     store: Store,
     copies: Copies,
@@ -25,10 +25,17 @@ pub struct Protected<Store, Copies> {
     pub planted: Planted,
 }
 
-impl<Store: AcceptorStore, Copies: SaveCopy<Store>> Protected<Store, Copies> {
+impl<Store: AcceptorStore, Copies: SaveCopy<Store>> SafetyCopyStore<Store, Copies> {
     /// Protects the store of the acceptor `id`.
     pub fn new(id: AcceptorId, store: Store, copies: Copies) -> Self {
-        Protected { id, store, copies, saved: None, failure: None, planted: Planted::default() }
+        SafetyCopyStore {
+            id,
+            store,
+            copies,
+            saved: None,
+            failure: None,
+            planted: Planted::default(),
+        }
     }
 
     /// The store that it wraps.
@@ -53,7 +60,9 @@ impl<Store: AcceptorStore, Copies: SaveCopy<Store>> Protected<Store, Copies> {
     }
 }
 
-impl<Store: AcceptorStore, Copies: SaveCopy<Store>> AcceptorStore for Protected<Store, Copies> {
+impl<Store: AcceptorStore, Copies: SaveCopy<Store>> AcceptorStore
+    for SafetyCopyStore<Store, Copies>
+{
     fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, StoreError> {
         self.failure = None;
         if calls.iter().all(|call| announced_by(call).is_none()) {

@@ -53,7 +53,7 @@ use serde::{Deserialize, Serialize};
 pub use self::batch::{Batch, Loaded};
 pub use self::compression::{ZSTD_MAGIC, decompressed};
 pub use self::entry::Entry;
-pub use self::etcd::metadata::EtcdHeading;
+pub use self::etcd::metadata::SnapshotMetadata;
 pub use self::item::{Format, Item};
 pub use self::reader::{BackupError, Origin, Reader};
 pub use self::segment::{ARCHIVE_FORMAT, Segment};
@@ -63,7 +63,7 @@ pub use self::writer::Writer;
 /// The header line, which names the format version and the source cluster.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Heading {
+struct Header {
     backup: u32,
     cluster: String,
     cluster_id: String,

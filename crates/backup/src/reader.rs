@@ -5,7 +5,7 @@ use std::io::{self, BufRead, Read};
 
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::Heading;
+use crate::Header;
 use crate::entry::Entry;
 use crate::item::Format;
 use crate::trailer::Check;
@@ -82,7 +82,7 @@ impl<R: BufRead> Reader<R> {
     pub fn begin(input: R) -> Result<Reader<R>, BackupError> {
         let mut reader = Reader { seen: None, ..Reader::of_lines(input) };
         let first = reader.line()?;
-        let heading: Heading = serde_json::from_slice(&first).map_err(|_| BackupError::Foreign)?;
+        let heading: Header = serde_json::from_slice(&first).map_err(|_| BackupError::Foreign)?;
         if !(1..=NEWEST_FORMAT).contains(&heading.backup) {
             return Err(BackupError::OtherFormat(heading.backup));
         }

@@ -4,7 +4,7 @@ use kv::v2::Node;
 use serde::Serialize;
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::Heading;
+use crate::Header;
 use crate::entry::Entry;
 use crate::item::{Format, Item};
 use crate::trailer::Check;
@@ -28,7 +28,7 @@ impl Writer {
         protected: bool,
     ) -> (Writer, Vec<u8>) {
         let (backup, cluster, protocol) = (format as u32, cluster.to_owned(), protocol.to_owned());
-        let heading = Heading { backup, cluster, cluster_id, protocol, index, protected };
+        let heading = Header { backup, cluster, cluster_id, protocol, index, protected };
         let mut writer = Writer { checksum: Xxh3::new(), keys: 0, format };
         let line = writer.line(&heading);
         (writer, line)

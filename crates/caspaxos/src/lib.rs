@@ -81,7 +81,7 @@ pub use message::{
 };
 pub use planted::{Bug, Planted};
 pub use proposer::error::{Failure, ReconfigurationError, Unidentified};
-pub use proposer::event::{Collected, CommandId, Effect, Event, Instant, OldCopy, Token};
+pub use proposer::event::{Collected, CommandId, Effect, Event, Instant, StaleStore, Token};
 pub use proposer::listing::{Listing, ListingError};
 pub use proposer::round::ballot_floor::WATERMARK_LEAP;
 pub use proposer::{
@@ -89,4 +89,4 @@ pub use proposer::{
 };
 pub use value::annotation::{Annotation, Lease, Leases, Lifetime, Version};
 pub use value::change_function::ChangeFunction;
-pub use value::lineage::{Change, Fate, Lineage};
+pub use value::lineage::{Ancestry, Change, Lineage};

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use identity::{ClusterId, Nonce};
-use kv::{Key, Record, Weighed};
+use kv::{ByteSize, Key, Record};
 use serde::{Deserialize, Serialize};
 
 use super::{

@@ -11,7 +11,7 @@ use client::{Endpoint, Security, Watcher};
 use config::Cluster;
 use futures::future::LocalBoxFuture;
 
-use crate::acceptors::change::{AcceptorControl, At, Pace};
+use crate::acceptors::change::{AcceptorControl, ProposerChoice, RescanRate};
 use crate::acceptors::dump::Format;
 use crate::acceptors::plan::Operation;
 use crate::acceptors::single_step::SingleStep;
@@ -42,11 +42,11 @@ macro_rules! boxed {
 
 boxed! {
     'a:
-    operate(control: &'a AcceptorControl, operation: &'a Operation, pace: Pace)
+    operate(control: &'a AcceptorControl, operation: &'a Operation, pace: RescanRate)
         -> Done = AcceptorControl::operate;
-    step(control: &'a AcceptorControl, step: SingleStep, at: &'a At, acceptor: &'a str,
+    step(control: &'a AcceptorControl, step: SingleStep, at: &'a ProposerChoice, acceptor: &'a str,
         quorum: usize) -> Done = AcceptorControl::step;
-    rescan(control: &'a AcceptorControl, pace: Pace) -> Done = AcceptorControl::rescan;
+    rescan(control: &'a AcceptorControl, pace: RescanRate) -> Done = AcceptorControl::rescan;
     dump(control: &'a AcceptorControl, format: Format) -> Done = AcceptorControl::dump;
     list_registers(control: &'a AcceptorControl, acceptor: &'a str, is_deleted: bool)
         -> Done = AcceptorControl::list;

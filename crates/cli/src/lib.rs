@@ -40,7 +40,7 @@ mod v2_keys;
 mod v3_data;
 mod v3_keys;
 
-pub use acceptors::change::{AcceptorControl, At, Pace};
+pub use acceptors::change::{AcceptorControl, ProposerChoice, RescanRate};
 pub use acceptors::dump::{Format, UnknownFormat};
 pub use acceptors::layout::{Layout, ProposerAt};
 pub use archive::recorder::{ArchiveHealth, Retention};

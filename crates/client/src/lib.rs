@@ -46,7 +46,7 @@ pub use security::{
 };
 #[doc(hidden)]
 pub use {
-    connection::{Moment, Tenure},
+    connection::{BootInstant, LeaseKeeper},
     security::{handshake_settings, http_client_to, keep_peer_schemes},
 };
 

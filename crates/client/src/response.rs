@@ -58,14 +58,14 @@ const KEY_NOT_FOUND: u16 = 100;
 const COMPARE_FAILED: u16 = 101;
 const KEY_EXISTS: u16 = 105;
 
-pub(crate) struct HttpAnswer<'a> {
+pub(crate) struct RawResponse<'a> {
     pub(crate) status: u16,
     pub(crate) body: &'a [u8],
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct DoneBody {
+struct SuccessResponse {
     node: NodeBody,
     prev_node: Option<NodeBody>,
 }
@@ -82,7 +82,7 @@ struct NodeBody {
 
 #[derive(Deserialize, Default)]
 #[serde(rename_all = "camelCase", default)]
-struct RefusalBody {
+struct ErrorResponse {
     error_code: Option<u16>,
     message: Option<String>,
     cause: Option<String>,
@@ -90,7 +90,7 @@ struct RefusalBody {
     outcome: Option<String>,
 }
 
-impl HttpAnswer<'_> {
+impl RawResponse<'_> {
     /// Parses the response to a read. Returns `None` if the key is absent.
     pub(crate) fn read(&self) -> Result<Option<KeyNode>, ErrorKind> {
         match self.written()? {
@@ -108,12 +108,12 @@ impl HttpAnswer<'_> {
     /// Parses the response to a write. A directory in it is an error unless `expects_directory`.
     pub(crate) fn written_to(&self, expects_directory: bool) -> Result<Written, ErrorKind> {
         if matches!(self.status, 200 | 201) {
-            let done: DoneBody = serde_json::from_slice(self.body)
+            let done: SuccessResponse = serde_json::from_slice(self.body)
                 .map_err(|error| ErrorKind::BadBody(error.to_string()))?;
             let before = done.prev_node.map(|node| node.node(expects_directory)).transpose()?;
             return Ok(Written::Done { before, after: done.node.node(expects_directory)? });
         }
-        let refusal: RefusalBody = serde_json::from_slice(self.body).unwrap_or_default();
+        let refusal: ErrorResponse = serde_json::from_slice(self.body).unwrap_or_default();
         let reason = match (self.status, refusal.error_code) {
             (404, Some(KEY_NOT_FOUND)) => return Ok(Written::NotFound { index: refusal.index }),
             (412, Some(COMPARE_FAILED)) => ConflictReason::CompareFailed,
@@ -129,7 +129,7 @@ impl HttpAnswer<'_> {
         self.error(serde_json::from_slice(self.body).unwrap_or_default())
     }
 
-    fn error(&self, refusal: RefusalBody) -> ErrorKind {
+    fn error(&self, refusal: ErrorResponse) -> ErrorKind {
         let words = [refusal.message, refusal.cause];
         let words: Vec<String> = words.into_iter().flatten().collect();
         ErrorKind::Status {

@@ -29,14 +29,14 @@ impl Retries {
 
 /// Generates the request IDs of one connection: a random prefix and a counter.
 #[derive(Debug)]
-pub(super) struct Numbering {
+pub(super) struct RequestIds {
     name: String,
     last: u64,
 }
 
-impl Numbering {
+impl RequestIds {
     pub(super) fn new() -> Self {
-        Numbering { name: format!("{:016x}", rand::random::<u64>()), last: 0 }
+        RequestIds { name: format!("{:016x}", rand::random::<u64>()), last: 0 }
     }
 
     /// The `Idempotency-Key` of the next request.
@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn requests_are_numbered_upwards_under_one_name() {
-        let (mut numbering, mut other) = (Numbering::new(), Numbering::new());
+        let (mut numbering, mut other) = (RequestIds::new(), RequestIds::new());
         let ids = [numbering.next(), numbering.next(), other.next()];
         let ids = ids.map(|id| RequestId::try_from(id.as_str()).unwrap());
         let numbers = ids.each_ref().map(|id| id.client_and_number().unwrap().1);

@@ -11,11 +11,11 @@ use serde::de::IgnoredAny;
 use super::address::{self, RedisAddress};
 use super::deployment::garbage_collection::CollectionSettings;
 use super::deployment::listen::Listen;
-use super::deployment::names::GivenProposerId;
+use super::deployment::names::RawProposerId;
 use super::deployment::validation::{check_acceptors, check_quorum};
 use super::deployment::{
-    AcceptorPlace, AcceptorRef, Actors, Deployment, ORIGINAL_CLUSTER, ProposerActor, QuorumSizes,
-    names,
+    AcceptorLocation, AcceptorRef, Actors, Deployment, ORIGINAL_CLUSTER, ProposerActor,
+    QuorumSizes, names,
 };
 use super::error::Problem;
 use super::json;
@@ -26,7 +26,7 @@ pub(super) const DEFAULT_HOST: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object that describes a proposer")]
 struct FlatProposer {
-    id: GivenProposerId,
+    id: RawProposerId,
     #[serde(default, deserialize_with = "address::ip")]
     host: Option<IpAddr>,
     #[serde(deserialize_with = "address::port")]
@@ -84,6 +84,6 @@ fn named(index: usize, acceptor: FlatAcceptor) -> Result<AcceptorRef, Problem> {
     let id = format!("{}:{}", storage.host, storage.port);
     names::check(&id)
         .map_err(|message| Problem::at(format!("acceptors[{index}].storage"), message))?;
-    let place = AcceptorPlace::Redis { storage, is_transient };
+    let place = AcceptorLocation::Redis { storage, is_transient };
     Ok(AcceptorRef { id: AcceptorId::from(id.as_str()), place })
 }

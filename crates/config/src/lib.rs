@@ -54,13 +54,13 @@ pub use deployment::redis_order::RedisOrder;
 pub use deployment::reported_version::ReportedVersion;
 pub use deployment::threads::Threads;
 pub use deployment::{
-    AcceptorActor, AcceptorPlace, AcceptorRef, Actors, ChaosNode, Deployment, LoadActor,
+    AcceptorActor, AcceptorLocation, AcceptorRef, Actors, ChaosNode, Deployment, LoadActor,
     LoadFormat, LocalStorage, ProposerActor, QuorumSizes, Serving, TlsFiles,
 };
 pub use error::{ConfigError, EXIT_BAD_CONFIG};
 pub use etcd::EtcdOptions;
 pub use json::wrong_beginning;
-pub use load::Described;
+pub use load::ConfigFile;
 pub use old_data::OldData;
 pub use secret::secret_text;
 pub use users::{Role, Token, User, Users};

@@ -8,22 +8,22 @@ use super::error::{ConfigError, Problem};
 use super::{gryadka_js, json};
 
 /// What a configuration file describes.
-pub enum Described {
+pub enum ConfigFile {
     /// All nodes of a cluster.
     Cluster(Box<Cluster>),
     /// One node.
     Node(Box<Deployment>),
 }
 
-impl Described {
+impl ConfigFile {
     /// Reads and checks a file of either kind.
-    pub fn load(file: &Path) -> Result<Described, ConfigError> {
+    pub fn load(file: &Path) -> Result<ConfigFile, ConfigError> {
         let read = || {
             let text = json::read(file)?;
             let keys = json::top_level_keys(&text)?;
             Ok(match keys.contains("actors") || keys.contains("quorum") {
-                true => Described::Node(Box::new(Deployment::read(&text)?)),
-                false => Described::Cluster(Box::new(Cluster::read(&text)?)),
+                true => ConfigFile::Node(Box::new(Deployment::read(&text)?)),
+                false => ConfigFile::Cluster(Box::new(Cluster::read(&text)?)),
             })
         };
         read().map_err(|problem: Problem| problem.in_file(file))

@@ -36,7 +36,7 @@ pub enum Observation {
 
 /// Why a member does not bootstrap.
 #[derive(Clone, Debug, PartialEq, Eq, Display)]
-pub enum Obstacle<Peer> {
+pub enum BootstrapObstacle<Peer> {
     /// The member has not listened for long enough.
     #[display("listening for calls from an existing cluster")]
     Listening,
@@ -56,15 +56,15 @@ pub enum Obstacle<Peer> {
 
 /// The evidence that a cluster already exists: the peers that are members or unresponsive.
 #[derive(Clone, Debug)]
-pub struct Signs<Peer>(BTreeMap<Peer, Observation>);
+pub struct ClusterEvidence<Peer>(BTreeMap<Peer, Observation>);
 
-impl<Peer> Default for Signs<Peer> {
+impl<Peer> Default for ClusterEvidence<Peer> {
     fn default() -> Self {
-        Signs(BTreeMap::new())
+        ClusterEvidence(BTreeMap::new())
     }
 }
 
-impl<Peer: Ord> Signs<Peer> {
+impl<Peer: Ord> ClusterEvidence<Peer> {
     /// Records the latest observation of a peer.
     pub fn observe(&mut self, peer: Peer, observation: Observation) {
         use Observation::{Absent, Empty, Member, Unresponsive};
@@ -83,10 +83,11 @@ impl<Peer: Ord> Signs<Peer> {
 
     /// Returns why a member may not bootstrap after it has `listened` for calls this long, or
     /// `None` if it may. `is_alone` says that its flags list no other member.
-    pub fn obstacle(&self, is_alone: bool, listened: Duration) -> Option<Obstacle<&Peer>> {
-        let member = self.members().next().map(Obstacle::Member);
-        let listening = (is_alone && listened < LISTEN_TIME).then_some(Obstacle::Listening);
-        member.or(self.0.keys().next().map(Obstacle::Unresponsive)).or(listening)
+    pub fn obstacle(&self, is_alone: bool, listened: Duration) -> Option<BootstrapObstacle<&Peer>> {
+        let member = self.members().next().map(BootstrapObstacle::Member);
+        let listening =
+            (is_alone && listened < LISTEN_TIME).then_some(BootstrapObstacle::Listening);
+        member.or(self.0.keys().next().map(BootstrapObstacle::Unresponsive)).or(listening)
     }
 }
 
@@ -99,12 +100,12 @@ mod tests {
     fn only_a_peer_itself_takes_back_its_membership() {
         for (observations, expected) in [
             (&[Absent][..], None),
-            (&[Member, Unresponsive, Absent], Some(Obstacle::Member(&2))),
+            (&[Member, Unresponsive, Absent], Some(BootstrapObstacle::Member(&2))),
             (&[Member, Absent, Empty], None),
-            (&[Empty, Unresponsive], Some(Obstacle::Unresponsive(&2))),
+            (&[Empty, Unresponsive], Some(BootstrapObstacle::Unresponsive(&2))),
             (&[Unresponsive, Absent], None),
         ] {
-            let mut signs = Signs::default();
+            let mut signs = ClusterEvidence::default();
             observations.iter().for_each(|seen| signs.observe(2, *seen));
             assert_eq!(signs.obstacle(false, Duration::ZERO), expected, "{observations:?}");
             assert_eq!(signs.obstacle(true, LISTEN_TIME), expected, "{observations:?}");

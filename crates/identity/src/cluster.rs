@@ -1,7 +1,7 @@
 //! Cluster IDs, which are derived when a cluster is bootstrapped.
 //!
 //! People choose and reuse cluster names, but an ID is unique. It is a hash of the settings that
-//! the initial members share (the [`Founding`]) and of each member's [`Nonce`], a random number
+//! the initial members share (the [`ClusterIdBuilder`]) and of each member's [`Nonce`], a random number
 //! generated with its store. So every member that knows all nonces computes the same ID, with no
 //! need for consensus. A member whose store was wiped has a new nonce and computes a different ID,
 //! which the other members reject.
@@ -28,15 +28,15 @@ pub struct ClusterId(NonZeroU64);
 pub struct Nonce(pub u64);
 
 /// Computes a cluster ID from the initial members' shared settings and their nonces.
-pub struct Founding(Xxh3);
+pub struct ClusterIdBuilder(Xxh3);
 
-impl Founding {
+impl ClusterIdBuilder {
     /// Starts the hash. `agreed` is a digest of the settings that all initial members must share:
     /// the list of members and the quorum sizes.
     pub fn new(agreed: u64) -> Self {
         let mut hash = Xxh3::new();
         hash.update(&agreed.to_be_bytes());
-        Founding(hash)
+        ClusterIdBuilder(hash)
     }
 
     /// Adds the next initial member's nonce. All members must use the same order.
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     fn id(agreed: u64, nonces: &[u64]) -> ClusterId {
-        let mut founding = Founding::new(agreed);
+        let mut founding = ClusterIdBuilder::new(agreed);
         nonces.iter().for_each(|nonce| founding.add(Nonce(*nonce)));
         founding.id()
     }

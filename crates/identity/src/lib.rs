@@ -13,7 +13,7 @@ pub mod reasons;
 mod restore;
 pub mod start;
 
-pub use cluster::{BadClusterId, ClusterId, Founding, Nonce, OwnCluster};
+pub use cluster::{BadClusterId, ClusterId, ClusterIdBuilder, Nonce, OwnCluster};
 pub use feature_level::{FeatureLevel, LevelTooLow};
 pub use raise::Raise;
 

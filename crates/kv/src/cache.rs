@@ -8,7 +8,7 @@ use lru::LruCache;
 use super::Key;
 
 /// A value that can report its size.
-pub trait Weighed {
+pub trait ByteSize {
     /// The size in bytes of the part that grows with clients' data.
     fn size_bytes(&self) -> usize;
 }
@@ -21,7 +21,7 @@ pub struct Cache<V> {
     limit_bytes: usize,
 }
 
-impl<V: Weighed> Cache<V> {
+impl<V: ByteSize> Cache<V> {
     /// The approximate size of an entry, excluding its key and value.
     const OVERHEAD_BYTES: usize = 200;
 
@@ -116,7 +116,7 @@ mod tests {
 
     struct Bytes(usize);
 
-    impl Weighed for Bytes {
+    impl ByteSize for Bytes {
         fn size_bytes(&self) -> usize {
             self.0
         }

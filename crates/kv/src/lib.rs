@@ -23,21 +23,21 @@ pub mod v2;
 
 pub use apply::{Outcome, Verdict, apply};
 pub use apply_once::{Applied, apply_once};
-pub use cache::{Cache, Weighed};
+pub use cache::{ByteSize, Cache};
 pub use command::{Command, Compare, VersionedJson};
 pub use key::{BadKey, Key};
 pub use record::Record;
 pub use request::{BadRequestId, RequestId, Submission};
 pub use request_table::RequestTable;
 pub use response::{
-    Answer, BadConsistency, Consistency, Listed, LogPosition, Refusal, SILENT, Scope,
+    BadConsistency, Consistency, KeyListing, KeyResponse, LogPosition, RequestError, SILENT, Scope,
 };
 
 /// The longest value that a client may store, in bytes. Checking it when a request arrives is
 /// enough, because no command stores a longer value than the request contains.
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
 
-/// The maximum size of a listing, in bytes ([`Listed::entry_bytes`]).
+/// The maximum size of a listing, in bytes ([`KeyListing::entry_bytes`]).
 pub const MAX_LISTING_BYTES: usize = 32 << 20;
 
 /// The default of `--bump-index`: how many lost changes a restore or a recovery allows for if the

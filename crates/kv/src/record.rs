@@ -30,7 +30,7 @@ impl Record {
     }
 }
 
-impl super::Weighed for Record {
+impl super::ByteSize for Record {
     fn size_bytes(&self) -> usize {
         self.value.as_ref().map_or(0, |value| value.len())
     }

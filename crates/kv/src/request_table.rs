@@ -12,13 +12,13 @@ use super::{Command, Outcome, Record, RequestId, Submission, Verdict, apply};
 /// numbers its requests has only one entry.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct RequestTable {
-    requests: Vec<Remembered>,
+    requests: Vec<AppliedRequest>,
 }
 
 /// An applied request and the key's record before it. The resulting record is not stored: a retry
 /// contains the command again, so the result can be recomputed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-struct Remembered {
+struct AppliedRequest {
     id: RequestId,
     /// A hash of the command, which detects a reused ID.
     fingerprint: u64,
@@ -43,7 +43,7 @@ impl RequestTable {
     /// An upper bound on the table's encoded size, in bytes.
     pub fn size_bytes(&self) -> usize {
         const OVERHEAD_BYTES: usize = 64;
-        let size = |request: &Remembered| {
+        let size = |request: &AppliedRequest| {
             let value_bytes = request.before.value.as_ref().map_or(0, Bytes::len);
             OVERHEAD_BYTES + request.id.as_str().len() + value_bytes
         };
@@ -86,7 +86,7 @@ impl RequestTable {
                 Bytes::copy_from_slice(&value)
             }
         });
-        self.requests.push(Remembered {
+        self.requests.push(AppliedRequest {
             id: id.clone(),
             fingerprint: fingerprint(&submission.command),
             verdict: outcome.verdict,
@@ -104,7 +104,7 @@ impl RequestTable {
     }
 }
 
-impl Remembered {
+impl AppliedRequest {
     fn outcome(&self, command: &Command) -> Outcome {
         let before = self.before.clone();
         let after = if self.modified_index == before.modified_index {

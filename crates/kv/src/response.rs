@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Key, Outcome, Record, Verdict, Weighed};
+use super::{ByteSize, Key, Outcome, Record, Verdict};
 
 /// A peer that has not responded for this long is reported as unresponsive.
 pub const SILENT: Duration = Duration::from_millis(500);
@@ -22,7 +22,7 @@ pub struct LogPosition {
 
 /// The outcome of a command, and its position in the order of changes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Answer {
+pub struct KeyResponse {
     /// The record before and after the command.
     pub outcome: Outcome,
     /// The highest modified index that the command could see: of all keys under Raft, which orders
@@ -34,17 +34,17 @@ pub struct Answer {
 
 /// The live records under a prefix, in key order.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Listed {
+pub struct KeyListing {
     /// Each live key with its record, in key order.
     pub records: Vec<(Key, Record)>,
-    /// The highest modified index that the listing could see, as in [`Answer`]. If the protocol
+    /// The highest modified index that the listing could see, as in [`KeyResponse`]. If the protocol
     /// orders each key independently, it is the highest modified index among the records.
     pub index: u64,
     /// The replica's position in the Raft log. `None` if the protocol has no log.
     pub position: Option<LogPosition>,
 }
 
-impl Listed {
+impl KeyListing {
     /// The size of a key in a listing: the bytes of its name and value, plus 64.
     pub fn entry_bytes(key: &Key, record: &Record) -> usize {
         64 + key.as_str().len() + record.size_bytes()
@@ -53,7 +53,7 @@ impl Listed {
 
 /// Why a client gets no outcome.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
-pub enum Refusal {
+pub enum RequestError {
     /// The request had no effect and never will.
     #[error("{0}")]
     Failed(String),
@@ -85,33 +85,33 @@ pub enum Refusal {
     Full(String),
 }
 
-impl Refusal {
+impl RequestError {
     /// Appends the unresponsive peers, which are the usual cause, to a `Failed` or `Unknown`
     /// message. `kind` is their role, such as "acceptor".
     pub fn naming_silent<Id: Display>(
         self,
         kind: &str,
         silent: impl IntoIterator<Item = (Id, Duration)>,
-    ) -> Refusal {
+    ) -> RequestError {
         let silent = silent.into_iter().filter(|(_, time)| *time >= SILENT);
         let named = silent.map(|(id, time)| {
             format!("; {kind} {id} has not answered for {:.1} s", time.as_secs_f64())
         });
         let named: String = named.collect();
         match self {
-            Refusal::Failed(why) => Refusal::Failed(why + &named),
-            Refusal::Unknown(why) => Refusal::Unknown(why + &named),
+            RequestError::Failed(why) => RequestError::Failed(why + &named),
+            RequestError::Unknown(why) => RequestError::Unknown(why + &named),
             other => other,
         }
     }
 }
 
-impl Answer {
+impl KeyResponse {
     /// Turns the verdicts that reject a request ID into errors.
-    pub fn unless_refused(self) -> Result<Answer, Refusal> {
+    pub fn unless_refused(self) -> Result<KeyResponse, RequestError> {
         match self.outcome.verdict {
-            Verdict::IdReused => Err(Refusal::IdReused),
-            Verdict::Superseded => Err(Refusal::Superseded),
+            Verdict::IdReused => Err(RequestError::IdReused),
+            Verdict::Superseded => Err(RequestError::Superseded),
             Verdict::Done
             | Verdict::NotFound
             | Verdict::AlreadyExists

@@ -5,7 +5,7 @@
 //! stay in the rows. A range deletion is always one row, so every command fits into one commit.
 //!
 //! One thread applies [`Command`]s to the [`Machine`] in a [`Batch`], commits the rows, and
-//! publishes a [`Moment`], which is a point-in-time view. [`Reader`]s on other threads share the
+//! publishes a [`ReadView`], which is a point-in-time view. [`Reader`]s on other threads share the
 //! index, lock it for one chunk of keys at a time, and ignore versions newer than their moment.
 //! Read `batch/mod.rs` first.
 //!
@@ -31,7 +31,7 @@ mod rows;
 mod tests;
 pub mod watch;
 
-pub use auth::{Account, Auth, AuthChange, AuthCommand, AuthData, Principal, Rights};
+pub use auth::{Auth, AuthChange, AuthCommand, AuthData, Principal, Rights, UserEntry};
 pub use batch::{Batch, Logged, Replay};
 pub use command::growth::{Growth, Written};
 pub use command::validation::{
@@ -47,7 +47,7 @@ pub use key_range::KeyRange;
 pub use lease::lessor::Lessor;
 pub use machine::alarms::Alarms;
 pub use machine::changes::{Changes, Observer};
-pub use machine::{Machine, Moment, Status};
+pub use machine::{Machine, ReadView, Status};
 pub use planted::{Bug, is_planted};
 pub use read::cursor::RangeCursor;
 pub use read::export::Export;

@@ -43,7 +43,7 @@ pub async fn discover(
     others: &[HttpUrl],
     limit: Duration,
 ) -> Result<(ReplicaId, Members), String> {
-    let (pool, deadline) = (Inquirer::default(), Instant::now() + limit);
+    let (pool, deadline) = (DiscoveryClient::default(), Instant::now() + limit);
     let mut warning = RepeatedWarning::default();
     loop {
         let mut responses: FuturesUnordered<_> = others.iter().map(|it| ask(&pool, it)).collect();
@@ -74,7 +74,7 @@ pub async fn discover(
     }
 }
 
-async fn ask(pool: &Inquirer, peer: &HttpUrl) -> Result<Members, Failure> {
+async fn ask(pool: &DiscoveryClient, peer: &HttpUrl) -> Result<Members, Failure> {
     let transient = |why: String| Failure::Transient(format!("{peer}: {why}"));
     match pool.get(peer, MEMBERS_PATH, "").await.map_err(transient)? {
         (StatusCode::OK, body) => serde_json::from_slice(&body)
@@ -98,18 +98,18 @@ async fn ask(pool: &Inquirer, peer: &HttpUrl) -> Result<Members, Failure> {
 }
 
 /// An HTTP client for GET requests to peer listeners, using this process's peer certificate.
-pub struct Inquirer {
+pub struct DiscoveryClient {
     pool: Pool,
     connected: Cell<Instant>,
 }
 
-impl Default for Inquirer {
+impl Default for DiscoveryClient {
     fn default() -> Self {
-        Inquirer { pool: Pool::new(), connected: Cell::new(Instant::now()) }
+        DiscoveryClient { pool: Pool::new(), connected: Cell::new(Instant::now()) }
     }
 }
 
-impl Inquirer {
+impl DiscoveryClient {
     /// Sends a GET and returns its status and body. `body` is for an etcd route that expects one.
     pub async fn get(&self, peer: &HttpUrl, path: &str, body: &str) -> Result<Reply, String> {
         self.call(peer, path, body).await.map_err(|error| error.text)

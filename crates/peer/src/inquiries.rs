@@ -12,7 +12,7 @@ use kv::Key;
 use net::chaos::{Chaos, Delivery};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use service::limits::accountant::RoomReport;
+use service::limits::accountant::CapacityReport;
 
 use super::batch::{BATCH_CONTENT_TYPE, decode, encode};
 use super::timeouts;
@@ -25,7 +25,7 @@ pub const COUNTDOWNS_PATH: &str = "/peer/v1/countdowns";
 /// The path that takes a [`ReachRequest`], and returns whether the peer can call that acceptor.
 pub const REACH_PATH: &str = "/peer/v1/reach";
 
-/// The path that returns a [`RoomReport`].
+/// The path that returns a [`CapacityReport`].
 pub const ROOM_PATH: &str = "/peer/v1/room";
 
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
@@ -59,7 +59,7 @@ impl InquiryClient {
     }
 
     /// Fetches the peer's free memory and disk space.
-    pub async fn room(&self) -> Option<RoomReport> {
+    pub async fn room(&self) -> Option<CapacityReport> {
         self.ask(ROOM_PATH, (), self.timeout()).await.ok()?
     }
 

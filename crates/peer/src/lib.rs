@@ -35,12 +35,12 @@ pub use acceptor::{
     AcceptorDestination, AcceptorLink, AcceptorRoute, CallId, Replies, ServeAcceptor,
 };
 pub use batch::{
-    BATCH_BYTES, BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, BatchReplies,
-    FORMER_WIRE_VERSION, Held, MAX_BATCH_CALLS, MAX_OVERSIZED_BYTES, MAX_REPLY_BYTES,
-    MAX_REQUEST_BYTES, WIRE_HEADER, WIRE_VERSION, WireError, check_peer, decode, decode_batch,
-    encode, encode_in, encode_replies,
+    BATCH_BYTES, BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, BatchReplies, BatchReservation,
+    FORMER_WIRE_VERSION, MAX_BATCH_CALLS, MAX_OVERSIZED_BYTES, MAX_REPLY_BYTES, MAX_REQUEST_BYTES,
+    WIRE_HEADER, WIRE_VERSION, WireError, check_peer, decode, decode_batch, encode, encode_in,
+    encode_replies,
 };
-pub use discovery::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, discover};
+pub use discovery::{DiscoveryClient, FOUNDING_PATH, MEMBERS_PATH, discover};
 pub use inquiries::{COUNTDOWNS_PATH, CountdownPage, InquiryClient, REACH_PATH, ROOM_PATH};
 pub use link::{Link, LinkLoad};
 pub use metrics::TRAFFIC;

@@ -13,10 +13,10 @@ use raft::{Call, Lane, Message, Peers, ReplicaId, Reply, RpcError};
 use service::node::context::context;
 use tokio::sync::oneshot;
 
-use super::batch::{Batch, BatchCalls, BatchReplies, Held, MAX_BATCH_CALLS};
+use super::batch::{Batch, BatchCalls, BatchReplies, BatchReservation, MAX_BATCH_CALLS};
 use super::link::resend::Resend;
 use super::link::stall::stalled;
-use super::link::{Destination, Ended, Link};
+use super::link::{CallResult, Destination, Link};
 use super::timeouts::{IDLE, raised};
 use super::transport::client::{NO_ANSWER, PeerClient};
 
@@ -30,7 +30,7 @@ pub struct ServeReplica {
     /// The Raft messages of one batch.
     pub calls: Vec<Message>,
     /// The calls' share of the memory budget for batches, held until they are served.
-    pub held: Held,
+    pub held: BatchReservation,
 }
 
 /// The channel for a call's result, and the call's timeout.
@@ -104,7 +104,7 @@ impl Destination for ReplicaDestination {
         }
     }
 
-    fn end(&self, ended: Vec<Ended<CallId, Reply>>) {
+    fn end(&self, ended: Vec<CallResult<CallId, Reply>>) {
         for (call_id, result) in ended {
             // The caller may have given up.
             let _ = call_id.answer.send(result);

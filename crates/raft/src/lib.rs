@@ -145,7 +145,9 @@ pub use planted::ReplyBug;
 pub use planted::{Bug, ShortcutBug};
 pub use repair::cause::Cause;
 pub use repair::condition::Remedy;
-pub use repair::reports::{Comparison, Doubt, RepairCall, RepairReply, Report, Roster, SelfRepair};
+pub use repair::reports::{
+    Comparison, DistrustReason, KnownMembership, RepairCall, RepairReply, Report, SelfRepair,
+};
 pub use replica::Replica;
 pub use replica::settings::{Options, Settings};
 pub use replica::startup::StartError;
@@ -162,10 +164,10 @@ pub use state_machine::hash::StateHash;
 pub use state_machine::rows::TREE_LEVEL;
 pub use state_machine::state::{Applied, Members, State};
 pub use storage::job::{Job, Jobs};
-pub use storage::log::{Belonging, SharedLog};
+pub use storage::log::{ClusterRecord, SharedLog};
 pub use storage::log_store::LogStore;
 pub use storage::snapshot::{Blocking, Snapshots};
-pub use storage::store::{Remains, Seeding, Store, Syncer};
+pub use storage::store::{OfflineState, Store, StoreBuilder, Syncer};
 pub use support::clock::Clock;
 pub use support::runtime::Runtime;
 pub use transport::connections::Connection;

@@ -29,6 +29,6 @@ pub use engine::{
 pub use error::StoreError;
 pub use files::{create_directory, replace_json, replace_json_in, sync_directory};
 pub use open_error::{OpenError, STORE_FORMAT};
-pub use shared_account::Ledger;
+pub use shared_account::SharedAccount;
 pub use snapshot::sink::{SnapshotError, SnapshotSink};
 pub use snapshot::source::SnapshotSource;

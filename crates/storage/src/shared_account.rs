@@ -1,11 +1,11 @@
-//! `Ledger` shares a node's latest memory and disk usage (an `Account`) among its threads, and
+//! `SharedAccount` shares a node's latest memory and disk usage (an `ResourceAccount`) among its threads, and
 //! derives the sizes of buffers, caches and listings from it.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Mutex, MutexGuard, OnceLock};
 
-use health::capacity::{Account, Stage};
+use health::capacity::{ResourceAccount, Stage};
 
 use crate::engine::Displacement;
 
@@ -14,19 +14,19 @@ const MIN_LISTING_BYTES: usize = 4 << 20;
 
 /// A node's latest memory and disk usage and limits. There are no limits until the first update.
 #[derive(Default)]
-pub struct Ledger {
-    account: Mutex<Account>,
+pub struct SharedAccount {
+    account: Mutex<ResourceAccount>,
     /// Copied from `account`, so that commits can size buffers without a lock. 0 means no limit.
     available_bytes: AtomicU64,
     is_low: AtomicBool,
     displacement: OnceLock<Displacement>,
 }
 
-impl Ledger {
+impl SharedAccount {
     /// While a directory is listed, its nodes and its JSON take this many times its size.
     pub const LISTING_COPIES: usize = 4;
 
-    fn lock(&self) -> MutexGuard<'_, Account> {
+    fn lock(&self) -> MutexGuard<'_, ResourceAccount> {
         self.account.lock().expect("nothing panics while it holds the lock")
     }
 
@@ -40,12 +40,12 @@ impl Ledger {
     }
 
     /// The memory and disk usage as of the latest update.
-    pub fn account(&self) -> Account {
+    pub fn account(&self) -> ResourceAccount {
         *self.lock()
     }
 
     /// Changes the account, recomputes its level of memory pressure, and returns it.
-    pub fn update(&self, change: impl FnOnce(&mut Account)) -> Account {
+    pub fn update(&self, change: impl FnOnce(&mut ResourceAccount)) -> ResourceAccount {
         let mut account = self.lock();
         change(&mut account);
         account.update_stage();

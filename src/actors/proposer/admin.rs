@@ -2,8 +2,8 @@
 
 use actix::{Context, Handler, MessageResult};
 use caspaxos::{
-    AcceptorId, Collected, CommandId, Configuration, Epoch, Event, Fence, OldCopy,
-    ReconfigurationError, Reply, Unidentified,
+    AcceptorId, Collected, CommandId, Configuration, Epoch, Event, Fence, ReconfigurationError,
+    Reply, StaleStore, Unidentified,
 };
 use health::status::{AcceptorLink, ProposerStatus};
 use identity::ClusterId;
@@ -26,7 +26,7 @@ const RECENT: std::time::Duration = std::time::Duration::from_secs(3);
 
 /// Rate-limits the warnings about an acceptor that does not serve this proposer.
 #[derive(Default)]
-pub(super) struct Refusals {
+pub(super) struct RejectionWarnings {
     cause: RepeatedWarning,
     remedy: RepeatedWarning,
     /// At the acceptor's latest rejection: the number of successful rounds so far, and the time.
@@ -78,8 +78,8 @@ impl Proposer {
     }
 
     /// Warns about an acceptor whose store is a stale copy.
-    pub(super) fn found_old_copy(&mut self, old: &OldCopy) {
-        let OldCopy { acceptor, told, witness, known } = old;
+    pub(super) fn found_old_copy(&mut self, old: &StaleStore) {
+        let StaleStore { acceptor, told, witness, known } = old;
         let why = format!(
             "was restored from an old copy, or was replaced while it was stopped, so it lacks \
              acknowledged writes: its store is at generation {} of configuration {}, but acceptor \

@@ -6,7 +6,7 @@ use actix::{AsyncContext, Context, Handler, StreamHandler};
 use caspaxos::Event;
 use service::Submit;
 use service::consensus::handoff;
-use service::node::pauses::Moment;
+use service::node::pauses::BootInstant;
 use service::redis::registers::Operation;
 
 use super::messages::{OpenInbox, SubmitTimed};
@@ -25,7 +25,7 @@ impl ClientCommand for Submit {
     fn submit_to(self, proposer: &mut Proposer, now: Duration) {
         let Submit { key, submission, timeout, answer, permit } = self;
         let (id, deadline) = (proposer.next_serial(), now + timeout);
-        let write = (!submission.is_read()).then(|| (key.clone(), Moment::now()));
+        let write = (!submission.is_read()).then(|| (key.clone(), BootInstant::now()));
         let client = Client { answer: Responder::Plain(answer), _permit: Some(permit), write };
         proposer.clients.insert(id, client);
         let event = Event::Submitted { id, key, submission, deadline };
@@ -39,7 +39,7 @@ impl ClientCommand for SubmitTimed {
         let (id, deadline) = (proposer.next_serial(), now + timeout);
         // Never withdraw a change function: it may serve many clients, and skips those that left.
         let is_write = matches!(&operation, Operation::Command(it, ..) if !it.is_read());
-        let write = is_write.then(|| (key.clone(), Moment::now()));
+        let write = is_write.then(|| (key.clone(), BootInstant::now()));
         let client = Client { answer: Responder::Timed(answer), _permit: permit, write };
         proposer.clients.insert(id, client);
         let Proposer { core, effects, .. } = proposer;

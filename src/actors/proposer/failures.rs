@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use caspaxos::{AcceptorId, Failure, Unidentified};
-use kv::Refusal;
+use kv::RequestError;
 
 use super::Proposer;
 
@@ -11,24 +11,26 @@ use super::Proposer;
 pub(super) const MAX_SILENCE: Duration = Duration::from_millis(500);
 
 impl Proposer {
-    pub(super) fn explain(&self, failure: Failure) -> Refusal {
+    pub(super) fn explain(&self, failure: Failure) -> RequestError {
         if let (Failure::Failed, Some(reason)) = (&failure, &self.halted) {
-            return Refusal::Failed(reason.clone());
+            return RequestError::Failed(reason.clone());
         }
         let mark = self.core.configuration().restore_mark();
         match (&failure, &self.unidentified) {
-            (Failure::Failed, Some((why, _))) => Refusal::Failed(self.explain_unidentified(why)),
+            (Failure::Failed, Some((why, _))) => {
+                RequestError::Failed(self.explain_unidentified(why))
+            }
             (Failure::Full(full), _) => {
                 // Name both causes, as a reply does not say whether the disk or the memory is full.
                 let generic = |rest| format!("{}, or in memory", Failure::Full(rest));
-                Refusal::Full(self.with_reasons(full, generic))
+                RequestError::Full(self.with_reasons(full, generic))
             }
             // Blame an unfinished restore only if a quorum responds, so as not to hide an outage.
             (Failure::Failed, None) if !mark.admits(None) && self.hears_quorum(MAX_SILENCE) => {
-                Refusal::Failed(mark.rejection().into())
+                RequestError::Failed(mark.rejection().into())
             }
-            (Failure::Failed, None) => self.explain_no_quorum(&failure, Refusal::Failed),
-            (Failure::Unknown, _) => self.explain_no_quorum(&failure, Refusal::Unknown),
+            (Failure::Failed, None) => self.explain_no_quorum(&failure, RequestError::Failed),
+            (Failure::Unknown, _) => self.explain_no_quorum(&failure, RequestError::Unknown),
         }
     }
 
@@ -47,7 +49,11 @@ impl Proposer {
         self.core.configuration().prepare.is_met_by(&heard)
     }
 
-    fn explain_no_quorum(&self, failure: &Failure, refusal: fn(String) -> Refusal) -> Refusal {
+    fn explain_no_quorum(
+        &self,
+        failure: &Failure,
+        refusal: fn(String) -> RequestError,
+    ) -> RequestError {
         let (mut parts, mut others) = (vec![failure.to_string()], Vec::new());
         for (id, link) in self.links.iter().filter(|(id, _)| self.is_member(id)) {
             match self.store_reason(id) {

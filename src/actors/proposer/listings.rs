@@ -4,22 +4,22 @@ use std::time::Duration;
 
 use actix::{Context, Handler};
 use caspaxos::{AcceptorId, Call, Listing, ListingError, Observed, Reply};
-use kv::{Listed, Refusal, Scope};
+use kv::{KeyListing, RequestError, Scope};
 use peer::CallId;
 use service::node::context::context;
 use service::{List, Permit};
 
-use super::messages::{ListNodes, Lister};
-use super::{ListingUnderWay, Proposer};
+use super::messages::{ListNodes, ListingClient};
+use super::{ListingInFlight, Proposer};
 
 /// The delay before restarting a listing to which too few acceptors have responded.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 impl Proposer {
-    fn respond_to_lister(&mut self, lister: Lister, result: Result<Listing, Refusal>) {
+    fn respond_to_lister(&mut self, lister: ListingClient, result: Result<Listing, RequestError>) {
         match lister {
-            Lister::Records(answer) => drop(answer.send(result.map(listed))),
-            Lister::Nodes { name, connection, answer } => {
+            ListingClient::Records(answer) => drop(answer.send(result.map(listed))),
+            ListingClient::Nodes { name, connection, answer } => {
                 let _ = answer.send(result.map(|listing| {
                     let (now, age) = (self.now(), listing.age());
                     self.core.listed(now, &name, connection, age, listing.into_versions())
@@ -28,13 +28,13 @@ impl Proposer {
         }
     }
 
-    fn start_listing(&mut self, under_way: ListingUnderWay, ctx: &mut Context<Self>) {
+    fn start_listing(&mut self, under_way: ListingInFlight, ctx: &mut Context<Self>) {
         let id = self.next_serial();
         for acceptor in under_way.listing.acceptors() {
             self.ask_for_page(acceptor, id, under_way.listing.request(None));
         }
         self.set_timer(under_way.deadline, CallId::Listing(id), ctx);
-        self.listings.insert(id, ListingUnderWay { retries_at: None, ..under_way });
+        self.listings.insert(id, ListingInFlight { retries_at: None, ..under_way });
     }
 
     /// Restarts the listing if the proposer has learned of a newer configuration or garbage
@@ -45,7 +45,7 @@ impl Proposer {
         let listing = under_way.listing.begun_anew(caller, configuration);
         let Some(listing) = listing else { return false };
         if let Some(old) = self.listings.remove(&id) {
-            self.start_listing(ListingUnderWay { listing, ..old }, ctx);
+            self.start_listing(ListingInFlight { listing, ..old }, ctx);
         }
         true
     }
@@ -57,7 +57,7 @@ impl Proposer {
                 let (caller, configuration) = (self.core.caller(), self.core.configuration());
                 let listing = under_way.listing.again(caller, configuration);
                 let old = self.listings.remove(&id).expect("it was there a line ago");
-                self.start_listing(ListingUnderWay { listing, ..old }, ctx);
+                self.start_listing(ListingInFlight { listing, ..old }, ctx);
             }
             Some(under_way) if under_way.deadline > now => {
                 self.timers.set(under_way.deadline, CallId::Listing(id));
@@ -125,7 +125,7 @@ impl Handler<List> for Proposer {
         let List { prefix, scope, timeout, answer, permit } = message;
         let configuration = self.core.configuration().clone();
         let listing = Listing::new(self.core.caller(), configuration, prefix, scope);
-        self.list(listing, Lister::Records(answer), timeout, permit, ctx);
+        self.list(listing, ListingClient::Records(answer), timeout, permit, ctx);
     }
 }
 
@@ -137,7 +137,7 @@ impl Handler<ListNodes> for Proposer {
         let prefix = if name.is_empty() { String::new() } else { format!("{name}/") };
         let configuration = self.core.configuration().clone();
         let listing = Listing::new(self.core.caller(), configuration, prefix, Scope::All);
-        let lister = Lister::Nodes { name, connection: admission.connection, answer };
+        let lister = ListingClient::Nodes { name, connection: admission.connection, answer };
         self.list(listing.with_leases(), lister, admission.timeout, admission.permit, ctx);
     }
 }
@@ -146,14 +146,14 @@ impl Proposer {
     fn list(
         &mut self,
         listing: Listing,
-        answer: Lister,
+        answer: ListingClient,
         timeout: Duration,
         permit: Permit,
         ctx: &mut Context<Self>,
     ) {
         let deadline = self.now() + timeout;
         let (retries_until, retries_at) = (deadline, None);
-        let under_way = ListingUnderWay {
+        let under_way = ListingInFlight {
             listing: listing.with_limit(context().accountant.ledger.largest_listing_bytes()),
             answer,
             timeout,
@@ -167,8 +167,8 @@ impl Proposer {
     }
 }
 
-fn listed(listing: Listing) -> Listed {
+fn listed(listing: Listing) -> KeyListing {
     let records = listing.into_records();
     let index = records.iter().map(|(_, record)| record.modified_index).max().unwrap_or(0);
-    Listed { records, index, position: None }
+    KeyListing { records, index, position: None }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use actix::Message;
 use caspaxos::{Countdown, Lease, Leases, ObserverSettings};
 use kv::v2::{Failure, Indexed, Node, Ttl, Watch};
-use kv::{Answer, Key, Listed, Refusal};
+use kv::{Key, KeyListing, KeyResponse, RequestError};
 use peer::CountdownPage;
 use service::Permit;
 use service::consensus::handoff::Inbox;
@@ -23,7 +23,7 @@ pub(crate) struct SubmitTimed {
     pub key: Key,
     pub(crate) operation: Operation,
     pub timeout: Duration,
-    pub answer: oneshot::Sender<Result<(Answer, Leases), Refusal>>,
+    pub answer: oneshot::Sender<Result<(KeyResponse, Leases), RequestError>>,
     /// Counts the command as in flight. `None` for a backup, which limits its own concurrency.
     pub permit: Option<Permit>,
     /// The key's expired TTLs (*leases*), from the first shard, which times all leases. The
@@ -115,7 +115,7 @@ pub(crate) struct Watcher {
     pub awaits_retry: bool,
 }
 
-type NodesSender = oneshot::Sender<Result<Indexed<Vec<Node>>, Refusal>>;
+type NodesSender = oneshot::Sender<Result<Indexed<Vec<Node>>, RequestError>>;
 
 /// Lists a directory with its TTLs, so that a watch can resume from the result.
 #[derive(Message)]
@@ -127,16 +127,16 @@ pub(crate) struct ListNodes {
 }
 
 /// The client of a listing.
-pub(crate) enum Lister {
-    Records(oneshot::Sender<Result<Listed, Refusal>>),
+pub(crate) enum ListingClient {
+    Records(oneshot::Sender<Result<KeyListing, RequestError>>),
     Nodes { name: String, connection: u64, answer: NodesSender },
 }
 
-impl Lister {
+impl ListingClient {
     pub fn is_closed(&self) -> bool {
         match self {
-            Lister::Records(answer) => answer.is_closed(),
-            Lister::Nodes { answer, .. } => answer.is_closed(),
+            ListingClient::Records(answer) => answer.is_closed(),
+            ListingClient::Nodes { answer, .. } => answer.is_closed(),
         }
     }
 }

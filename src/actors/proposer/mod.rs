@@ -28,14 +28,14 @@ use caspaxos::{
     Failure, Leases, Listing, ProposerId, ReconfigurationError, Reply, Settings, Token,
     Unidentified, WatcherId,
 };
-use kv::{Answer, Key, Outcome, Refusal};
+use kv::{Key, KeyResponse, Outcome, RequestError};
 use peer::{AcceptorLink, CallId, LargeValueLink, Replies};
 use raft::Clock;
-use service::node::pauses::Moment;
+use service::node::pauses::BootInstant;
 use service::{Permit, RepeatedWarning};
 use tokio::sync::oneshot;
 
-use self::messages::{Lister, Published, Watcher};
+use self::messages::{ListingClient, Published, Watcher};
 use self::stalls::WriteStalls;
 use self::timers::Timers;
 use self::wall_time::ClockReader;
@@ -46,8 +46,8 @@ use super::admin::{ConfigurationKeeper, Follow, MAX_TRANSFER_TIME, ProposerView}
 const MARK_EVERY: Duration = Duration::from_secs(1);
 
 enum Responder {
-    Plain(oneshot::Sender<Result<Answer, Refusal>>),
-    Timed(oneshot::Sender<Result<(Answer, Leases), Refusal>>),
+    Plain(oneshot::Sender<Result<KeyResponse, RequestError>>),
+    Timed(oneshot::Sender<Result<(KeyResponse, Leases), RequestError>>),
 }
 
 struct Client {
@@ -56,7 +56,7 @@ struct Client {
     _permit: Option<Permit>,
     /// For a write: its key and when it arrived. It is withdrawn if its client disconnects or the
     /// process pauses.
-    write: Option<(Key, Moment)>,
+    write: Option<(Key, BootInstant)>,
 }
 
 /// A caller that waits for a cluster-wide operation to finish.
@@ -66,9 +66,9 @@ enum Operator {
     Watermark(oneshot::Sender<sweeps::Raised>),
 }
 
-struct ListingUnderWay {
+struct ListingInFlight {
     listing: Listing,
-    answer: Lister,
+    answer: ListingClient,
     /// How long the next page may take.
     timeout: Duration,
     /// When the listing fails, unless a page arrives first.
@@ -104,7 +104,7 @@ pub struct Proposer {
     /// Reusable buffers, which are empty between messages.
     events: Vec<Event>,
     effects: Vec<Effect>,
-    listings: HashMap<u64, ListingUnderWay>,
+    listings: HashMap<u64, ListingInFlight>,
     /// The last ID assigned to a command, a listing, an inquiry or an operator's request.
     serial: u64,
     /// The clock for TTLs. If a timer fires early by this clock, it is set again.
@@ -116,7 +116,7 @@ pub struct Proposer {
     /// of a queue, so in `timers` these would hold up the removal of all later ones.
     task_timers: Timers<Token>,
     /// The acceptors that reject this proposer's calls.
-    refusing: HashMap<AcceptorId, admin::Refusals>,
+    refusing: HashMap<AcceptorId, admin::RejectionWarnings>,
     /// Why the proposer does not know its cluster yet.
     unidentified: Option<(Unidentified, RepeatedWarning)>,
     /// Why self-repair has stopped all rounds.
@@ -305,9 +305,9 @@ impl Proposer {
 
     /// Converts a command's result for its client. There is no cluster-wide index, so the
     /// response's index is the key's modified index.
-    fn answer(&self, result: Result<Outcome, Failure>) -> Result<Answer, Refusal> {
+    fn answer(&self, result: Result<Outcome, Failure>) -> Result<KeyResponse, RequestError> {
         let outcome = result.map_err(|failure| self.explain(failure))?;
-        Ok(Answer { index: outcome.after.modified_index, outcome, position: None })
+        Ok(KeyResponse { index: outcome.after.modified_index, outcome, position: None })
     }
 
     fn set_timer(&mut self, at: Duration, call_id: CallId, ctx: &mut Context<Self>) {

@@ -11,7 +11,7 @@ use super::Proposer;
 /// The prepares and accepts that other nodes have sent to this node's acceptor, for one shard.
 #[derive(Message)]
 #[rtype(result = "()")]
-struct Overheard(Vec<RivalCall>);
+struct RivalCalls(Vec<RivalCall>);
 
 struct RivalCall {
     key: Key,
@@ -38,14 +38,14 @@ pub(crate) fn overhear(calls: &[Call], shards: &[Addr<Proposer>]) {
         parts[shard_of(&call.key, shards.len())].push(call);
     }
     for (shard, part) in shards.iter().zip(parts).filter(|(_, part)| !part.is_empty()) {
-        shard.do_send(Overheard(part));
+        shard.do_send(RivalCalls(part));
     }
 }
 
-impl Handler<Overheard> for Proposer {
+impl Handler<RivalCalls> for Proposer {
     type Result = ();
 
-    fn handle(&mut self, Overheard(calls): Overheard, ctx: &mut Context<Self>) {
+    fn handle(&mut self, RivalCalls(calls): RivalCalls, ctx: &mut Context<Self>) {
         let now = self.now();
         self.withdraw_abandoned(now);
         for RivalCall { key, promise, value_bytes } in calls {

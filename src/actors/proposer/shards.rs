@@ -8,7 +8,7 @@ use actix::{Addr, Handler, Message};
 use caspaxos::{Lease, Leases, Lifetime};
 use identity::RestoreMark;
 use kv::v2::{Error, ErrorCode, Event, Failure, Indexed, Node, Ttl, Write};
-use kv::{Answer, Command, Key, Refusal, Submission, Verdict};
+use kv::{Command, Key, KeyResponse, RequestError, Submission, Verdict};
 use service::consensus::handoff;
 use service::consensus::handoff::Handoff;
 use service::limits::admission::Admission;
@@ -65,9 +65,9 @@ impl<'a> Shards<'a> {
         key: Key,
         operation: Operation,
         admission: Option<&Admission>,
-    ) -> Result<(Answer, Leases), Refusal> {
+    ) -> Result<(KeyResponse, Leases), RequestError> {
         let is_read = matches!(&operation, Operation::Command(it, ..) if it.is_read());
-        let stopped = if is_read { Refusal::Failed } else { Refusal::Unknown };
+        let stopped = if is_read { RequestError::Failed } else { RequestError::Unknown };
         let mut timeout = admission.map_or(context().timeout(), |admission| admission.timeout);
         let permit = admission.map(|admission| admission.permit.clone());
         let (answer, result) = oneshot::channel();
@@ -116,14 +116,14 @@ impl<'a> Shards<'a> {
     pub(crate) async fn ask_first<M, T>(
         self,
         message: impl FnOnce(oneshot::Sender<T>) -> M,
-    ) -> Result<T, Refusal>
+    ) -> Result<T, RequestError>
     where
         M: Message<Result = ()> + Send + 'static,
         Proposer: Handler<M> + actix::Actor<Context = actix::Context<Proposer>>,
     {
         let (answer, result) = oneshot::channel();
         self.proposers[0].do_send(message(answer));
-        result.await.map_err(|_| Refusal::Failed(STOPPED.into()))
+        result.await.map_err(|_| RequestError::Failed(STOPPED.into()))
     }
 
     pub async fn remaining(self, key: &Key, lease: Option<Lease>) -> Option<Ttl> {
@@ -136,7 +136,7 @@ impl<'a> Shards<'a> {
         self,
         key: Key,
         admission: Option<&Admission>,
-    ) -> Result<Indexed<Node>, Refusal> {
+    ) -> Result<Indexed<Node>, RequestError> {
         let (answer, leases) = self.submit(key.clone(), Command::Get.into(), admission).await?;
         let node = Node::from_record(key, answer.outcome.after).with_ttl(leases.remaining_after);
         Ok(Indexed::new(node, answer.index, None))

@@ -1,6 +1,6 @@
 //! The network side of the [bootstrap](etcd_bootstrap) of a cluster; start at `agree`. A
 //! *candidate* is a member that has no cluster yet, and the *charter* is the initial state on which
-//! a majority of candidates agrees. A `Lookout` collects the peers' reports and chooses each step.
+//! a majority of candidates agrees. A `PeerDiscovery` collects the peers' reports and chooses each step.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -14,13 +14,13 @@ use health::Start;
 use identity::bootstrap_evidence::Observation;
 use identity::start::Flags;
 use os::address::HttpUrl;
-use peer::{FOUNDING_PATH, Inquirer, discover};
+use peer::{DiscoveryClient, FOUNDING_PATH, discover};
 use raft::bootstrap::etcd::agreement::{
-    Candidate, Charter, PeerStatus, Statuses, Step, candidates,
+    BootstrapRecord, Candidate, PeerStatus, Statuses, Step, candidates,
 };
 use raft::bootstrap::etcd::cluster_match::InitialCluster;
 use raft::bootstrap::etcd::directory::Identity;
-use raft::bootstrap::etcd::peer_discovery::{ClusterCall, Lookout, MAX_URLS};
+use raft::bootstrap::etcd::peer_discovery::{ClusterCall, MAX_URLS, PeerDiscovery};
 use service::RepeatedWarning;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
@@ -56,7 +56,7 @@ type Save<'a> = dyn Fn(&Candidate, &[HttpUrl]) -> Result<(), String> + 'a;
 
 /// How a member has found its cluster.
 pub enum Outcome {
-    Bootstrap(Box<Charter>),
+    Bootstrap(Box<BootstrapRecord>),
     /// The member has lost its data, and rejoins to be repaired.
     Rejoin(Identity),
 }
@@ -87,11 +87,11 @@ impl Bootstrapping<'_> {
         shown: &watch::Sender<String>,
         mut calls: mpsc::Receiver<ClusterCall>,
     ) -> Result<Outcome, String> {
-        let lookout = Rc::new(RefCell::new(Lookout::remembering(&self.member_urls)));
+        let lookout = Rc::new(RefCell::new(PeerDiscovery::remembering(&self.member_urls)));
         lookout.borrow_mut().awaits_restore = self.awaits_restore;
         lookout.borrow_mut().initial =
             Some(self.initial.clone()).filter(|it| self.heeds_signs(me) && it.own == me.id);
-        let (inquirer, mut saved) = (Rc::<Inquirer>::default(), self.member_urls.clone());
+        let (inquirer, mut saved) = (Rc::<DiscoveryClient>::default(), self.member_urls.clone());
         let (mut asked, mut warning) = (BTreeSet::new(), RepeatedWarning::default());
         let (began, (waits, latest_wait)) = (Instant::now(), watch::channel(None));
         actix::spawn(announce_wait(latest_wait));
@@ -174,7 +174,11 @@ impl Bootstrapping<'_> {
 
     /// Looks up the identity of a member that has lost its data in the running cluster. The ID
     /// derived from its flags would be wrong after a URL change, or a restore with another token.
-    async fn find_itself(&self, me: &Candidate, lookout: &RefCell<Lookout>) -> Option<Identity> {
+    async fn find_itself(
+        &self,
+        me: &Candidate,
+        lookout: &RefCell<PeerDiscovery>,
+    ) -> Option<Identity> {
         // Ask only the peers that have responded, because the rest may belong to another cluster.
         let mut peers = lookout.borrow().member_urls();
         peers.retain(|url| lookout.borrow().heard.contains_key(url));
@@ -228,7 +232,7 @@ struct Wait {
 
 /// Reports to systemd why the member is waiting, until the start is reported as successful.
 async fn announce_wait(mut waits: watch::Receiver<Option<Wait>>) {
-    let (inquirer, mut reports) = (Inquirer::default(), node::SystemdReports::default());
+    let (inquirer, mut reports) = (DiscoveryClient::default(), node::SystemdReports::default());
     while node::systemd_listens() && waits.changed().await.is_ok() {
         let Some(Wait { me, why, peers }) = waits.borrow().clone() else { continue };
         let probe = async |url: &HttpUrl| {
@@ -244,8 +248,8 @@ async fn announce_wait(mut waits: watch::Receiver<Option<Wait>>) {
 
 async fn keep_asking(
     url: HttpUrl,
-    inquirer: Rc<Inquirer>,
-    lookout: Rc<RefCell<Lookout>>,
+    inquirer: Rc<DiscoveryClient>,
+    lookout: Rc<RefCell<PeerDiscovery>>,
     max_wait: Duration,
     started: Instant,
 ) {
@@ -277,7 +281,7 @@ async fn keep_asking(
     }
 }
 
-async fn ask(inquirer: &Inquirer, url: &HttpUrl, limit: Duration) -> Option<PeerStatus> {
+async fn ask(inquirer: &DiscoveryClient, url: &HttpUrl, limit: Duration) -> Option<PeerStatus> {
     let response = timeout(limit, inquirer.get(url, FOUNDING_PATH, "")).await.ok()?;
     match response.inspect_err(|why| log::debug!("{url}: {why}")).ok()? {
         (StatusCode::OK, body) => {

@@ -8,7 +8,7 @@ use gryadka::process::{LIBRARY_LOG_FILTER, LogWriter, log_target, log_tracing_ev
 use log::{LevelFilter, Record};
 use serde_json::Value;
 
-use crate::flags::raw_settings::{Given, invalid};
+use crate::flags::raw_settings::{RawSettings, invalid};
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Logging {
@@ -19,7 +19,7 @@ pub struct Logging {
 }
 
 impl Logging {
-    pub fn plan(given: &Given) -> Result<Logging, String> {
+    pub fn plan(given: &RawSettings) -> Result<Logging, String> {
         use LevelFilter::{Debug, Error, Info, Warn};
         let levels = [
             ("debug", Debug),

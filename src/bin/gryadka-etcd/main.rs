@@ -1,5 +1,5 @@
 //! A Raft member that takes etcd's flags, variables and configuration file. The raw settings
-//! (`Given`) are translated into a node's settings (`Plan`). Start reading at `serve` below.
+//! (`RawSettings`) are translated into a node's settings (`Plan`). Start reading at `serve` below.
 //!
 //! | file | job |
 //! |---|---|
@@ -42,7 +42,7 @@ use self::flags::action::Action;
 use self::flags::certificates::Certificates;
 use self::flags::initial_cluster::Bootstrap;
 use self::flags::plan::Plan;
-use self::flags::raw_settings::Given;
+use self::flags::raw_settings::RawSettings;
 use self::flags::sources::Request;
 
 #[global_allocator]
@@ -79,7 +79,7 @@ fn fail(status: i32, why: impl Display) -> ! {
     process::fail(status, format!("error: {why}"))
 }
 
-fn read_arguments() -> Result<(Action, Given), String> {
+fn read_arguments() -> Result<(Action, RawSettings), String> {
     let mut words = Vec::from_iter(env::args_os().skip(1));
     let action = Action::take(&mut words)?;
     match flags::sources::read(words, env::vars_os(), read_file)? {

@@ -1,5 +1,5 @@
 //! The state of a client connection. Request handlers update it, and
-//! [`Portions`](super::chunked_reads::Portions) uses it to decide when to read from the socket.
+//! [`ChunkedReader`](super::chunked_reads::ChunkedReader) uses it to decide when to read from the socket.
 
 use std::cell::{Cell, LazyCell, RefCell};
 use std::pin::Pin;
@@ -14,11 +14,11 @@ use actix_web::http::header::CONTENT_LENGTH;
 use actix_web::web::Bytes;
 use actix_web::{HttpMessage, HttpRequest};
 use futures::Stream;
-use kv::Refusal;
+use kv::RequestError;
 use tokio::time::Instant;
 
 use super::client_gone::Since;
-use super::idle_state::Idleness;
+use super::idle_state::IdleState;
 
 /// How long a connection may go without a request being handled. It is longer than the
 /// keep-alive timeout of an idle connection.
@@ -41,7 +41,7 @@ pub struct Activity {
     is_harmful: RefCell<Option<Harm>>,
     /// The waker of the task that reads the socket, or that is waiting for permission to read.
     reader: RefCell<Option<Waker>>,
-    pub(super) idleness: Arc<Idleness>,
+    pub(super) idleness: Arc<IdleState>,
     /// A copy of the waker registered with `idleness`, which avoids taking its lock.
     registered: RefCell<Option<Waker>>,
 }
@@ -56,10 +56,10 @@ pub(crate) const ABANDONED: &str = "the client closed its connection before the 
 pub(crate) fn withdraw_if_abandoned(
     request: &HttpRequest,
     is_harmful: impl FnOnce() -> bool + 'static,
-) -> Result<(), Refusal> {
+) -> Result<(), RequestError> {
     let Some(activity) = request.conn_data::<Rc<Activity>>() else { return Ok(()) };
     activity.is_harmful.replace(Some(LazyCell::new(Box::new(is_harmful))));
-    if activity.is_withdrawn() { Err(Refusal::Failed(ABANDONED.into())) } else { Ok(()) }
+    if activity.is_withdrawn() { Err(RequestError::Failed(ABANDONED.into())) } else { Ok(()) }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -91,7 +91,7 @@ impl Activity {
             since: Cell::new(Since::now()),
             is_harmful: RefCell::default(),
             reader: RefCell::default(),
-            idleness: Arc::new(Idleness::new()),
+            idleness: Arc::new(IdleState::new()),
             registered: RefCell::default(),
         });
         activity.enter(activity.stage.get());

@@ -10,7 +10,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use futures::FutureExt;
-use service::node::pauses::Moment;
+use service::node::pauses::BootInstant;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep};
@@ -30,16 +30,16 @@ pub(crate) fn has_closed(tcp: &TcpStream) -> bool {
 /// When a connection was accepted or last got a response. The node treats this as the time at which
 /// the connection's next request was sent.
 #[derive(Clone, Copy)]
-pub(crate) struct Since(Instant, Moment);
+pub(crate) struct Since(Instant, BootInstant);
 
 impl Since {
     pub fn now() -> Since {
-        Since(Instant::now(), Moment::now())
+        Since(Instant::now(), BootInstant::now())
     }
 
     /// Skips the grace period, for a client that never closes its side while it waits.
     pub fn without_grace() -> Since {
-        Since(Instant::now().checked_sub(GRACE).unwrap_or_else(Instant::now), Moment::now())
+        Since(Instant::now().checked_sub(GRACE).unwrap_or_else(Instant::now), BootInstant::now())
     }
 
     /// Whether the request is old enough to count as abandoned if the connection is closed.

@@ -18,7 +18,7 @@ use std::time::Duration;
 use actix_web::HttpRequest;
 use actix_web::dev::Extensions;
 use actix_web::http::Method;
-use kv::Refusal;
+use kv::RequestError;
 use prometheus::IntGauge;
 use service::memory::connections::CONNECTION_BYTES;
 use service::node::context::context;
@@ -76,10 +76,10 @@ impl Connection {
     }
 
     /// Moves the connection to the watcher pool, unless it is there already.
-    pub fn join_watchers(&self) -> Result<(), Refusal> {
+    pub fn join_watchers(&self) -> Result<(), RequestError> {
         if !self.is_watching() {
             let number = self.listed.watching.join(&self.activity.idleness, self.watch_cap());
-            self.move_to(Some(Slot::Watching(number.ok_or(Refusal::Overloaded)?)));
+            self.move_to(Some(Slot::Watching(number.ok_or(RequestError::Overloaded)?)));
         }
         Ok(())
     }
@@ -263,7 +263,7 @@ impl Connections {
     }
 
     /// Moves the request's connection to the watchers. `None` if no listener tracks it.
-    pub(crate) fn begin_watch(request: &HttpRequest) -> Result<Option<Streaming>, Refusal> {
+    pub(crate) fn begin_watch(request: &HttpRequest) -> Result<Option<Streaming>, RequestError> {
         let Some(connection) = request.conn_data::<Connection>() else { return Ok(None) };
         connection.join_watchers()?;
         Ok(Some(Streaming::begin(connection.activity.clone())))

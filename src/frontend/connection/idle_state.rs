@@ -15,7 +15,7 @@ const DISMISSED: u64 = u64::MAX;
 
 static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
 
-pub(super) struct Idleness {
+pub(super) struct IdleState {
     /// [`BUSY`], [`DISMISSED`], or while idle its deadline, in nanoseconds after [`EPOCH`].
     state: AtomicU64,
     /// How many times the connection has become idle, including once before its first request.
@@ -24,10 +24,10 @@ pub(super) struct Idleness {
     task: Mutex<Option<Waker>>,
 }
 
-impl Idleness {
+impl IdleState {
     /// Creates the state of a new connection, which starts as busy.
-    pub fn new() -> Idleness {
-        Idleness { state: AtomicU64::new(BUSY), pauses: AtomicU64::new(0), task: Mutex::new(None) }
+    pub fn new() -> IdleState {
+        IdleState { state: AtomicU64::new(BUSY), pauses: AtomicU64::new(0), task: Mutex::new(None) }
     }
 
     /// Marks the connection as idle until a timeout, or as busy for `None`, unless it was evicted.
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn either_the_request_or_the_dismissal_wins() {
-        let connection = Idleness::new();
+        let connection = IdleState::new();
         connection.set(Some(Instant::now()));
         let rank = connection.rank().unwrap();
         connection.set(None);

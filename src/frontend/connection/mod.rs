@@ -1,6 +1,6 @@
 //! Client connections: their limit, fair reading, and responses in flight.
 //!
-//! `Connections` enforces the limit, `Activity` holds one connection's state, and `Portions` reads
+//! `Connections` enforces the limit, `Activity` holds one connection's state, and `ChunkedReader` reads
 //! its socket. Read `connections.rs` first.
 
 pub mod activity;

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use os::lock;
 use service::clients;
-use service::clients::{Crowd, Session, Traits};
+use service::clients::{ConnectionAttributes, DominantGroup, Session};
 use service::node::context::context;
 use tokio::time::Instant;
 
 use super::activity::TIMEOUT;
-use super::idle_state::Idleness;
+use super::idle_state::IdleState;
 
 /// A connection that has been reused counts as active for this long after each request.
 const ACTIVE_TIME: Duration = Duration::from_secs(5);
@@ -39,7 +39,7 @@ struct Members {
 /// evicted connection would otherwise keep the node searching, while others wait to be accepted.
 #[derive(Default)]
 struct Plan {
-    newcomer: Traits,
+    newcomer: ConnectionAttributes,
     /// The value of `joined` at which too many connections have changed since the search.
     stale_at: u64,
     /// The rank and the number of each connection. The last is evicted first.
@@ -47,14 +47,14 @@ struct Plan {
 }
 
 struct Member {
-    idleness: Arc<Idleness>,
+    idleness: Arc<IdleState>,
     /// The client's session, or `None` for another node's connection.
     session: Option<Arc<Session>>,
 }
 
 impl Pool {
     /// Adds the current client's connection and returns its number.
-    pub fn join(&self, idleness: &Arc<Idleness>, cap: usize) -> Option<u64> {
+    pub fn join(&self, idleness: &Arc<IdleState>, cap: usize) -> Option<u64> {
         let session = clients::current_session();
         let newcomer = clients::current_traits();
         let mut members = lock(&self.members);
@@ -91,18 +91,18 @@ impl Pool {
 }
 
 impl Members {
-    /// Evicts one connection. The [`Crowd`] is the largest set of connections with the same
+    /// Evicts one connection. The [`DominantGroup`] is the largest set of connections with the same
     /// address, client or keys. The idle connection that is most like the crowd goes first, longest
     /// idle first. If none is idle, the crowd's newest connection is closed, but only if far fewer
     /// connections resemble `newcomer`. Returns `None` if nothing may be evicted.
-    fn make_room(&mut self, newcomer: Traits) -> Option<()> {
+    fn make_room(&mut self, newcomer: ConnectionAttributes) -> Option<()> {
         let is_planned = self.plan.newcomer == newcomer && self.joined < self.plan.stale_at;
         if is_planned && self.evict_planned().is_some() {
             return Some(());
         }
         let now = Instant::now();
         let members = Vec::from_iter(self.by_number.iter().map(|(n, it)| (*n, it, it.traits(now))));
-        let crowd = Crowd::among(members.iter().map(|(.., traits)| *traits), newcomer);
+        let crowd = DominantGroup::among(members.iter().map(|(.., traits)| *traits), newcomer);
         let idle = members.iter().filter(|(.., traits)| !crowd.spares(*traits));
         let idle = idle.filter_map(|(number, it, traits)| {
             let priority = (Reverse(crowd.likeness(*traits)), it.is_active(now));
@@ -144,12 +144,12 @@ impl Member {
         }
     }
 
-    fn traits(&self, now: Instant) -> Traits {
+    fn traits(&self, now: Instant) -> ConnectionAttributes {
         let is_new = self.idleness.uses() == 0 && self.idleness.rank().is_some();
         match &self.session {
             Some(session) if is_new && self.is_active(now) => session.traits().without_key(),
             Some(session) => session.traits(),
-            None => Traits::default(),
+            None => ConnectionAttributes::default(),
         }
     }
 }
@@ -164,7 +164,7 @@ mod tests {
         let join = async |host: u8, is_idle: bool| {
             let (session, idleness) = (
                 Session::open(&context().clients, ([10, 9, 0, host], 1).into()),
-                Arc::new(Idleness::new()),
+                Arc::new(IdleState::new()),
             );
             let number =
                 clients::scope(Some(session.clone()), async { pool.join(&idleness, 4) }).await;
@@ -183,9 +183,9 @@ mod tests {
         pool: &Pool,
         (user, key): (&str, &str),
         requests: Option<usize>,
-    ) -> Option<(Arc<Session>, Arc<Idleness>)> {
+    ) -> Option<(Arc<Session>, Arc<IdleState>)> {
         let (session, idleness) =
-            (Session::open(&context().clients, ([10, 9, 1, 1], 1).into()), Idleness::new().into());
+            (Session::open(&context().clients, ([10, 9, 1, 1], 1).into()), IdleState::new().into());
         let joining = async {
             if !user.is_empty() {
                 clients::identify(user);
@@ -240,7 +240,7 @@ mod tests {
         let pool = Pool::default();
         let join = async |host: u8| {
             let session = Session::open(&context().clients, ([10, 9, 2, host], 1).into());
-            let idleness = Arc::new(Idleness::new());
+            let idleness = Arc::new(IdleState::new());
             clients::scope(Some(session), async { pool.join(&idleness, CAP) }).await.unwrap();
             idleness.set(Some(Instant::now()));
             idleness

@@ -30,7 +30,7 @@ pub fn wait_for_turn(waits: &Rc<Cell<bool>>, waker: &Waker) {
         waiting.len()
     });
     if count == 1 {
-        actix_web::rt::spawn(let_on(Emptying));
+        actix_web::rt::spawn(let_on(QueueGuard));
     }
 }
 
@@ -44,16 +44,16 @@ pub async fn next_turn() {
 
 /// Empties the queue when the task that serves it is dropped. That task is spawned only for an
 /// empty queue, so leftover entries would never be served if this thread ran another event loop.
-struct Emptying;
+struct QueueGuard;
 
-impl Drop for Emptying {
+impl Drop for QueueGuard {
     fn drop(&mut self) {
         let _ = WAITING.try_with(RefCell::take);
     }
 }
 
 /// Wakes one waiting task per iteration of the event loop, until the queue is empty.
-async fn let_on(_emptying: Emptying) {
+async fn let_on(_emptying: QueueGuard) {
     loop {
         tokio::task::yield_now().await;
         let (next, is_empty) =

@@ -3,7 +3,7 @@
 
 use actix_web::HttpResponse;
 use actix_web::body::{BodySize, BoxBody, MessageBody, SizedStream};
-use kv::Refusal;
+use kv::RequestError;
 use service::Service;
 use service::memory::{Outgoing, Reservation, SMALL_BYTES};
 use service::node::context::context;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 ///
 /// The size is known only after the read. So a response that does not fit is dropped, and the
 /// read is repeated once the memory is reserved. Waiting requests therefore hold nothing.
-pub async fn read<E: From<Refusal>>(
+pub async fn read<E: From<RequestError>>(
     respond: impl AsyncFn() -> Result<HttpResponse, E>,
 ) -> Result<HttpResponse, E> {
     let (mut memory, mut deadline) = (context().memory().read_responses.nothing(), None);
@@ -34,7 +34,7 @@ pub async fn read<E: From<Refusal>>(
 
 /// Reserves memory for the response to a write, which cannot be repeated. Streams and the
 /// results of [`read`] pass unchanged.
-pub async fn write(response: HttpResponse) -> Result<HttpResponse, Refusal> {
+pub async fn write(response: HttpResponse) -> Result<HttpResponse, RequestError> {
     let Some(bytes) = large_size(&response) else { return Ok(response) };
     let (head, body) = response.into_parts();
     let response = match body.try_into_bytes() {
@@ -46,7 +46,7 @@ pub async fn write(response: HttpResponse) -> Result<HttpResponse, Refusal> {
     let fitting =
         memory.fit(memory.write_responses.nothing(), bytes, Instant::now() + Service::TIMEOUT);
     let why = "the outcome cannot be sent: too many large responses are in flight";
-    Ok(counted(response, fitting.await.map_err(|_| Refusal::Unknown(why.into()))?))
+    Ok(counted(response, fitting.await.map_err(|_| RequestError::Unknown(why.into()))?))
 }
 
 fn large_size(response: &HttpResponse) -> Option<usize> {

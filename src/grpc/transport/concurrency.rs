@@ -17,19 +17,22 @@ use crate::grpc::method::Shape;
 pub const MAX_LONG_CALLS: u32 = 10_000;
 
 /// One connection's limits on concurrent calls. A *turn* is the permit to run one.
-pub struct Turns {
+pub struct CallLimits {
     /// Limits unary calls to the number that the member admits, so that a burst cannot overload it.
     unary: Semaphore,
     long: Semaphore,
 }
 
-impl Default for Turns {
+impl Default for CallLimits {
     fn default() -> Self {
-        Turns { unary: Semaphore::new(MAX_COMMANDS), long: Semaphore::new(MAX_LONG_CALLS as usize) }
+        CallLimits {
+            unary: Semaphore::new(MAX_COMMANDS),
+            long: Semaphore::new(MAX_LONG_CALLS as usize),
+        }
     }
 }
 
-impl Turns {
+impl CallLimits {
     /// Waits for a turn. The call counts as running until the returned permit is dropped.
     pub async fn take(
         &self,

@@ -21,11 +21,11 @@ use net::tls::Caller;
 use service::clients;
 use tokio::time::{sleep, timeout};
 
-use super::concurrency::{MAX_LONG_CALLS, Turns};
+use super::concurrency::{CallLimits, MAX_LONG_CALLS};
 use super::deadline::Deadline;
 use super::requests::{Inbox, STREAM_WINDOW_BYTES, open};
 use super::responses::{advise_http1, send_error, send_reply};
-use super::slow_readers::Unsent;
+use super::slow_readers::SlowReaderTracker;
 use super::socket::Socket;
 use crate::frontend::connection::connections::Connection;
 use crate::frontend::{SEND_TIMEOUT, Stream};
@@ -58,7 +58,7 @@ const DISMISS_TIME: Duration = Duration::from_millis(700);
 const REJECT_TIME: Duration = Duration::from_secs(1);
 
 /// Serves a request that is not gRPC.
-pub type Others = Box<
+pub type FallbackHandler = Box<
     dyn Fn(
         Request<RecvStream>,
         SendResponse<Bytes>,
@@ -72,7 +72,7 @@ pub async fn serve(
     stream: Stream,
     connection: Connection,
     certificate: Option<Caller>,
-    others: Option<Others>,
+    others: Option<FallbackHandler>,
 ) {
     let client = Rc::new(Client {
         server,
@@ -80,8 +80,8 @@ pub async fn serve(
         certificate,
         others,
         identities: IdentityCache::default(),
-        unsent: Unsent::default(),
-        turns: Turns::default(),
+        unsent: SlowReaderTracker::default(),
+        turns: CallLimits::default(),
         calls: Cell::new(0),
     });
     let (socket, should_close) = (Socket::new(stream), Cell::new(false));
@@ -161,10 +161,10 @@ struct Client {
     server: Rc<Server>,
     connection: Connection,
     certificate: Option<Caller>,
-    others: Option<Others>,
+    others: Option<FallbackHandler>,
     identities: IdentityCache,
-    unsent: Unsent,
-    turns: Turns,
+    unsent: SlowReaderTracker,
+    turns: CallLimits,
     calls: Cell<u32>,
 }
 

@@ -15,7 +15,7 @@ use service::node::context::context;
 use tonic::Status;
 use tonic::metadata::GRPC_CONTENT_TYPE;
 
-use super::slow_readers::{CHUNK_BYTES, Unsent};
+use super::slow_readers::{CHUNK_BYTES, SlowReaderTracker};
 use crate::grpc::call::Messages;
 use crate::grpc::server::Reply;
 
@@ -29,7 +29,7 @@ static OK: HeaderValue = HeaderValue::from_static("0");
 pub async fn send_reply(
     mut response: SendResponse<Bytes>,
     reply: Reply,
-    unsent: &Unsent,
+    unsent: &SlowReaderTracker,
 ) -> Result<(), h2::Error> {
     let mut stream = {
         let mut head = Response::new(());
@@ -81,7 +81,7 @@ fn status(error: &Error) -> Status {
 async fn send_large(
     stream: &mut SendStream<Bytes>,
     mut outgoing: Outgoing,
-    unsent: &Unsent,
+    unsent: &SlowReaderTracker,
 ) -> Result<(), h2::Error> {
     let track = unsent.track();
     for position in 0_usize.. {

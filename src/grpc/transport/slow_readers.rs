@@ -28,13 +28,13 @@ pub async fn reserve(memory: Reservation, bytes: usize) -> Result<Option<Reserva
 
 /// Tracks a connection's large responses and streams, to detect a client that does not read.
 #[derive(Default)]
-pub struct Unsent {
+pub struct SlowReaderTracker {
     /// Set by each stall check, and cleared when a chunk is sent. Each unsent response holds a
     /// clone, so the `Arc`'s reference count shows whether any response is unsent.
     is_waiting: Arc<AtomicBool>,
 }
 
-impl Unsent {
+impl SlowReaderTracker {
     /// Returns a function that wraps a response's chunks. [`Self::check_stalled`] counts the
     /// response as waiting until that function and all wrapped chunks are dropped.
     pub fn track(&self) -> impl Fn(Bytes) -> Bytes + use<> {
@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn a_stream_stalls_only_while_it_holds_a_chunk() {
-        let unsent = Unsent::default();
+        let unsent = SlowReaderTracker::default();
         let chunks = [1, CHUNK_BYTES + 1].map(|length| Ok(Bytes::from(vec![0; length])));
         let chunks = unsent.follow(Box::pin(stream::iter(chunks)));
         let mut chunks = futures::executor::block_on_stream(chunks);
@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn a_response_counts_until_its_last_chunk_is_sent() {
-        let unsent = Unsent::default();
+        let unsent = SlowReaderTracker::default();
         let (budget, bytes) =
             (&Arc::new(Budget::new("test", 1 << 20, Arc::default())), 3 * CHUNK_BYTES);
         let outgoing =

@@ -1,6 +1,6 @@
 //! `GET /v2/admin/backup`: all keys, as lines of a [backup].
 //!
-//! With `?format=etcd`, the response is an [`backup::EtcdHeading`] as a JSON line, followed by a
+//! With `?format=etcd`, the response is an [`backup::SnapshotMetadata`] as a JSON line, followed by a
 //! snapshot in etcd's format. `?format=etcd-stale` is the same, but also works without a quorum.
 
 use actix_web::{HttpRequest, HttpResponse};

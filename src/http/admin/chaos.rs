@@ -4,7 +4,7 @@
 use actix_web::http::header::AUTHORIZATION;
 use actix_web::{HttpRequest, HttpResponse, web};
 use client::OperatorError;
-use kv::Refusal;
+use kv::RequestError;
 use net::chaos::{Chaos, ChaosError, ConnectionMatrix};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -38,7 +38,7 @@ impl From<ControlError> for ApiError {
                 ApiError::Forbidden(message)
             }
             ControlError::Node(OperatorError::Silent { .. }) | ControlError::Unavailable(_) => {
-                Refusal::Failed(error.to_string()).into()
+                RequestError::Failed(error.to_string()).into()
             }
         }
     }

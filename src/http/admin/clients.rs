@@ -35,7 +35,7 @@ async fn describe_off_the_loop(state: State) -> Result<Value, String> {
 
 /// `GET /v2/admin/clients`: this node's clients, heaviest first.
 pub async fn of_node(state: State) -> ApiResult {
-    let report = describe_off_the_loop(state).await.map_err(kv::Refusal::Failed)?;
+    let report = describe_off_the_loop(state).await.map_err(kv::RequestError::Failed)?;
     Ok(HttpResponse::Ok().json(report))
 }
 

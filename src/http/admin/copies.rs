@@ -10,12 +10,12 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::http::{ApiResult, Configurations, State};
 
 #[derive(Deserialize)]
-pub struct Asked {
+pub struct CopiesQuery {
     key: String,
 }
 
 /// Returns a JSON object with an entry per acceptor or replica, null if it does not respond.
-pub async fn all(asked: web::Query<Asked>, state: State) -> ApiResult {
+pub async fn all(asked: web::Query<CopiesQuery>, state: State) -> ApiResult {
     let key = Key::try_from(asked.key.as_str())?;
     let copies: Map<String, Value> = match &state.configuration {
         Configurations::Acceptors { acceptors, .. } => {

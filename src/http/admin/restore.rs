@@ -7,7 +7,7 @@ use std::num::NonZeroU32;
 use actix_web::{HttpRequest, HttpResponse, web};
 use identity::{Raise, RestoreMark, RestoreStep};
 use kv::v2::{Page, PageRequest};
-use kv::{Consistency, Refusal};
+use kv::{Consistency, RequestError};
 use raft::{AUTH_LEVEL, LEVEL_6};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -87,7 +87,7 @@ async fn make(state: &ClientState, step: RestoreStep, mark: RestoreMark) -> ApiR
         require_no_key(state).await?;
     }
     state.upgrader().raise(Raise::Restore(raised)).await?;
-    Ok(state.restore_mark().await.map_err(|error| Refusal::Unknown(error.to_string()))?)
+    Ok(state.restore_mark().await.map_err(|error| RequestError::Unknown(error.to_string()))?)
 }
 
 /// The ID of the backup that is being restored. `None` while `--await-restore` only waits for a

@@ -7,7 +7,7 @@ use actix_web::{HttpRequest, HttpResponse, web};
 use backup::{Batch, Entry, Item, Loaded};
 use identity::RestoreMark;
 use kv::v2::{Failure, MAX_TTL_SECONDS, Operation, Write};
-use kv::{Consistency, Refusal};
+use kv::{Consistency, RequestError};
 use mvcc::{AuthChange, AuthData, Import, Lease, Proposal};
 use raft::{AUTH_LEVEL, MachineOutput, OVERSIZE_LEVEL, RestoreBatch};
 use serde::Deserialize;
@@ -93,7 +93,7 @@ pub async fn batch(request: HttpRequest, payload: web::Payload, state: State) ->
         keeps_history: options.preserve == Some(Preserve::History),
     };
     let loaded = work.write(&state, mark, mode).await;
-    Ok(HttpResponse::Ok().json(loaded.map_err(|error| Refusal::Unknown(error.to_string()))?))
+    Ok(HttpResponse::Ok().json(loaded.map_err(|error| RequestError::Unknown(error.to_string()))?))
 }
 
 impl Work {

@@ -7,7 +7,7 @@
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures::TryFutureExt;
-use kv::{Command, Key, Record, Refusal, Submission, VersionedJson};
+use kv::{Command, Key, Record, RequestError, Submission, VersionedJson};
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -112,19 +112,21 @@ pub async fn change(request: HttpRequest, payload: web::Payload, state: State) -
     match answered {
         Ok(response) => Ok(response),
         // Gryadka JS responds with 400 to the next three errors. Clients tell them apart by `code`.
-        Err(Refusal::Failed(why) | Refusal::Full(why)) => {
+        Err(RequestError::Failed(why) | RequestError::Full(why)) => {
             Ok(refuse(StatusCode::BAD_REQUEST, "PrepareError", why))
         }
-        Err(Refusal::Unknown(why)) => Ok(refuse(StatusCode::BAD_REQUEST, "CommitError", why)),
-        Err(refusal @ Refusal::Overloaded) => {
+        Err(RequestError::Unknown(why)) => Ok(refuse(StatusCode::BAD_REQUEST, "CommitError", why)),
+        Err(refusal @ RequestError::Overloaded) => {
             Ok(refuse(StatusCode::BAD_REQUEST, "ConcurrentRequestError", refusal))
         }
-        Err(refusal @ Refusal::Stopping) => {
+        Err(refusal @ RequestError::Stopping) => {
             Ok(refuse(StatusCode::INTERNAL_SERVER_ERROR, "ProposerIsOff", refusal))
         }
-        Err(refusal @ (Refusal::TooLarge(_) | Refusal::IdReused | Refusal::Superseded)) => {
-            Err(refusal.into())
-        }
+        Err(
+            refusal @ (RequestError::TooLarge(_)
+            | RequestError::IdReused
+            | RequestError::Superseded),
+        ) => Err(refusal.into()),
     }
 }
 
@@ -133,7 +135,7 @@ async fn run(
     name: &str,
     key: Key,
     submission: Submission,
-) -> Result<HttpResponse, Refusal> {
+) -> Result<HttpResponse, RequestError> {
     state.check_not_restoring().await?;
     let outcome = state.service.submit(key, submission).await?.outcome;
     state.check_no_restore_began(name != "write")?;

@@ -3,7 +3,7 @@
 use actix_web::http::header::{HeaderName, HeaderValue};
 use actix_web::{HttpResponse, HttpResponseBuilder};
 use kv::v2::{Error, Indexed};
-use kv::{Answer, LogPosition};
+use kv::{KeyResponse, LogPosition};
 
 use crate::http::Protocol;
 
@@ -42,8 +42,8 @@ pub fn complete_term(response: &mut HttpResponse, protocol: Protocol) {
     response.headers_mut().insert(RAFT_TERM, term);
 }
 
-impl From<&Answer> for Indices {
-    fn from(answer: &Answer) -> Self {
+impl From<&KeyResponse> for Indices {
+    fn from(answer: &KeyResponse) -> Self {
         Indices { index: answer.index, position: answer.position }
     }
 }

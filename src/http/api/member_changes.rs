@@ -7,7 +7,7 @@ use serde::Deserialize;
 use service::MemberView;
 
 use super::members::Member;
-use super::v2::response::{Answerer, EtcdError, with_cluster};
+use super::v2::response::{EtcdError, ResponseBuilder, with_cluster};
 use crate::frontend::body::{MAX_URL_BYTES, peer_url};
 use crate::frontend::{body, cross_site};
 use crate::http::request::write_options;
@@ -26,12 +26,12 @@ pub async fn change(request: HttpRequest, payload: web::Payload, state: State) -
     if !state.service.can_change_members() {
         let cause = "a CASPaxos cluster changes its members with `gryadkactl acceptors`";
         let error = EtcdError::Unsupported { allowed: "GET, HEAD", cause };
-        return Answerer::new(&state.cluster_id).error(&error);
+        return ResponseBuilder::new(&state.cluster_id).error(&error);
     }
     match handle(&request, payload, &state).await {
         Ok(response) => response,
         Err(error @ ApiError::MethodNotAllowed(_)) => {
-            Answerer::new(&state.cluster_id).error(&error.into())
+            ResponseBuilder::new(&state.cluster_id).error(&error.into())
         }
         // etcd's members API has messages and no error codes.
         Err(error) => error.error_response(),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use actix_web::http::Method;
 use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
-use kv::Refusal;
+use kv::RequestError;
 use raft::{Changed, MemberChange, ReplicaId};
 use serde::Serialize;
 use serde_json::json;
@@ -13,7 +13,7 @@ use service::MemberView;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::v2::json::line;
-use super::v2::response::{Answerer, EtcdError, with_cluster};
+use super::v2::response::{EtcdError, ResponseBuilder, with_cluster};
 use crate::frontend::body;
 use crate::frontend::body::{MAX_URL_BYTES, peer_url};
 use crate::http::request::write_options;
@@ -118,7 +118,7 @@ pub async fn leader(request: HttpRequest, state: State) -> HttpResponse {
         let members = state.service.members().ok_or_else(leaderless)?;
         let leader = members.into_iter().find(|member| member.is_leader);
         // The same message as etcd's.
-        Ok(leader.ok_or_else(|| Refusal::Failed("During election".into()))?)
+        Ok(leader.ok_or_else(|| RequestError::Failed("During election".into()))?)
     });
     answer(&state, leader.map(Member::from))
 }
@@ -163,7 +163,7 @@ pub fn answer(state: &ClientState, body: ApiResult<impl Serialize>) -> HttpRespo
     let body = match body {
         Ok(body) => body,
         Err(error @ ApiError::Refused(_)) => return error.error_response(),
-        Err(error) => return Answerer::new(&state.cluster_id).error(&EtcdError::Api(error)),
+        Err(error) => return ResponseBuilder::new(&state.cluster_id).error(&EtcdError::Api(error)),
     };
     let mut response = with_cluster(HttpResponse::Ok(), &state.cluster_id);
     response.content_type("application/json").body(line(&body))

@@ -3,7 +3,7 @@
 use actix_web::http::{Method, StatusCode};
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
 use kv::v2::{ErrorCode, Failure, Write};
-use kv::{Answer, Command, Consistency, Key, MAX_VALUE_BYTES, Submission, Verdict};
+use kv::{Command, Consistency, Key, KeyResponse, MAX_VALUE_BYTES, Submission, Verdict};
 use serde_json::json;
 
 use super::indices::Indices;
@@ -117,7 +117,7 @@ async fn get(request: &HttpRequest, state: &ClientState, key: Key) -> ApiResult 
     })
 }
 
-fn response(status: StatusCode, answer: &Answer) -> HttpResponseBuilder {
+fn response(status: StatusCode, answer: &KeyResponse) -> HttpResponseBuilder {
     let record = &answer.outcome.after;
     tagged(status, answer.into(), record.is_live().then_some(record.modified_index))
 }
@@ -129,7 +129,7 @@ fn tagged(status: StatusCode, indices: Indices, tag: Option<u64>) -> HttpRespons
     response
 }
 
-fn precondition_failed(answer: &Answer, why: &str) -> HttpResponse {
+fn precondition_failed(answer: &KeyResponse, why: &str) -> HttpResponse {
     explain(response(StatusCode::PRECONDITION_FAILED, answer), why)
 }
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 use actix_web::{HttpResponse, web};
 use etcd_proto::AlarmType;
 use health::status::{
-    Alarms, DiskStatus, NodeStatus, Progress, Redundancy, Repair, ReplicaStatus, Room, V3Status,
-    read,
+    Alarms, Capacity, DiskStatus, NodeStatus, Progress, Redundancy, Repair, ReplicaStatus,
+    V3Status, read,
 };
-use kv::{Consistency, Listed};
+use kv::{Consistency, KeyListing};
 use serde_json::{Map, Value, json};
 use service::V3;
 use service::node::context::context;
@@ -82,7 +82,7 @@ async fn log(state: &ClientState, progress: Option<Value>) -> Map<String, Value>
 }
 
 /// Returns the first pairs in key order, and the number that were omitted.
-fn pairs(listed: Listed) -> (Map<String, Value>, usize) {
+fn pairs(listed: KeyListing) -> (Map<String, Value>, usize) {
     let (all, mut bytes) = (listed.records.len(), 0);
     let shown = listed.records.into_iter().take(MAX_PAIRS).map_while(|(key, record)| {
         let value = record.value.unwrap_or_default();
@@ -150,9 +150,9 @@ async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStat
     all
 }
 
-fn describe_room(state: &ClientState) -> Room {
+fn describe_room(state: &ClientState) -> Capacity {
     let in_quota = |v3: V3| Some(v3.quota_bytes()?.saturating_sub(v3.status().size_bytes));
-    Room {
+    Capacity {
         memory_bytes: context().accountant.account().memory_room_bytes(),
         disk_bytes: state.disk.as_ref().and_then(|disk| disk.room_bytes()),
         quota_bytes: state.service.v3().and_then(in_quota),
@@ -261,7 +261,7 @@ mod tests {
             let value = Some(vec![b'v'; bytes].into());
             let record = Record { value, created_index: 1, modified_index: 1 };
             let records = (0..count).map(|number| (key(number), record.clone())).collect();
-            let (shown, left) = pairs(Listed { records, index: 1, position: None });
+            let (shown, left) = pairs(KeyListing { records, index: 1, position: None });
             (shown.len(), left)
         };
         assert_eq!(listed(0, 1), (0, 0));

@@ -2,7 +2,7 @@
 
 use actix_web::{HttpRequest, HttpResponse};
 use health::status::Redundancy;
-use kv::Refusal;
+use kv::RequestError;
 use raft::TREE_LEVEL;
 use serde_json::{Value, json};
 use service::node::context::context;
@@ -19,7 +19,7 @@ pub async fn health(request: HttpRequest, state: State) -> HttpResponse {
     let store = if health.serves_reads { state.check_store().await } else { Ok(()) };
     let mut reads = health.check_reads();
     let checked = if request.path() == "/readyz" {
-        reads = reads.and(store.clone().map_err(|why| Refusal::Failed(why).to_string()));
+        reads = reads.and(store.clone().map_err(|why| RequestError::Failed(why).to_string()));
         reads.clone()
     } else {
         health.check_writes()

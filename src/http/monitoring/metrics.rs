@@ -97,7 +97,7 @@ fn complete(status: NodeStatus, (server, cluster): (&str, &str)) -> Value {
 }
 
 /// A metric that is read from the node's JSON description.
-struct Figure {
+struct Metric {
     name: &'static str,
     help: &'static str,
     kind: Kind,
@@ -115,7 +115,7 @@ enum Kind {
     Time,
 }
 
-impl Figure {
+impl Metric {
     /// Returns the metric with its samples, or `None` if the node has no value for it.
     fn read(&self, description: &Value) -> Option<MetricFamily> {
         let mut values = Vec::new();
@@ -185,8 +185,8 @@ const fn figure(
     at: &'static str,
     labels: &'static [&'static str],
     help: &'static str,
-) -> Figure {
-    Figure { name, help, kind, at, labels }
+) -> Metric {
+    Metric { name, help, kind, at, labels }
 }
 
 const SHARE: &[&str] = &["share"];
@@ -195,7 +195,7 @@ const SHARD: &[&str] = &["shard"];
 const ACCEPTOR: &[&str] = &["shard", "acceptor"];
 
 #[rustfmt::skip]
-const FIGURES: &[Figure] = &[
+const FIGURES: &[Metric] = &[
     figure(Kind::Gauge, "gryadka_build_info", "build/*/*/*", &["node", "version", "protocol"], "Node name, version and replication protocol."),
     figure(Kind::Counter, "gryadka_processor_seconds_total", "processorSeconds", &[], "CPU time used by the process, with microsecond precision."),
     figure(Kind::Gauge, "gryadka_fault_tolerance", "redundancy/faultTolerance", &[], "Further member failures that the cluster tolerates, as seen from this node; negative without a quorum."),

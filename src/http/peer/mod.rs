@@ -24,9 +24,9 @@ use identity::FeatureLevel;
 use net::chaos::Chaos;
 use net::tls::Caller;
 use peer::{
-    Batch, BatchCalls, BatchReplies, Held, MAX_OVERSIZED_BYTES, MAX_REQUEST_BYTES, ServeAcceptor,
-    ServeReplica, TRAFFIC, WIRE_VERSION, WRONG_NODE_HEADER, WireError, check_peer, decode_batch,
-    encode_replies,
+    Batch, BatchCalls, BatchReplies, BatchReservation, MAX_OVERSIZED_BYTES, MAX_REQUEST_BYTES,
+    ServeAcceptor, ServeReplica, TRAFFIC, WIRE_VERSION, WRONG_NODE_HEADER, WireError, check_peer,
+    decode_batch, encode_replies,
 };
 use raft::{Message, ReplicaId};
 use service::clients::{Grant, Holder};
@@ -105,7 +105,7 @@ pub async fn batch(
         return HttpResponse::BadRequest().body(format!("{why}\n"));
     }
     let clock = request.headers().get(clocks::HEADER);
-    let reading = clock.and_then(|it| clocks::Reading::parse(it.as_bytes(), None));
+    let reading = clock.and_then(|it| clocks::ClockReading::parse(it.as_bytes(), None));
     if let BatchCalls::Replica { from, to, .. } = &batch.calls
         && from != to
         && batch.cluster == state.cluster
@@ -139,7 +139,7 @@ async fn process(
     state: SharedState,
     version: u8,
     batch: Batch,
-    held: Held,
+    held: BatchReservation,
 ) -> once::Response {
     let timeout = Duration::from_millis(batch.timeout_ms.into());
     let answer = async {
@@ -183,7 +183,11 @@ async fn silent_if_dead(chaos: &Chaos) {
     }
 }
 
-async fn decoded(body: Bytes, held: Held, from: IpAddr) -> Result<(Batch, Held), WireError> {
+async fn decoded(
+    body: Bytes,
+    held: BatchReservation,
+    from: IpAddr,
+) -> Result<(Batch, BatchReservation), WireError> {
     if body.len() <= SMALL_BYTES {
         return Ok((decode_batch(&body)?, held));
     }
@@ -229,7 +233,7 @@ impl Decoder {
 /// means that there are no replies, although the calls may have been served.
 async fn serve(
     batch: Batch,
-    held: Held,
+    held: BatchReservation,
     state: &PeerState,
     acceptors: Option<&AcceptorAdmin>,
 ) -> Result<Option<BatchReplies>, String> {

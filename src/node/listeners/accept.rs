@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::future::{Either, LocalBoxFuture};
 use os::spawn_background;
-use service::clients::{Crowd, Traits};
+use service::clients::{ConnectionAttributes, DominantGroup};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet, yield_now};
@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::caps::{Cap, CountedSocket};
-use super::dispatch::{Entrance, Server};
+use super::dispatch::{ListenerSettings, Server};
 use super::sockets::Socket;
 use crate::node::threads::{Placement, Pool};
 
@@ -77,7 +77,7 @@ struct Accepted {
 /// server.
 pub fn start(
     listener: Socket,
-    entrance: Entrance,
+    entrance: ListenerSettings,
     pool: &Pool,
     build: impl Fn() -> LocalBoxFuture<'static, Server> + Send + Sync + 'static,
 ) -> AcceptLoop {
@@ -134,7 +134,7 @@ pub fn start(
 
 /// Serves one thread's share of a listener's connections, until the queue closes.
 async fn serve(
-    entrance: Arc<Entrance>,
+    entrance: Arc<ListenerSettings>,
     server: LocalBoxFuture<'static, Server>,
     mut queue: mpsc::Receiver<Accepted>,
 ) {
@@ -152,7 +152,7 @@ async fn serve(
     }
 }
 
-async fn serve_one(entrance: Arc<Entrance>, server: Rc<Server>, accepted: Accepted) {
+async fn serve_one(entrance: Arc<ListenerSettings>, server: Rc<Server>, accepted: Accepted) {
     let Accepted { socket, peer, displaced, counted: _counted } = accepted;
     let socket = match socket {
         Either::Left(socket) => Ok(socket),
@@ -185,8 +185,10 @@ impl Handshakes {
             self.in_progress.retain(|(_, handshake)| !handshake.is_closed());
         }
         if self.in_progress.len() >= self.most {
-            let mut all = self.in_progress.iter().map(|(it, _)| Traits::of_address(*it));
-            let crowd = Crowd::among(all.clone(), Traits::of_address(address));
+            let mut all =
+                self.in_progress.iter().map(|(it, _)| ConnectionAttributes::of_address(*it));
+            let crowd =
+                DominantGroup::among(all.clone(), ConnectionAttributes::of_address(address));
             let oldest = all.position(|it| crowd.likeness(it) > 0);
             // Dropping the sender ends the handshake.
             self.in_progress.remove(oldest.unwrap_or(0));

@@ -31,8 +31,8 @@ use super::relay::{Http1, Relay};
 use crate::frontend::connection::chunked_reads::tcp;
 use crate::frontend::connection::connections::Connection;
 use crate::grpc;
-use crate::grpc::transport::http2::Others;
-use crate::http::{self, Portions, Stream};
+use crate::grpc::transport::http2::FallbackHandler;
+use crate::http::{self, ChunkedReader, Stream};
 
 /// How long a client may take to send the request headers.
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
@@ -54,7 +54,7 @@ const PEER_LISTENER: &str = "peer";
 
 /// A listener's TLS settings, limits and rules, for use on any thread. Clones share the limits.
 #[derive(Clone)]
-pub struct Entrance {
+pub struct ListenerSettings {
     pub name: &'static str,
     /// The node's certificates, and which callers are asked for a client certificate.
     pub tls: Option<(Tls, Callers)>,
@@ -102,11 +102,11 @@ pub struct Client {
     pub caller: Option<Caller>,
 }
 
-impl Entrance {
-    /// Creates an `Entrance` with no injected faults and the default `Rules`.
-    pub fn new(name: &'static str, tls: Option<(Tls, Callers)>, cap: Cap) -> Entrance {
+impl ListenerSettings {
+    /// Creates an `ListenerSettings` with no injected faults and the default `Rules`.
+    pub fn new(name: &'static str, tls: Option<(Tls, Callers)>, cap: Cap) -> ListenerSettings {
         let (chaos, rules, has_joined, rejections) = Default::default();
-        Entrance { name, tls, cap, chaos, rules, has_joined, rejections }
+        ListenerSettings { name, tls, cap, chaos, rules, has_joined, rejections }
     }
 
     /// Serves a socket until it closes. Its TLS handshake ends early if `displaced` resolves.
@@ -224,7 +224,7 @@ impl Entrance {
 
     async fn hand_over(&self, server: &Server, stream: Stream, peer: SocketAddr) {
         match server {
-            Server::Http { http1, grpc: None } => http1(Portions::new(stream), peer).await,
+            Server::Http { http1, grpc: None } => http1(ChunkedReader::new(stream), peer).await,
             Server::Http { http1, grpc: Some(grpc) } => {
                 self.choose_version(http1, grpc, stream, peer).await;
             }
@@ -242,7 +242,7 @@ impl Entrance {
     }
 
     /// Returns the handler for non-gRPC requests on HTTP/2. Clients send those only over TLS.
-    fn relay(&self, http1: &Http1, stream: &Stream, peer: SocketAddr) -> Option<Others> {
+    fn relay(&self, http1: &Http1, stream: &Stream, peer: SocketAddr) -> Option<FallbackHandler> {
         let Stream::Right(tls) = stream else { return None };
         let ((socket, session), peer) = (tls.get_ref(), peer.ip());
         let own = socket.local_addr().unwrap_or((peer, 0).into());
@@ -307,7 +307,7 @@ impl Entrance {
             Ok(Ok(false)) => {
                 // Unregister the connection, because the HTTP/1 server registers it again.
                 drop((connection, chaos));
-                http1(Portions::new(stream), peer).await;
+                http1(ChunkedReader::new(stream), peer).await;
             }
             Ok(Err(error)) => log::debug!("{}: {peer} sent no request: {error}", self.name),
             Err(_) => drop(stream.write_all(TOO_SLOW).await.and(stream.shutdown().await)),

@@ -21,8 +21,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 
 use super::caps::{Cap, Descriptors};
-use super::dispatch::Entrance;
-use super::http1::{Routes, Site};
+use super::dispatch::ListenerSettings;
+use super::http1::{HttpSettings, Routes};
 use super::sockets::Socket;
 use super::{Clients, Listener, bind, bind_socket, serve};
 use crate::http::routes::etcd::{
@@ -117,7 +117,7 @@ pub fn listen_for_bootstrap(
                 std::future::ready(response.body(body))
             }));
         }));
-        let site = Site { names_callers: false, ..bare_site(front, endpoint, routes) };
+        let site = HttpSettings { names_callers: false, ..bare_site(front, endpoint, routes) };
         let entrance = entrance(front, endpoint, cap.clone());
         Ok(serve(bind_endpoint(endpoint)?, entrance, site, &Pool::local()))
     };
@@ -164,11 +164,11 @@ async fn watch_isolation(replica: &Replica, is_alone: &watch::Sender<bool>) -> I
     }
 }
 
-fn entrance(front: &EtcdFront, endpoint: &Endpoint, cap: Cap) -> Entrance {
+fn entrance(front: &EtcdFront, endpoint: &Endpoint, cap: Cap) -> ListenerSettings {
     let Endpoint { serves, is_tls, is_also_plain, .. } = *endpoint;
     let tls = if serves == Serves::Peers { &front.peer_tls } else { &front.client_tls };
     let tls = is_tls.then(|| (tls.clone().expect("https has certificates"), Callers::All));
-    let mut entrance = Entrance::new(serves.name(), tls, cap);
+    let mut entrance = ListenerSettings::new(serves.name(), tls, cap);
     entrance.rules.checks_hosts = serves == Serves::Peers && front.listeners.checks_peer_hosts;
     entrance.rules.is_grpc_only = serves == Serves::Grpc;
     entrance.rules.is_also_plain = is_also_plain;
@@ -176,10 +176,10 @@ fn entrance(front: &EtcdFront, endpoint: &Endpoint, cap: Cap) -> Entrance {
 }
 
 /// Returns a site with the endpoint's rule for `Host`, and without the v3 API.
-fn bare_site(front: &EtcdFront, endpoint: &Endpoint, routes: Routes) -> Site {
+fn bare_site(front: &EtcdFront, endpoint: &Endpoint, routes: Routes) -> HttpSettings {
     let serves_keys = !matches!(endpoint.serves, Serves::Peers | Serves::Metrics);
     let hosts = front.listeners.hosts.rule(endpoint.is_plain_loopback(), serves_keys);
-    Site::new(endpoint.address, endpoint.is_tls, hosts, routes)
+    HttpSettings::new(endpoint.address, endpoint.is_tls, hosts, routes)
 }
 
 fn site(
@@ -187,7 +187,7 @@ fn site(
     endpoint: &Endpoint,
     clients: &Clients,
     peer_parts: &(web::Data<PeerState>, Disk, Replica),
-) -> Site {
+) -> HttpSettings {
     let serves = endpoint.serves;
     let with = |routes| bare_site(front, endpoint, Routes::Clients(clients.apis.clone(), routes));
     let has_v2 = front.options.serves_v2;
@@ -202,14 +202,14 @@ fn site(
                 http::peer::inquiries::add_room(config);
             }));
             // Do not identify callers: any certificate from the peers' CA may act as any member.
-            Site { names_callers: false, ..bare_site(front, endpoint, routes) }
+            HttpSettings { names_callers: false, ..bare_site(front, endpoint, routes) }
         }
         Serves::Metrics => with(METRICS_ROUTES),
         Serves::Dashboard => {
             let routes = if has_v2 { V2_DASHBOARD_ROUTES } else { DASHBOARD_ROUTES };
-            Site { has_gateway: true, is_dashboard: true, ..with(routes) }
+            HttpSettings { has_gateway: true, is_dashboard: true, ..with(routes) }
         }
-        Serves::Clients | Serves::Grpc | Serves::Http => Site {
+        Serves::Clients | Serves::Grpc | Serves::Http => HttpSettings {
             is_measured: true,
             has_grpc: serves != Serves::Http,
             has_gateway: front.listeners.has_gateway,

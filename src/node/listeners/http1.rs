@@ -1,4 +1,4 @@
-//! The HTTP/1 server of one listener on one thread. A `Site` describes what the listener serves,
+//! The HTTP/1 server of one listener on one thread. A `HttpSettings` describes what the listener serves,
 //! `build` creates the server, and `Checks::respond` wraps every request.
 
 use std::cell::RefCell;
@@ -20,10 +20,10 @@ use actix_web::{App, Error, HttpMessage, web};
 use config::Users;
 use futures::FutureExt;
 use futures::future::{Either, LocalBoxFuture};
-use kv::Refusal;
+use kv::RequestError;
 use service::clients;
 
-use super::dispatch::{Entrance, HEAD_TIMEOUT, Server};
+use super::dispatch::{HEAD_TIMEOUT, ListenerSettings, Server};
 use crate::frontend::connection::activity::ABANDONED;
 use crate::frontend::connection::client_gone;
 use crate::frontend::connection::persistence::Persistence;
@@ -34,8 +34,8 @@ use crate::http::admin::dashboard::{accepts_writes, allows_dns_name, serves_v3};
 use crate::http::root_access::{Gate, NeedsLogin, require_root};
 use crate::http::routes::is_health_check;
 use crate::http::{
-    self, Access, Activity, ApiError, Authorization, ClientState, Connections, Guard, Portions,
-    Route,
+    self, Access, Activity, ApiError, Authorization, ChunkedReader, ClientState, Connections,
+    Guard, Route,
 };
 use crate::node::listeners::host_rule::HostRule;
 use crate::node::threads::PerThread;
@@ -60,7 +60,7 @@ pub enum Routes {
 }
 
 /// How a listener serves HTTP.
-pub struct Site {
+pub struct HttpSettings {
     pub address: SocketAddr,
     pub routes: Routes,
     pub guard: Guard,
@@ -80,10 +80,10 @@ pub struct Site {
 
 struct WithTls;
 
-impl Site {
+impl HttpSettings {
     /// A site without request metrics and without the v3 API.
-    pub fn new(address: SocketAddr, is_tls: bool, hosts: HostRule, routes: Routes) -> Site {
-        Site {
+    pub fn new(address: SocketAddr, is_tls: bool, hosts: HostRule, routes: Routes) -> HttpSettings {
+        HttpSettings {
             address,
             routes,
             guard: Guard::new(is_tls),
@@ -109,14 +109,14 @@ impl Site {
 
 /// One thread's state for the checks and metrics that surround each request's handler.
 struct Checks {
-    site: Arc<Site>,
+    site: Arc<HttpSettings>,
     apis: Option<Rc<Apis>>,
     access: Option<Access>,
     recorder: Option<Recorder>,
 }
 
 impl Checks {
-    fn new(site: Arc<Site>) -> Checks {
+    fn new(site: Arc<HttpSettings>) -> Checks {
         let Routes::Clients(apis, routes) = &site.routes else {
             return Checks { site, apis: None, access: None, recorder: None };
         };
@@ -213,7 +213,7 @@ impl Checks {
                 // If the client leaves during a write, drop the handler to stop its retries.
                 () = client_gone::until(|| activity.is_withdrawn()), if write.is_some() => {
                     let path = write.as_ref().map_or("", Uri::path);
-                    let response = http::refuse(path, Refusal::Unknown(ABANDONED.into()).into());
+                    let response = http::refuse(path, RequestError::Unknown(ABANDONED.into()).into());
                     Err(InternalError::from_response(ABANDONED, response).into())
                 }
             };
@@ -249,7 +249,10 @@ fn writes_keys(head: &RequestHead, is_v3: bool) -> bool {
 }
 
 /// Builds the servers of a site for the calling thread.
-pub fn build(site: Arc<Site>, entrance: &Entrance) -> LocalBoxFuture<'static, Server> {
+pub fn build(
+    site: Arc<HttpSettings>,
+    entrance: &ListenerSettings,
+) -> LocalBoxFuture<'static, Server> {
     let checks = Rc::new(Checks::new(site.clone()));
     let grpc = checks.apis.as_ref().filter(|_| site.has_grpc).map(|apis| apis.grpc.clone());
     let authorization = checks.access.clone().map(Authorization::from);
@@ -261,7 +264,7 @@ pub fn build(site: Arc<Site>, entrance: &Entrance) -> LocalBoxFuture<'static, Se
     let callers = entrance.tls.as_ref().filter(|_| site.names_callers).map(|(tls, _)| tls.clone());
     let (connections, chaos) = (entrance.cap.connections.clone(), entrance.chaos.clone());
     let server = HttpService::build()
-        .on_connect_ext(move |stream: &Portions, extensions| {
+        .on_connect_ext(move |stream: &ChunkedReader, extensions| {
             if let Some(caller) = callers.as_ref().and_then(|tls| tls.caller(stream.certificates()))
             {
                 extensions.insert(caller);

@@ -33,9 +33,9 @@ use storage::Disk;
 use tokio::net::{TcpListener, TcpSocket};
 
 use self::caps::{Cap, Descriptors};
-use self::dispatch::{Client, Entrance, Handler, Server};
+use self::dispatch::{Client, Handler, ListenerSettings, Server};
 pub use self::etcd::{listen_as_etcd, listen_for_bootstrap, try_endpoints};
-use self::http1::{Apis, Routes, Site};
+use self::http1::{Apis, HttpSettings, Routes};
 use self::sockets::Socket;
 use super::error::StartError;
 use super::security::Security;
@@ -73,8 +73,8 @@ pub fn listen_for_peers(
     }));
     let tls = security.tls.clone().map(|tls| (tls, Callers::Certified));
     let hosts = HostNames::of(deployment).rule(is_loopback(address), false);
-    let site = Site::new(address, tls.is_some(), hosts, routes);
-    let entrance = Entrance::new("peer", tls, Descriptors::available(pool.size()).cap());
+    let site = HttpSettings::new(address, tls.is_some(), hosts, routes);
+    let entrance = ListenerSettings::new("peer", tls, Descriptors::available(pool.size()).cap());
     Ok(Some(serve(bind_named("peer", address)?, entrance, site, &Pool::local())))
 }
 
@@ -120,21 +120,27 @@ impl<'a> Clients<'a> {
         let site = |address, routes| {
             let routes = Routes::Clients(self.apis.clone(), routes);
             let hosts = HostNames::of(self.deployment).rule(is_loopback(address), true);
-            Site { has_gateway: true, ..Site::new(address, self.tls.is_some(), hosts, routes) }
+            HttpSettings {
+                has_gateway: true,
+                ..HttpSettings::new(address, self.tls.is_some(), hosts, routes)
+            }
         };
         let mut listeners = Vec::new();
         if let Some(address) = *client {
-            let site =
-                Site { is_measured: true, has_grpc: true, ..site(address, http::CLIENT_ROUTES) };
+            let site = HttpSettings {
+                is_measured: true,
+                has_grpc: true,
+                ..site(address, http::CLIENT_ROUTES)
+            };
             let socket = bind_named("client", address)?;
             listeners.push(self.drained(serve(socket, self.entrance("client"), site, self.pool)));
             log::info!("{node}: clients at {scheme}://{address}");
         }
         if let Some(address) = *admin {
-            let site = Site { is_dashboard: true, ..site(address, http::ADMIN_ROUTES) };
+            let site = HttpSettings { is_dashboard: true, ..site(address, http::ADMIN_ROUTES) };
             let descriptors = Descriptors::available(self.pool.size());
             let cap = descriptors.cap_with_watchers(*chaos != Default::default(), None);
-            let entrance = Entrance::new("admin", self.tls(), cap);
+            let entrance = ListenerSettings::new("admin", self.tls(), cap);
             let socket = bind_named("admin", address)?;
             listeners.push(self.drained(serve(socket, entrance, site, &Pool::local())));
             log::info!("{node}: admin API and dashboard at {scheme}://{address}");
@@ -165,8 +171,8 @@ impl<'a> Clients<'a> {
         self.tls.clone().map(|tls| (tls, Callers::All))
     }
 
-    fn entrance(&self, name: &'static str) -> Entrance {
-        let mut entrance = Entrance::new(name, self.tls(), self.cap.clone());
+    fn entrance(&self, name: &'static str) -> ListenerSettings {
+        let mut entrance = ListenerSettings::new(name, self.tls(), self.cap.clone());
         entrance.chaos = self.state.chaos.clone();
         entrance
     }
@@ -211,7 +217,7 @@ impl Listener {
 /// request never waits for another thread to wake up, which on a small machine takes longer than
 /// the request itself. actix-web's own server is not used, because it cannot serve on the caller's
 /// loop, and balances its threads only by their number of connections.
-fn serve(socket: Socket, entrance: Entrance, site: Site, pool: &Pool) -> Listener {
+fn serve(socket: Socket, entrance: ListenerSettings, site: HttpSettings, pool: &Pool) -> Listener {
     let (site, shared) = (Arc::new(site), entrance.clone());
     let task = accept::start(socket, entrance, pool, move || http1::build(site.clone(), &shared));
     Listener { task, grpc: None, redis: None }

@@ -29,7 +29,7 @@ use tokio_util::codec::FramedRead;
 use super::caps::Cap;
 use super::sockets::as_tcp;
 use crate::frontend::connection::connections::Connection;
-use crate::http::{Portions, SEND_TIMEOUT, Stream};
+use crate::http::{ChunkedReader, SEND_TIMEOUT, Stream};
 
 /// HTTP/1's hop-by-hop headers, which HTTP/2 forbids (RFC 9113 §8.2.2).
 const HOP_HEADERS: [&str; 4] = ["connection", "keep-alive", "transfer-encoding", "upgrade"];
@@ -39,7 +39,7 @@ const MAX_DISCARDED_BYTES: usize = 64 << 20;
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Serves an HTTP/1 connection until it closes.
-pub type Http1 = Rc<dyn Fn(Portions, SocketAddr) -> LocalBoxFuture<'static, ()>>;
+pub type Http1 = Rc<dyn Fn(ChunkedReader, SocketAddr) -> LocalBoxFuture<'static, ()>>;
 
 /// The state that the relayed requests of one connection share.
 pub struct Relay {
@@ -64,7 +64,7 @@ impl Relay {
             return Ok(());
         };
         let (mut near, far) = UnixStream::pair()?;
-        let far = Portions::relayed(Stream::Left(as_tcp(far)?), self.certificates.clone());
+        let far = ChunkedReader::relayed(Stream::Left(as_tcp(far)?), self.certificates.clone());
         // The HTTP/1 server runs in its own task, so it decides what happens if the client leaves.
         let serving = service::clients::fork((self.http1)(far, (self.peer, 0).into()));
         tokio::task::spawn_local(async move {

@@ -8,8 +8,8 @@ use std::time::Duration;
 use caspaxos::AcceptorId;
 use health::{Cause, Health, PeerState, Start};
 use identity::RestoreMark;
-use peer::Inquirer;
-use raft::Doubt;
+use peer::DiscoveryClient;
+use raft::DistrustReason;
 use service::node::context::context;
 use tokio::time::sleep;
 
@@ -43,7 +43,7 @@ impl HealthWatch {
         if !systemd_listens() {
             return;
         }
-        let (inquirer, mut reports) = (Inquirer::default(), SystemdReports::default());
+        let (inquirer, mut reports) = (DiscoveryClient::default(), SystemdReports::default());
         while !reports.announce_start(self.describe_start(&inquirer).await) {
             sleep(START_INTERVAL).await;
         }
@@ -58,7 +58,7 @@ impl HealthWatch {
         }
     }
 
-    async fn describe_start(&self, inquirer: &Inquirer) -> Start {
+    async fn describe_start(&self, inquirer: &DiscoveryClient) -> Start {
         let state = &self.state;
         // Check only the quorum: a start succeeds even while a restore blocks clients.
         let read = state.service.check_quorum(quorum_timeout()).await;
@@ -73,7 +73,7 @@ impl HealthWatch {
         let v3 = state.service.v3().expect("a node without acceptors serves through its replica");
         let replica = v3.replica();
         let peers = survey_replicas(inquirer, replica).await;
-        let has_data = !matches!(replica.doubt(), Some((Doubt::Emptied, _)));
+        let has_data = !matches!(replica.doubt(), Some((DistrustReason::Emptied, _)));
         // Only a voter expects calls: voters probe each other, but only a leader calls a learner.
         let is_voter = !replica.state().members().is_learner(v3.member_id());
         Start {
@@ -89,7 +89,7 @@ impl HealthWatch {
     /// data. A leftover `--await-restore` lets a majority that lost its data start a new cluster,
     /// and the operator must learn of the surviving data before restoring a backup.
     async fn look_for_survivor(&self) -> Option<()> {
-        let (state, inquirer) = (&self.state, Inquirer::default());
+        let (state, inquirer) = (&self.state, DiscoveryClient::default());
         let v3 = state.service.v3()?;
         while state.with_awaited(state.service.restore_mark()) == RestoreMark::AWAITED {
             for (url, peer) in survey_replicas(&inquirer, v3.replica()).await {

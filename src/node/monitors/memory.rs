@@ -13,7 +13,7 @@ use os::spawn_background;
 use peer::InquiryClient;
 use raft::Replica;
 use service::Service;
-use service::limits::accountant::RoomReport;
+use service::limits::accountant::CapacityReport;
 use service::node::context::context;
 use storage::Disk;
 use tokio::task::JoinHandle;
@@ -104,7 +104,7 @@ impl MemoryWatch {
     }
 
     /// Returns each voter's latest report without waiting, so a hung member delays nothing.
-    fn gather(&self, peers: &mut BTreeMap<String, Peer>) -> Vec<Option<RoomReport>> {
+    fn gather(&self, peers: &mut BTreeMap<String, Peer>) -> Vec<Option<CapacityReport>> {
         let mut known = std::mem::take(peers);
         let reports = self.voters.list().into_iter().map(|voter| match voter {
             Voter::Own => Some(context().accountant.report()),
@@ -173,13 +173,13 @@ struct Warned {
 
 struct Peer {
     client: Rc<InquiryClient>,
-    request: Option<JoinHandle<Option<RoomReport>>>,
-    report: Option<RoomReport>,
+    request: Option<JoinHandle<Option<CapacityReport>>>,
+    report: Option<CapacityReport>,
 }
 
 impl Peer {
     /// Returns the peer's latest report, and keeps one request in flight.
-    fn refresh(&mut self) -> Option<RoomReport> {
+    fn refresh(&mut self) -> Option<CapacityReport> {
         if let Some(finished) = self.request.take_if(|request| request.is_finished()) {
             self.report = finished.now_or_never().and_then(Result::ok).flatten();
         }

@@ -8,7 +8,7 @@ use health::{PeerState, Start};
 use identity::ClusterId;
 use net::dns::ConnectError;
 use os::address::HttpUrl;
-use peer::{FOUNDING_PATH, Inquirer};
+use peer::{DiscoveryClient, FOUNDING_PATH};
 use raft::Replica;
 use raft::bootstrap::etcd::agreement::{Candidate, PeerStatus};
 use tokio::time::timeout;
@@ -19,7 +19,10 @@ use crate::operations::{AcceptorAdmin, Location};
 const NO_RESPONSE: &str = "it does not respond to this member";
 
 /// Returns the URL and the state of each other voter in a Raft cluster.
-pub async fn survey_replicas(inquirer: &Inquirer, replica: &Replica) -> Vec<(String, PeerState)> {
+pub async fn survey_replicas(
+    inquirer: &DiscoveryClient,
+    replica: &Replica,
+) -> Vec<(String, PeerState)> {
     let peers = replica.identify_voters().await.into_iter().map(async |(url, response)| {
         let state = match (response, url.parse()) {
             (Some(identity), _) => responding(identity.cluster),
@@ -33,7 +36,7 @@ pub async fn survey_replicas(inquirer: &Inquirer, replica: &Replica) -> Vec<(Str
 
 /// Asks the acceptors of a CASPaxos cluster. Sets only `peers` and `cluster` in the result.
 pub async fn survey_acceptors(
-    inquirer: &Inquirer,
+    inquirer: &DiscoveryClient,
     admin: &AcceptorAdmin,
     own: Option<&AcceptorId>,
 ) -> Start {
@@ -66,7 +69,11 @@ pub async fn survey_acceptors(
 /// Probes a peer listener without a consensus call. Only `gryadka-etcd` responds to this, even
 /// before it has a cluster. For other peers, the probe shows why calls fail. `me` describes this
 /// member if it has no cluster yet.
-pub async fn probe_peer(inquirer: &Inquirer, url: &HttpUrl, me: Option<&Candidate>) -> PeerState {
+pub async fn probe_peer(
+    inquirer: &DiscoveryClient,
+    url: &HttpUrl,
+    me: Option<&Candidate>,
+) -> PeerState {
     let why = match timeout(quorum_timeout(), inquirer.get(url, FOUNDING_PATH, "")).await {
         Ok(Ok((status, body))) => match serde_json::from_slice(&body) {
             Ok(PeerStatus::Running { cluster, .. }) => return responding(cluster),

@@ -1,21 +1,21 @@
 //! Connects an embedded acceptor's store to self-repair, in which a proposer has a corrupt store
 //! wiped and refilled (see [the protocol](caspaxos::repair)).
 //!
-//! If the store is corrupt, `StandIn` replies in its place until a proposer orders a wipe.
-//! Otherwise `Followed` wraps the store. It rejects calls that would create a second cluster, keeps
+//! If the store is corrupt, `CorruptStore` replies in its place until a proposer orders a wipe.
+//! Otherwise `MonitoredStore` wraps the store. It rejects calls that would create a second cluster, keeps
 //! `repair.json` current, and reports suspected corruption in its status replies.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Instant;
 
-use acceptor_store::{AcceptorStore, EmbeddedStore, Protected, StoreError};
+use acceptor_store::{AcceptorStore, EmbeddedStore, SafetyCopyStore, StoreError};
 use caspaxos::acceptor::bootstrap_guard::BootstrapGuard;
 use caspaxos::repair::readiness::counts_in;
 use caspaxos::repair::{SUSPECT, stand_in, whole_in};
 use caspaxos::{Call, Epoch, Reply};
 use identity::Nonce;
-use identity::bootstrap_evidence::Obstacle;
+use identity::bootstrap_evidence::BootstrapObstacle;
 use identity::start::Response;
 use service::RepeatedWarning;
 
@@ -25,9 +25,9 @@ use crate::actors::StoreProblems;
 use crate::operations::scrub::is_suspect;
 
 /// A placeholder for a corrupt store. A proposer's request to wipe it restarts the process.
-pub struct StandIn(pub Repair, pub Nonce);
+pub struct CorruptStore(pub Repair, pub Nonce);
 
-impl AcceptorStore for StandIn {
+impl AcceptorStore for CorruptStore {
     fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, StoreError> {
         let held = self.0.record().cluster;
         let reply = |call| {
@@ -40,8 +40,8 @@ impl AcceptorStore for StandIn {
 
 /// Wraps an intact store. It keeps `repair.json` current, and records in `problems` the cluster in
 /// which the acceptor counts towards quorums.
-pub struct Followed {
-    store: Protected<EmbeddedStore, SafetyCopies>,
+pub struct MonitoredStore {
+    store: SafetyCopyStore<EmbeddedStore, SafetyCopies>,
     repair: Option<Repair>,
     /// The epoch of the acceptor configuration for which `repair.json` was last updated.
     recorded: Option<Epoch>,
@@ -51,15 +51,23 @@ pub struct Followed {
     problems: Arc<StoreProblems>,
 }
 
-impl Followed {
+impl MonitoredStore {
     pub fn new(
-        store: Protected<EmbeddedStore, SafetyCopies>,
+        store: SafetyCopyStore<EmbeddedStore, SafetyCopies>,
         repair: Option<Repair>,
         guard: Option<BootstrapGuard>,
         problems: Arc<StoreProblems>,
-    ) -> Followed {
+    ) -> MonitoredStore {
         let (recorded, warning) = Default::default();
-        Followed { store, repair, recorded, guard, started: Instant::now(), warning, problems }
+        MonitoredStore {
+            store,
+            repair,
+            recorded,
+            guard,
+            started: Instant::now(),
+            warning,
+            problems,
+        }
     }
 
     /// Returns the indexes of the calls that would bootstrap or serve a second cluster.
@@ -68,7 +76,7 @@ impl Followed {
         let (now, own) = (self.started.elapsed(), self.store.inner().membership());
         let is_rejected = |at: &usize| {
             let obstacle = guard.check(now, own, &calls[*at]);
-            if let Some(Obstacle::Member(cluster)) = obstacle {
+            if let Some(BootstrapObstacle::Member(cluster)) = obstacle {
                 self.warning.say(&format_args!(
                     "cluster {cluster} calls this acceptor as its member, so it serves no new \
                      cluster; start it on an empty data directory and have that cluster repair or \
@@ -92,7 +100,7 @@ impl Followed {
     }
 }
 
-impl AcceptorStore for Followed {
+impl AcceptorStore for MonitoredStore {
     fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, StoreError> {
         let (rejected, mut served) = (self.rejected(calls), Cow::Borrowed(calls));
         rejected.iter().rev().for_each(|at| drop(served.to_mut().remove(*at)));

@@ -24,7 +24,7 @@ use caspaxos::{
     RegisterRequest, Reply, Request, UnsafeConfiguration,
 };
 use futures::stream::{FuturesUnordered, StreamExt, TryStreamExt};
-use kv::{Command, Key, Record, Refusal};
+use kv::{Command, Key, Record, RequestError};
 use serde::Serialize;
 use service::Service;
 use service::node::context::context;
@@ -88,7 +88,7 @@ pub enum RescanError {
     Reconfigured(Epoch, Epoch),
     /// A key could not be read.
     #[error("key {0}: {1}")]
-    Refused(Key, Refusal),
+    Refused(Key, RequestError),
 }
 
 /// Why an acceptor was not wiped.

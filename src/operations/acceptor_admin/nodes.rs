@@ -8,7 +8,7 @@ use caspaxos::{
 use futures::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
 use identity::{FeatureLevel, RestoreMark};
 use kv::v2::{Node, Page, PageBuilder, PageRequest};
-use kv::{Key, Refusal};
+use kv::{Key, RequestError};
 use service::node::context::context;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -60,14 +60,14 @@ impl AcceptorAdmin {
         &self,
         prefix: &str,
         after: Option<Key>,
-    ) -> Result<(Vec<Key>, Option<Key>), Refusal> {
+    ) -> Result<(Vec<Key>, Option<Key>), RequestError> {
         let (mut registers, end) = self.scan(prefix, after).await.map_err(failed)?;
         registers.retain(|register| register.entry.record.is_live() || !register.is_chosen);
         Ok((registers.into_iter().map(|register| register.entry.key).collect(), end))
     }
 
     /// Part of a directory, with the guarantees of a [`Listing`](caspaxos::Listing).
-    pub(crate) async fn directory_page(&self, request: PageRequest) -> Result<Page, Refusal> {
+    pub(crate) async fn directory_page(&self, request: PageRequest) -> Result<Page, RequestError> {
         let (prefix, began) = (request.prefix(), Instant::now());
         let (mut page, mut scanned) = (PageBuilder::new(request, None), None);
         while !page.is_full() {
@@ -151,6 +151,6 @@ impl AcceptorAdmin {
     }
 }
 
-fn failed(error: RescanError) -> Refusal {
-    Refusal::Failed(error.to_string())
+fn failed(error: RescanError) -> RequestError {
+    RequestError::Failed(error.to_string())
 }

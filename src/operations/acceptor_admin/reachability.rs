@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use caspaxos::repair::readiness::{Objector, OwnAcceptor, Reach, ReachRequest};
+use caspaxos::repair::readiness::{BlockingPeer, OwnAcceptor, ReachRequest, Reachability};
 use caspaxos::repair::{Statuses, readiness};
 use caspaxos::{AcceptorId, Configuration, Planted};
 use client::peer_url;
@@ -25,18 +25,18 @@ impl AcceptorAdmin {
     }
 
     /// Keeps asking the peers whether they can call this node's acceptor. Stops once
-    /// `Reach::after`, which weighs their objections and the time passed, returns `Reach::Settled`.
+    /// `Reachability::after`, which weighs their objections and the time passed, returns `Reach::Settled`.
     pub(crate) fn await_reach<Peers: Fn(&Configuration) -> Vec<InquiryClient>>(
         &self,
         peers: Peers,
     ) -> impl Future<Output = ()> + use<Peers> {
         let admin = self.clone();
-        self.view.store_problems.set_reach(Reach::NotAsked);
+        self.view.store_problems.set_reach(Reachability::NotAsked);
         async move {
             let problems = &admin.view.store_problems;
             let began = Instant::now();
             let mut pause = PAUSES.0;
-            while let Some(own) = problems.own().filter(|own| own.reach != Reach::Settled) {
+            while let Some(own) = problems.own().filter(|own| own.reach != Reachability::Settled) {
                 let now = admin.configuration();
                 if let Some(objectors) = admin.objectors(&own, &now, &peers).await {
                     let planted = Planted::default();
@@ -55,14 +55,14 @@ impl AcceptorAdmin {
         own: &OwnAcceptor,
         now: &Configuration,
         peers: impl Fn(&Configuration) -> Vec<InquiryClient>,
-    ) -> Option<Vec<Objector>> {
+    ) -> Option<Vec<BlockingPeer>> {
         let cluster = own.counts_in.filter(|it| Some(*it) == self.view.cluster().get())?;
         let nonce = self.status(own.id.clone(), None).await?.nonce;
         let ask = async |peer: InquiryClient| {
             let objects =
                 peer.misses(ReachRequest { cluster, acceptor: own.id.clone(), nonce }).await;
             let url = peer.url().to_owned();
-            objects.then(|| Objector { acceptor: self.acceptor_at(&url, now), url })
+            objects.then(|| BlockingPeer { acceptor: self.acceptor_at(&url, now), url })
         };
         Some(join_all(peers(now).into_iter().map(ask)).await.into_iter().flatten().collect())
     }

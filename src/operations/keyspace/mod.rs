@@ -16,7 +16,7 @@ use kv::v2::{
     Action, Error, ErrorCode, Event, Failure, Indexed, Listing, Node, Operation, Page, PageRequest,
     Watch, Write,
 };
-use kv::{Answer, Command, Consistency, Key, Refusal, Verdict};
+use kv::{Command, Consistency, Key, KeyResponse, RequestError, Verdict};
 use os::spawn_background;
 use service::consensus::handoff::Handoff;
 use service::limits::admission::Admission;
@@ -94,7 +94,7 @@ impl ProposerKeyspace {
             (Err(Failure::Refused(why)), Some(_)) => {
                 let why =
                     format!("the directory may be partly deleted; repeat the request ({why})");
-                Err(Refusal::Unknown(why).into())
+                Err(RequestError::Unknown(why).into())
             }
             (Ok(_) | Err(Failure::Rejected(_)), Some(index)) => {
                 let node = Node::directory(key, index, index);
@@ -110,7 +110,7 @@ impl ProposerKeyspace {
 
     /// Fails if there is no memory for another tombstone. A key with a TTL may still be deleted,
     /// because that frees more memory than it takes.
-    async fn admit_delete(&self, key: &Key, admission: &Admission) -> Result<(), Refusal> {
+    async fn admit_delete(&self, key: &Key, admission: &Admission) -> Result<(), RequestError> {
         let cost = Cost::dead_register(key.as_str().len());
         let exact = async || {
             let node = self.shards().get(key.clone(), Some(admission)).await?.value;
@@ -165,7 +165,9 @@ impl Keyspace for ProposerKeyspace {
         if write.recursive && write.operation == Operation::Delete {
             // A separate task finishes the recursive delete even if the client disconnects.
             let task = spawn_background(clients::fork(self.clone().delete_tree(write, admission)));
-            return Box::pin(async { task.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? });
+            return Box::pin(async {
+                task.await.map_err(|_| RequestError::Unknown(STOPPED.into()))?
+            });
         }
         Box::pin(async move { self.shards().write(&write, None, &admission).await })
     }
@@ -186,7 +188,7 @@ impl Keyspace for ProposerKeyspace {
                     Ok(_) => {}
                     Err(Failure::Rejected(error)) => rejected.push(error),
                     Err(Failure::Refused(why)) => {
-                        Err(Refusal::Unknown(format!(
+                        Err(RequestError::Unknown(format!(
                             "some keys may be written; one failed: {why}"
                         )))?;
                     }
@@ -197,7 +199,7 @@ impl Keyspace for ProposerKeyspace {
     }
 
     fn import(&self, _: RestoreMark, _: mvcc::Proposal, _: Admission) -> Reply<'_, u64> {
-        Box::pin(async { Err(Refusal::Failed("v3 data needs Raft".into()).into()) })
+        Box::pin(async { Err(RequestError::Failed("v3 data needs Raft".into()).into()) })
     }
 
     fn restore_mark(&self) -> RestoreMark {
@@ -259,7 +261,7 @@ impl Proposers for ProposerKeyspace {
         self.published.time.unix_ms()
     }
 
-    fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), Refusal>> {
+    fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), RequestError>> {
         Box::pin(async {
             let absent = Key::try_from("\0absent").expect("a constant");
             // Read through the first shard, because only that one updates the shared state.
@@ -273,7 +275,7 @@ impl Proposers for ProposerKeyspace {
         key: Key,
         operation: registers::Operation,
         admission: Admission,
-    ) -> LocalBoxFuture<'_, Result<(Answer, Leases), Refusal>> {
+    ) -> LocalBoxFuture<'_, Result<(KeyResponse, Leases), RequestError>> {
         Box::pin(async move { self.shards().submit(key, operation, Some(&admission)).await })
     }
 }

@@ -10,7 +10,7 @@ use caspaxos::{AcceptorId, Configuration, Epoch, MemoryAcceptor, Settings};
 use futures::poll;
 use identity::{ClusterId, FeatureLevel, Nonce, Raise, RestoreMark, RestoreStep};
 use kv::v2::{Since, Watch};
-use kv::{Key, MAX_VALUE_BYTES, Refusal};
+use kv::{Key, MAX_VALUE_BYTES, RequestError};
 use net::chaos::Chaos;
 use peer::{AcceptorDestination, AcceptorRoute};
 use redis_commands::Lifetime::{Keep, Millis, Permanent};
@@ -68,12 +68,12 @@ fn key_of_shard(shard: usize) -> Key {
     keys.find(|key| shard_of(key, 2) == shard).unwrap()
 }
 
-fn done(swap: Result<Swap, Refusal>) -> State {
+fn done(swap: Result<Swap, RequestError>) -> State {
     let Swap::Done(after) = swap.unwrap() else { panic!("it is a conflict") };
     after
 }
 
-fn conflict(swap: Result<Swap, Refusal>) -> State {
+fn conflict(swap: Result<Swap, RequestError>) -> State {
     let Swap::Conflict(current) = swap.unwrap() else { panic!("it is done") };
     current
 }
@@ -108,9 +108,9 @@ async fn conditions_decide_and_a_conflict_shows_the_current_state() {
     assert!([&first, &renewed, &deleted, &second].is_sorted_by(|a, b| a.index < b.index));
 
     let large = Set(vec![0; MAX_VALUE_BYTES + 1].into(), Permanent);
-    assert!(matches!(write(None, large.clone()).await, Err(Refusal::TooLarge(_))));
+    assert!(matches!(write(None, large.clone()).await, Err(RequestError::TooLarge(_))));
     let changed = service.registers().change(key.clone(), 0, move |_, _| Some(large.clone())).await;
-    assert!(matches!(changed, Err(Refusal::TooLarge(_))));
+    assert!(matches!(changed, Err(RequestError::TooLarge(_))));
     assert_eq!(service.registers().read(key).await, Ok(second));
 }
 
@@ -169,7 +169,10 @@ async fn requests_fail_below_level_3_and_during_a_restore() {
             service.registers().probe().await.err(),
         ];
         for error in errors {
-            assert!(matches!(&error, Some(Refusal::Failed(it)) if it.contains(why)), "{error:?}");
+            assert!(
+                matches!(&error, Some(RequestError::Failed(it)) if it.contains(why)),
+                "{error:?}"
+            );
         }
     };
     assert_fails("feature level 3").await;
@@ -207,6 +210,6 @@ async fn a_thread_that_stops_fails_its_waiting_redis_requests_and_frees_the_key(
     assert!(poll!(&mut second).is_pending());
     // The first request commits in its own future, which ends with its thread.
     drop(first);
-    assert_eq!(second.await, Err(Refusal::Stopping));
+    assert_eq!(second.await, Err(RequestError::Stopping));
     assert_eq!(queues.run(increment()).await, Ok(Reply::Integer(2)), "only the first counts");
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use config::{Role, User};
-use kv::Refusal;
+use kv::RequestError;
 use redis_commands::{Action, Protocol, Reply, Request, Scan, State, Task, WITHDRAWN};
 use service::clients;
 
@@ -110,7 +110,7 @@ impl Client {
         let Some(error) = self.session.take_unmet_need() else { return };
         // Clear the key for the log line: the one recorded last may belong to another command.
         clients::note_key(&[]);
-        let client = clients::Described;
+        let client = clients::LogSuffix;
         let line =
             format!("a Redis script{client} needs something that this server lacks: {error}");
         if self.server.api.script_warnings.is_due(&line) {
@@ -159,7 +159,7 @@ impl Client {
         &mut self,
         subject: &Subject,
         began: Instant,
-        result: Result<Reply, Refusal>,
+        result: Result<Reply, RequestError>,
     ) -> Reply {
         let took = began.elapsed();
         self.pipeline.on_other_reply(&result, took);
@@ -172,7 +172,7 @@ impl Client {
         subject: &Subject,
         ended: Instant,
         took: Duration,
-        result: Result<Reply, Refusal>,
+        result: Result<Reply, RequestError>,
     ) -> Reply {
         let (outcome, reply) = match result {
             Ok(reply) if reply == WITHDRAWN => (Outcome::Failed, reply),

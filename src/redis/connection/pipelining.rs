@@ -10,7 +10,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
-use kv::Refusal;
+use kv::RequestError;
 use redis_commands::pipeline::{Output, Response, Start};
 use redis_commands::{Reply, Request};
 use service::redis::Delivery;
@@ -106,7 +106,7 @@ impl Client {
                 if self.outages.is_failing() =>
             {
                 let why = "this node cannot serve commands; use another one";
-                self.pipeline.on_ended(number, Err(Refusal::Failed(why.into())).into());
+                self.pipeline.on_ended(number, Err(RequestError::Failed(why.into())).into());
             }
             // The user may have been removed while the group was queued.
             Some(Start::Alone(number, _)) if self.is_revoked() => {

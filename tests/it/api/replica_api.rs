@@ -16,7 +16,10 @@ use futures::{FutureExt, StreamExt};
 use gryadka::actors::{ChangeMembers, List, LocalView, MemberView, Service, Submit};
 use gryadka::http::{self, ClientState, Configurations, Protocol};
 use identity::{ClusterId, OwnCluster};
-use kv::{Answer, Command, Consistency, Key, Listed, LogPosition, Record, Refusal, Scope, v2};
+use kv::{
+    Command, Consistency, Key, KeyListing, KeyResponse, LogPosition, Record, RequestError, Scope,
+    v2,
+};
 use net::chaos::Chaos;
 use raft::{ChangeError, Changed, MemberChange};
 use serde_json::{Value, json};
@@ -29,19 +32,19 @@ fn record(value: &'static str) -> Record {
 }
 
 /// The keys `d` and `absent` are absent, every other one is present.
-fn answer(key: &Key, command: &Command, value: &'static str, position: LogPosition) -> Answer {
+fn answer(key: &Key, command: &Command, value: &'static str, position: LogPosition) -> KeyResponse {
     let is_absent = key.as_str() == "d" || key.as_str() == "absent";
     let before = if is_absent { Record::default() } else { record(value) };
     let outcome = kv::apply(&before, command, 21);
-    Answer { outcome, index: position.index - 20, position: Some(position) }
+    KeyResponse { outcome, index: position.index - 20, position: Some(position) }
 }
 
-fn listed(value: &'static str, prefix: &str, position: LogPosition) -> Listed {
+fn listed(value: &'static str, prefix: &str, position: LogPosition) -> KeyListing {
     let records = match prefix {
         "d/" => vec![(Key::try_from("d/a").unwrap(), record(value))],
         _ => Vec::new(),
     };
-    Listed { records, index: position.index - 20, position: Some(position) }
+    KeyListing { records, index: position.index - 20, position: Some(position) }
 }
 
 /// Answers at once, as a leader would.
@@ -90,8 +93,8 @@ impl Handler<ChangeMembers> for FakeReplica {
             5 => Ok(Changed::Learner { why: "node 5 does not answer".into() }),
             6 => Err(ChangeError::Conflict("6 was removed; choose another id".into())),
             7 => Err(ChangeError::NotFound("there is no member 7".into())),
-            8 => Err(Refusal::Failed("no leader".into()).into()),
-            9 => Err(Refusal::Unknown("it may have been made".into()).into()),
+            8 => Err(RequestError::Failed("no leader".into()).into()),
+            9 => Err(RequestError::Unknown("it may have been made".into()).into()),
             // The actor goes away with the question.
             _ => return,
         };
@@ -106,15 +109,18 @@ struct FakeView {
 }
 
 impl LocalView for FakeView {
-    fn get(&self, key: &Key) -> Result<Answer, Refusal> {
+    fn get(&self, key: &Key) -> Result<KeyResponse, RequestError> {
         Ok(answer(key, &Command::Get, "local", LOCAL))
     }
 
-    fn list(&self, prefix: &str, _: Scope) -> Result<Listed, Refusal> {
+    fn list(&self, prefix: &str, _: Scope) -> Result<KeyListing, RequestError> {
         Ok(listed("local", prefix, LOCAL))
     }
 
-    fn export_nodes(&self, take: &mut dyn FnMut(Vec<v2::Node>) -> bool) -> Result<u64, Refusal> {
+    fn export_nodes(
+        &self,
+        take: &mut dyn FnMut(Vec<v2::Node>) -> bool,
+    ) -> Result<u64, RequestError> {
         let records = listed("local", "", LOCAL).records.into_iter();
         take(records.map(|(key, record)| v2::Node::from_record(key, record)).collect());
         Ok(LOCAL.index)
@@ -148,7 +154,7 @@ impl LocalView for FakeView {
         json!({ "term": 7 })
     }
 
-    fn hash(&self) -> Result<Value, Refusal> {
+    fn hash(&self) -> Result<Value, RequestError> {
         Ok(json!({ "hash": "cafe" }))
     }
 }

@@ -6,7 +6,7 @@ use acceptor_store::{AcceptorStore, StoreError};
 use actix::Arbiter;
 use caspaxos::{AcceptorId, Call, Configuration, Epoch, MemoryAcceptor, Reply, Request, Settings};
 use gryadka::actors::{Acceptor, LinkTo, Proposer, ProposerView, Service};
-use kv::{Command, Consistency, Key, Refusal};
+use kv::{Command, Consistency, Key, RequestError};
 use net::chaos::Chaos;
 use peer::{AcceptorDestination, AcceptorRoute};
 
@@ -47,7 +47,7 @@ fn service(per_page: Duration) -> Service {
     Service::new(vec![proposer.clone().recipient()], proposer.recipient())
 }
 
-async fn list(service: &Service) -> Result<usize, Refusal> {
+async fn list(service: &Service) -> Result<usize, RequestError> {
     service.list("d/".into(), Consistency::Linearizable, |listed| listed.records.len()).await
 }
 
@@ -68,5 +68,5 @@ async fn a_listing_goes_on_as_long_as_pages_come() {
 async fn a_listing_whose_acceptor_is_silent_ends() {
     let service = service(Duration::from_secs(6));
     // Were it waited for, the page would come.
-    assert!(matches!(list(&service).await, Err(Refusal::Failed(_))));
+    assert!(matches!(list(&service).await, Err(RequestError::Failed(_))));
 }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use caspaxos::{
-    AcceptorId, Ballot, Caller, Change, ChangeFunction, CommandId, Configuration, Effect, Event,
-    Fate, Lifetime, Proposer, Quorum, RegisterRequest, RegisterValue, Reply, Request,
+    AcceptorId, Ancestry, Ballot, Caller, Change, ChangeFunction, CommandId, Configuration, Effect,
+    Event, Lifetime, Proposer, Quorum, RegisterRequest, RegisterValue, Reply, Request,
 };
 use identity::{ClusterId, RestoreMark};
 use kv::Key;
@@ -203,7 +203,7 @@ impl SimProposer {
         let is_hidden = attempts
             .iter()
             .any(|attempt| made_now.is_some_and(|made| attempt.change.version < made.version));
-        if fates().any(|fate| fate == Fate::Included) {
+        if fates().any(|fate| fate == Ancestry::Included) {
             statistics.settled_as_included += 1;
         } else if made_now.is_some() && !attempts.is_empty() && !is_hidden {
             statistics.settled_as_excluded += 1;

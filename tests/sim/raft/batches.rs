@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
-use kv::{Command, Key, Record, Refusal};
+use kv::{Command, Key, Record, RequestError};
 use raft::{MachineCommand, ReplicaId, to_answer};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
@@ -23,7 +23,11 @@ const BATCH: usize = 5;
 const TIMEOUT: Duration = Duration::from_millis(700);
 
 /// Increments each key, in one batch.
-async fn increment(world: &World, id: ReplicaId, keys: &[Key]) -> Vec<Result<Record, Refusal>> {
+async fn increment(
+    world: &World,
+    id: ReplicaId,
+    keys: &[Key],
+) -> Vec<Result<Record, RequestError>> {
     let life = world.machines.borrow()[&id].life.clone().expect("none crashes");
     let replica = life.replica.get().expect("it has started").clone();
     let (keys, (answer, answered)) = (keys.to_vec(), oneshot::channel());
@@ -33,7 +37,7 @@ async fn increment(world: &World, id: ReplicaId, keys: &[Key]) -> Vec<Result<Rec
             replica
                 .execute_all(keys.iter().map(add).collect(), Instant::now() + TIMEOUT, &|_| false);
         let results = results.await.into_iter().map(|it| Ok(to_answer(it?)?.outcome.after));
-        let results: Vec<Result<Record, Refusal>> = results.collect();
+        let results: Vec<Result<Record, RequestError>> = results.collect();
         for (key, record) in keys.iter().zip(&results) {
             let Ok(record) = record else { continue };
             let local = replica.state().get(key).expect("it is readable").outcome.after;
@@ -79,7 +83,7 @@ async fn check(world: &Rc<World>) {
         let is_applied_once = stored.value.as_deref() == Some(&b"1"[..]);
         let (kind, is_right) = match &outcome {
             Ok(record) => ("done", is_applied_once && *record == stored),
-            Err(Refusal::Unknown(_)) => ("unknown", is_applied_once || !stored.is_live()),
+            Err(RequestError::Unknown(_)) => ("unknown", is_applied_once || !stored.is_live()),
             Err(_) => ("failed", !stored.is_live()),
         };
         assert!(is_right, "{key} is {stored:?} after {outcome:?}");

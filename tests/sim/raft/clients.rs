@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use futures::future::join_all;
-use kv::{Answer, Compare, Key, Record, Refusal, RequestId, Submission};
+use kv::{Compare, Key, KeyResponse, Record, RequestError, RequestId, Submission};
 use linearizability::{End, Observation, Seen};
 use raft::ReplicaId;
 use rand::Rng;
@@ -138,12 +138,12 @@ async fn ask_once(
     key: &Key,
     submission: &Submission,
     timeout: Duration,
-) -> Result<Answer, Refusal> {
+) -> Result<KeyResponse, RequestError> {
     let (answer, answered) = oneshot::channel();
     let deadline = Instant::now() + timeout;
     {
         let machines = world.machines.borrow();
-        let down = || Refusal::Failed("it is down".into());
+        let down = || RequestError::Failed("it is down".into());
         let life = machines[&id].life.as_ref().ok_or_else(down)?;
         let api = life.api.get().ok_or_else(down)?.clone();
         let (key, submission) = (key.clone(), submission.clone());
@@ -159,15 +159,15 @@ async fn ask_once(
     if Instant::now() > deadline + LATE {
         world.fail(format!("replica {id} answers client {client} long after its deadline"));
     }
-    if let Ok(Err(refusal @ (Refusal::IdReused | Refusal::Superseded))) = &answer {
+    if let Ok(Err(refusal @ (RequestError::IdReused | RequestError::Superseded))) = &answer {
         world.fail(format!("replica {id} rejects the request ID of client {client}: {refusal:?}"));
     }
     world.observe(id);
-    answer.unwrap_or_else(|_| Err(Refusal::Unknown("it has crashed".into())))
+    answer.unwrap_or_else(|_| Err(RequestError::Unknown("it has crashed".into())))
 }
 
-fn is_unknown(refusal: &Refusal) -> bool {
-    matches!(refusal, Refusal::Unknown(_))
+fn is_unknown(refusal: &RequestError) -> bool {
+    matches!(refusal, RequestError::Unknown(_))
 }
 
 /// By the value only, as the model's indices are not those of the replicas.

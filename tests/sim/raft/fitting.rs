@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use etcd_proto::PutRequest;
 use etcd_proto::request_op::Request;
-use health::capacity::{Account, Resource};
+use health::capacity::{Resource, ResourceAccount};
 use mvcc::Command;
 use raft::{ReplicaId, ShortcutBug};
 use rand::Rng;
@@ -51,7 +51,7 @@ fn crowd(world: &World, id: ReplicaId) {
 }
 
 /// How much of its tightest budget a member's history takes, by the figures in the manual.
-fn kept_percent(account: &Account) -> u64 {
+fn kept_percent(account: &ResourceAccount) -> u64 {
     let percents = [(Resource::Memory, 60), (Resource::Quota, 85)].map(|(resource, target)| {
         let usage = account.usage(resource);
         let budget_bytes = usage.limit_bytes? * target / 100 - usage.live_bytes;
@@ -97,11 +97,11 @@ async fn script(world: &Rc<World>) -> Result<(), String> {
     Ok(())
 }
 
-fn accounts(world: &World) -> Vec<Account> {
+fn accounts(world: &World) -> Vec<ResourceAccount> {
     MEMBERS.into_iter().filter_map(|id| account(world, id)).collect()
 }
 
-fn highest_percent(accounts: &[Account]) -> u64 {
+fn highest_percent(accounts: &[ResourceAccount]) -> u64 {
     accounts.iter().map(kept_percent).max().unwrap_or(0)
 }
 

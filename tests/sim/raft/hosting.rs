@@ -8,7 +8,7 @@ use std::time::Duration;
 use config::{AutoCompaction, EtcdOptions};
 use etcd_proto::request_op::Request;
 use etcd_proto::{Error, RequestOp, TxnRequest};
-use health::capacity::Account;
+use health::capacity::ResourceAccount;
 use raft::{ReplicaId, ShortcutBug, State};
 use rand::Rng;
 use service::clients;
@@ -76,7 +76,7 @@ fn context(world: &World, id: ReplicaId) -> Option<Arc<Context>> {
 }
 
 /// The account of a member that runs.
-pub fn account(world: &World, id: ReplicaId) -> Option<Account> {
+pub fn account(world: &World, id: ReplicaId) -> Option<ResourceAccount> {
     Some(context(world, id)?.accountant.account())
 }
 

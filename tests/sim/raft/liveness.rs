@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use futures::future::{join, join_all};
 use kv::{Command, Key};
-use raft::{Doubt, Replica, ReplicaId, ShortcutBug};
+use raft::{DistrustReason, Replica, ReplicaId, ShortcutBug};
 use seeds::pick;
 use tokio::time::{Instant, sleep};
 
@@ -277,7 +277,7 @@ impl Phase<'_> {
 pub fn has_torn_tail(world: &World, ids: &[ReplicaId]) -> bool {
     let machines = world.machines.borrow();
     let mut doubts = ids.iter().filter_map(|id| machines[id].replica()?.doubt());
-    doubts.any(|(doubt, _)| doubt == Doubt::Torn)
+    doubts.any(|(doubt, _)| doubt == DistrustReason::Torn)
 }
 
 /// Whether these are still the voters. A change of members that was in flight may have gone on, and

@@ -11,8 +11,8 @@ use acceptor_store::StoreError;
 use identity::generation::Generation;
 use identity::{ClusterId, Nonce, OwnCluster};
 use raft::{
-    Blocking, Clock, Doubt, End, Job, Jobs, Options, Profile, ReplicaGenerations, ReplicaId,
-    SelfRepair, Settings, SharedLog, Snapshots, State, Store, Syncer,
+    Blocking, Clock, DistrustReason, End, Job, Jobs, Options, Profile, ReplicaGenerations,
+    ReplicaId, SelfRepair, Settings, SharedLog, Snapshots, State, Store, Syncer,
 };
 use rand::Rng;
 use seeds::volume::Volume;
@@ -184,7 +184,7 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     options.can_be_called = machine.lives > 1;
     world.count(|counts| counts.torn_tails += u64::from(disk.log().was_torn()));
     let number = machine.lives;
-    options.doubt = Doubt::in_mode(mode);
+    options.doubt = DistrustReason::in_mode(mode);
     let record =
         Some(machine.volume.record.clone()).filter(|_| options.doubt.is_some()).unwrap_or_default();
     let watcher = Watcher::new(store.state().clone(), world.leases.clone(), id.is_multiple_of(2));

@@ -8,7 +8,7 @@ use identity::generation::Generation;
 use identity::{ClusterId, Nonce};
 use kv::Command;
 use raft::{
-    Belonging, Entry, Job, LogId, Member, Membership, Payload, ReplicaId, Request, Store, Vote,
+    ClusterRecord, Entry, Job, LogId, Member, Membership, Payload, ReplicaId, Request, Store, Vote,
 };
 use rand::Rng;
 use rand::seq::IteratorRandom;
@@ -135,7 +135,7 @@ fn earlier_files(world: &World) -> SimulatedDirectory {
     }
     disk.commit(writes, Durability::Now).expect("there is room");
     let cluster = ClusterId::new(world.random().random_range(1..=u64::MAX));
-    let belonging = Belonging { cluster: cluster.expect("not 0"), founders };
+    let belonging = ClusterRecord { cluster: cluster.expect("not 0"), founders };
     for _ in 0..EARLIER_STARTS {
         let drawn = Nonce(world.random().random());
         let mut store = Store::open(disk.clone(), drawn, None).expect("a disk without faults");

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kv::Command;
-use raft::{Doubt, ReplicaId, ShortcutBug};
+use raft::{DistrustReason, ReplicaId, ShortcutBug};
 use rand::Rng;
 use rand::seq::IteratorRandom;
 use storage::{Disk, SimulatedDirectory};
@@ -105,14 +105,16 @@ async fn damage_in_turn(world: Rc<World>) {
 fn torn_beside_lost(world: &World) -> Vec<ReplicaId> {
     let machines = world.machines.borrow();
     let doubt = |id: &ReplicaId| Some(machines.get(id)?.replica()?.doubt()?.0);
-    let is_lost = |id: &ReplicaId| matches!(doubt(id), Some(Doubt::Damaged | Doubt::Emptied));
+    let is_lost = |id: &ReplicaId| {
+        matches!(doubt(id), Some(DistrustReason::Damaged | DistrustReason::Emptied))
+    };
     let lacks_majority = |voters: &BTreeSet<ReplicaId>| {
         voters.iter().any(is_lost)
             && 2 * voters.iter().filter(|id| doubt(id).is_none()).count() <= voters.len()
     };
     let is_stuck = |replica: &raft::Replica| {
         let members = replica.metrics().membership_config;
-        matches!(replica.doubt(), Some((Doubt::Torn, Some(_))))
+        matches!(replica.doubt(), Some((DistrustReason::Torn, Some(_))))
             && members.membership().get_joint_config().iter().any(lacks_majority)
     };
     let stuck = machines.iter().filter(|(_, it)| it.replica().is_some_and(is_stuck));

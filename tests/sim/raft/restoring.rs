@@ -7,7 +7,7 @@ use std::time::Duration;
 use etcd_proto::PutRequest;
 use identity::{FeatureLevel, Raise, RestoreMark, RestoreStep};
 use kv::v2::{Operation, Write};
-use kv::{Command, Refusal};
+use kv::{Command, RequestError};
 use raft::{ReplicaId, RestoreBatch};
 use rand::Rng;
 use seeds::restores::{Request, Restores};
@@ -88,7 +88,7 @@ async fn make(
 ) -> Result<RestoreMark, raft::ChangeError> {
     let confirmed_mark = async || {
         replica.catch_up(deadline()).await?;
-        Ok::<_, Refusal>(replica.state().restore_mark())
+        Ok::<_, RequestError>(replica.state().restore_mark())
     };
     if replica.state().feature_level() < FeatureLevel::NEWEST {
         replica.raise(Raise::FeatureLevel(FeatureLevel::NEWEST), deadline()).await?;

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use caspaxos::acceptor::Register;
 use caspaxos::{
     AcceptorId, Ballot, Collected, Configuration, ConfigurationStep, Effect, Epoch, Fence,
-    Membership, MembershipRequest, MemoryAcceptor, OldCopy, Quorum, RegisterRequest, Reply,
-    Request, StoreVersion, TombstoneFloor,
+    Membership, MembershipRequest, MemoryAcceptor, Quorum, RegisterRequest, Reply, Request,
+    StaleStore, StoreVersion, TombstoneFloor,
 };
 use identity::ClusterId;
 use kv::{Command, Compare, Key, Outcome, Record, RequestId, Submission, Verdict};
@@ -137,7 +137,7 @@ pub fn effect(effect: &Effect, asked: &[String]) -> String {
         Effect::Configured(known) => format!("is at {}", configuration(known)),
         Effect::Seeks(known) => format!("hears of {}", configuration(known)),
         Effect::Unidentified(why) => format!("warns: {}", without_advice(why)),
-        Effect::FoundOldCopy(OldCopy { acceptor, witness, .. }) => {
+        Effect::FoundOldCopy(StaleStore { acceptor, witness, .. }) => {
             format!("warns: {acceptor} has an old copy, says {witness}")
         }
         Effect::Send { .. } | Effect::SetTimer { .. } => unreachable!("nobody is told"),

@@ -8,7 +8,7 @@ use mvcc::{AuthChange, Command};
 use crate::etcd::entry::{Change, Effect};
 use crate::etcd::members::Members;
 use crate::etcd::v2_store::V2Store;
-use crate::etcd::wal::{Kept, Log};
+use crate::etcd::wal::{Log, PendingEntry};
 
 /// A member's whole log. Entries after `commit_index` may have been acknowledged too, because etcd
 /// does not sync that index.
@@ -85,7 +85,7 @@ impl History {
             members: std::mem::take(&mut v2.members),
             ..History::default()
         };
-        for Kept { index, term, effect } in log.kept {
+        for PendingEntry { index, term, effect } in log.kept {
             let is_committed = index <= history.commit_index;
             if !is_committed && !matches!(effect, Effect::V2(_)) {
                 history.undecided.insert(term, index);

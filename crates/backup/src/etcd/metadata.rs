@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// The line of JSON before the snapshot in a response to `GET /v2/admin/backup?format=etcd`.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct EtcdHeading {
+pub struct SnapshotMetadata {
     /// The length of the snapshot.
     pub size_bytes: u64,
     /// The revision of the snapshot.

@@ -69,7 +69,7 @@ pub struct Marker {
 
 /// A decoded Raft entry that etcd's other files may not reflect: a membership change, a v2 request,
 /// or a v3 request that the database has not recorded as applied.
-pub struct Kept {
+pub struct PendingEntry {
     pub index: u64,
     pub term: u64,
     pub effect: Effect,
@@ -84,7 +84,7 @@ pub struct Log {
     /// The index of the last entry read, but at least `base_index`. A gap after it is corruption.
     pub last_index: u64,
     pub last_term: u64,
-    pub kept: Vec<Kept>,
+    pub kept: Vec<PendingEntry>,
     /// The last entry's index for each snapshot in the WAL. etcd ignores any above `commit_index`.
     pub snapshots: BTreeSet<u64>,
     /// Entries up to this index are skipped, because the caller already has their result.
@@ -178,12 +178,12 @@ impl Log {
         }
         let size_bytes = entry.data.len();
         let Some(effect) = entry.effect(self.applied_index)? else { return Ok(()) };
-        self.kept_bytes += size_of::<Kept>()
+        self.kept_bytes += size_of::<PendingEntry>()
             + if let Effect::V2(request) = &effect { request.encoded_len() } else { size_bytes };
         if self.kept_bytes > MAX_KEPT_BYTES {
             return Err(io::Error::other("too many of its entries are not in etcd's database"));
         }
-        self.kept.push(Kept { index, term, effect });
+        self.kept.push(PendingEntry { index, term, effect });
         Ok(())
     }
 }

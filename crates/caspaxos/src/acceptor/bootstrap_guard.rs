@@ -14,7 +14,7 @@
 use std::time::Duration;
 
 use identity::ClusterId;
-use identity::bootstrap_evidence::{Observation, Obstacle, Signs};
+use identity::bootstrap_evidence::{BootstrapObstacle, ClusterEvidence, Observation};
 
 use crate::{Call, Epoch, Fence, Membership, MembershipRequest, Request};
 
@@ -27,7 +27,7 @@ const POLLS: u32 = 3;
 /// Tracks the calls that an acceptor has received from other clusters since its process started.
 #[derive(Default)]
 pub struct BootstrapGuard {
-    signs: Signs<ClusterId>,
+    signs: ClusterEvidence<ClusterId>,
     called_at: Duration,
     /// The number of different seconds in which a status poll arrived, and the latest such second.
     polls: (u32, Option<u64>),
@@ -40,7 +40,7 @@ impl BootstrapGuard {
         now: Duration,
         own: &Membership,
         call: &Call,
-    ) -> Option<Obstacle<&ClusterId>> {
+    ) -> Option<BootstrapObstacle<&ClusterId>> {
         use MembershipRequest::{Admit, AdmitStore};
         // Guard only an acceptor that has no cluster, or is the sole member in the first epoch.
         let is_exposed =

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use kv::{Key, Record, Weighed};
+use kv::{ByteSize, Key, Record};
 use serde::{Deserialize, Serialize};
 
 use crate::value::annotation::change_index;

@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use kv::{Key, Record, Weighed};
+use kv::{ByteSize, Key, Record};
 use serde::{Deserialize, Serialize};
 
 use super::register::Register;

@@ -1,7 +1,7 @@
 //! The register of a key, as an acceptor keeps it.
 
 use identity::FeatureLevel;
-use kv::{Record, RequestTable, Weighed};
+use kv::{ByteSize, Record, RequestTable};
 use serde::{Deserialize, Serialize};
 
 use crate::{Ballot, Lineage};
@@ -57,7 +57,7 @@ impl Register {
     }
 }
 
-impl Weighed for Register {
+impl ByteSize for Register {
     fn size_bytes(&self) -> usize {
         self.value.size_bytes()
     }

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use identity::{ClusterId, RestoreMark};
-use kv::{Cache, Key, Outcome, Record, Weighed};
+use kv::{ByteSize, Cache, Key, Outcome, Record};
 use rand::rngs::SmallRng;
 
-use super::round::contention::Contest;
+use super::round::contention::Contention;
 use super::round::large_keys::LargeKeys;
 use super::settings::Counts;
 use crate::planted::{Bug, Planted};
@@ -75,7 +75,7 @@ pub struct Context {
     /// Whether the ballot counter jumps ahead at startup ([`skipping`](super::round::ballot_floor)).
     pub skips_ballots: bool,
     pub cached: Cache<CachedPromise>,
-    pub contests: Cache<Contest>,
+    pub contests: Cache<Contention>,
     pub large_keys: LargeKeys,
     /// The last round number that was assigned.
     pub rounds: u64,
@@ -102,7 +102,7 @@ pub struct CachedPromise {
     pub value: RegisterValue,
 }
 
-impl Weighed for CachedPromise {
+impl ByteSize for CachedPromise {
     fn size_bytes(&self) -> usize {
         self.value.size_bytes()
     }

@@ -10,7 +10,7 @@ use kv::{Command, Key};
 
 use super::Proposer;
 use super::observer::{Countdown, Notice, Observer, ObserverSettings, WatcherId};
-use super::round::queue::{Asker, Intent, Pending};
+use super::round::queue::{Intent, Pending, Requester};
 use crate::{
     AcceptorId, Age, ChangeFunction, CommandId, Effect, Event, Instant, Lease, Leases, Lifetime,
     Version,
@@ -37,7 +37,8 @@ impl Proposer {
     ) {
         self.step(now, effects, |proposer| match event {
             Event::Submitted { id, key, submission, deadline } => {
-                let pending = Pending::new(Asker::Client(id), submission, deadline).with_run(run);
+                let pending =
+                    Pending::new(Requester::Client(id), submission, deadline).with_run(run);
                 proposer.submit(key, pending.with_intent(Intent::Timed(lifetime)));
             }
             other => proposer.take(other),
@@ -154,7 +155,7 @@ impl Proposer {
         effects: &mut Vec<Effect>,
     ) {
         // This `Delete` is a placeholder that makes the round a write. It is never applied.
-        let pending = Pending::new(Asker::Client(id), Command::Delete.into(), deadline);
+        let pending = Pending::new(Requester::Client(id), Command::Delete.into(), deadline);
         let pending = pending.with_intent(Intent::Computed(function));
         self.step(now, effects, |proposer| proposer.submit(key, pending));
     }
@@ -198,7 +199,8 @@ impl Proposer {
         effects: &mut Vec<Effect>,
     ) {
         if self.context.expires_on_access() {
-            let pending = Pending::new(Asker::Nobody, crate::repair::rewrite().into(), deadline);
+            let pending =
+                Pending::new(Requester::Nobody, crate::repair::rewrite().into(), deadline);
             let pending = pending.with_intent(Intent::Expire(Box::new(lease)));
             self.step(now, effects, |proposer| proposer.submit(key, pending));
         }

@@ -1,7 +1,7 @@
 //! A proposer's errors, with messages for clients and operators.
 
 use identity::ClusterId;
-use kv::Refusal;
+use kv::RequestError;
 
 use crate::{AcceptorId, Epoch, UnsafeConfiguration};
 
@@ -19,12 +19,12 @@ pub enum Failure {
     Full(Vec<AcceptorId>),
 }
 
-impl From<Failure> for Refusal {
+impl From<Failure> for RequestError {
     fn from(failure: Failure) -> Self {
         match failure {
-            Failure::Failed => Refusal::Failed(failure.to_string()),
-            Failure::Unknown => Refusal::Unknown(failure.to_string()),
-            Failure::Full(_) => Refusal::Full(failure.to_string()),
+            Failure::Failed => RequestError::Failed(failure.to_string()),
+            Failure::Unknown => RequestError::Unknown(failure.to_string()),
+            Failure::Full(_) => RequestError::Full(failure.to_string()),
         }
     }
 }

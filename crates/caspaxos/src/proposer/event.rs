@@ -127,7 +127,7 @@ pub enum Effect {
     /// Report why the proposer does not know its cluster yet.
     Unidentified(Unidentified),
     /// Report an acceptor that is excluded because its store is a stale copy.
-    FoundOldCopy(OldCopy),
+    FoundOldCopy(StaleStore),
     /// Connect to this configuration's acceptors, which will be called although it is not active.
     Seeks(Configuration),
     /// Persist the configuration, which is active from now on.
@@ -158,7 +158,7 @@ pub enum Effect {
 
 /// An acceptor whose store is a stale copy.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct OldCopy {
+pub struct StaleStore {
     /// The acceptor that runs on the stale copy.
     pub acceptor: AcceptorId,
     /// The version that its store reports.

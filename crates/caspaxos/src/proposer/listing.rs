@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use kv::{Key, Listed, MAX_LISTING_BYTES, Record, Refusal, Scope};
+use kv::{Key, KeyListing, MAX_LISTING_BYTES, Record, RequestError, Scope};
 
 use crate::{
     AcceptorId, Age, Annotation, Call, Caller, Configuration, Coverage, ListEntry, ListKind,
@@ -28,11 +28,11 @@ pub enum ListingError {
     },
 }
 
-impl From<ListingError> for Refusal {
+impl From<ListingError> for RequestError {
     fn from(error: ListingError) -> Self {
         match error {
-            ListingError::NoQuorum => Refusal::Failed(error.to_string()),
-            ListingError::TooLarge { .. } => Refusal::TooLarge(error.to_string()),
+            ListingError::NoQuorum => RequestError::Failed(error.to_string()),
+            ListingError::TooLarge { .. } => RequestError::TooLarge(error.to_string()),
         }
     }
 }
@@ -184,7 +184,7 @@ impl Listing {
 
     /// Keeps the entry with the highest ballot of each key.
     fn merge(&mut self, entry: ListEntry, annotation: Option<Annotation>) {
-        let size_bytes = |entry: &ListEntry| Listed::entry_bytes(&entry.key, &entry.record);
+        let size_bytes = |entry: &ListEntry| KeyListing::entry_bytes(&entry.key, &entry.record);
         match self.open.get(&entry.key) {
             Some(known) if known.accepted >= entry.accepted => return,
             Some(known) => self.bytes -= size_bytes(known),
@@ -223,7 +223,7 @@ impl Listing {
         };
         settled.retain(|key, entry| {
             let is_live = entry.record.is_live();
-            self.bytes -= if is_live { 0 } else { Listed::entry_bytes(key, &entry.record) };
+            self.bytes -= if is_live { 0 } else { KeyListing::entry_bytes(key, &entry.record) };
             is_live
         });
         self.records.extend(settled.into_iter().map(|(key, entry)| (key, entry.record)));

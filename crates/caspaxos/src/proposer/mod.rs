@@ -43,12 +43,12 @@ mod timing_tests;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use cluster::bootstrap::Identification;
+use cluster::bootstrap::ClusterDiscovery;
 use cluster::confirmation::Confirmation;
 use cluster::reconfiguration::Reconfiguration;
 use context::Context;
 use foldhash::HashMap;
-use garbage_collection::Sweeping;
+use garbage_collection::GarbageCollection;
 use identity::ClusterId;
 use kv::{Cache, Key};
 use observer::Observer;
@@ -56,7 +56,7 @@ pub use observer::{Countdown, Notice, ObserverSettings, WatcherId};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use round::Round;
-use round::queue::{Asker, Pending};
+use round::queue::{Pending, Requester};
 use round::state::{Phase, Work};
 pub use settings::{Counts, Load, Settings};
 
@@ -72,11 +72,11 @@ pub struct Proposer {
     works: HashMap<Key, Box<Work>>,
     /// The cluster that the proposer belonged to before it started. It joins no other.
     previous_cluster: Option<ClusterId>,
-    identification: Option<Identification>,
+    identification: Option<ClusterDiscovery>,
     /// The acceptors that await confirmation, or whose store version the others must record.
     confirmations: BTreeMap<AcceptorId, Confirmation>,
     reconfiguration: Option<Reconfiguration>,
-    sweeping: Sweeping,
+    sweeping: GarbageCollection,
     observer: Option<Box<Observer>>,
 }
 
@@ -152,7 +152,7 @@ impl Proposer {
             identification: None,
             confirmations: BTreeMap::new(),
             reconfiguration: None,
-            sweeping: Sweeping::default(),
+            sweeping: GarbageCollection::default(),
             observer: None,
         }
     }
@@ -275,7 +275,7 @@ impl Proposer {
             // Ask for the statuses, which show the acceptors whose stores need confirmation.
             Event::Started => self.context.send_to_all(Request::Status),
             Event::Submitted { id, key, submission, deadline } => {
-                self.submit(key, Pending::new(Asker::Client(id), submission, deadline));
+                self.submit(key, Pending::new(Requester::Client(id), submission, deadline));
             }
             Event::Replied { token, from, reply } => self.on_replied(&token, from, reply),
             Event::TurnedAway { by, reply } => drop(self.learn(&by, &reply)),

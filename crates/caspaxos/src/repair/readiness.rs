@@ -36,7 +36,7 @@ pub enum NotReady {
 
 /// A peer that says that it cannot call this node's acceptor.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Objector {
+pub struct BlockingPeer {
     pub url: String,
     /// The acceptor that the peer runs, if any.
     pub acceptor: Option<AcceptorId>,
@@ -44,32 +44,32 @@ pub struct Objector {
 
 /// Whether the peers have reached this node's acceptor since the node started.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub enum Reach {
+pub enum Reachability {
     NotAsked,
     /// Some peers object. `since` is when the peers were first asked.
     Disputed {
         since: Instant,
-        objectors: Vec<Objector>,
+        objectors: Vec<BlockingPeer>,
     },
     /// No objection counts, and the peers are not asked again.
     #[default]
     Settled,
 }
 
-impl Reach {
+impl Reachability {
     /// Returns the state after all peers were asked. Ask only while the acceptor counts towards
     /// quorums: until a majority has confirmed it, all peers that would object may be down.
     pub fn after(
         &self,
         now: Instant,
         configuration: &Configuration,
-        objectors: Vec<Objector>,
+        objectors: Vec<BlockingPeer>,
         planted: Planted,
-    ) -> Reach {
+    ) -> Reachability {
         let since = match self {
-            Reach::NotAsked => now,
-            Reach::Disputed { since, .. } => *since,
-            Reach::Settled => return Reach::Settled,
+            Reachability::NotAsked => now,
+            Reachability::Disputed { since, .. } => *since,
+            Reachability::Settled => return Reachability::Settled,
         };
         let objects =
             |id: &&AcceptorId| objectors.iter().any(|it| it.acceptor.as_ref() == Some(id));
@@ -78,8 +78,8 @@ impl Reach {
             && configuration.is_quorum(rest)
             && !is_planted!(planted, AnyPeerVetoesReadiness);
         match objectors.is_empty() || have_expired {
-            true => Reach::Settled,
-            false => Reach::Disputed { since, objectors },
+            true => Reachability::Settled,
+            false => Reachability::Disputed { since, objectors },
         }
     }
 }
@@ -125,7 +125,7 @@ pub struct OwnAcceptor {
     pub id: AcceptorId,
     /// The cluster in whose quorums the acceptor counts, as [`counts_in`] returns it.
     pub counts_in: Option<ClusterId>,
-    pub reach: Reach,
+    pub reach: Reachability,
 }
 
 /// Checks that a node is ready, given its proposer's cluster and configuration, and its acceptor.
@@ -148,12 +148,12 @@ pub fn check(
         return Err(NotReady::Unconfirmed(id));
     }
     match reach {
-        Reach::NotAsked => Err(NotReady::NotAsked(id)),
-        Reach::Disputed { objectors, .. } => {
+        Reachability::NotAsked => Err(NotReady::NotAsked(id)),
+        Reachability::Disputed { objectors, .. } => {
             let urls = Vec::from_iter(objectors.into_iter().map(|objector| objector.url));
             Err(NotReady::Unreached(id, urls.join(", ")))
         }
-        Reach::Settled => Ok(()),
+        Reachability::Settled => Ok(()),
     }
 }
 
@@ -173,16 +173,18 @@ mod tests {
             (&[Some("b"), None, None, None], true),
             (&[Some("b"), Some("c")], false),
         ] {
-            let objector =
-                |id: &Option<&str>| Objector { url: String::new(), acceptor: id.map(Into::into) };
-            let ask = |reach: &Reach, now| {
+            let objector = |id: &Option<&str>| BlockingPeer {
+                url: String::new(),
+                acceptor: id.map(Into::into),
+            };
+            let ask = |reach: &Reachability, now| {
                 let objectors = acceptors.iter().map(objector).collect();
                 reach.after(now, &three(), objectors, Planted::default())
             };
-            let first = ask(&Reach::NotAsked, OBJECTION_TIME);
+            let first = ask(&Reachability::NotAsked, OBJECTION_TIME);
             let second = ask(&first, OBJECTION_TIME * 3 / 2);
-            assert_ne!(second, Reach::Settled);
-            assert_eq!(ask(&second, OBJECTION_TIME * 2) == Reach::Settled, expires);
+            assert_ne!(second, Reachability::Settled);
+            assert_eq!(ask(&second, OBJECTION_TIME * 2) == Reachability::Settled, expires);
         }
     }
 

@@ -18,32 +18,32 @@ use crate::{ControlError, Layout, ProposerAt};
 
 /// The proposer through which a step is made.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum At {
+pub enum ProposerChoice {
     /// Any proposer that responds. The others learn of the step from the acceptors.
     All,
     /// The proposer with this name.
     Proposer(String),
 }
 
-impl std::str::FromStr for At {
+impl std::str::FromStr for ProposerChoice {
     type Err = std::convert::Infallible;
 
-    fn from_str(text: &str) -> Result<At, Self::Err> {
+    fn from_str(text: &str) -> Result<ProposerChoice, Self::Err> {
         Ok(match text {
-            "all" => At::All,
-            name => At::Proposer(name.to_owned()),
+            "all" => ProposerChoice::All,
+            name => ProposerChoice::Proposer(name.to_owned()),
         })
     }
 }
 
 /// The rate limit of a rescan, which rewrites every key after a change of acceptors.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Pace {
+pub struct RescanRate {
     /// The maximum rate; `None` means unlimited.
     pub keys_per_second: Option<u32>,
 }
 
-impl Pace {
+impl RescanRate {
     /// The number of keys per request: as many as the rate allows in a tenth of a second.
     pub(crate) fn page(self) -> Option<u32> {
         self.keys_per_second.map(|rate| rate.div_ceil(10))
@@ -90,7 +90,7 @@ impl AcceptorControl {
     pub(crate) async fn operate(
         &self,
         operation: &Operation,
-        pace: Pace,
+        pace: RescanRate,
     ) -> Result<(), ControlError> {
         self.check_names(operation).await?;
         let mut warned = Vec::new();
@@ -119,7 +119,7 @@ impl AcceptorControl {
     async fn advance(
         &self,
         operation: &Operation,
-        pace: Pace,
+        pace: RescanRate,
         attempt: usize,
         warned: &mut Vec<String>,
     ) -> Result<bool, ControlError> {
@@ -162,7 +162,7 @@ impl AcceptorControl {
     pub async fn step(
         &self,
         single: SingleStep,
-        at: &At,
+        at: &ProposerChoice,
         acceptor: &str,
         quorum: usize,
     ) -> Result<(), ControlError> {
@@ -174,8 +174,8 @@ impl AcceptorControl {
             self.layout.acceptor(acceptor)?;
         }
         let proposer = match at {
-            At::Proposer(name) => self.layout.proposer(name)?,
-            At::All => &self.proposers()[survey.up().next().expect("one answered").0],
+            ProposerChoice::Proposer(name) => self.layout.proposer(name)?,
+            ProposerChoice::All => &self.proposers()[survey.up().next().expect("one answered").0],
         };
         // Check the proposer's cluster ID: if it was chosen by name, it may not have replied above.
         proposer.admin.cluster_id(Self::STATUS_TIMEOUT).await?;

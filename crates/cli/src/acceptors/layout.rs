@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use caspaxos::AcceptorId;
 use client::{ClusterPin, Operator};
-use config::{AcceptorPlace, Cluster};
+use config::{AcceptorLocation, Cluster};
 use serde_json::{Value, json};
 
 use crate::ControlError;
@@ -93,15 +93,15 @@ impl Layout {
     }
 }
 
-fn place_of(cluster: &Cluster, id: &AcceptorId, place: &AcceptorPlace) -> Result<Value, String> {
+fn place_of(cluster: &Cluster, id: &AcceptorId, place: &AcceptorLocation) -> Result<Value, String> {
     match place {
-        AcceptorPlace::Redis { storage, is_transient } => Ok(json!({
+        AcceptorLocation::Redis { storage, is_transient } => Ok(json!({
             "id": id,
             "host": storage.host,
             "port": storage.port,
             "isTransient": is_transient,
         })),
-        AcceptorPlace::Node { node } => {
+        AcceptorLocation::Node { node } => {
             match cluster.deployments()[node].peer_url() {
                 Some(peer) => Ok(json!({ "id": id, "peer": peer })),
                 // A single-node cluster needs no peer listener.

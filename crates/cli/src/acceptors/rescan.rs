@@ -14,7 +14,7 @@ use super::plan::{Lists, NextLists};
 use crate::cluster::{ClusterHandle, Node};
 use crate::error::final_if_denied;
 use crate::output::say;
-use crate::{AcceptorControl, ControlError, Pace};
+use crate::{AcceptorControl, ControlError, RescanRate};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -33,7 +33,7 @@ impl AcceptorControl {
     /// Rewrites every key under the active configuration, so that a quorum of the current acceptors
     /// has each value. Then it clears the configuration's `rescan_needed` flag, if that is set. An
     /// interrupted call does not resume: the next one starts at the first key.
-    pub(crate) async fn rescan(&self, pace: Pace) -> Result<(), ControlError> {
+    pub(crate) async fn rescan(&self, pace: RescanRate) -> Result<(), ControlError> {
         let survey = Survey::agreed(&self.cluster).await?;
         self.warn_down(&survey, &mut Vec::new());
         let up: Vec<usize> = survey.up().map(|(index, _)| index).collect();
@@ -46,7 +46,7 @@ impl AcceptorControl {
         &self,
         lists: &Lists,
         up: &[usize],
-        pace: Pace,
+        pace: RescanRate,
     ) -> Result<(), ControlError> {
         let started = Instant::now();
         let bar = self.progress_bar(up).await;
@@ -71,7 +71,7 @@ impl AcceptorControl {
         &self,
         lists: &Lists,
         up: &ClusterHandle,
-        pace: Pace,
+        pace: RescanRate,
         bar: &ProgressBar,
     ) -> Result<u64, ControlError> {
         let started = Instant::now();
@@ -99,7 +99,7 @@ impl AcceptorControl {
     async fn rescan_page(
         &self,
         up: &ClusterHandle,
-        pace: Pace,
+        pace: RescanRate,
         after: Option<&str>,
     ) -> Result<Page, ControlError> {
         let mut query = form_urlencoded::Serializer::new(String::new());
@@ -144,8 +144,11 @@ mod tests {
 
     #[test]
     fn a_pace_bounds_pages_and_their_time() {
-        let pace = Pace { keys_per_second: Some(25) };
+        let pace = RescanRate { keys_per_second: Some(25) };
         assert_eq!((pace.page(), pace.time_of(50)), (Some(3), Duration::from_secs(2)));
-        assert_eq!((Pace::default().page(), Pace::default().time_of(9)), (None, Duration::ZERO));
+        assert_eq!(
+            (RescanRate::default().page(), RescanRate::default().time_of(9)),
+            (None, Duration::ZERO)
+        );
     }
 }

@@ -22,9 +22,9 @@ use self::choice::{Choice, Chooser, NoChoice, SegmentTimes};
 use self::directory::Directory;
 use self::name::{FileName, Kind};
 use self::output::Output;
-use self::users::{Point, Stated, Witnesses, version_in};
+use self::users::{ChainEvidence, Point, StatedVersion, version_in};
 pub use self::verification::{fingerprint, verify_archive};
-use super::backup::input::{Ceiling, Input, reading_progress, unspooled};
+use super::backup::input::{HighWaterMark, Input, reading_progress, unspooled};
 use crate::ControlError;
 use crate::v3_data::preview;
 use crate::v3_data::selection::Selection;
@@ -92,9 +92,9 @@ impl Archive {
     }
 
     /// The highest v2 index and v3 revision in any of the archive's files.
-    pub fn ceiling(&self) -> Ceiling {
+    pub fn ceiling(&self) -> HighWaterMark {
         let index = |full| origin(&self.directory, full).map_or(0, |origin| origin.highest_index);
-        Ceiling {
+        HighWaterMark {
             index: self.files.iter().filter(|file| file.is_full()).map(index).max().unwrap_or(0),
             revision: self.files.iter().map(|file| file.last).max().unwrap_or(0),
         }
@@ -207,7 +207,7 @@ impl Archive {
             checked => checked.is_err(),
         };
         let last = choice.chain.between(state.base.last, revision).last();
-        let is_unrecorded = |it| Stated::read(&self.directory, it) == Stated::Nothing;
+        let is_unrecorded = |it| StatedVersion::read(&self.directory, it) == StatedVersion::Nothing;
         let rest =
             if last.is_some_and(is_unrecorded) { "users and all other" } else { "all other" };
         warn(format!(
@@ -239,9 +239,9 @@ impl Archive {
         base: &FileName,
         version: u64,
     ) -> Result<(), ControlError> {
-        let stated = &|file: &FileName| Stated::read(&self.directory, file);
+        let stated = &|file: &FileName| StatedVersion::read(&self.directory, file);
         let (witnesses, chosen) =
-            (Witnesses { chain: choice.chain, version, stated }, choice.base());
+            (ChainEvidence { chain: choice.chain, version, stated }, choice.base());
         let held_at = |point| {
             (base == chosen || witnesses.held_in(chosen)) && witnesses.held_at(chosen, point)
         };

@@ -43,20 +43,22 @@ pub fn version_in(backup: &mut Input) -> Result<u64, ControlError> {
 
 /// What a file says about the users' version.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Stated {
+pub enum StatedVersion {
     Version(u64),
     /// A segment's follower did not record it. The preceding full backup is then all that is known.
     Nothing,
     Unreadable,
 }
 
-impl Stated {
-    pub fn read(directory: &Directory, file: &FileName) -> Stated {
+impl StatedVersion {
+    pub fn read(directory: &Directory, file: &FileName) -> StatedVersion {
         let read = || match file.kind {
             Kind::Full => version_in(&mut Input::open(&directory.path(file), false)?).map(Some),
             _ => directory.read_segment(file).try_fold(None, |_, part| Ok(part?.users_version)),
         };
-        read().map_or(Stated::Unreadable, |it| it.map_or(Stated::Nothing, Stated::Version))
+        read().map_or(StatedVersion::Unreadable, |it| {
+            it.map_or(StatedVersion::Nothing, StatedVersion::Version)
+        })
     }
 }
 
@@ -68,13 +70,13 @@ pub enum Point {
 }
 
 /// The files of a chain, as witnesses for one version of the users.
-pub struct Witnesses<'a> {
+pub struct ChainEvidence<'a> {
     pub chain: &'a Chain,
     pub version: u64,
-    pub stated: &'a dyn Fn(&FileName) -> Stated,
+    pub stated: &'a dyn Fn(&FileName) -> StatedVersion,
 }
 
-impl Witnesses<'_> {
+impl ChainEvidence<'_> {
     /// Whether the users of the full backup `base` held at `point`, which is not before `base`.
     pub fn held_at(&self, base: &FileName, point: Point) -> bool {
         let is_late = |file: &&FileName| match point {
@@ -121,7 +123,8 @@ impl Witnesses<'_> {
     }
 
     fn agrees(&self, file: &FileName) -> bool {
-        [Stated::Version(self.version), Stated::Nothing].contains(&(self.stated)(file))
+        [StatedVersion::Version(self.version), StatedVersion::Nothing]
+            .contains(&(self.stated)(file))
     }
 }
 
@@ -165,8 +168,8 @@ mod tests {
             let chain = &Chain::split(&names)[0];
             for (time, held) in (0..).map(Time).zip(truth) {
                 let base = chain.fulls.iter().rfind(|it| it.time <= time).unwrap();
-                let stated = &|file: &FileName| Stated::Version(files[file]);
-                let witnesses = Witnesses { chain, version: files[base], stated };
+                let stated = &|file: &FileName| StatedVersion::Version(files[file]);
+                let witnesses = ChainEvidence { chain, version: files[base], stated };
                 let is_confirmed = witnesses.held_at(base, Point::Time(time));
                 assert!(!is_confirmed || files[base] == held, "seed {seed}, {}", time.0);
                 assert!(is_confirmed || time > witnesses.held_until(base), "seed {seed}");

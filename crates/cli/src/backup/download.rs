@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use client::{Operator, OperatorError};
 
-use super::pending_file::Unfinished;
+use super::pending_file::PendingFile;
 use crate::ControlError;
 use crate::cluster::{ClusterHandle, Node};
 use crate::output::spinner;
@@ -37,7 +37,7 @@ pub async fn back_up(cluster: &ClusterHandle, path: &Path) -> Result<u64, Contro
 
 /// Saves one node's backup. The outer error is local, so trying another node would not help.
 async fn save(node: &Operator, path: &Path) -> Result<Result<u64, OperatorError>, ControlError> {
-    let mut backup = Unfinished::new(path)?;
+    let mut backup = PendingFile::new(path)?;
     if let Err(error) = download(node, &mut backup).await? {
         return Ok(Err(error));
     }
@@ -56,7 +56,7 @@ pub fn node_error_first<T, E>(
 /// Downloads a backup. The outer error is local, so trying another node would not help.
 pub async fn download(
     node: &Operator,
-    backup: &mut Unfinished,
+    backup: &mut PendingFile,
 ) -> Result<Result<(), OperatorError>, ControlError> {
     let progress = spinner("{spinner} {bytes} {elapsed}");
     let mut written = Ok(());

@@ -17,9 +17,9 @@ use futures::{StreamExt, stream};
 use os::terminal::warn;
 use tokio::time::timeout;
 
-use super::input::{Ceiling, Input};
+use super::input::{HighWaterMark, Input};
 use super::output::{COMPRESSION, unwritten};
-use super::pending_file::Unfinished;
+use super::pending_file::PendingFile;
 use crate::ControlError;
 use crate::cluster::ClusterHandle;
 use crate::restore::access::is_v3_protected;
@@ -123,7 +123,7 @@ impl EtcdSource {
     /// Saves the source's keys and leases as a backup, and returns the number of keys. If clients
     /// keep writing, the file is still saved as of one revision, but the result is an error.
     pub async fn back_up(&self, path: &Path) -> Result<u64, ControlError> {
-        let mut backup = Unfinished::new(path)?;
+        let mut backup = PendingFile::new(path)?;
         let mut keys = self.read().await?;
         self.catch_up(&mut keys).await?;
         let copied = self.export(keys, &mut |lines| backup.write(lines)).await?;
@@ -160,7 +160,7 @@ impl EtcdSource {
         let (name, file) = (self.name.as_str().into(), file.finish().map_err(&unwritten)?);
         let input = Input { name, file, are_lines: false };
         let revision = copied.revision;
-        let count = restore_input(input, target, options, Ceiling::default()).await?;
+        let count = restore_input(input, target, options, HighWaterMark::default()).await?;
         self.check_unchanged(copied).await.map(|()| count).map_err(|why| {
             ControlError::Refused(format!(
                 "the keys were imported as of revision {revision}, but {why}; do not switch \

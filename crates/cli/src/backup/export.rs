@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 use std::time::Duration;
 
-use backup::EtcdHeading;
+use backup::SnapshotMetadata;
 use backup::etcd::verify_hash;
 use backup::replace::commit_backup;
 use client::{Operator, OperatorError};
@@ -56,7 +56,7 @@ async fn download(
     node: &Operator,
     accepts_stale: bool,
     file: &mut Replacement,
-) -> io::Result<Result<EtcdHeading, OperatorError>> {
+) -> io::Result<Result<SnapshotMetadata, OperatorError>> {
     let (mut line, mut heading, mut written) = (Vec::new(), None, Ok(()));
     let mut is_foreign = false;
     let take = |mut bytes: &[u8]| {
@@ -64,7 +64,7 @@ async fn download(
             let end = bytes.iter().position(|byte| *byte == b'\n').map(|at| at + 1);
             let (start, rest) = bytes.split_at(end.unwrap_or(bytes.len()));
             line.extend_from_slice(start);
-            heading = end.and_then(|_| serde_json::from_slice::<EtcdHeading>(&line).ok());
+            heading = end.and_then(|_| serde_json::from_slice::<SnapshotMetadata>(&line).ok());
             is_foreign = heading.is_none() && (end.is_some() || line.len() > MAX_HEADING_BYTES);
             bytes = rest;
         }
@@ -91,7 +91,7 @@ async fn download(
     })
 }
 
-fn report(heading: &EtcdHeading, url: &str) {
+fn report(heading: &SnapshotMetadata, url: &str) {
     if !heading.is_current {
         warn(format!("warning: {url} has no quorum, so the snapshot may lack writes"));
     }

@@ -18,7 +18,7 @@ const UTF8_MARK: &[u8] = "\u{feff}".as_bytes();
 /// The highest v2 index and v3 revision that a backup's source is known to have reached, even
 /// after the backup was taken.
 #[derive(Clone, Copy, Default)]
-pub struct Ceiling {
+pub struct HighWaterMark {
     pub index: u64,
     pub revision: i64,
 }

@@ -10,7 +10,7 @@ use kv::Key;
 use os::terminal::warn;
 
 use super::download::download;
-use super::pending_file::Unfinished;
+use super::pending_file::PendingFile;
 use crate::ControlError;
 use crate::cluster::check_release;
 use crate::cluster::login_errors::{explain, explain_v2, is_denied_call};
@@ -26,7 +26,7 @@ use crate::v2_keys::listing::ImpliedDirectories;
 /// missing role would omit v3 keys. A real etcd replaces invalid UTF-8 with U+FFFD; each key that
 /// may be affected is also marked in the backup.
 pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, ControlError> {
-    let mut backup = Unfinished::new(path)?;
+    let mut backup = PendingFile::new(path)?;
     let server = Operator::new(endpoint.url());
     let version = server.get("/version", TIMEOUT).await?;
     check_release(server.url(), &version).map_err(ControlError::Refused)?;

@@ -12,26 +12,26 @@ use super::output::{COMPRESSION, unwritten};
 use crate::ControlError;
 
 /// A compressed file that gets its name only once it is complete and was read back.
-pub struct Unfinished {
+pub struct PendingFile {
     path: PathBuf,
     file: zstd::Encoder<'static, Replacement>,
 }
 
-impl Unfinished {
+impl PendingFile {
     pub fn new(path: &Path) -> Result<Self, ControlError> {
         if path.exists() && !path.is_file() {
             return Err(ControlError::Arguments(format!("{}: not a regular file", path.display())));
         }
         let file =
             Replacement::begin(path, 0o600).and_then(|it| zstd::Encoder::new(it, COMPRESSION));
-        Ok(Unfinished { path: path.into(), file: file.map_err(unwritten(path))? })
+        Ok(PendingFile { path: path.into(), file: file.map_err(unwritten(path))? })
     }
 
     pub fn write(&mut self, lines: &[u8]) -> Result<(), ControlError> {
         self.file.write_all(lines).map_err(unwritten(&self.path))
     }
 
-    /// Runs [`Unfinished::finish`] on another thread, because reading the file back blocks.
+    /// Runs [`PendingFile::finish`] on another thread, because reading the file back blocks.
     pub(crate) async fn finish_in_background(self) -> Result<u64, ControlError> {
         tokio::task::spawn_blocking(|| self.finish()).await.expect("finishing does not panic")
     }

@@ -10,7 +10,7 @@ use crate::status::metrics::Metrics;
 pub struct Member(pub Metrics);
 
 /// A member's usage of one limit, in the `fit` retention mode.
-struct Account {
+struct LimitUsage {
     limit: Limit,
     live_bytes: u64,
     history_bytes: u64,
@@ -54,7 +54,7 @@ impl Member {
                 let left = self.room(resource)?.saturating_add(account.history_bytes);
                 Some((left, change.live_bytes + log_bytes))
             }
-            Some(Account { limit, live_bytes, .. }) => {
+            Some(LimitUsage { limit, live_bytes, .. }) => {
                 Some((limit.hard_bytes.saturating_sub(live_bytes), change.live_bytes))
             }
             None => {
@@ -103,9 +103,9 @@ impl Member {
     }
 
     /// Reads the usage of a limit. `None` if the member has no such limit, or is not in `fit` mode.
-    fn account(&self, resource: Resource) -> Option<Account> {
+    fn account(&self, resource: Resource) -> Option<LimitUsage> {
         let get = |part| self.gauge(part, resource);
-        Some(Account {
+        Some(LimitUsage {
             limit: Limit { target_bytes: get("target")?, hard_bytes: get("wall")? },
             live_bytes: get("live")?,
             history_bytes: get("history")?,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Facts, Kind, Ordinal, Step, Wanted};
+use super::{DesiredState, Facts, Kind, Ordinal, Step};
 
 const HAS_USERS: &str = "the cluster has users, so auth.existingSecret must stay set";
 
@@ -33,7 +33,7 @@ pub enum Verdict {
 }
 
 /// Checks an upgrade or a rollback before anything is applied.
-pub fn check_change(wanted: &Wanted, change: &Change, facts: &Facts) -> Verdict {
+pub fn check_change(wanted: &DesiredState, change: &Change, facts: &Facts) -> Verdict {
     use Verdict::{Reject, RejectUnlessMended};
     let ((before, after), members) = (&change.identity, &facts.members);
     let (replicas, current) = (wanted.replicas, facts.replicas);
@@ -78,7 +78,7 @@ pub fn check_change(wanted: &Wanted, change: &Change, facts: &Facts) -> Verdict 
 
 /// Fails the rollout if the pods serve different clusters, or if it would change their protocol or
 /// TLS, or remove their users. Some tools apply manifests without running `check_change`.
-pub(super) fn check_pods(wanted: &Wanted, facts: &Facts) -> Option<Step> {
+pub(super) fn check_pods(wanted: &DesiredState, facts: &Facts) -> Option<Step> {
     let identity = |kind: Kind| {
         let protocol = if kind.is_raft { "raft" } else { "caspaxos" };
         format!("{protocol} {} TLS", if kind.has_tls { "with" } else { "without" })

@@ -35,7 +35,7 @@ pub struct Kind {
 
 /// The desired state, from the Helm values.
 #[derive(Clone, Debug, Default)]
-pub struct Wanted {
+pub struct DesiredState {
     pub name: String,
     pub kind: Kind,
     pub replicas: Ordinal,
@@ -135,7 +135,7 @@ pub enum Reason {
 }
 
 /// The steps that this hook has tried, and whether each has succeeded.
-pub type Tried = BTreeMap<Step, bool>;
+pub type AttemptedSteps = BTreeMap<Step, bool>;
 
 impl Facts {
     fn pod(&self, n: Ordinal) -> &Pod {
@@ -153,18 +153,18 @@ impl Facts {
     }
 
     /// The members that stay and have an outdated pod.
-    fn outdated(&self, wanted: &Wanted) -> Vec<Ordinal> {
+    fn outdated(&self, wanted: &DesiredState) -> Vec<Ordinal> {
         let staying = self.members.all.range(..wanted.replicas);
         staying.copied().filter(|n| self.pod(*n).is_outdated).collect()
     }
 }
 
-fn has_done(tried: &Tried, step: &Step) -> bool {
+fn has_done(tried: &AttemptedSteps, step: &Step) -> bool {
     tried.get(step) == Some(&true)
 }
 
 /// Decides what the hook after an installation, an upgrade or a rollback does next.
-pub fn next_step(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Step {
+pub fn next_step(wanted: &DesiredState, facts: &Facts, tried: &AttemptedSteps) -> Step {
     let applies_users = wanted.kind.is_raft && wanted.kind.has_users;
     checks::check_pods(wanted, facts)
         .or_else(|| scale(wanted, facts))
@@ -188,7 +188,7 @@ pub fn next_step(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Step {
         .unwrap_or(Step::Done)
 }
 
-fn scale(wanted: &Wanted, facts: &Facts) -> Option<Step> {
+fn scale(wanted: &DesiredState, facts: &Facts) -> Option<Step> {
     let (members, target) = (&facts.members, wanted.replicas.max(facts.needed_replicas()));
     // If a deployment tool has scaled down past some members' pods, recreate those pods, unless the
     // only work left is to remove those members.
@@ -203,7 +203,7 @@ fn scale(wanted: &Wanted, facts: &Facts) -> Option<Step> {
     }
 }
 
-fn mend_pods(wanted: &Wanted, facts: &Facts) -> Option<Step> {
+fn mend_pods(wanted: &DesiredState, facts: &Facts) -> Option<Step> {
     (0..facts.replicas).find_map(|n| match facts.pod(n) {
         Pod { exists: false, .. } => None,
         // A pod that is about to leave is not updated, unless the quorum may need it.
@@ -230,13 +230,13 @@ fn await_quorum(facts: &Facts) -> Option<Step> {
 
 /// Returns the next check that a CASPaxos pod has loaded its own copy of the users. This runs after
 /// the updates, because an outdated pod may be unable to confirm them.
-fn confirm_users(wanted: &Wanted, tried: &Tried) -> Option<Step> {
+fn confirm_users(wanted: &DesiredState, tried: &AttemptedSteps) -> Option<Step> {
     let pending = (0..wanted.replicas).map(Step::ConfirmUsers).find(|it| !has_done(tried, it));
     pending.filter(|_| wanted.kind.has_users && !wanted.kind.is_raft)
 }
 
 /// Finishes an earlier hook's membership change, or undoes it if the member is no longer wanted.
-fn finish_removal(wanted: &Wanted, Facts { members, .. }: &Facts) -> Option<Step> {
+fn finish_removal(wanted: &DesiredState, Facts { members, .. }: &Facts) -> Option<Step> {
     let needs_rescan = members.needs_rescan && members.unsettled.is_empty();
     let unwanted = members.unsettled.range(wanted.replicas..).next();
     unwanted.map(|n| Step::Remove(*n)).or(needs_rescan.then_some(Step::Rescan))
@@ -245,7 +245,7 @@ fn finish_removal(wanted: &Wanted, Facts { members, .. }: &Facts) -> Option<Step
 /// Returns the next step in making the wanted pods members, one pod at a time. It finishes or
 /// awaits the previous addition, restarts any new pod that may have stale data, and then adds the
 /// lowest missing pod. `None` if no pod is missing, or if the members must be updated first.
-fn add(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
+fn add(wanted: &DesiredState, facts: &Facts, tried: &AttemptedSteps) -> Option<Step> {
     let (members, is_raft) = (&facts.members, wanted.kind.is_raft);
     let wait = |n, why| Some(Step::Wait(format!("{}-{n} {why}", wanted.name)));
     let is_behind = |n: &&Ordinal| has_done(tried, &Step::Add(**n)) && !facts.pod(**n).is_healthy;
@@ -286,7 +286,7 @@ fn add(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
     enlarge.or(Some(Step::Add(n)))
 }
 
-fn is_updated(tried: &Tried, n: Ordinal) -> bool {
+fn is_updated(tried: &AttemptedSteps, n: Ordinal) -> bool {
     [true, false]
         .iter()
         .any(|&evicts| has_done(tried, &Step::Replace(n, Reason::Update { evicts })))
@@ -294,7 +294,7 @@ fn is_updated(tried: &Tried, n: Ordinal) -> bool {
 
 /// Returns the next step in replacing the outdated members' pods, one at a time. It waits until the
 /// updated pods are stable and the other members are healthy. `None` if nothing is left.
-fn update(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
+fn update(wanted: &DesiredState, facts: &Facts, tried: &AttemptedSteps) -> Option<Step> {
     let (name, members, outdated) = (&wanted.name, &facts.members.all, facts.outdated(wanted));
     for &n in members.range(..wanted.replicas) {
         let pod = facts.pod(n);

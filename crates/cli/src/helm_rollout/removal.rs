@@ -1,9 +1,14 @@
 //! The order in which members leave, so that the rest keep a quorum and no request fails.
 
-use super::{Facts, GRACE_PERIOD, Ordinal, Reason, Step, Tried, Wanted, has_done};
+use super::{AttemptedSteps, DesiredState, Facts, GRACE_PERIOD, Ordinal, Reason, Step, has_done};
 
 /// Returns the next step in removing the members whose ordinal is `from` or higher.
-pub fn next_removal(wanted: &Wanted, from: Ordinal, facts: &Facts, tried: &Tried) -> Option<Step> {
+pub fn next_removal(
+    wanted: &DesiredState,
+    from: Ordinal,
+    facts: &Facts,
+    tried: &AttemptedSteps,
+) -> Option<Step> {
     let members = &facts.members;
     let leaving = Vec::from_iter(members.all.range(from..).rev().copied());
     let (highest, lowest) = (*leaving.first()?, *leaving.last()?);

@@ -1,11 +1,11 @@
 use super::*;
 
-fn wanted(is_raft: bool, replicas: Ordinal) -> Wanted {
-    Wanted {
+fn wanted(is_raft: bool, replicas: Ordinal) -> DesiredState {
+    DesiredState {
         name: "g".into(),
         kind: Kind { is_raft, ..Kind::default() },
         replicas,
-        ..Wanted::default()
+        ..DesiredState::default()
     }
 }
 
@@ -13,7 +13,7 @@ fn wanted(is_raft: bool, replicas: Ordinal) -> Wanted {
 ///
 /// `m` is a healthy member, `o` an outdated one and `d` one that is down. `x` is both of the
 /// latter, and `w` waits to be added.
-fn facts(wanted: &Wanted, pods: &str) -> Facts {
+fn facts(wanted: &DesiredState, pods: &str) -> Facts {
     let pod = |letter| {
         let is_healthy = "mo".contains(letter);
         Pod {
@@ -41,8 +41,8 @@ fn facts(wanted: &Wanted, pods: &str) -> Facts {
 }
 
 /// The steps of a hook, in words. After an update, a pod is like the letter `updated`.
-fn run(wanted: &Wanted, pods: &str, updated: &str) -> String {
-    let (mut pods, mut tried, mut steps) = (pods.to_owned(), Tried::new(), Vec::new());
+fn run(wanted: &DesiredState, pods: &str, updated: &str) -> String {
+    let (mut pods, mut tried, mut steps) = (pods.to_owned(), AttemptedSteps::new(), Vec::new());
     loop {
         let mut now = facts(wanted, &pods);
         for (n, pod) in (0..).zip(&mut now.pods) {
@@ -132,7 +132,7 @@ fn an_update_that_fails_has_removed_no_member() {
 
 #[test]
 fn each_fact_has_its_step() {
-    type Edit = fn(&mut Wanted, &mut Facts);
+    type Edit = fn(&mut DesiredState, &mut Facts);
     let cases: [(&str, Edit, Step); 10] = [
         ("mmm", |_, it| it.owns_replicas = true, Step::DisownReplicas),
         ("mmm", |_, it| it.pods[1].is_serving = false, Step::Serve(1, true)),
@@ -149,7 +149,7 @@ fn each_fact_has_its_step() {
         let mut wanted = wanted(false, 3);
         let mut facts = facts(&wanted, pods);
         edit(&mut wanted, &mut facts);
-        assert_eq!(next_step(&wanted, &facts, &Tried::new()), expected);
+        assert_eq!(next_step(&wanted, &facts, &AttemptedSteps::new()), expected);
     }
 }
 
@@ -158,7 +158,7 @@ fn nothing_is_done_to_the_pods_of_two_clusters() {
     let wanted = wanted(true, 1);
     let mut facts = facts(&wanted, "mmm");
     (facts.pods[0].cluster, facts.pods[1].cluster) = (Some("new".into()), Some("old".into()));
-    assert!(matches!(next_step(&wanted, &facts, &Tried::new()), Step::Fail(_)));
+    assert!(matches!(next_step(&wanted, &facts, &AttemptedSteps::new()), Step::Fail(_)));
 }
 
 #[test]
@@ -169,8 +169,9 @@ fn no_pod_is_replaced_by_one_of_another_kind() {
         (Kind { has_tls: false, ..running }, "For raft without TLS, restore"),
         (Kind { has_users: false, ..running }, "the cluster has users"),
     ] {
-        let facts = facts(&Wanted { kind: running, ..wanted(true, 3) }, "ooo");
-        let step = next_step(&Wanted { kind, ..wanted(true, 3) }, &facts, &Tried::new());
+        let facts = facts(&DesiredState { kind: running, ..wanted(true, 3) }, "ooo");
+        let step =
+            next_step(&DesiredState { kind, ..wanted(true, 3) }, &facts, &AttemptedSteps::new());
         assert!(matches!(&step, Step::Fail(why) if why.contains(sign)), "{step:?}");
     }
 }

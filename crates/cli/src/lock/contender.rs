@@ -1,6 +1,6 @@
 //! The `Contender` trait, through which `gryadkactl` acquires and releases both v2 and v3 locks.
 
-use client::{Lease, Lock, Tenure};
+use client::{Lease, LeaseKeeper, Lock};
 
 use crate::KeyError;
 use crate::v2_keys::watch::tolerate_outage;
@@ -12,7 +12,7 @@ pub(crate) trait Contender {
     /// Waits until the lock is acquired, through any outage.
     async fn acquire(&mut self) -> Result<Lease, KeyError>;
 
-    fn tenure(&mut self) -> &mut Tenure;
+    fn tenure(&mut self) -> &mut LeaseKeeper;
 
     /// Additional environment variables for the command.
     fn variables(&self) -> Vec<(&'static str, String)> {
@@ -37,7 +37,7 @@ impl Contender for Lock {
         }
     }
 
-    fn tenure(&mut self) -> &mut Tenure {
+    fn tenure(&mut self) -> &mut LeaseKeeper {
         Lock::tenure(self)
     }
 

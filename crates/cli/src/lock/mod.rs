@@ -15,7 +15,7 @@ use std::pin::pin;
 use std::time::Duration;
 use std::{io, process};
 
-use client::{Lease, Lock, LockLost, Tenure};
+use client::{Lease, LeaseKeeper, Lock, LockLost};
 pub(crate) use contender::Contender;
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt, stream};
@@ -158,7 +158,7 @@ async fn acquire(
 }
 
 async fn supervise(
-    tenure: &mut Tenure,
+    tenure: &mut LeaseKeeper,
     mut guard: Guard,
     signals: &mut Signals,
     witness: &mut Witness,

@@ -18,18 +18,22 @@ pub enum Extent {
     AsFarAsItFits,
 }
 
-pub struct Fitting<'a> {
+pub struct CapacityCheck<'a> {
     target: &'a ClusterHandle,
     plan: &'a Plan,
     members: Members,
     growth: Growth,
 }
 
-impl<'a> Fitting<'a> {
+impl<'a> CapacityCheck<'a> {
     /// Reads the members' free space. `growth` is the space needed if every key is new.
-    pub async fn new(target: &'a ClusterHandle, plan: &'a Plan, growth: Growth) -> Fitting<'a> {
+    pub async fn new(
+        target: &'a ClusterHandle,
+        plan: &'a Plan,
+        growth: Growth,
+    ) -> CapacityCheck<'a> {
         let members = Members::read(target).await;
-        Fitting { target, plan, members, growth }
+        CapacityCheck { target, plan, members, growth }
     }
 
     /// If space seems short, refines the estimate with the v3 keys that the cluster already has.

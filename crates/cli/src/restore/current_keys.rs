@@ -13,7 +13,7 @@ use crate::v3_data::nodes::Nodes;
 const READERS: usize = 16;
 
 #[derive(Clone, Copy, PartialEq)]
-pub enum Present {
+pub enum CurrentKey {
     /// No key has the name, or the entry is not a key.
     Absent,
     Permanent {
@@ -38,7 +38,7 @@ impl Lookup {
     }
 
     /// Returns one result for each entry, in order.
-    pub async fn find(&mut self, entries: &[Entry]) -> Result<Vec<Present>, ControlError> {
+    pub async fn find(&mut self, entries: &[Entry]) -> Result<Vec<CurrentKey>, ControlError> {
         let parts = entries.chunks(entries.len().div_ceil(READERS).max(1));
         let reads = self.0.iter_mut().zip(parts).map(async |(reader, part)| {
             let mut found = Vec::new();
@@ -52,10 +52,10 @@ impl Lookup {
 }
 
 impl Reader {
-    async fn find(&mut self, entry: &Entry) -> Result<Present, ControlError> {
+    async fn find(&mut self, entry: &Entry) -> Result<CurrentKey, ControlError> {
         let present = |expires, has_same_value| match expires {
-            true => Present::Expiring,
-            false => Present::Permanent { has_same_value },
+            true => CurrentKey::Expiring,
+            false => CurrentKey::Permanent { has_same_value },
         };
         let found = match entry {
             Entry::Node(item) if entry.is_key() => match self.v2.entry(item.key.as_str()).await {
@@ -72,7 +72,7 @@ impl Reader {
             }
             _ => None,
         };
-        Ok(found.unwrap_or(Present::Absent))
+        Ok(found.unwrap_or(CurrentKey::Absent))
     }
 }
 

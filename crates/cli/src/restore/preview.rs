@@ -2,7 +2,7 @@
 
 use backup::{Batch, Entry};
 
-use super::current_keys::{Lookup, Present};
+use super::current_keys::{CurrentKey, Lookup};
 use super::plan::Plan;
 use super::writes::Merge;
 use crate::ControlError;
@@ -57,15 +57,15 @@ impl Preview {
         let entries = batch.into_entries();
         let found = match &mut self.lookup {
             Some(lookup) => lookup.find(&entries).await?,
-            None => vec![Present::Absent; entries.len()],
+            None => vec![CurrentKey::Absent; entries.len()],
         };
         for (entry, present) in entries.iter().zip(found) {
             let (verb, count) = match present {
-                Present::Absent => (Some("create"), &mut self.creations),
+                CurrentKey::Absent => (Some("create"), &mut self.creations),
                 _ if self.keeps_all => (None, &mut self.kept),
-                Present::Expiring if self.keeps_expiring => (Some("has TTL"), &mut self.kept),
-                Present::Permanent { has_same_value: true } => (None, &mut self.equal),
-                Present::Permanent { .. } | Present::Expiring => {
+                CurrentKey::Expiring if self.keeps_expiring => (Some("has TTL"), &mut self.kept),
+                CurrentKey::Permanent { has_same_value: true } => (None, &mut self.equal),
+                CurrentKey::Permanent { .. } | CurrentKey::Expiring => {
                     (Some("change"), &mut self.changes)
                 }
             };

@@ -12,7 +12,7 @@ use kv::floor::{Counter, floor, revision_floor};
 use os::terminal::warn;
 
 use super::batched::Loader;
-use super::capacity_check::{Extent, Fitting};
+use super::capacity_check::{CapacityCheck, Extent};
 use super::current_keys::Lookup;
 use super::deleted_keys::{self, DeletedKeys};
 use super::hold::{self, History, Ids, Merges, Status};
@@ -25,7 +25,7 @@ use super::writes::{Merge, Progress, connect, unread_id};
 use super::{access, directories, lineage, one_by_one};
 use crate::ControlError;
 use crate::archive::Archive;
-use crate::backup::input::{Ceiling, Input};
+use crate::backup::input::{HighWaterMark, Input};
 use crate::cluster::ClusterHandle;
 use crate::upgrade::raise_index_floor;
 use crate::v3_data::when::When;
@@ -63,7 +63,7 @@ pub async fn restore(
             let archive = Archive::open(&path)?;
             Ok((archive.to_backup(at.unwrap_or(When::Current), needs_users)?, archive.ceiling()))
         }
-        None => Ok((Input::open(&path, are_lines)?, Ceiling::default())),
+        None => Ok((Input::open(&path, are_lines)?, HighWaterMark::default())),
         Some(_) => Err(ControlError::Arguments(format!(
             "{}: --at needs the directory of an archive; see `gryadkactl backup --follow`",
             path.display()
@@ -77,7 +77,7 @@ pub async fn restore_input(
     mut input: Input,
     target: &ClusterHandle,
     options: RestoreOptions,
-    ceiling: Ceiling,
+    ceiling: HighWaterMark,
 ) -> Result<u64, ControlError> {
     let mut plan = Plan::read(&mut input, &options.prefixes)?;
     plan.origin.highest_index = plan.origin.highest_index.max(ceiling.index);
@@ -213,7 +213,7 @@ impl Restore<'_> {
         if growth.is_zero() {
             return Ok(Extent::Whole);
         }
-        let mut fitting = Fitting::new(self.target, &self.plan, growth).await;
+        let mut fitting = CapacityCheck::new(self.target, &self.plan, growth).await;
         let keeps_history = self.history == History::Stays || self.plan.revision == 0;
         if !self.options.ignores_limits {
             if !is_empty {

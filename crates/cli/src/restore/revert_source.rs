@@ -21,7 +21,7 @@ use crate::v3_data::spool::explain;
 use crate::v3_data::when::{Time, When};
 
 /// The file in which a revert saves the selected keys of its target revision. It need not exist.
-pub struct KeptSource {
+pub struct RevertSource {
     /// The file name. `save` appends the revert's target time, if any, because after a compaction
     /// the cluster can no longer convert that time to a revision.
     name: String,
@@ -31,14 +31,14 @@ pub struct KeptSource {
     foreign: RefCell<Vec<PathBuf>>,
 }
 
-impl KeptSource {
-    pub fn new(cluster_id: u64, revision: i64, selection: &Selection) -> KeptSource {
+impl RevertSource {
+    pub fn new(cluster_id: u64, revision: i64, selection: &Selection) -> RevertSource {
         let (mut prefixes, mut patterns) = (selection.prefixes.clone(), selection.patterns.clone());
         prefixes.sort();
         patterns.sort();
         let keys = BuildHasherDefault::<DefaultHasher>::default().hash_one((prefixes, patterns));
         let name = format!("revert-{cluster_id:x}-{revision}-{keys:016x}");
-        KeptSource { name, cluster_id, revision, foreign: RefCell::default() }
+        RevertSource { name, cluster_id, revision, foreign: RefCell::default() }
     }
 
     /// Lists the unfinished reverts of this selection. Each entry has the target revision, the time
@@ -46,7 +46,7 @@ impl KeptSource {
     pub fn unfinished(cluster_id: u64, selection: &Selection) -> Vec<(i64, Option<Time>, PathBuf)> {
         let parse = |(rest, path): (String, PathBuf)| {
             let revision = rest.split('-').next()?.parse().ok()?;
-            let name = KeptSource::new(cluster_id, revision, selection).name;
+            let name = RevertSource::new(cluster_id, revision, selection).name;
             let time = path.file_name()?.to_str()?.strip_prefix(&name)?.strip_prefix('-');
             let time = time.map(|it| it.trim_end_matches('+'));
             Some((revision, time.and_then(|it| it.parse().ok()).map(Time), path))
@@ -69,7 +69,7 @@ impl KeptSource {
                 own = own.or(Some(path));
                 continue;
             };
-            let saved = KeptSource::describe(&path);
+            let saved = RevertSource::describe(&path);
             warn(format!("warning: ignoring {saved}. They come from another history: {why}"));
             self.foreign.borrow_mut().push(path);
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::{Operator, OperatorError};
-use health::status::{Alarms, Member, MemoryUse, NodeStatus, Redundancy, Room, V3Status};
+use health::status::{Alarms, Capacity, Member, MemoryUse, NodeStatus, Redundancy, V3Status};
 use health::{Cause, Finding};
 
 use crate::status::metrics::{Metrics, Sample};
@@ -85,7 +85,7 @@ fn from_metrics(metrics: &Metrics, role: Option<&str>) -> NodeStatus {
             ..V3Status::default()
         }),
         memory_use: memory_use(metrics, count),
-        room: Room {
+        room: Capacity {
             memory_bytes: count("gryadka_memory_room_bytes"),
             disk_bytes: count("gryadka_disk_room_bytes"),
             quota_bytes: count("etcd_server_quota_backend_bytes")

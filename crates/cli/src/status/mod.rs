@@ -155,13 +155,13 @@ fn cluster_mismatch(statuses: &[Report]) -> Option<String> {
 #[derive(Default, serde::Deserialize)]
 struct Acceptor {
     id: String,
-    status: Option<Standing>,
+    status: Option<AcceptorState>,
 }
 
 /// Whether an acceptor belongs to the cluster, and whether its store is known not to be stale.
 #[derive(serde::Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Standing {
+struct AcceptorState {
     is_member: Option<bool>,
     is_confirmed: Option<bool>,
 }
@@ -175,7 +175,7 @@ async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Report], timeout:
         Operator::new(&admin.to_string()).get("/acceptors", timeout).await.unwrap_or_default()
     }));
     let body = body.await;
-    let mut standings: BTreeMap<String, Option<Standing>> = BTreeMap::new();
+    let mut standings: BTreeMap<String, Option<AcceptorState>> = BTreeMap::new();
     for Acceptor { id, status } in body.iter().filter_map(Value::as_array).flatten().map(read) {
         let known = standings.entry(id).or_default();
         *known = known.take().or(status);
@@ -187,10 +187,10 @@ async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Report], timeout:
         let Some(index) = nodes.iter().position(has_it) else { continue };
         let trouble = match standing {
             None => "does not answer",
-            Some(Standing { is_member: Some(false), .. }) => {
+            Some(AcceptorState { is_member: Some(false), .. }) => {
                 "is rejected: it has lost its data or belongs to another cluster"
             }
-            Some(Standing { is_confirmed: Some(false), .. }) => {
+            Some(AcceptorState { is_confirmed: Some(false), .. }) => {
                 "does not serve yet: the others have not confirmed it"
             }
             _ => "",

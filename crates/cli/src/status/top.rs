@@ -13,7 +13,7 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The metrics of one node.
 #[derive(Default)]
-struct Figures {
+struct NodeMetrics {
     /// Requests that succeeded or failed only their precondition.
     done: f64,
     /// Requests that failed, were rejected, or have an unknown outcome.
@@ -81,10 +81,11 @@ async fn show(
     Ok(())
 }
 
-type Poll = BTreeMap<String, Result<Figures, String>>;
+type Poll = BTreeMap<String, Result<NodeMetrics, String>>;
 
 async fn ask_each(cluster: &ClusterHandle) -> Result<Poll, ControlError> {
-    let each = cluster.ask_all(async |node| Ok(Figures::of(&Metrics::read(node, TIMEOUT).await?)));
+    let each =
+        cluster.ask_all(async |node| Ok(NodeMetrics::of(&Metrics::read(node, TIMEOUT).await?)));
     let each = each.await.into_iter().map(|it| it.map_err(|error| error.to_string()));
     let data: Poll = cluster.nodes().iter().map(|node| node.name().to_owned()).zip(each).collect();
     let errors: Option<Vec<_>> = data.values().map(|it| it.as_ref().err().cloned()).collect();
@@ -97,21 +98,21 @@ async fn ask(admins: &ClusterHandle) -> Result<Poll, ControlError> {
     let answer = admins.ask_any(Duration::ZERO, |_| true, get).await?;
     let each = answer.as_array().into_iter().flatten().map(|data| {
         let text = |field: &str| data[field].as_str();
-        let figures = text("metrics").map(|text| Figures::of(&Metrics::parse(text)));
+        let figures = text("metrics").map(|text| NodeMetrics::of(&Metrics::parse(text)));
         let why = || text("error").unwrap_or("no metrics reported").to_owned();
         (text("node").unwrap_or_default().to_owned(), figures.ok_or_else(why))
     });
     Ok(each.collect())
 }
 
-impl Figures {
-    fn of(metrics: &Metrics) -> Figures {
+impl NodeMetrics {
+    fn of(metrics: &Metrics) -> NodeMetrics {
         let get = |name| metrics.get(name).unwrap_or_default();
-        let mut figures = Figures {
+        let mut figures = NodeMetrics {
             processor: get("gryadka_processor_seconds_total"),
             memory_bytes: get("process_resident_memory_bytes"),
             connections: get("gryadka_client_connections"),
-            ..Figures::default()
+            ..NodeMetrics::default()
         };
         let of_clients = |name| metrics.all(name).filter(|it| it.label("api") != "admin");
         for sample in of_clients("gryadka_request_duration_seconds_count") {
@@ -129,7 +130,7 @@ impl Figures {
 
     /// Estimates a latency quantile of the requests since `before`, in seconds, as Prometheus
     /// does. Returns `None` if there were no requests.
-    fn quantile(&self, before: &Figures, share: f64) -> Option<f64> {
+    fn quantile(&self, before: &NodeMetrics, share: f64) -> Option<f64> {
         let grown = self.within.iter().map(|(bound, count)| {
             (f64::from_bits(*bound), count - before.within.get(bound).copied().unwrap_or_default())
         });
@@ -146,7 +147,7 @@ impl Figures {
     }
 }
 
-fn line(node: &str, before: &Figures, now: &Figures, passed: Duration) -> Vec<String> {
+fn line(node: &str, before: &NodeMetrics, now: &NodeMetrics, passed: Duration) -> Vec<String> {
     let passed = passed.as_secs_f64();
     // Clamp at zero, because a restarted node's counters start again from zero.
     let rate = |before: f64, now: f64| format!("{:.0}", (now - before).max(0.0) / passed);
@@ -175,7 +176,7 @@ mod tests {
         let data = |count: u64, slow: u64| {
             let labels = r#"api="raw",method="PUT",outcome="done""#;
             let name = "gryadka_request_duration_seconds";
-            Figures::of(&Metrics::parse(&format!(
+            NodeMetrics::of(&Metrics::parse(&format!(
                 "# TYPE {name} histogram\n{name}_bucket{{{labels},le=\"0.001\"}} {}\n\
                  {name}_bucket{{{labels},le=\"0.004\"}} {count}\n\
                  {name}_bucket{{{labels},le=\"+Inf\"}} {count}\n{name}_count{{{labels}}} {count}\n\

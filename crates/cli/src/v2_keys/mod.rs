@@ -65,9 +65,9 @@ impl From<crate::ControlError> for KeyError {
 
 impl From<ClientError> for KeyError {
     fn from(error: ClientError) -> Self {
-        match Trial::from(error) {
-            Trial::Again(why) => KeyError::Silent(why),
-            Trial::Over(error) => error,
+        match AttemptError::from(error) {
+            AttemptError::Again(why) => KeyError::Silent(why),
+            AttemptError::Over(error) => error,
         }
     }
 }
@@ -176,24 +176,24 @@ impl Keys {
     /// Retries attempts that failed without effect, until the deadline.
     async fn until_done<T>(
         &mut self,
-        attempt: impl AsyncFn(&mut Keys) -> Result<T, Trial>,
+        attempt: impl AsyncFn(&mut Keys) -> Result<T, AttemptError>,
     ) -> Result<T, KeyError> {
         loop {
             match attempt(self).await {
-                Err(Trial::Again(why)) => {
+                Err(AttemptError::Again(why)) => {
                     tokio::time::sleep(Self::RETRY_AFTER.min(self.time_left())).await;
                     // Do not start an attempt that cannot finish: its timeout would hide `why`.
                     if self.time_left() < Self::RETRY_AFTER {
                         return Err(KeyError::Failed(why));
                     }
                 }
-                Err(Trial::Over(error)) => return Err(error),
+                Err(AttemptError::Over(error)) => return Err(error),
                 Ok(done) => return Ok(done),
             }
         }
     }
 
-    async fn try_to(&mut self, command: &KeyCommand) -> Result<(), Trial> {
+    async fn try_to(&mut self, command: &KeyCommand) -> Result<(), AttemptError> {
         let connection = &mut self.connection;
         match command {
             KeyCommand::Get(key) if matches!(self.format, KeyFormat::Simple | KeyFormat::Raw) => {
@@ -241,7 +241,7 @@ impl Keys {
         Ok(())
     }
 
-    async fn increment(&mut self, key: &str) -> Result<(), Trial> {
+    async fn increment(&mut self, key: &str) -> Result<(), AttemptError> {
         loop {
             let written = match self.connection.get(key).await? {
                 None => self.connection.create(key, "1").await?,
@@ -295,7 +295,7 @@ fn done(key: &str, written: Written) -> Result<KeyNode, KeyError> {
 
 /// Why one attempt failed.
 #[derive(derive_more::From)]
-enum Trial {
+enum AttemptError {
     /// Nothing was changed, and a retry may succeed.
     Again(String),
     /// The error is final.
@@ -303,16 +303,16 @@ enum Trial {
     Over(KeyError),
 }
 
-impl From<ClientError> for Trial {
+impl From<ClientError> for AttemptError {
     fn from(error: ClientError) -> Self {
         let error = explain_v2(error);
         match (error.is_unknown(), error.may_pass()) {
-            (true, _) => Trial::Over(KeyError::Unknown(error.to_string())),
-            (false, true) => Trial::Again(error.to_string()),
+            (true, _) => AttemptError::Over(KeyError::Unknown(error.to_string())),
+            (false, true) => AttemptError::Again(error.to_string()),
             (false, false) if error.is_cluster_mismatch() => {
-                Trial::Over(KeyError::Silent(error.to_string()))
+                AttemptError::Over(KeyError::Silent(error.to_string()))
             }
-            (false, false) => Trial::Over(KeyError::Arguments(error.to_string())),
+            (false, false) => AttemptError::Over(KeyError::Arguments(error.to_string())),
         }
     }
 }

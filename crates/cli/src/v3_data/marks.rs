@@ -22,7 +22,7 @@ pub struct Search {
 }
 
 /// The revision that was current at a time, and the stored timestamps on both sides of it.
-pub struct Place {
+pub struct RevisionAtTime {
     pub revision: i64,
     /// The last stored timestamp at or before the time.
     pub before: Option<TimeMark>,
@@ -64,7 +64,7 @@ impl Search {
 
     /// Returns the revision that was current at `self.time`, or the candidates if a wrong clock
     /// makes it ambiguous. `last` is the newest revision; the last mark applies up to it.
-    pub fn finish(self, last: i64, now: Time) -> Result<Place, Ambiguous> {
+    pub fn finish(self, last: i64, now: Time) -> Result<RevisionAtTime, Ambiguous> {
         let low = self.count_certainly_before(now);
         let high = self.first_certainly_after(now).max(low);
         let Search { time, marks } = self;
@@ -72,7 +72,7 @@ impl Search {
         if low == high {
             let before = marks[..low].last().copied();
             let after = marks.get(low).copied();
-            return Ok(Place { revision: revision_before(low), before, after });
+            return Ok(RevisionAtTime { revision: revision_before(low), before, after });
         }
         let is_crossing =
             |at: &usize| (marks[at - 1].time_ms..marks[*at].time_ms).contains(&time.0);

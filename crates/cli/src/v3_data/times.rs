@@ -6,7 +6,7 @@ use client::v3::{Client, Code, Status};
 use etcd_proto::times::{TimeMark, TimesRequest, TimesResponse};
 
 use super::changes::header;
-use super::marks::{Place, Search};
+use super::marks::{RevisionAtTime, Search};
 use super::nodes::Nodes;
 use super::when::{Time, When};
 use crate::KeyError;
@@ -56,13 +56,13 @@ pub async fn find(
     };
     let place = search.finish(times.revision, Time::now());
     match place.map_err(|error| KeyError::Arguments(error.to_string()))? {
-        Place { before: Some(_), revision, .. } => Ok(Ok(revision)),
+        RevisionAtTime { before: Some(_), revision, .. } => Ok(Ok(revision)),
         // Before its first write, a cluster has always been at revision 1.
-        Place { revision: 1, .. } if times.compacted <= 1 => Ok(Ok(1)),
-        Place { after: Some(first), revision, .. } => {
+        RevisionAtTime { revision: 1, .. } if times.compacted <= 1 => Ok(Ok(1)),
+        RevisionAtTime { after: Some(first), revision, .. } => {
             Ok(Err(Start { first, has_earlier: revision >= times.compacted }))
         }
-        Place { after: None, .. } => Err(no_times()),
+        RevisionAtTime { after: None, .. } => Err(no_times()),
     }
 }
 

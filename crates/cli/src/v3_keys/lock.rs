@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::v3::{Client, Code, Status, prefix_range};
-use client::{Lease, LockLost, Moment, Tenure};
+use client::{BootInstant, Lease, LeaseKeeper, LockLost};
 use etcd_proto::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_proto::range_request::{SortOrder, SortTarget};
 use etcd_proto::{
@@ -54,7 +54,7 @@ impl V3Contender {
             let cluster = cluster.await;
             // Limit a request and all its retries to half of the TTL, so that a renewal is in time.
             let nodes = Nodes::new(&cluster, cluster.timeouts().request.min(self.ttl / 2)).await?;
-            let (claim, tenure) = (Claim::new(self), Tenure::default());
+            let (claim, tenure) = (Claim::new(self), LeaseKeeper::default());
             Ok(V3Lock { contender: self, nodes, claim, tenure })
         };
         contend(lock, &self.name, self.wait, command)
@@ -109,7 +109,7 @@ impl Claim {
 
     /// Renews the lease, and checks that the key still exists. `None` if either has ended.
     async fn renew(&self, client: &Client) -> Result<Option<Lease>, Status> {
-        let sent = Moment::now();
+        let sent = BootInstant::now();
         let mut stream = client.open(LeaseKeepAliveRequest { id: self.lease_id }).await?;
         if stream.next().await?.ttl <= 0 {
             return Ok(None);
@@ -129,7 +129,7 @@ impl Claim {
     }
 }
 
-enum Standing {
+enum QueueState {
     Holds(Lease),
     /// The contender waits for the deletion of this key, which still existed at this revision.
     Waits(Bytes, i64),
@@ -139,12 +139,12 @@ struct V3Lock<'a> {
     contender: &'a V3Contender,
     nodes: Nodes,
     claim: Claim,
-    tenure: Tenure,
+    tenure: LeaseKeeper,
 }
 
 impl V3Lock<'_> {
     /// Joins the queue if necessary, renews the lease, and returns the position in the queue.
-    async fn advance(&mut self) -> Result<Standing, Status> {
+    async fn advance(&mut self) -> Result<QueueState, Status> {
         loop {
             let (claim, V3Contender { name, value, .. }) = (&mut self.claim, self.contender);
             if claim.token.is_none() {
@@ -156,8 +156,8 @@ impl V3Lock<'_> {
                 let older = self.nodes.try_read(&first_key(name, Some(token))).await?;
                 if let Some(lease) = self.nodes.attempt(async |it| claim.renew(it).await).await? {
                     return Ok(match older.kvs.first() {
-                        Some(before) => Standing::Waits(before.key.clone(), revision_of(&older)),
-                        None => Standing::Holds(self.start_renewal(lease)),
+                        Some(before) => QueueState::Waits(before.key.clone(), revision_of(&older)),
+                        None => QueueState::Holds(self.start_renewal(lease)),
                     });
                 }
             }
@@ -168,7 +168,8 @@ impl V3Lock<'_> {
 
     fn start_renewal(&mut self, lease: Lease) -> Lease {
         let (claim, mut nodes) = (self.claim.clone(), self.nodes.clone());
-        self.tenure = Tenure::start(lease, async move |it| claim.next_lease(&mut nodes, it).await);
+        self.tenure =
+            LeaseKeeper::start(lease, async move |it| claim.next_lease(&mut nodes, it).await);
         lease
     }
 }
@@ -176,16 +177,16 @@ impl V3Lock<'_> {
 impl Contender for V3Lock<'_> {
     async fn try_acquire(&mut self) -> Result<Option<Lease>, KeyError> {
         match self.advance().await.map_err(|status| self.nodes.failure(&status))? {
-            Standing::Holds(lease) => Ok(Some(lease)),
-            Standing::Waits(..) => Ok(None),
+            QueueState::Holds(lease) => Ok(Some(lease)),
+            QueueState::Waits(..) => Ok(None),
         }
     }
 
     async fn acquire(&mut self) -> Result<Lease, KeyError> {
         loop {
             match self.advance().await {
-                Ok(Standing::Holds(lease)) => return Ok(lease),
-                Ok(Standing::Waits(key, revision)) => {
+                Ok(QueueState::Holds(lease)) => return Ok(lease),
+                Ok(QueueState::Waits(key, revision)) => {
                     let longest = self.contender.ttl / 5;
                     await_change(&mut self.nodes, (key, Bytes::new()), revision, longest).await;
                 }
@@ -194,7 +195,7 @@ impl Contender for V3Lock<'_> {
         }
     }
 
-    fn tenure(&mut self) -> &mut Tenure {
+    fn tenure(&mut self) -> &mut LeaseKeeper {
         &mut self.tenure
     }
 
@@ -204,7 +205,7 @@ impl Contender for V3Lock<'_> {
     }
 
     async fn release(mut self) -> Option<bool> {
-        self.tenure = Tenure::default();
+        self.tenure = LeaseKeeper::default();
         let (claim, had_key) = (&self.claim, Cell::new(false));
         let revoke = async |client: &Client| {
             had_key.set(had_key.get() || claim.read_token(client).await?.is_some());

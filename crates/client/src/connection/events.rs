@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use super::Connection;
 use super::exchange::body_error;
 use super::position::Position;
-use crate::response::HttpAnswer;
+use crate::response::RawResponse;
 use crate::{ErrorKind, MAX_ANSWER_BYTES};
 
 /// A watch is reopened after this long without data, because its node may be frozen or unreachable.
@@ -57,7 +57,7 @@ impl Events {
             if status != 200 {
                 let body = response.body().limit(MAX_ANSWER_BYTES).await;
                 let body = body.map_err(|error| body_error(error, MAX_ANSWER_BYTES))?;
-                return Err(HttpAnswer { status, body: &body }.rejection());
+                return Err(RawResponse { status, body: &body }.rejection());
             }
             let headers = response.headers();
             Ok(Events {

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::position::Position;
 use super::request::Request;
 use super::{Connection, ttl};
-use crate::response::{HttpAnswer, Written};
+use crate::response::{RawResponse, Written};
 use crate::{ClientError, ErrorKind, Retries, cluster_pin};
 
 const NAME_HEADER: &str = "Idempotency-Key";
@@ -206,8 +206,8 @@ pub(super) struct Response {
 }
 
 impl Response {
-    pub(super) fn answer(&self) -> HttpAnswer<'_> {
-        HttpAnswer { status: self.status, body: &self.body }
+    pub(super) fn answer(&self) -> RawResponse<'_> {
+        RawResponse { status: self.status, body: &self.body }
     }
 }
 

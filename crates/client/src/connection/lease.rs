@@ -22,21 +22,21 @@ const RAW_CLOCK: ClockId = ClockId::Monotonic;
 /// A point in time, read from both the monotonic clock and the unadjusted hardware clock.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Moment {
+pub struct BootInstant {
     instant: Instant,
     raw: Duration,
 }
 
-impl Moment {
+impl BootInstant {
     /// Reads the monotonic clock and the unadjusted hardware clock.
-    pub fn now() -> Moment {
+    pub fn now() -> BootInstant {
         let raw = clock_gettime(RAW_CLOCK).try_into().expect("the clock is not negative");
-        Moment { instant: Instant::now(), raw }
+        BootInstant { instant: Instant::now(), raw }
     }
 
     /// The time since this reading, according to whichever of the two clocks has advanced more.
     pub fn elapsed(&self) -> Duration {
-        let now = Moment::now();
+        let now = BootInstant::now();
         (now.instant - self.instant).max(now.raw.saturating_sub(self.raw))
     }
 }
@@ -54,13 +54,13 @@ pub struct Lease {
     pub valid_until: Instant,
     #[doc(hidden)]
     pub renew_at: Instant,
-    pub(super) sent: Moment,
+    pub(super) sent: BootInstant,
 }
 
 impl Lease {
     /// The lease of a request that was `sent` at that moment.
     #[doc(hidden)]
-    pub fn new(token: u64, sent: Moment, ttl: Duration) -> Lease {
+    pub fn new(token: u64, sent: BootInstant, ttl: Duration) -> Lease {
         Lease {
             token,
             renew_at: sent.instant + (ttl / 5).min(MAX_RENEWAL_INTERVAL),
@@ -127,9 +127,9 @@ mod tests {
     #[test]
     fn a_lease_ends_by_whichever_clock_is_ahead() {
         const TTL: Duration = Duration::from_secs(1);
-        let (now, far) = (Moment::now(), 86_400 * TTL);
-        let slowed = Moment { instant: now.instant + far, raw: now.raw - TTL };
-        let hastened = Moment { instant: now.instant - TTL, raw: now.raw + far };
+        let (now, far) = (BootInstant::now(), 86_400 * TTL);
+        let slowed = BootInstant { instant: now.instant + far, raw: now.raw - TTL };
+        let hastened = BootInstant { instant: now.instant - TTL, raw: now.raw + far };
         for sent in [slowed, hastened] {
             let lease = Lease::new(1, sent, TTL);
             assert_eq!([lease.time_to_stop(), lease.time_valid()], [Duration::ZERO; 2]);

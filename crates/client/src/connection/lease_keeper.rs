@@ -7,14 +7,14 @@ use super::lease::{Lease, LockLost};
 /// Renews a lease in a task on the current thread, until the lock is lost or this is dropped.
 #[doc(hidden)]
 #[derive(Debug, Default)]
-pub struct Tenure(Option<watch::Receiver<Result<Lease, LockLost>>>);
+pub struct LeaseKeeper(Option<watch::Receiver<Result<Lease, LockLost>>>);
 
-impl Tenure {
+impl LeaseKeeper {
     /// Starts the task. `renew` gets the current lease and returns the next; it needs no timeout.
     pub fn start(
         mut lease: Lease,
         mut renew: impl AsyncFnMut(Lease) -> Result<Lease, LockLost> + 'static,
-    ) -> Tenure {
+    ) -> LeaseKeeper {
         let (state, receiver) = watch::channel(Ok(lease));
         tokio::task::spawn_local(async move {
             loop {
@@ -32,7 +32,7 @@ impl Tenure {
                 }
             }
         });
-        Tenure(Some(receiver))
+        LeaseKeeper(Some(receiver))
     }
 
     /// The current lease, unless work under the lock must stop.

@@ -12,8 +12,8 @@ use tokio::time::timeout;
 
 use super::backoff::Outage;
 use super::directory::normalized;
-use super::lease::{Lease, LockLost, Moment};
-use super::lease_keeper::Tenure;
+use super::lease::{BootInstant, Lease, LockLost};
+use super::lease_keeper::LeaseKeeper;
 use super::renewal::Renewer;
 use super::{Connection, Expected, ttl};
 use crate::{ClientError, Entry, ErrorKind, Written};
@@ -60,7 +60,7 @@ pub struct Lock {
     ttl: Duration,
     /// Whether this contender has tried to create the lock's key, and so may have to delete it.
     may_hold: bool,
-    tenure: Tenure,
+    tenure: LeaseKeeper,
 }
 
 impl Connection {
@@ -76,7 +76,7 @@ impl Connection {
             claim: serde_json::to_string(&claim).expect("two strings"),
             ttl: Duration::from_secs(ttl::seconds(ttl).min(u32::MAX.into())),
             may_hold: false,
-            tenure: Tenure::default(),
+            tenure: LeaseKeeper::default(),
         }
     }
 
@@ -111,7 +111,7 @@ impl Lock {
         loop {
             let current = self.reader.entry(&self.key).await?;
             self.writer.follow(&self.reader);
-            let sent = Moment::now();
+            let sent = BootInstant::now();
             let written = match current {
                 Some(entry) if entry.is_directory => {
                     return Err(self.reader.error(&Method::GET, ErrorKind::IsDirectory));
@@ -165,7 +165,7 @@ impl Lock {
         if lease.sent.elapsed() >= limit {
             return None;
         }
-        self.tenure = Tenure::start(lease, async move |_| renewer.renew().await);
+        self.tenure = LeaseKeeper::start(lease, async move |_| renewer.renew().await);
         Some(lease)
     }
 
@@ -185,14 +185,14 @@ impl Lock {
     }
 
     #[doc(hidden)]
-    pub fn tenure(&mut self) -> &mut Tenure {
+    pub fn tenure(&mut self) -> &mut LeaseKeeper {
         &mut self.tenure
     }
 
     /// Removes the key if this contender holds it. Returns false if it certainly did not.
     /// After an error the key is left to expire.
     pub async fn release(mut self) -> Result<bool, ClientError> {
-        self.tenure = Tenure::default();
+        self.tenure = LeaseKeeper::default();
         if !self.may_hold {
             return Ok(false);
         }

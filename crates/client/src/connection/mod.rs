@@ -24,15 +24,15 @@ use awc::http::Method;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-pub use self::lease::{Lease, LockLost, Moment};
-pub use self::lease_keeper::Tenure;
+pub use self::lease::{BootInstant, Lease, LockLost};
+pub use self::lease_keeper::LeaseKeeper;
 pub use self::lock::{Leader, Lock};
 pub use self::pages::Pages;
 use self::request::{Parameters, Request, encoded, path, put};
 pub use self::watch::{Change, ChangeKind, Watcher};
 use super::cluster_pin::ClusterPin;
 use super::response::{KeyNode, Written};
-use super::retries::Numbering;
+use super::retries::RequestIds;
 use super::security::{Bounds, Credentials, Security};
 use super::{ClientError, Retries};
 
@@ -52,7 +52,7 @@ pub struct Connection {
     credentials: Credentials,
     client: awc::Client,
     retries: Option<Retries>,
-    numbering: Numbering,
+    numbering: RequestIds,
     /// Whether the nodes honor `Idempotency-Key`, once that is known.
     heeds_names: Option<bool>,
     pin: Option<ClusterPin>,
@@ -111,7 +111,7 @@ impl Connection {
             credentials: Credentials::default(),
             client: new_client(&Credentials::default(), request_timeout),
             retries: Some(Retries::default()),
-            numbering: Numbering::new(),
+            numbering: RequestIds::new(),
             heeds_names: None,
             pin: None,
             is_verified: false,

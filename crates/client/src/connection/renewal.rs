@@ -15,7 +15,7 @@ use futures::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep_until};
 
 use super::Connection;
-use super::lease::{Lease, LockLost, Moment};
+use super::lease::{BootInstant, Lease, LockLost};
 use crate::{ClientError, Written};
 
 const RETRY_AFTER: Duration = Duration::from_millis(25);
@@ -24,7 +24,7 @@ type Response = (Connection, Result<Written, ClientError>);
 
 struct Attempt {
     node: usize,
-    sent: Moment,
+    sent: BootInstant,
     response: LocalBoxFuture<'static, Response>,
 }
 
@@ -94,7 +94,7 @@ impl Renewer {
             (connection, written)
         };
         let response = response.boxed_local();
-        self.open.push_back(Attempt { node, sent: Moment::now(), response });
+        self.open.push_back(Attempt { node, sent: BootInstant::now(), response });
     }
 
     fn connection_to(&mut self, node: usize) -> Connection {

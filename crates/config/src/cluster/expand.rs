@@ -10,7 +10,8 @@ use caspaxos::{AcceptorId, ProposerId};
 use os::address::HttpUrl;
 
 use super::file::{
-    AcceptorFields, ClusterFile, LoadFields, NodeFields, ProposerFields, ProposerHome, TlsDirectory,
+    AcceptorFields, ClusterFile, LoadFields, NodeFields, ProposerFields, ProposerLocation,
+    TlsDirectory,
 };
 use super::nodes::{Deployments, Paths, known_node};
 use super::replicas::place_replicas;
@@ -22,7 +23,7 @@ use crate::deployment::listen::Listen;
 use crate::deployment::validation::raft::check_settings;
 use crate::deployment::validation::{check_shards, claim};
 use crate::deployment::{
-    AcceptorActor, AcceptorPlace, AcceptorRef, ChaosNode, Deployment, LoadActor, LocalStorage,
+    AcceptorActor, AcceptorLocation, AcceptorRef, ChaosNode, Deployment, LoadActor, LocalStorage,
     ProposerActor, TlsFiles, names,
 };
 use crate::error::{Problem, listed};
@@ -96,7 +97,7 @@ fn imply_nodes(
     paths: &mut Paths,
 ) -> Result<(), Problem> {
     for (name, proposer) in &file.proposers {
-        let ProposerHome::Listener(address) = proposer.home else { continue };
+        let ProposerLocation::Listener(address) = proposer.home else { continue };
         let path = format!("proposers.{name}.port");
         if nodes.contains_key(name) {
             return Err(Problem::at(
@@ -141,7 +142,7 @@ fn check_addresses(
         }
     }
     for (name, AcceptorFields(place)) in acceptors {
-        if let AcceptorPlace::Redis { storage, .. } = place {
+        if let AcceptorLocation::Redis { storage, .. } = place {
             claim(&mut taken, storage, format!("acceptors.{name}.storage"))?;
         }
     }
@@ -153,7 +154,7 @@ fn place_acceptors(
     nodes: &mut Deployments,
 ) -> Result<(), Problem> {
     for (name, AcceptorFields(place)) in acceptors {
-        let AcceptorPlace::Node { node } = place else { continue };
+        let AcceptorLocation::Node { node } = place else { continue };
         let path = format!("acceptors.{name}.node");
         let deployment = known_node(nodes, path.clone(), node)?;
         let id = AcceptorId::from(name.as_str());
@@ -183,8 +184,8 @@ fn place_proposers(
             return Err(Problem::at(format!("proposers.{name}.id"), message));
         }
         let node = match proposer.home {
-            ProposerHome::Node(node) => node,
-            ProposerHome::Listener(_) => name.clone(),
+            ProposerLocation::Node(node) => node,
+            ProposerLocation::Listener(_) => name.clone(),
         };
         let path = format!("proposers.{name}.node");
         known_node(nodes, path.clone(), &node)?;
@@ -227,7 +228,7 @@ fn acceptor_refs(
             let message = format!("there is no acceptor {id:?}; the acceptors are {known}");
             return Err(Problem::at(format!("proposers.{proposer}.acceptors[{index}]"), message));
         };
-        if let AcceptorPlace::Node { node } = place
+        if let AcceptorLocation::Node { node } = place
             && node != home
             && nodes.get(node).is_some_and(|node| node.listen.peer.is_none())
         {
@@ -316,8 +317,8 @@ fn place_loads(
 
 fn redis_acceptors(acceptors: BTreeMap<String, AcceptorFields>) -> RedisAcceptors {
     let in_redis = |(name, AcceptorFields(place))| match place {
-        AcceptorPlace::Redis { storage, .. } => Some((name, storage)),
-        AcceptorPlace::Node { .. } => None,
+        AcceptorLocation::Redis { storage, .. } => Some((name, storage)),
+        AcceptorLocation::Node { .. } => None,
     };
     acceptors.into_iter().filter_map(in_redis).collect()
 }

@@ -14,11 +14,13 @@ use crate::deployment::chaos::ChaosAccess;
 use crate::deployment::garbage_collection::CollectionSettings;
 use crate::deployment::listen::Listen;
 use crate::deployment::memory_budget::MemoryBudget;
-use crate::deployment::names::GivenProposerId;
+use crate::deployment::names::RawProposerId;
 use crate::deployment::raft::{RaftSettings, RaftSettingsFields};
 use crate::deployment::redis_order::RedisOrder;
 use crate::deployment::threads::Threads;
-use crate::deployment::{AcceptorPlace, LoadFormat, QuorumSizes, Serving, Storage, names, on, one};
+use crate::deployment::{
+    AcceptorLocation, LoadFormat, QuorumSizes, Serving, Storage, names, on, one,
+};
 use crate::{address, gryadka_js};
 
 /// A cluster file as it was parsed, before the consistency checks.
@@ -88,7 +90,7 @@ pub(super) struct NodeFields {
 
 #[derive(Deserialize)]
 #[serde(try_from = "RawAcceptor")]
-pub(super) struct AcceptorFields(pub AcceptorPlace);
+pub(super) struct AcceptorFields(pub AcceptorLocation);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with storage")]
@@ -111,7 +113,7 @@ impl TryFrom<RawAcceptor> for AcceptorFields {
     fn try_from(raw: RawAcceptor) -> Result<Self, &'static str> {
         match (raw.storage, raw.node, raw.is_transient) {
             (Storage::Embedded, Some(node), None) => {
-                Ok(AcceptorFields(AcceptorPlace::Node { node }))
+                Ok(AcceptorFields(AcceptorLocation::Node { node }))
             }
             (Storage::Embedded, None, _) => {
                 Err("an embedded acceptor lives on a node; add \"node\": \"NAME\"")
@@ -121,7 +123,7 @@ impl TryFrom<RawAcceptor> for AcceptorFields {
             }
             (Storage::Redis(storage), None, is_transient) => {
                 let is_transient = is_transient.unwrap_or(false);
-                Ok(AcceptorFields(AcceptorPlace::Redis { storage, is_transient }))
+                Ok(AcceptorFields(AcceptorLocation::Redis { storage, is_transient }))
             }
             (Storage::Redis(_), Some(_), _) => {
                 Err("an acceptor in Redis is driven by every proposer; remove node")
@@ -133,15 +135,15 @@ impl TryFrom<RawAcceptor> for AcceptorFields {
 #[derive(Deserialize)]
 #[serde(try_from = "RawProposer")]
 pub(super) struct ProposerFields {
-    pub id: Option<GivenProposerId>,
-    pub home: ProposerHome,
+    pub id: Option<RawProposerId>,
+    pub home: ProposerLocation,
     pub acceptors: Vec<String>,
     pub quorum: QuorumSizes,
     pub shards: NonZeroU32,
 }
 
 /// Where a proposer runs.
-pub(super) enum ProposerHome {
+pub(super) enum ProposerLocation {
     /// On one of `nodes`.
     Node(String),
     /// On a node that `nodes` does not list. It has the proposer's name and only this listener.
@@ -151,7 +153,7 @@ pub(super) enum ProposerHome {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with node or port, acceptors and quorum")]
 struct RawProposer {
-    id: Option<GivenProposerId>,
+    id: Option<RawProposerId>,
     node: Option<String>,
     #[serde(default, deserialize_with = "address::ip")]
     host: Option<IpAddr>,
@@ -166,10 +168,10 @@ impl TryFrom<RawProposer> for ProposerFields {
 
     fn try_from(raw: RawProposer) -> Result<Self, &'static str> {
         let home = match (raw.node, raw.host, raw.port) {
-            (Some(node), None, None) => ProposerHome::Node(node),
+            (Some(node), None, None) => ProposerLocation::Node(node),
             (None, host, Some(Port(port))) => {
                 let host = host.unwrap_or(gryadka_js::DEFAULT_HOST);
-                ProposerHome::Listener(SocketAddr::new(host, port))
+                ProposerLocation::Listener(SocketAddr::new(host, port))
             }
             _ => return Err("a proposer needs either node, or port (with host or without)"),
         };

@@ -13,10 +13,10 @@ use std::path::Path;
 
 use caspaxos::AcceptorId;
 use expand::expand;
-use file::{ClusterFile, ProposerFields, ProposerHome};
+use file::{ClusterFile, ProposerFields, ProposerLocation};
 
 use super::address::RedisAddress;
-use super::deployment::{AcceptorPlace, Deployment};
+use super::deployment::{AcceptorLocation, Deployment};
 use super::error::{ConfigError, Problem};
 use super::json;
 
@@ -29,7 +29,7 @@ pub struct Cluster {
     deployments: BTreeMap<String, Deployment>,
     redis: BTreeMap<String, RedisAddress>,
     /// All its acceptors, those that no proposer lists included.
-    acceptors: BTreeMap<AcceptorId, AcceptorPlace>,
+    acceptors: BTreeMap<AcceptorId, AcceptorLocation>,
     /// The node of each proposer, by the proposer's name.
     proposers: BTreeMap<String, String>,
 }
@@ -51,8 +51,8 @@ impl Cluster {
         let acceptors = acceptors.map(|(id, fields)| (id.as_str().into(), fields.0.clone()));
         let acceptors = acceptors.collect();
         let home = |(name, fields): (&String, &ProposerFields)| match &fields.home {
-            ProposerHome::Node(node) => (name.clone(), node.clone()),
-            ProposerHome::Listener(_) => (name.clone(), name.clone()),
+            ProposerLocation::Node(node) => (name.clone(), node.clone()),
+            ProposerLocation::Listener(_) => (name.clone(), name.clone()),
         };
         let proposers = file.proposers.iter().map(home).collect();
         let mut order: Vec<String> = file.nodes.keys().cloned().collect();
@@ -84,7 +84,7 @@ impl Cluster {
     }
 
     /// Where each acceptor is, those that no proposer lists included.
-    pub fn acceptors(&self) -> &BTreeMap<AcceptorId, AcceptorPlace> {
+    pub fn acceptors(&self) -> &BTreeMap<AcceptorId, AcceptorLocation> {
         &self.acceptors
     }
 

@@ -332,13 +332,13 @@ pub struct AcceptorRef {
     pub id: AcceptorId,
     /// The node or Redis server that holds the acceptor's data.
     #[serde(flatten)]
-    pub place: AcceptorPlace,
+    pub place: AcceptorLocation,
 }
 
 /// How a proposer reaches an acceptor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
-pub enum AcceptorPlace {
+pub enum AcceptorLocation {
     /// The acceptor is embedded in a node: this one, or a peer.
     Node {
         /// The node's name.
@@ -371,9 +371,9 @@ impl TryFrom<AcceptorRefFields> for AcceptorRef {
     fn try_from(fields: AcceptorRefFields) -> Result<Self, String> {
         let AcceptorRefFields { id, node, storage, is_transient } = fields;
         let place = match (node, storage, is_transient) {
-            (Some(node), None, None) => AcceptorPlace::Node { node },
+            (Some(node), None, None) => AcceptorLocation::Node { node },
             (None, Some(storage), is_transient) => {
-                AcceptorPlace::Redis { storage, is_transient: is_transient.unwrap_or(false) }
+                AcceptorLocation::Redis { storage, is_transient: is_transient.unwrap_or(false) }
             }
             (Some(_), None, Some(_)) => {
                 return Err(format!(

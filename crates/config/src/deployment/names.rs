@@ -53,34 +53,34 @@ pub(crate) fn acceptor_id<'de, D: Deserializer<'de>>(
 pub(crate) fn proposer_id<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<ProposerId, D::Error> {
-    GivenProposerId::deserialize(deserializer).map(|given| given.id)
+    RawProposerId::deserialize(deserializer).map(|given| given.id)
 }
 
 /// A proposer ID as written in a file. Gryadka JS uses numbers, whose digits become the ID.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct GivenProposerId {
+pub(crate) struct RawProposerId {
     pub id: ProposerId,
     pub is_number: bool,
 }
 
-impl<'de> Deserialize<'de> for GivenProposerId {
+impl<'de> Deserialize<'de> for RawProposerId {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct GivenVisitor;
         impl Visitor<'_> for GivenVisitor {
-            type Value = GivenProposerId;
+            type Value = RawProposerId;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a proposer id, text or a whole number")
             }
 
-            fn visit_str<E: Error>(self, text: &str) -> Result<GivenProposerId, E> {
+            fn visit_str<E: Error>(self, text: &str) -> Result<RawProposerId, E> {
                 let id = text.parse().map_err(E::custom)?;
-                Ok(GivenProposerId { id, is_number: false })
+                Ok(RawProposerId { id, is_number: false })
             }
 
-            fn visit_u64<E: Error>(self, number: u64) -> Result<GivenProposerId, E> {
+            fn visit_u64<E: Error>(self, number: u64) -> Result<RawProposerId, E> {
                 let id = number.to_string().parse().map_err(E::custom)?;
-                Ok(GivenProposerId { id, is_number: true })
+                Ok(RawProposerId { id, is_number: true })
             }
         }
         deserializer.deserialize_any(GivenVisitor)
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn a_proposer_id_is_text_or_a_number() {
-        let given = |json: &str| serde_json::from_str::<GivenProposerId>(json);
+        let given = |json: &str| serde_json::from_str::<RawProposerId>(json);
         assert_eq!(given("0").unwrap().id, "0".parse().unwrap());
         assert!(given("0").unwrap().is_number && !given("\"0\"").unwrap().is_number);
         for bad in ["\"\"", "-1", "1.5", "null", "18446744073709551615", "\"a:b\""] {

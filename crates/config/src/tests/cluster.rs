@@ -6,7 +6,7 @@ use os::address::HttpUrl;
 use serde_json::json;
 
 use super::{Edit, assert_message, edited};
-use crate::{AcceptorPlace, ChaosAccess, Cluster, Deployment, LoadFormat};
+use crate::{AcceptorLocation, ChaosAccess, Cluster, Deployment, LoadFormat};
 
 /// Both kinds of acceptor, both kinds of proposer, and a client node.
 pub(super) const GOOD: &str = r#"{
@@ -66,8 +66,11 @@ fn a_good_file_becomes_its_nodes() {
     assert_eq!(n1.clients.keys().collect::<Vec<_>>(), ["n1", "n2", "p3"], "c1 serves none");
     let proposer = n1.actors.proposer.as_ref().unwrap();
     assert_eq!(proposer.id.as_str(), "p1", "a proposer's id is its name unless given");
-    assert_eq!(proposer.acceptors[1].place, AcceptorPlace::Node { node: "n2".to_owned() });
-    assert!(matches!(proposer.acceptors[2].place, AcceptorPlace::Redis { is_transient: true, .. }));
+    assert_eq!(proposer.acceptors[1].place, AcceptorLocation::Node { node: "n2".to_owned() });
+    assert!(matches!(
+        proposer.acceptors[2].place,
+        AcceptorLocation::Redis { is_transient: true, .. }
+    ));
 
     assert_eq!(nodes["n2"].data_dir, Path::new("/srv/n2"));
     assert_eq!(nodes["n2"].actors.proposer.as_ref().unwrap().id.as_str(), "7");

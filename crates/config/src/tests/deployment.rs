@@ -7,7 +7,7 @@ use os::address::HttpUrl;
 use serde_json::json;
 
 use super::{Edit, assert_message, edited};
-use crate::{AcceptorPlace, ChaosAccess, Deployment, LoadFormat, LocalStorage, RedisAddress};
+use crate::{AcceptorLocation, ChaosAccess, Deployment, LoadFormat, LocalStorage, RedisAddress};
 
 pub(super) const GOOD: &str = r#"{
   "cluster": "demo",
@@ -55,9 +55,9 @@ fn a_good_file_says_what_it_says() {
     assert_eq!(node.peers["p2"], "http://127.0.0.1:8102".parse::<HttpUrl>().unwrap());
     assert_eq!(node.actors.acceptor.as_ref().unwrap().storage, LocalStorage::Embedded {});
     let proposer = node.actors.proposer.as_ref().unwrap();
-    assert_eq!(proposer.acceptors[1].place, AcceptorPlace::Node { node: "p2".to_owned() });
+    assert_eq!(proposer.acceptors[1].place, AcceptorLocation::Node { node: "p2".to_owned() });
     let storage = RedisAddress { host: "127.0.0.1".to_owned(), port: 6379 };
-    let redis = AcceptorPlace::Redis { storage, is_transient: false };
+    let redis = AcceptorLocation::Redis { storage, is_transient: false };
     assert_eq!(proposer.acceptors[2].place, redis);
     let load = node.actors.load.as_ref().unwrap();
     assert_eq!((load.format, load.connections.get()), (LoadFormat::Perseus, 1));
@@ -94,8 +94,8 @@ fn the_originals_file_becomes_a_node() {
     let proposer = node.actors.proposer.as_ref().unwrap();
     assert_eq!(proposer.id.as_str(), "0");
     let transient = |index: usize| match &proposer.acceptors[index].place {
-        AcceptorPlace::Redis { is_transient, .. } => *is_transient,
-        AcceptorPlace::Node { .. } => panic!("in Redis"),
+        AcceptorLocation::Redis { is_transient, .. } => *is_transient,
+        AcceptorLocation::Node { .. } => panic!("in Redis"),
     };
     assert!(transient(0) && !transient(1));
 

@@ -1,4 +1,4 @@
-//! The `Account`: a member's usage and limits for memory, disk and quota, and its memory stage.
+//! The `ResourceAccount`: a member's usage and limits for memory, disk and quota, and its memory stage.
 
 use crate::capacity::backpressure::Backpressure;
 use crate::capacity::limit::{Limit, Resource, limit_of, of_majority};
@@ -20,7 +20,7 @@ pub struct Usage {
 
 /// One member's usage and limits, from which admission decisions follow. The default has no limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Account {
+pub struct ResourceAccount {
     /// The member's memory limit, and what its data and traffic use.
     pub memory: Memory,
     /// The usage and size of the file system that holds the store.
@@ -36,9 +36,9 @@ pub struct Account {
     /// Whether the member may fall behind when it is full, as a Raft follower does. An acceptor
     /// may not, because garbage collection needs every acceptor.
     pub may_lag: bool,
-    /// The strongest backpressure on deletes that any member [asks for](Account::asked_pressure).
+    /// The strongest backpressure on deletes that any member [asks for](ResourceAccount::asked_pressure).
     pub peer_backpressure: Backpressure,
-    /// The level of memory pressure, as of the latest [`Account::update_stage`].
+    /// The level of memory pressure, as of the latest [`ResourceAccount::update_stage`].
     pub stage: Stage,
     /// The lowest memory stage that a majority of the members is at or below, if that is known.
     pub quorum_stage: Option<Stage>,
@@ -46,7 +46,7 @@ pub struct Account {
     pub quorum_data_bytes: Option<u64>,
 }
 
-impl Account {
+impl ResourceAccount {
     /// The usage and the limit of a resource, excluding connections and messages in transit.
     pub fn usage(&self, resource: Resource) -> Usage {
         let Memory { measurement, holdings, .. } = self.memory;

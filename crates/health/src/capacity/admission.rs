@@ -1,11 +1,11 @@
 //! Admission control: decides whether a member has room for a command. All decisions are made
 //! before a command is applied, so replicas never differ in what they apply.
 //!
-//! Start at `Account::admit`, which has one rule for each `Role`. Memory pressure rises through the
+//! Start at `ResourceAccount::admit`, which has one rule for each `Role`. Memory pressure rises through the
 //! stages `Ample`, `Low`, `Tight`, `Full` and `Exhausted`. *History* is old versions and deleted
 //! keys that are not freed yet, and *backpressure* rejects the deletes that would add to it.
 
-use crate::capacity::account::Account;
+use crate::capacity::account::ResourceAccount;
 use crate::capacity::backpressure::Backpressure;
 use crate::capacity::cost::{Cost, Effect};
 use crate::capacity::limit::Resource;
@@ -60,7 +60,7 @@ pub enum Shortage {
     Quorum,
 }
 
-impl Account {
+impl ResourceAccount {
     /// Admits a command, or returns the shortage for which it is rejected.
     pub fn admit(&self, role: Role, cost: Cost) -> Result<Source, Shortage> {
         match role {

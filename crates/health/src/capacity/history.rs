@@ -6,7 +6,7 @@
 //! majority lacks room too. For the disk there is no own budget, because the disk's size may depend
 //! on other programs, as on ZFS. Neither budget depends on traffic or on measured memory.
 
-use crate::capacity::account::{Account, Usage};
+use crate::capacity::account::{ResourceAccount, Usage};
 use crate::capacity::limit::{Resource, kept_bytes, limit_of, of_majority, own_budget};
 
 /// The history bytes that fit, for each of [`Resource::ALL`]. `None` where live data fills it.
@@ -21,7 +21,7 @@ pub struct Excess {
     pub bytes: u64,
 }
 
-impl Account {
+impl ResourceAccount {
     /// The history that fits beside the live data and other programs. It is reported to all voters.
     pub fn present_budget(&self) -> Budget {
         Resource::ALL.map(|resource| match self.present_limit(resource) {

@@ -42,7 +42,7 @@ pub struct Measurement {
 
 /// The memory of the stored data, as the indexes count it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Holdings {
+pub struct DataMemory {
     /// The live keys of all keyspaces.
     pub key_bytes: u64,
     /// The v3 leases.
@@ -55,7 +55,7 @@ pub struct Holdings {
     pub set_aside_bytes: u64,
 }
 
-impl Holdings {
+impl DataMemory {
     /// The memory that only deletes can free.
     pub fn live_bytes(self) -> u64 {
         self.key_bytes + self.lease_bytes + self.ttl_bytes
@@ -110,7 +110,7 @@ pub struct Memory {
     /// The memory limit and the measured usage.
     pub measurement: Measurement,
     /// The counted memory of the stored data.
-    pub holdings: Holdings,
+    pub holdings: DataMemory,
     /// The traffic when the measurement was taken.
     pub traffic: Traffic,
 }
@@ -243,7 +243,7 @@ impl Memory {
 
     /// Returns the largest consumer of memory, ignoring history that `fit` will discard.
     pub(crate) fn cause(&self, lasting_history_bytes: u64) -> Cause {
-        let Holdings { key_bytes, lease_bytes, ttl_bytes, .. } = self.holdings;
+        let DataMemory { key_bytes, lease_bytes, ttl_bytes, .. } = self.holdings;
         // Double `ttl_bytes`: a key with a TTL also has ordinary rows of about the same size.
         let kinds =
             [(key_bytes, Cause::Keys), (lease_bytes, Cause::Leases), (2 * ttl_bytes, Cause::Ttls)];

@@ -1,8 +1,8 @@
 //! Decides whether a member has the memory, disk space and quota for more data. The crate does no
 //! I/O, and is internal to gryadka. Read `account.rs` first.
 //!
-//! One value, the `Account`, holds the use and the limit of a member's memory, disk and quota. Each
-//! command states its `Cost`, and `Account::admit` decides for clients, leaders and followers.
+//! One value, the `ResourceAccount`, holds the use and the limit of a member's memory, disk and quota. Each
+//! command states its `Cost`, and `ResourceAccount::admit` decides for clients, leaders and followers.
 //!
 //! Memory is *counted*: the indexes know how much they have allocated, and messages in transit
 //! reserve their size before they are built. So the account distinguishes live data from history
@@ -15,7 +15,7 @@
 //! | `memory` | the parts of the memory, and the pool that they leave for responses |
 //! | `stage` | how close the memory is to its limit |
 //! | `backpressure` | backpressure on deletes |
-//! | `account` | the `Account`, and the stage that follows from it |
+//! | `account` | the `ResourceAccount`, and the stage that follows from it |
 //! | `admission` | whether a command is admitted |
 //! | `limit`, `history` | how much history fits under one limit, and under all of a cluster's |
 
@@ -30,11 +30,11 @@ mod stage;
 #[cfg(test)]
 mod tests;
 
-pub use account::{Account, Usage};
+pub use account::{ResourceAccount, Usage};
 pub use admission::{Role, Shortage, Source};
 pub use backpressure::Backpressure;
 pub use cost::{Cost, Effect, SET_ASIDE_BYTES};
 pub use history::{Budget, Excess};
 pub use limit::{Limit, Resource, kept_bytes};
-pub use memory::{Cause, Holdings, Measurement, Memory, Traffic};
+pub use memory::{Cause, DataMemory, Measurement, Memory, Traffic};
 pub use stage::Stage;

@@ -8,15 +8,15 @@ const UNIT: u64 = 1 << 20;
 const HEAVY: Role = Role::Entry { is_heavy: true };
 const MODEST: Role = Role::Entry { is_heavy: false };
 
-fn account(change: impl FnOnce(&mut Account)) -> Account {
-    let mut account = Account::default();
+fn account(change: impl FnOnce(&mut ResourceAccount)) -> ResourceAccount {
+    let mut account = ResourceAccount::default();
     account.memory.measurement.limit_bytes = 1000 * UNIT;
     change(&mut account);
     account.update_stage();
     account
 }
 
-fn holding(keys: u64, history: u64, set_aside: u64) -> Account {
+fn holding(keys: u64, history: u64, set_aside: u64) -> ResourceAccount {
     account(|it| {
         it.memory.holdings.key_bytes = keys * UNIT;
         it.memory.holdings.history_bytes = history * UNIT;
@@ -24,18 +24,18 @@ fn holding(keys: u64, history: u64, set_aside: u64) -> Account {
     })
 }
 
-fn changed(base: Account, change: impl FnOnce(&mut Account)) -> Account {
+fn changed(base: ResourceAccount, change: impl FnOnce(&mut ResourceAccount)) -> ResourceAccount {
     account(|it| {
-        *it = Account { stage: Ample, ..base };
+        *it = ResourceAccount { stage: Ample, ..base };
         change(it);
     })
 }
 
-fn fitting(keys: u64, history: u64) -> Account {
+fn fitting(keys: u64, history: u64) -> ResourceAccount {
     changed(holding(keys, history, 0), |it| it.fits_history = true)
 }
 
-fn excess_units(account: &Account, voters: &[Option<Budget>]) -> Option<u64> {
+fn excess_units(account: &ResourceAccount, voters: &[Option<Budget>]) -> Option<u64> {
     account.excess(voters).map(|excess| (excess.bytes + UNIT / 2) / UNIT)
 }
 
@@ -43,7 +43,7 @@ fn excess_units(account: &Account, voters: &[Option<Budget>]) -> Option<u64> {
 fn a_followers_steps_shrink_with_its_room_but_never_to_nothing() {
     let steps = [200, 920, 970, 2000].map(|keys| holding(keys, 0, 0).step_bytes() / UNIT);
     assert_eq!(steps, [100, 10, 3, 3]);
-    assert!(Account::default().step_bytes() > u64::MAX / 10);
+    assert!(ResourceAccount::default().step_bytes() > u64::MAX / 10);
 }
 
 #[test]
@@ -78,18 +78,19 @@ fn the_measurement_is_a_backstop_that_leaves_out_the_pool() {
     assert_eq!(stages, [Ample, Low, Tight, Full, Exhausted]);
     assert_eq!(measured(930, 830).stage, Ample);
     assert_eq!(measured(100, 880).stage, Full, "the data has grown beside the responses");
-    let pool = |account: Account| [account.memory.idle_pool_bytes(), account.memory.pool_bytes()];
+    let pool =
+        |account: ResourceAccount| [account.memory.idle_pool_bytes(), account.memory.pool_bytes()];
     assert_eq!(pool(measured(120, 0)).map(|it| it.div_ceil(UNIT)), [830, 830]);
     assert_eq!(pool(measured(900, 0)).map(|it| it.div_ceil(UNIT)), [830, 70]);
 }
 
 #[test]
 fn the_pool_leaves_the_room_for_deletes_and_is_never_empty() {
-    let pool = |account: Account| account.memory.pool_bytes().div_ceil(UNIT);
+    let pool = |account: ResourceAccount| account.memory.pool_bytes().div_ceil(UNIT);
     assert_eq!(pool(holding(600, 0, 70)), 330);
     assert_eq!(pool(holding(600, 0, 200)), 200);
     assert_eq!(pool(holding(990, 0, 200)), 16);
-    assert!(Account::default().memory.pool_bytes() > u64::MAX / 2);
+    assert!(ResourceAccount::default().memory.pool_bytes() > u64::MAX / 2);
 }
 
 #[test]
@@ -114,10 +115,10 @@ fn only_a_member_that_cannot_lag_holds_back_the_deletes_of_others() {
     let asked = [(800, 50), (820, 40), (900, 40)].map(|it| holding(it.0, it.1, 0).asked_pressure());
     assert_eq!(asked, [Backpressure::None, Backpressure::Heavy, Backpressure::All]);
     assert_eq!(
-        Account { may_lag: true, ..holding(900, 40, 0) }.asked_pressure(),
+        ResourceAccount { may_lag: true, ..holding(900, 40, 0) }.asked_pressure(),
         Backpressure::None
     );
-    let peer = Account { peer_backpressure: Backpressure::Heavy, ..holding(1, 0, 0) };
+    let peer = ResourceAccount { peer_backpressure: Backpressure::Heavy, ..holding(1, 0, 0) };
     assert_eq!(peer.admit(HEAVY, Cost::dead_register(9)), Err(Shortage::History));
     assert_eq!(peer.admit(MODEST, Cost::dead_register(9)), Ok(Source::Free));
     assert_eq!(peer.asked_pressure(), Backpressure::None);
@@ -134,7 +135,11 @@ fn clients_are_limited_only_if_no_majority_has_room() {
         ([Some(Tight), None, None], true),
     ] {
         let quorum_stage = Stage::of_majority(members.into_iter());
-        let account = Account { stage: members[0].unwrap(), quorum_stage, ..Account::default() };
+        let account = ResourceAccount {
+            stage: members[0].unwrap(),
+            quorum_stage,
+            ..ResourceAccount::default()
+        };
         assert_eq!(account.admit(HEAVY, Cost::key(9)).is_err(), expected, "{members:?}");
     }
 }
@@ -143,7 +148,7 @@ fn clients_are_limited_only_if_no_majority_has_room() {
 fn the_quota_rejects_only_what_exceeds_it() {
     let quota =
         Usage { limit_bytes: Some(100), live_bytes: 60, history_bytes: 30, others_bytes: 0 };
-    let account = Account { quota, ..Account::default() };
+    let account = ResourceAccount { quota, ..ResourceAccount::default() };
     let admit = |quota_bytes| account.admit(MODEST, Cost { quota_bytes, ..Cost::of(Adds) });
     assert_eq!([10, 11].map(admit), [Ok(Source::Free), Err(Shortage::Quota)]);
 }
@@ -151,7 +156,7 @@ fn the_quota_rejects_only_what_exceeds_it() {
 #[test]
 fn a_full_leader_takes_only_what_leads_out() {
     let effects = [Frees, FreesMany, Rewrites, Unblocks, Adds];
-    let taken = |account: Account, is_quorum_full| {
+    let taken = |account: ResourceAccount, is_quorum_full| {
         let admit = |effect| account.admit(Role::Leader { is_quorum_full }, Cost::of(effect));
         effects.into_iter().filter(|effect| admit(*effect).is_ok()).count()
     };
@@ -163,7 +168,7 @@ fn a_full_leader_takes_only_what_leads_out() {
 
 #[test]
 fn a_follower_falls_behind_only_if_the_others_can_do_without_it() {
-    let takes = |account: Account, cost, is_quorum_full, is_committed| {
+    let takes = |account: ResourceAccount, cost, is_quorum_full, is_committed| {
         account.admit(Role::Follower { is_quorum_full, is_committed }, cost).is_ok()
     };
     let (key, delete, renewal) = (Cost::key(9), Cost::tombstone(), Cost::of(Frees));
@@ -267,7 +272,8 @@ fn history_leaves_room_for_a_snapshot_unless_the_keys_take_it() {
     let budget = |live: u64| {
         let disk =
             Usage { limit_bytes: Some(1000 * UNIT), live_bytes: live * UNIT, ..Usage::default() };
-        Account { disk, ..Account::default() }.present_budget()[2].map(|it| it / UNIT)
+        ResourceAccount { disk, ..ResourceAccount::default() }.present_budget()[2]
+            .map(|it| it / UNIT)
     };
     assert_eq!(
         [10, 300, 340, 800, 1000].map(budget),
@@ -280,7 +286,7 @@ fn a_small_disk_costs_history_only_if_a_majority_has_one() {
     let with_disk = |size: u64| {
         let disk =
             Usage { limit_bytes: Some(size * UNIT), history_bytes: 50 * UNIT, ..Usage::default() };
-        Account { disk, fits_history: true, ..Account::default() }
+        ResourceAccount { disk, fits_history: true, ..ResourceAccount::default() }
     };
     let [small, large] = [100, 1000].map(|size| Some(with_disk(size).present_budget()));
     assert!(with_disk(100).needs_budgets());
@@ -299,7 +305,7 @@ fn a_member_warns_exactly_if_a_delete_of_all_keys_would_lose_its_history() {
     }
     let quota = Usage { limit_bytes: Some(1000), live_bytes: 450, ..Usage::default() };
     for (tombstone_quota_bytes, expected) in [(10, false), (440, true)] {
-        let account = Account { quota, tombstone_quota_bytes, ..fitting(0, 0) };
+        let account = ResourceAccount { quota, tombstone_quota_bytes, ..fitting(0, 0) };
         assert_eq!(account.endangers_undo(Resource::Quota), expected);
     }
 }
@@ -346,7 +352,7 @@ fn connections_are_closed_only_if_they_make_the_member_full() {
     assert_eq!(excess(900, 70), 0, "the data is the cause");
     assert_eq!(excess(900, 80), 10);
     assert_eq!(excess(2000, 500), 0, "it would not help");
-    assert_eq!(Account::default().memory.excess_open_bytes(false), 0);
+    assert_eq!(ResourceAccount::default().memory.excess_open_bytes(false), 0);
 
     let still_full = |open: u64| {
         let account =

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// How much a client can add before the node rejects it. `None` means that no limit is known.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Room {
+pub struct Capacity {
     pub memory_bytes: Option<u64>,
     pub disk_bytes: Option<u64>,
     pub quota_bytes: Option<u64>,

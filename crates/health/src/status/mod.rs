@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value, json};
 
-pub use self::capacity::{MemoryUse, Room};
+pub use self::capacity::{Capacity, MemoryUse};
 pub use self::clients::{CLIENT_METRICS, CLIENTS_PATH, client_metric, merge_clients, sort_clients};
 use crate::Health;
 
@@ -39,7 +39,7 @@ pub struct NodeStatus {
     pub killed: bool,
     pub chaos_in_force: bool,
     pub restoring: bool,
-    pub under_way: UnderWay,
+    pub under_way: InFlight,
     pub address_problems: Vec<String>,
     pub clock_lead_ms: BTreeMap<String, i64>,
     pub memory: Value,
@@ -55,7 +55,7 @@ pub struct NodeStatus {
     #[serde(skip_serializing_if = "is_default")]
     pub memory_use: Option<MemoryUse>,
     #[serde(skip_serializing_if = "is_default")]
-    pub room: Room,
+    pub room: Capacity,
     #[serde(skip_serializing_if = "is_default")]
     pub v3: Option<V3Status>,
     #[serde(skip_serializing_if = "is_default")]
@@ -87,7 +87,7 @@ impl NodeStatus {
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct UnderWay {
+pub struct InFlight {
     pub commands: usize,
     pub most_commands: usize,
     pub listings: usize,

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use super::Flags;
-use crate::bootstrap_evidence::{Obstacle, Signs};
+use crate::bootstrap_evidence::{BootstrapObstacle, ClusterEvidence};
 
 /// The peers' responses about this member, counted by kind.
 #[derive(Clone, Copy, Debug, Default)]
@@ -25,7 +25,7 @@ pub struct Responses {
 /// The results of a member's survey of its peers.
 pub struct Peers<'a, Peer> {
     pub responses: Responses,
-    pub signs: &'a Signs<Peer>,
+    pub signs: &'a ClusterEvidence<Peer>,
     /// How long the member has listened for calls.
     pub listened: Duration,
 }
@@ -41,7 +41,7 @@ pub enum Start<Peer> {
     Join,
     /// The member takes part in bootstrapping a new cluster.
     Bootstrap,
-    Wait(Obstacle<Peer>),
+    Wait(BootstrapObstacle<Peer>),
     /// The member exits, because most peers know a cluster without this store. An operator decides.
     Exit,
 }
@@ -59,7 +59,7 @@ pub fn choose<Peer: Ord>(
     } else if 2 * objections > responses.asked {
         Start::Exit
     } else if objections > 0 {
-        Start::Wait(Obstacle::Disputed)
+        Start::Wait(BootstrapObstacle::Disputed)
     } else if flags.joins {
         Start::Join
     } else if flags.replaces_cluster {
@@ -81,15 +81,20 @@ mod tests {
         let plain = Flags { can_be_called: true, ..Flags::default() };
         let repairs = Flags { self_repair: true, ..plain };
         let restores = Flags { replaces_cluster: true, ..plain };
-        let (quiet, mut called) = (Signs::default(), Signs::default());
+        let (quiet, mut called) = (ClusterEvidence::default(), ClusterEvidence::default());
         called.observe(2, Observation::Member);
         for (flags, [this, another, excluded], signs, expected) in [
             (plain, [0, 0, 0], &quiet, Bootstrap),
-            (Flags { is_alone: true, ..plain }, [0, 0, 0], &quiet, Wait(Obstacle::Listening)),
+            (
+                Flags { is_alone: true, ..plain },
+                [0, 0, 0],
+                &quiet,
+                Wait(BootstrapObstacle::Listening),
+            ),
             (Flags { joins: true, ..plain }, [0, 0, 0], &called, Join),
-            (plain, [0, 0, 0], &called, Wait(Obstacle::Member(&2))),
+            (plain, [0, 0, 0], &called, Wait(BootstrapObstacle::Member(&2))),
             (restores, [0, 0, 0], &called, Bootstrap),
-            (restores, [0, 1, 0], &called, Wait(Obstacle::Disputed)),
+            (restores, [0, 1, 0], &called, Wait(BootstrapObstacle::Disputed)),
             (plain, [0, 1, 1], &called, Exit),
             (plain, [1, 1, 0], &called, Resume),
             (repairs, [1, 1, 0], &called, Rejoin),

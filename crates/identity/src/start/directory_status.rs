@@ -21,12 +21,12 @@ pub struct Listing {
     pub cluster: ClusterId,
     /// The members whose data the cluster may still rely on.
     pub ids: BTreeSet<ReplicaId>,
-    pub place: Place,
+    pub place: ListedMember,
 }
 
 /// The member, if any, that the cluster lists under the name of this host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum ListedMember {
     /// The cluster lists no member under this name.
     Nothing,
     /// A member that has never run.
@@ -36,7 +36,7 @@ pub enum Place {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum DirectoryStatus {
     /// The server starts on the directory as it is, and its own plan decides the rest.
     Resume,
     /// The directory is empty and no cluster responds, so the server starts and may bootstrap one.
@@ -53,31 +53,34 @@ pub enum Standing {
 }
 
 /// Decides how the directory relates to the cluster. Without a `listing`, it is never set aside.
-pub fn standing(stored: Option<Stored>, listing: Option<&Listing>) -> Standing {
+pub fn standing(stored: Option<Stored>, listing: Option<&Listing>) -> DirectoryStatus {
     let (stored, Listing { cluster, ids, place }) = match (stored, listing) {
-        (None, None) => return Standing::Bootstrap,
-        (Some(_), None) => return Standing::Resume,
-        (None, Some(listing)) if listing.place == Place::Nothing => return Standing::Wait,
-        (None, Some(_)) => return Standing::Join,
+        (None, None) => return DirectoryStatus::Bootstrap,
+        (Some(_), None) => return DirectoryStatus::Resume,
+        (None, Some(listing)) if listing.place == ListedMember::Nothing => {
+            return DirectoryStatus::Wait;
+        }
+        (None, Some(_)) => return DirectoryStatus::Join,
         (Some(stored), Some(listing)) => (stored, listing),
     };
     let is_own = stored.cluster == Some(*cluster);
     let is_listed = stored.id.is_some_and(|id| ids.contains(&id));
     let was_removed = is_own && stored.id.is_some() && !is_listed;
-    if is_listed && (is_own || stored.cluster.is_none()) || *place == Place::Started && !was_removed
+    if is_listed && (is_own || stored.cluster.is_none())
+        || *place == ListedMember::Started && !was_removed
     {
-        Standing::Resume
+        DirectoryStatus::Resume
     } else if was_removed || !stored.has_store {
-        Standing::Former
+        DirectoryStatus::Former
     } else {
-        Standing::Foreign
+        DirectoryStatus::Foreign
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Place::{Added, Nothing, Started};
-    use super::Standing::{Bootstrap, Foreign, Former, Join, Resume, Wait};
+    use super::DirectoryStatus::{Bootstrap, Foreign, Former, Join, Resume, Wait};
+    use super::ListedMember::{Added, Nothing, Started};
     use super::*;
 
     #[test]

@@ -21,7 +21,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::choice::{Peers, Responses, Start, choose};
-pub use self::directory_status::{Listing, Place, Standing, Stored, standing};
+pub use self::directory_status::{DirectoryStatus, ListedMember, Listing, Stored, standing};
 use self::record::recent;
 pub use self::record::{REPAIR_RECORD, Record, Stage};
 use crate::{ClusterId, ReplicaId};

@@ -18,7 +18,8 @@ use crate::tree::read::key_node;
 use crate::tree::write::{Parents, apply, record_of, target};
 use crate::v2::{Action, Error, ErrorCode, Event, Failure, Node, Ttl, Write};
 use crate::{
-    Answer, Command, Key, Outcome, Record, Refusal, RequestTable, Submission, Verdict, apply_once,
+    Command, Key, KeyResponse, Outcome, Record, RequestError, RequestTable, Submission, Verdict,
+    apply_once,
 };
 
 /// The reserved name whose request table remembers in-order creates (`POST`) in the root directory.
@@ -152,11 +153,11 @@ fn recall(
     let stored = requests.recall(&Record::default(), &as_opaque(write))?.before.value;
     let receipt = stored.and_then(|bytes| postcard::from_bytes::<Receipt>(&bytes).ok());
     let result = receipt.and_then(|receipt| receipt.into_result(write, index));
-    Some(result.unwrap_or(Err(Refusal::IdReused.into())))
+    Some(result.unwrap_or(Err(RequestError::IdReused.into())))
 }
 
 fn result_of(key: &Key, write: &Write, outcome: Outcome, index: u64) -> Result<Event, Failure> {
-    let answer = Answer { outcome, index, position: None }.unless_refused()?;
+    let answer = KeyResponse { outcome, index, position: None }.unless_refused()?;
     if answer.outcome.verdict != Verdict::Done {
         return Err(Error::from_answer(&write.name, write.operation.compare(), &answer).into());
     }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Answer, Compare, LogPosition, Record, Refusal, Verdict};
+use crate::{Compare, KeyResponse, LogPosition, Record, RequestError, Verdict};
 
 /// etcd's error codes. Variants are stored by position: add new ones at the end.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ pub struct Error {
     pub code: ErrorCode,
     /// etcd's `cause`, usually the path.
     pub cause: String,
-    /// The highest modified index that the request could see, as in [`Answer`].
+    /// The highest modified index that the request could see, as in [`KeyResponse`].
     pub index: u64,
     /// The replica's position in the Raft log. `None` if the protocol has no log.
     pub position: Option<LogPosition>,
@@ -69,7 +69,7 @@ impl Error {
     }
 
     /// The error of a command whose precondition failed.
-    pub fn from_answer(name: &str, compare: Option<&Compare>, answer: &Answer) -> Self {
+    pub fn from_answer(name: &str, compare: Option<&Compare>, answer: &KeyResponse) -> Self {
         let (found, index) = (&answer.outcome.before, answer.index);
         let error = match (answer.outcome.verdict, compare) {
             (Verdict::NotFound, _) => Error::at(ErrorCode::KeyNotFound, name, index),
@@ -88,5 +88,5 @@ pub enum Failure {
     /// The state of the keys does not permit the request.
     Rejected(Error),
     /// The cluster could not serve the request.
-    Refused(Refusal),
+    Refused(RequestError),
 }

@@ -176,7 +176,7 @@ impl Cursor {
 pub struct Indexed<T> {
     /// What the request returned, such as an event or a listing.
     pub value: T,
-    /// The highest modified index that the request could see, as in [`Answer`](crate::Answer).
+    /// The highest modified index that the request could see, as in [`Answer`](crate::KeyResponse).
     pub index: u64,
     /// The replica's position in the Raft log. `None` if the protocol has no log.
     pub position: Option<LogPosition>,

@@ -17,7 +17,7 @@ use crate::driver::Client;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running system under test, with one node on each simulated host. Faults are applied to it.
-pub struct Site {
+pub struct DeployedTarget {
     /// The system under test.
     pub target: Target,
     /// A host for each node.
@@ -32,15 +32,15 @@ pub struct Site {
     pub has_small_disks: bool,
 }
 
-impl Site {
+impl DeployedTarget {
     /// Starts a target with empty stores, and waits until it serves.
     pub async fn open(
         target: &Target,
         hosts: &[Host],
         directory: &Path,
         has_small_disks: bool,
-    ) -> Result<Site, LabError> {
-        Site::remove(directory)?;
+    ) -> Result<DeployedTarget, LabError> {
+        DeployedTarget::remove(directory)?;
         // The path must be absolute, because nodes have their own working directories.
         let absolute = fs::create_dir_all(directory).and_then(|()| directory.canonicalize());
         let directory = absolute.map_err(ClusterError::of_file(directory))?;
@@ -48,7 +48,8 @@ impl Site {
         let hosts = hosts.to_vec();
         let target = target.clone();
         let tracers = BTreeMap::new();
-        let mut site = Site { target, hosts, cluster, directory, tracers, has_small_disks };
+        let mut site =
+            DeployedTarget { target, hosts, cluster, directory, tracers, has_small_disks };
         for node in (0..site.hosts.len()).filter(|_| has_small_disks) {
             let disk = site.data(node);
             fs::create_dir_all(&disk).map_err(ClusterError::of_file(&disk))?;
@@ -121,7 +122,7 @@ impl Site {
     }
 }
 
-impl Drop for Site {
+impl Drop for DeployedTarget {
     fn drop(&mut self) {
         for node in (0..self.hosts.len()).filter(|_| self.has_small_disks) {
             // Unmount lazily, because the nodes still run: they are killed only after this.

@@ -8,11 +8,11 @@ use indicatif::{ProgressBar, ProgressStyle};
 use load::cluster::ClusterError;
 
 use super::LabError;
-use super::deployment::Site;
+use super::deployment::DeployedTarget;
 use super::fault::Fault;
 use super::hosts::Host;
 use super::plan::Plan;
-use super::results::{Results, Tried};
+use super::results::{Results, TestedTarget};
 use super::run::{Run, run};
 use super::target::Target;
 use crate::jepsen;
@@ -60,7 +60,10 @@ impl Experiment {
     /// `results` stays valid if the future is dropped, and is saved after each fault's runs.
     pub async fn perform(&self, directory: &Path, results: &mut Results) -> Result<(), LabError> {
         for target in &self.targets {
-            results.note_target(Tried { name: target.to_string(), version: target.version()? })?;
+            results.note_target(TestedTarget {
+                name: target.to_string(),
+                version: target.version()?,
+            })?;
         }
         let done = |results: &Results, target: &Target, fault| {
             let runs = results.runs_of(&target.to_string(), fault).count() as u32;
@@ -79,7 +82,7 @@ impl Experiment {
         let style = ProgressStyle::with_template(style).expect("a good template");
         let progress = ProgressBar::new(left.into()).with_style(style);
         for target in &self.targets {
-            let mut site: Option<Site> = None;
+            let mut site: Option<DeployedTarget> = None;
             for fault in &self.faults {
                 for _ in done(results, target, *fault)..self.runs {
                     // Number a run by its position in the results, so a failed run takes no number.
@@ -104,7 +107,11 @@ impl Experiment {
             }
         }
         progress.finish_and_clear();
-        if results.errors.is_empty() { Site::remove(&directory.join("run")) } else { Ok(()) }
+        if results.errors.is_empty() {
+            DeployedTarget::remove(&directory.join("run"))
+        } else {
+            Ok(())
+        }
     }
 
     async fn run(
@@ -112,7 +119,7 @@ impl Experiment {
         target: &Target,
         fault: Fault,
         number: u32,
-        site: &mut Option<Site>,
+        site: &mut Option<DeployedTarget>,
         hosts: &[Host],
         directory: &Path,
     ) -> Result<Run, LabError> {
@@ -121,7 +128,7 @@ impl Experiment {
             // Drop the previous site first, because it uses the same addresses.
             *site = None;
             let place = directory.join("run").join(target.to_string());
-            *site = Some(Site::open(target, hosts, &place, has_small_disks).await?);
+            *site = Some(DeployedTarget::open(target, hosts, &place, has_small_disks).await?);
         }
         let site = site.as_mut().expect("it was just opened");
         let name = format!("{fault}{number}");

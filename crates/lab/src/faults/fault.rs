@@ -10,7 +10,7 @@ use load::cluster::{ClusterError, Process};
 use serde::{Deserialize, Serialize};
 
 use super::LabError;
-use super::deployment::Site;
+use super::deployment::DeployedTarget;
 use super::hosts::{Direction, Host};
 
 /// A fault. It hits one node, the *victim*, unless stated otherwise.
@@ -72,7 +72,11 @@ impl Fault {
     }
 
     /// Starts the fault on the node with the index `victim`.
-    pub(crate) async fn begin(self, site: &mut Site, victim: usize) -> Result<(), LabError> {
+    pub(crate) async fn begin(
+        self,
+        site: &mut DeployedTarget,
+        victim: usize,
+    ) -> Result<(), LabError> {
         match self {
             // These faults need no setup. `Fault::last` does the flapping and the restarts.
             Fault::None | Fault::Flap | Fault::RollingRestart => {}
@@ -128,7 +132,7 @@ impl Fault {
     /// Keeps the fault active for `time`.
     pub async fn last(
         self,
-        site: &mut Site,
+        site: &mut DeployedTarget,
         victim: usize,
         time: Duration,
     ) -> Result<(), LabError> {
@@ -161,7 +165,7 @@ impl Fault {
     }
 
     /// Undoes the fault.
-    pub async fn end(self, site: &mut Site, victim: usize) -> Result<(), LabError> {
+    pub async fn end(self, site: &mut DeployedTarget, victim: usize) -> Result<(), LabError> {
         match self {
             Fault::None | Fault::RollingRestart => {}
             Fault::Pause => site.signal(victim, "CONT"),

@@ -7,14 +7,14 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 
 use super::LabError;
-use super::deployment::Site;
+use super::deployment::DeployedTarget;
 use super::fault::Fault;
 use super::hosts::Host;
 use super::target::Target;
 
 /// A running target and its active faults.
 pub struct Playground {
-    site: Site,
+    site: DeployedTarget,
     begun: Vec<(Fault, usize)>,
 }
 
@@ -25,7 +25,7 @@ impl Playground {
     /// Starts a target with three nodes, whose files go in `directory`.
     pub async fn open(target: &Target, directory: &Path) -> Result<Playground, LabError> {
         let hosts = Host::make(3)?;
-        let site = Site::open(target, &hosts, directory, true).await?;
+        let site = DeployedTarget::open(target, &hosts, directory, true).await?;
         Ok(Playground { site, begun: Vec::new() })
     }
 

@@ -8,7 +8,7 @@ use kv::{Command, Key};
 use load::cluster::ClusterError;
 
 use super::LabError;
-use super::deployment::Site;
+use super::deployment::DeployedTarget;
 use super::hosts::Host;
 use super::packet_delay::separate;
 use super::statistics::Latency;
@@ -67,7 +67,7 @@ impl Regions {
     ) -> Result<(), LabError> {
         target.version()?;
         let directory = directory.join("run");
-        let site = Site::open(target, &self.hosts, &directory, false).await?;
+        let site = DeployedTarget::open(target, &self.hosts, &directory, false).await?;
         let urls = site.cluster.urls();
         let in_all = async |command| {
             let regions = NAMES.iter().zip(&urls);
@@ -78,7 +78,7 @@ impl Regions {
         let leader = leader(target.api(), &site.cluster);
         self.measured.push(Measured { target: target.to_string(), leader, writes, reads });
         drop(site);
-        Site::remove(&directory)
+        DeployedTarget::remove(&directory)
     }
 
     /// Writes `regions.md` and `regions.svg` to a directory, and returns the Markdown.

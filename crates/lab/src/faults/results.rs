@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::LabError;
 use super::fault::Fault;
 use super::plan::Plan;
-use super::run::{NodeFigures, Run};
+use super::run::{NodeResults, Run};
 use super::verdict::Verdict;
 use crate::numbers::{median, short};
 
@@ -18,7 +18,7 @@ pub struct Results {
     /// The local date and time at which the experiment started.
     pub began: String,
     /// The targets that were tested.
-    pub targets: Vec<Tried>,
+    pub targets: Vec<TestedTarget>,
     /// The faults that were injected.
     pub faults: Vec<Fault>,
     /// The settings that all runs shared.
@@ -31,7 +31,7 @@ pub struct Results {
 
 /// A target that was tested.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Tried {
+pub struct TestedTarget {
     /// The target's name, which labels its row in the tables and matches `Run::target`.
     pub name: String,
     /// The version that the target reported. An experiment resumes only with the same version.
@@ -75,11 +75,11 @@ impl Results {
     }
 
     /// Records a target once. Fails if earlier runs used another version of it.
-    pub(super) fn note_target(&mut self, tried: Tried) -> Result<(), LabError> {
+    pub(super) fn note_target(&mut self, tried: TestedTarget) -> Result<(), LabError> {
         match self.targets.iter().find(|other| other.name == tried.name) {
             None => self.targets.push(tried),
             Some(before) if *before == tried => {}
-            Some(Tried { name, version }) => {
+            Some(TestedTarget { name, version }) => {
                 let (target, before) = (name.clone(), version.clone());
                 return Err(LabError::OtherVersion { target, before });
             }
@@ -159,7 +159,7 @@ impl Results {
         let names: Vec<String> = self.faults.iter().map(Fault::to_string).collect();
         let mut lines = vec![format!("| target | {} |", names.join(" | "))];
         lines.push(format!("|---|{}", "---|".repeat(names.len())));
-        for Tried { name, .. } in &self.targets {
+        for TestedTarget { name, .. } in &self.targets {
             let cells: Vec<String> = self.faults.iter().map(|fault| cell(name, *fault)).collect();
             lines.push(format!("| {name} | {} |", cells.join(" | ")));
         }
@@ -180,14 +180,14 @@ impl Results {
             "| target | version | increments/s | p50 ms | p99 ms | processors | MiB written/s | MiB of memory |".to_owned(),
             "|---|---|---|---|---|---|---|---|".to_owned(),
         ];
-        for Tried { name, version } in &self.targets {
+        for TestedTarget { name, version } in &self.targets {
             let of_target = self.runs.iter().filter(|run| run.target == *name);
             let nodes: Vec<_> = of_target.flat_map(|run| &run.nodes).collect();
-            let figure = |of: &dyn Fn(&NodeFigures) -> Option<f64>| {
+            let figure = |of: &dyn Fn(&NodeResults) -> Option<f64>| {
                 let figures: Vec<f64> = nodes.iter().filter_map(|node| of(node)).collect();
                 median(&figures).map_or("-".to_owned(), short)
             };
-            let latency = |node: &NodeFigures| node.latency[0];
+            let latency = |node: &NodeResults| node.latency[0];
             lines.push(format!(
                 "| {name} | {version} | {} | {} | {} | {} | {} | {} |",
                 figure(&|node| Some(node.per_second[0])),
@@ -204,7 +204,7 @@ impl Results {
     /// Returns the report's first lines, on targets with non-linearizable or undecided runs.
     fn wrong(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        for Tried { name, .. } in &self.targets {
+        for TestedTarget { name, .. } in &self.targets {
             let count = |is_meant: fn(&Verdict) -> bool| {
                 let of_target = self.runs.iter().filter(|run| run.target == *name);
                 of_target.filter(|run| is_meant(&run.verdict)).count()

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::LabError;
 use super::clients::{Clients, Record};
-use super::deployment::Site;
+use super::deployment::DeployedTarget;
 use super::fault::Fault;
 use super::plan::{Plan, Victim};
 use super::statistics::{CLASSES, Latency, Window};
@@ -30,7 +30,7 @@ pub struct Run {
     /// The periods before, during and after the fault.
     pub windows: [Window; 3],
     /// The results for each node.
-    pub nodes: Vec<NodeFigures>,
+    pub nodes: Vec<NodeResults>,
     /// A latency histogram of all nodes for each tenth of a second. The buckets end at 1 ms, 2 ms,
     /// 4 ms and so on.
     pub latencies: Vec<[u32; CLASSES]>,
@@ -48,7 +48,7 @@ pub struct Run {
 /// One node's resource use, and the results of its client with an unshared key. Arrays hold the
 /// values before, during and after the fault.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct NodeFigures {
+pub struct NodeResults {
     /// Increments per second.
     pub per_second: [f64; 3],
     /// The longest time without a successful increment, in milliseconds.
@@ -83,7 +83,7 @@ const RETURN_TIMEOUT: Duration = Duration::from_secs(30);
 /// Runs clients against a serving target, and injects a fault. `name` is the key prefix, and must
 /// be unique to the run. Returns the results and the clients' raw observations.
 pub async fn run(
-    site: &mut Site,
+    site: &mut DeployedTarget,
     fault: Fault,
     plan: Plan,
     name: &str,
@@ -147,18 +147,18 @@ fn choose(victim: Victim, leader: Option<usize>, nodes: usize) -> usize {
 }
 
 /// A reading of the resource counters: each node's CPU time, and the writes to the shared disk.
-struct Taken {
+struct UsageSample {
     processor_time: Vec<Duration>,
     written_bytes: Option<u64>,
 }
 
-fn taken(site: &mut Site) -> Taken {
+fn taken(site: &mut DeployedTarget) -> UsageSample {
     let time = |node: &mut Node| node.processes().map(|it| it.processor_time()).sum();
     let processor_time = site.cluster.nodes.iter_mut().map(time).collect();
-    Taken { processor_time, written_bytes: written_to_disk_of(&site.directory) }
+    UsageSample { processor_time, written_bytes: written_to_disk_of(&site.directory) }
 }
 
-fn usage_since(before: &Taken, site: &mut Site, window: Window) -> Vec<Usage> {
+fn usage_since(before: &UsageSample, site: &mut DeployedTarget, window: Window) -> Vec<Usage> {
     const MIB: f64 = 1024.0 * 1024.0;
     let seconds = window.length().as_secs_f64();
     let now = taken(site);
@@ -177,12 +177,12 @@ fn whole([before, _, after]: [Window; 3]) -> Window {
     Window { from: before.from, to: after.to }
 }
 
-fn figures(record: &Record, node: usize, windows: [Window; 3], usage: Usage) -> NodeFigures {
+fn figures(record: &Record, node: usize, windows: [Window; 3], usage: Usage) -> NodeResults {
     let increments = record.increments_at(node);
     let milliseconds = |time: Duration| time.as_secs_f64() * 1e3;
     let per_second = windows.map(|window| increments.per_second(window));
     let recovery = increments.recovery(windows[2], 0.9 * per_second[0]);
-    NodeFigures {
+    NodeResults {
         per_second,
         silence_ms: windows.map(|window| milliseconds(increments.longest_silence(window))),
         latency: windows.map(|window| increments.latency(window)),

@@ -17,7 +17,7 @@ use super::{Layout, SuiteError, SuiteNode};
 
 /// The fault action of a round.
 #[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
-pub enum Disturbance {
+pub enum FaultAction {
     /// This node was killed.
     #[display("killed {_0}")]
     Killed(String),
@@ -50,9 +50,9 @@ impl Chaos {
     }
 
     /// Revives the node that is dead; kills a random one if there is none.
-    pub(super) async fn disturb(&mut self) -> Result<Disturbance, SuiteError> {
+    pub(super) async fn disturb(&mut self) -> Result<FaultAction, SuiteError> {
         if let Some(name) = self.revive().await? {
-            return Ok(Disturbance::Revived(name));
+            return Ok(FaultAction::Revived(name));
         }
         let victims = self.layout.nodes.iter().enumerate();
         let victims = victims.filter_map(|(number, node)| Some((number, node.killed_at.as_ref()?)));
@@ -69,7 +69,7 @@ impl Chaos {
                 return Err(SuiteError::Kill { node, error: Box::new(error) });
             }
         }
-        Ok(Disturbance::Killed(node))
+        Ok(FaultAction::Killed(node))
     }
 
     /// Revives the node that is or may be dead, if any, and returns its name.

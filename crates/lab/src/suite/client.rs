@@ -15,7 +15,7 @@ use rand::seq::IteratorRandom;
 
 use super::nodes::Nodes;
 use super::recorder::SharedRecorder;
-use super::{Asked, Ending, Workload};
+use super::{RequestKind, RequestOutcome, Workload};
 use crate::perform;
 
 /// The maximum number of attempts for one request.
@@ -76,7 +76,7 @@ impl SuiteClient {
     /// Whether any node responds to a get of the first key. The request is not counted.
     pub(super) async fn is_answered(&mut self) -> bool {
         let ending = self.perform(0, Command::Get, None).await;
-        matches!(ending, Ending::Succeeded | Ending::Absent)
+        matches!(ending, RequestOutcome::Succeeded | RequestOutcome::Absent)
     }
 
     /// Writes every key once, without counting the requests. Returns false if any write failed.
@@ -85,7 +85,7 @@ impl SuiteClient {
         for place in 0..self.shared.keys.len() {
             let put = self.next_put();
             let ending = self.perform(place, put, None).await;
-            is_filled &= ending == Ending::Succeeded;
+            is_filled &= ending == RequestOutcome::Succeeded;
         }
         is_filled
     }
@@ -146,21 +146,27 @@ impl SuiteClient {
 
     async fn put(&mut self, place: usize) {
         let put = self.next_put();
-        self.perform(place, put, Some(Asked::Put)).await;
+        self.perform(place, put, Some(RequestKind::Put)).await;
     }
 
     async fn get(&mut self, place: usize) {
-        self.perform(place, Command::Get, Some(Asked::Get)).await;
+        self.perform(place, Command::Get, Some(RequestKind::Get)).await;
     }
 
     /// Runs one request with all its attempts, and records it.
-    async fn perform(&mut self, place: usize, command: Command, counted: Option<Asked>) -> Ending {
+    async fn perform(
+        &mut self,
+        place: usize,
+        command: Command,
+        counted: Option<RequestKind>,
+    ) -> RequestOutcome {
         let shared = self.shared.clone();
         let key = &shared.keys[place];
         let entry = shared.recorder.borrow_mut().call(self.number, key, command.clone());
         let answer = self.ask(key, &command).await;
         let ending = answer.ending();
-        self.unreached = if ending == Ending::ConnectionError { self.unreached + 1 } else { 0 };
+        self.unreached =
+            if ending == RequestOutcome::ConnectionError { self.unreached + 1 } else { 0 };
         let mut recorder = shared.recorder.borrow_mut();
         let end = answer.end(recorder.now());
         recorder.close(&entry, end);
@@ -168,7 +174,7 @@ impl SuiteClient {
             recorder.count(&entry, asked, ending);
             shared.bar.inc(1);
         }
-        if ending == Ending::Succeeded && !command.is_read() {
+        if ending == RequestOutcome::Succeeded && !command.is_read() {
             self.written.insert(place);
         }
         ending
@@ -213,13 +219,15 @@ impl SuiteClient {
 }
 
 impl AttemptResult {
-    fn ending(&self) -> Ending {
+    fn ending(&self) -> RequestOutcome {
         match self {
-            AttemptResult::Seen(seen) if seen.verdict == Some(Verdict::Done) => Ending::Succeeded,
-            AttemptResult::Seen(_) => Ending::Absent,
-            AttemptResult::InDoubt => Ending::UnknownError,
-            AttemptResult::Refused { by_network: true } => Ending::ConnectionError,
-            AttemptResult::Refused { by_network: false } => Ending::FailedAfterManyAttempts,
+            AttemptResult::Seen(seen) if seen.verdict == Some(Verdict::Done) => {
+                RequestOutcome::Succeeded
+            }
+            AttemptResult::Seen(_) => RequestOutcome::Absent,
+            AttemptResult::InDoubt => RequestOutcome::UnknownError,
+            AttemptResult::Refused { by_network: true } => RequestOutcome::ConnectionError,
+            AttemptResult::Refused { by_network: false } => RequestOutcome::FailedAfterManyAttempts,
         }
     }
 

@@ -1,6 +1,6 @@
 //! Counts requests by outcome. The report names each count as the upstream test suite does.
 
-use super::{Asked, Ending, Sample};
+use super::{RequestKind, RequestOutcome, Sample};
 
 /// The number of requests with each outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -35,18 +35,20 @@ impl Counts {
 
     fn place_of(&mut self, sample: &Sample) -> &mut u64 {
         match (sample.asked, sample.ending) {
-            (Asked::Put, Ending::Succeeded) => &mut self.put_succeed,
+            (RequestKind::Put, RequestOutcome::Succeeded) => &mut self.put_succeed,
             // A put never finds its key absent, so such a response counts as unknown.
-            (Asked::Put, Ending::Absent | Ending::UnknownError) => &mut self.put_unknown_error,
-            (Asked::Put, Ending::ConnectionError) => &mut self.put_connection_error,
-            (Asked::Put, Ending::FailedAfterManyAttempts) => {
+            (RequestKind::Put, RequestOutcome::Absent | RequestOutcome::UnknownError) => {
+                &mut self.put_unknown_error
+            }
+            (RequestKind::Put, RequestOutcome::ConnectionError) => &mut self.put_connection_error,
+            (RequestKind::Put, RequestOutcome::FailedAfterManyAttempts) => {
                 &mut self.put_failed_after_many_attempts
             }
-            (Asked::Get, Ending::Succeeded) => &mut self.get_succeed,
-            (Asked::Get, Ending::Absent) => &mut self.get_key_doesnt_exist,
-            (Asked::Get, Ending::UnknownError) => &mut self.get_unknown_error,
-            (Asked::Get, Ending::ConnectionError) => &mut self.get_connection_error,
-            (Asked::Get, Ending::FailedAfterManyAttempts) => {
+            (RequestKind::Get, RequestOutcome::Succeeded) => &mut self.get_succeed,
+            (RequestKind::Get, RequestOutcome::Absent) => &mut self.get_key_doesnt_exist,
+            (RequestKind::Get, RequestOutcome::UnknownError) => &mut self.get_unknown_error,
+            (RequestKind::Get, RequestOutcome::ConnectionError) => &mut self.get_connection_error,
+            (RequestKind::Get, RequestOutcome::FailedAfterManyAttempts) => {
                 &mut self.get_failed_after_many_attempts
             }
         }

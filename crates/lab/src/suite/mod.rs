@@ -35,13 +35,13 @@ mod run;
 mod verdict;
 mod workload;
 
-pub use chaos::Disturbance;
+pub use chaos::FaultAction;
 pub use counts::Counts;
 pub use error::SuiteError;
 pub use layout::{Layout, LayoutError, SuiteNode};
 pub use plan::{Condition, SuitePlan};
 pub use plot::{PlotError, plot};
-pub use recorder::{Asked, Ending, Mark, Recorder, Sample};
+pub use recorder::{Mark, Recorder, RequestKind, RequestOutcome, Sample};
 pub use report::SuiteReport;
 pub use round::Round;
 pub use run::Suite;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use load::charts::svg::{Area, COLOURS, svg};
 use plotters::prelude::*;
 
-use super::{Asked, Ending, Mark, Sample};
+use super::{Mark, RequestKind, RequestOutcome, Sample};
 
 /// Why the plot could not be drawn.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -77,18 +77,20 @@ fn draw(
 /// The index of a request's series in [`SERIES`].
 fn series_of(sample: &Sample) -> usize {
     match (sample.asked, sample.ending) {
-        (Asked::Put, Ending::Succeeded) => 0,
-        (Asked::Get, Ending::Succeeded | Ending::Absent) => 1,
+        (RequestKind::Put, RequestOutcome::Succeeded) => 0,
+        (RequestKind::Get, RequestOutcome::Succeeded | RequestOutcome::Absent) => 1,
         (
-            Asked::Put,
-            Ending::Absent
-            | Ending::UnknownError
-            | Ending::ConnectionError
-            | Ending::FailedAfterManyAttempts,
+            RequestKind::Put,
+            RequestOutcome::Absent
+            | RequestOutcome::UnknownError
+            | RequestOutcome::ConnectionError
+            | RequestOutcome::FailedAfterManyAttempts,
         ) => 2,
         (
-            Asked::Get,
-            Ending::UnknownError | Ending::ConnectionError | Ending::FailedAfterManyAttempts,
+            RequestKind::Get,
+            RequestOutcome::UnknownError
+            | RequestOutcome::ConnectionError
+            | RequestOutcome::FailedAfterManyAttempts,
         ) => 3,
     }
 }
@@ -114,9 +116,9 @@ mod tests {
             took: Duration::from_millis(3),
         };
         let samples = [
-            sample(Asked::Put, Ending::Succeeded),
-            sample(Asked::Put, Ending::UnknownError),
-            sample(Asked::Get, Ending::Absent),
+            sample(RequestKind::Put, RequestOutcome::Succeeded),
+            sample(RequestKind::Put, RequestOutcome::UnknownError),
+            sample(RequestKind::Get, RequestOutcome::Absent),
         ];
         let marks = [Mark { at: Duration::from_millis(11), what: "killed p2".to_owned() }];
         let svg = plot("a title", &samples, &marks).unwrap();

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 /// The kind of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Asked {
+pub enum RequestKind {
     /// A put, which sets a key to a value that is unique in the run.
     Put,
     /// A get, which reads a key's value.
@@ -20,7 +20,7 @@ pub enum Asked {
 
 /// How a request ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ending {
+pub enum RequestOutcome {
     /// A put succeeded, or a get returned a value.
     Succeeded,
     /// A get found that the key does not exist.
@@ -37,9 +37,9 @@ pub enum Ending {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sample {
     /// Whether the request was a put or a get.
-    pub asked: Asked,
+    pub asked: RequestKind,
     /// How the request ended, after all its attempts.
-    pub ending: Ending,
+    pub ending: RequestOutcome,
     /// The start time, relative to the recorder's creation.
     pub began: Duration,
     /// The time from the start of the first attempt to the end of the last, including pauses.
@@ -100,7 +100,7 @@ impl Recorder {
     }
 
     /// Adds a request to the suite's samples.
-    pub(super) fn count(&mut self, entry: &Entry, asked: Asked, ending: Ending) {
+    pub(super) fn count(&mut self, entry: &Entry, asked: RequestKind, ending: RequestOutcome) {
         let took = self.opened.elapsed() - entry.began;
         self.samples.push(Sample { asked, ending, began: entry.began, took });
     }

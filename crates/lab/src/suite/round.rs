@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{Counts, Disturbance};
+use super::{Counts, FaultAction};
 
 /// One round of a dynamic suite.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -13,7 +13,7 @@ pub struct Round {
     /// The round's number, starting at 1.
     pub number: usize,
     /// The kill or revival that happened during the round's requests.
-    pub disturbance: Disturbance,
+    pub disturbance: FaultAction,
     /// The leader at the start of the round; always `None` on CASPaxos.
     pub leader: Option<String>,
     /// The number of requests with each outcome.
@@ -65,7 +65,7 @@ mod tests {
     fn a_line_says_what_was_done_and_what_came_of_it() {
         let mut round = Round {
             number: 3,
-            disturbance: Disturbance::Killed("p2".to_owned()),
+            disturbance: FaultAction::Killed("p2".to_owned()),
             leader: Some("p2".to_owned()),
             counts: Counts { put_succeed: 9, put_unknown_error: 1, ..Counts::default() },
             elapsed: Duration::from_millis(1234),
@@ -75,7 +75,7 @@ mod tests {
             "round 3: killed p2, leader p2, put_succeed_cnt 9, put_unknown_error_cnt 1, \
              elapsed_time 1.234"
         );
-        (round.disturbance, round.leader) = (Disturbance::Revived("p2".to_owned()), None);
+        (round.disturbance, round.leader) = (FaultAction::Revived("p2".to_owned()), None);
         assert!(round.to_string().starts_with("round 3: revived p2, no leader, put_"), "{round}");
         assert_eq!(round.json()["leader"], Value::Null);
         assert_eq!(round.json()["elapsed_time"], 1.234);

@@ -8,7 +8,7 @@ use etcd_proto::{
 use prost::{Message, Oneof};
 
 use super::data::AuthData;
-use super::state::{Account, Auth, ROOT, size};
+use super::state::{Auth, ROOT, UserEntry, size};
 use crate::command::validation::require;
 
 /// A change of users or roles. No variant carries a plaintext password.
@@ -95,14 +95,14 @@ impl Auth {
             AuthChange::AddUser(user) => {
                 require(self.account_of(user).is_err(), Error::UserExists)?;
                 let user = User { roles: Vec::new(), ..detached(user) };
-                self.set_account(Account { user, epoch })?;
+                self.set_account(UserEntry { user, epoch })?;
             }
             AuthChange::DeleteUser(name) => {
                 self.protect_root(name == ROOT)?;
                 self.size_bytes -= size(&self.users.remove(name).ok_or(Error::UserNotFound)?.user);
             }
             AuthChange::SetPassword(given) => {
-                let mut account = Account { epoch, ..self.account_of(given)?.clone() };
+                let mut account = UserEntry { epoch, ..self.account_of(given)?.clone() };
                 if !account.has_no_password() {
                     account.user.password = detached(given).password;
                 }
@@ -131,7 +131,7 @@ impl Auth {
         Ok(())
     }
 
-    fn account_of(&self, user: &User) -> Result<&Account, Error> {
+    fn account_of(&self, user: &User) -> Result<&UserEntry, Error> {
         self.account(str::from_utf8(&user.name).unwrap_or_default())
     }
 

@@ -3,7 +3,7 @@
 use etcd_proto::{Error, Role, User};
 use prost::Message;
 
-use super::state::{Account, Auth, Header, invalid};
+use super::state::{Auth, Header, UserEntry, invalid};
 
 /// The highest auth revision that may be imported, so that later increments cannot overflow.
 const MAX_REVISION: u64 = 1 << 61;
@@ -56,7 +56,7 @@ impl Auth {
         for mut user in users {
             user.roles.sort();
             user.roles.dedup();
-            next.set_account(Account { user, epoch: 1 })?;
+            next.set_account(UserEntry { user, epoch: 1 })?;
         }
         for mut role in roles {
             role.key_permission.sort_by(|one, other| one.key.cmp(&other.key));

@@ -5,7 +5,7 @@ use etcd_proto::{DeleteRangeRequest, Error, PutRequest, TxnRequest};
 use prost::Message;
 
 use super::ranges::{End, Ranges, cover};
-use super::state::{Account, Auth, IndexedRole, ROOT};
+use super::state::{Auth, IndexedRole, ROOT, UserEntry};
 use crate::command::validation::{requests, require};
 
 /// The identity on whose behalf a request is made. The default is an anonymous client.
@@ -14,7 +14,7 @@ pub struct Principal {
     /// The user name, which is empty for an anonymous client.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// The version of the password used to log in ([`Account::epoch`]); 0 for a certificate login.
+    /// The version of the password used to log in ([`UserEntry::epoch`]); 0 for a certificate login.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
     /// Whether the request comes from a cluster member itself, which may do everything.
@@ -27,7 +27,7 @@ pub struct Principal {
 pub struct Rights<'a> {
     auth: &'a Auth,
     /// The user. `None` for a member, if auth is off, or if a certificate names an unknown user.
-    account: Option<&'a Account>,
+    account: Option<&'a UserEntry>,
     is_root: bool,
 }
 
@@ -53,7 +53,7 @@ impl<'a> Rights<'a> {
     }
 
     /// The principal's user, if it has one and authentication is enabled.
-    pub fn account(self) -> Option<&'a Account> {
+    pub fn account(self) -> Option<&'a UserEntry> {
         self.account
     }
 

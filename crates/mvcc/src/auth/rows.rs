@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `0xf8`, [`Slot`] | the header: the enabled flag, the revision, the token signing key |
 //! | `0xf8`, [`Slot`], `r`, name | etcd's `Role` |
-//! | `0xf8`, [`Slot`], `u`, name | [`Account`] |
+//! | `0xf8`, [`Slot`], `u`, name | [`UserEntry`] |
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use etcd_proto::{Error, Role};
 use prost::Message;
 
 use super::data::AuthData;
-use super::state::{Account, Auth, Header};
+use super::state::{Auth, Header, UserEntry};
 use crate::rows::{AUTH, RowWrite, Rows, corrupt, keys, read};
 
 const ROLE: u8 = b'r';
@@ -36,7 +36,9 @@ impl Auth {
             let loaded = match row.get(2) {
                 None => Header::decode(value).ok().map(|header| auth.header = header),
                 Some(&ROLE) => Role::decode(value).ok().and_then(|it| auth.set_role(it).ok()),
-                Some(&USER) => Account::decode(value).ok().and_then(|it| auth.set_account(it).ok()),
+                Some(&USER) => {
+                    UserEntry::decode(value).ok().and_then(|it| auth.set_account(it).ok())
+                }
                 Some(_) => None,
             };
             loaded.ok_or_else(|| corrupt(&row))?;
@@ -53,7 +55,7 @@ impl Auth {
             &before.users,
             &self.users,
             prefix(USER),
-            Account::encode_to_vec,
+            UserEntry::encode_to_vec,
         ));
         if self.header != before.header {
             let value = Some(self.header.encode_to_vec()).filter(|it| !it.is_empty());

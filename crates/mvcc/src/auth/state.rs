@@ -26,7 +26,7 @@ const ENTRY_BYTES: usize = 32;
 #[derive(Clone, Default)]
 pub struct Auth {
     pub(super) header: Header,
-    pub(super) users: BTreeMap<String, Arc<Account>>,
+    pub(super) users: BTreeMap<String, Arc<UserEntry>>,
     pub(super) roles: BTreeMap<String, Arc<IndexedRole>>,
     pub(super) size_bytes: usize,
 }
@@ -45,7 +45,7 @@ pub(super) struct Header {
 
 /// A user, and the version (*epoch*) of its password.
 #[derive(Clone, PartialEq, Message)]
-pub struct Account {
+pub struct UserEntry {
     /// The user's name, password hash and sorted roles.
     #[prost(message, required, tag = "1")]
     pub user: User,
@@ -54,7 +54,7 @@ pub struct Account {
     pub epoch: u64,
 }
 
-impl Account {
+impl UserEntry {
     /// Whether the user has been granted the named role.
     pub fn has_role(&self, name: &str) -> bool {
         self.user.roles.binary_search_by(|role| role.as_str().cmp(name)).is_ok()
@@ -103,7 +103,7 @@ impl Auth {
     }
 
     /// Looks up a user by name.
-    pub fn account(&self, name: &str) -> Result<&Account, Error> {
+    pub fn account(&self, name: &str) -> Result<&UserEntry, Error> {
         self.users.get(name).map(|account| &**account).ok_or(Error::UserNotFound)
     }
 
@@ -122,7 +122,7 @@ impl Auth {
         self.roles.keys().cloned().collect()
     }
 
-    pub(super) fn set_account(&mut self, account: Account) -> Result<(), Error> {
+    pub(super) fn set_account(&mut self, account: UserEntry) -> Result<(), Error> {
         let name = checked_name(&account.user.name, Error::UserEmpty)?;
         self.resize(self.users.get(&name).map_or(0, |it| size(&it.user)), size(&account.user))?;
         self.users.insert(name, Arc::new(account));

@@ -9,7 +9,7 @@ use crate::command::Command;
 use crate::command::validation::requests;
 use crate::index::Index;
 use crate::lease::table::LEASE_BYTES;
-use crate::machine::Moment;
+use crate::machine::ReadView;
 use crate::rows::{Position, Version};
 
 /// A change in the size of the data.
@@ -52,7 +52,7 @@ impl Index {
     }
 }
 
-impl Moment {
+impl ReadView {
     /// The most that a command's puts and leases would add to the present data.
     pub fn growth_of(&self, command: &Command) -> Growth {
         match command {

@@ -1,8 +1,8 @@
 //! The memory used by the keyspace, with live data and history counted separately.
 
-use health::capacity::{Holdings, SET_ASIDE_BYTES};
+use health::capacity::{DataMemory, SET_ASIDE_BYTES};
 
-use crate::machine::Moment;
+use crate::machine::ReadView;
 use crate::rows::Position;
 
 /// The approximate memory per key of the tree that counts keys by range (`counts.rs`).
@@ -27,12 +27,12 @@ fn share(bytes: u64, part: u64, whole: u64) -> u64 {
     (u128::from(bytes) * u128::from(part.min(whole)) / u128::from(whole.max(1))) as u64
 }
 
-impl Moment {
+impl ReadView {
     /// The current memory use of the index, together with the store's index of its rows.
     ///
     /// The totals are exact counts. Live keys and history share tree leaves, so the leaves' memory
     /// is split between them in proportion to row counts and key lengths.
-    pub fn holdings(&self, store: IndexSizes) -> Holdings {
+    pub fn holdings(&self, store: IndexSizes) -> DataMemory {
         let index = self.index().read();
         let (keys, leases) = (index.keys.live_count() as u64, index.leases.count());
         let (table_bytes, attachment_bytes) = index.leases.memory_bytes();
@@ -42,7 +42,7 @@ impl Moment {
         let lease_row_bytes = share(live_row_bytes, leases, keys + leases);
         let old_bytes =
             index.older.memory_bytes() + index.range_deletion_bytes + index.times.memory_bytes();
-        Holdings {
+        DataMemory {
             key_bytes: live_name_bytes
                 + (live_row_bytes - lease_row_bytes)
                 + attachment_bytes as u64

@@ -1,4 +1,4 @@
-//! `Machine`, the writer's state, and `Moment`, the point-in-time view that it gives to readers.
+//! `Machine`, the writer's state, and `ReadView`, the point-in-time view that it gives to readers.
 
 pub(crate) mod alarms;
 pub(crate) mod changes;
@@ -72,7 +72,7 @@ impl Status {
 /// A point-in-time view of the keyspace between two batches. While it is held, compaction removes
 /// no revision that was readable then, nor any later one.
 #[derive(Clone)]
-pub struct Moment(Arc<Published>);
+pub struct ReadView(Arc<Published>);
 
 struct Published {
     index: SharedIndex,
@@ -81,7 +81,7 @@ struct Published {
     _pin: Option<Arc<i64>>,
 }
 
-impl Moment {
+impl ReadView {
     /// The revisions and counts at the time of this view.
     pub fn status(&self) -> Status {
         self.0.status
@@ -102,13 +102,13 @@ impl Moment {
     }
 }
 
-impl Default for Moment {
+impl Default for ReadView {
     fn default() -> Self {
         Machine::default().moment()
     }
 }
 
-impl fmt::Debug for Moment {
+impl fmt::Debug for ReadView {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.status().fmt(f)
     }
@@ -121,7 +121,7 @@ pub struct Machine {
     pub(crate) controls: Controls,
     /// Only the counts of operations are kept here.
     pub(crate) counters: Status,
-    /// One `Arc` per compacted revision, oldest first. Each `Moment` holds a clone, which keeps
+    /// One `Arc` per compacted revision, oldest first. Each `ReadView` holds a clone, which keeps
     /// physical compaction from going past that revision.
     pins: VecDeque<Arc<i64>>,
     reclaimed: i64,
@@ -198,7 +198,7 @@ impl Machine {
     }
 
     /// Returns a view of the current state. Give it to readers only once all batches are committed.
-    pub fn moment(&mut self) -> Moment {
+    pub fn moment(&mut self) -> ReadView {
         let Meta { revision, compacted, floor, skipped, .. } = self.meta;
         if self.pins.back().is_none_or(|pin| **pin != compacted) {
             self.pins.push_back(Arc::new(compacted));
@@ -219,11 +219,11 @@ impl Machine {
             ..self.counters
         };
         let (controls, _pin) = (self.controls.clone(), self.pins.back().cloned());
-        Moment(Arc::new(Published { index: self.index.clone(), status, controls, _pin }))
+        ReadView(Arc::new(Published { index: self.index.clone(), status, controls, _pin }))
     }
 
     /// Does one bounded step of physical compaction between batches, and returns the rows to commit
-    /// atomically. `None` if there is nothing to do, or a reader's `Moment` still needs the rows.
+    /// atomically. `None` if there is nothing to do, or a reader's `ReadView` still needs the rows.
     ///
     /// If `has_memory` is false, it skips the rewrites that strip the values of
     /// keys deleted exactly at the compacted revision. The next compaction removes those values.

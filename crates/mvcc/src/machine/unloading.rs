@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use super::{Machine, Moment, Published};
+use super::{Machine, Published, ReadView};
 use crate::index::SharedIndex;
 
 impl Machine {
-    /// Whether any reader still holds a `Moment` (a point-in-time view), keeping the index alive.
+    /// Whether any reader still holds a `ReadView` (a point-in-time view), keeping the index alive.
     pub fn has_readers(&self) -> bool {
         self.pins.iter().any(|pin| Arc::strong_count(pin) > 1)
     }
@@ -17,10 +17,10 @@ impl Machine {
     }
 }
 
-impl Moment {
+impl ReadView {
     /// A copy with only the status, users and alarms. It has no keys, so no reader may use it.
-    pub fn without_index(&self) -> Moment {
-        Moment(Arc::new(Published {
+    pub fn without_index(&self) -> ReadView {
+        ReadView(Arc::new(Published {
             index: SharedIndex::default(),
             status: self.0.status,
             controls: self.0.controls.clone(),

@@ -1,4 +1,4 @@
-//! `Reader`, which reads a point-in-time view (`Moment`) of the keyspace within a memory budget.
+//! `Reader`, which reads a point-in-time view (`ReadView`) of the keyspace within a memory budget.
 
 use bytes::Bytes;
 use etcd_proto::Error;
@@ -6,13 +6,13 @@ use etcd_proto::times::{TimesRequest, TimesResponse};
 
 use crate::auth::{Auth, AuthData, Slot};
 use crate::command::Lease;
-use crate::machine::Moment;
+use crate::machine::ReadView;
 use crate::read::query::{MAX_BUDGET_BYTES, Query};
 use crate::rows::Rows;
 
-/// The keys and their history as of one [`Moment`]. It delays physical compaction: drop it soon.
+/// The keys and their history as of one [`ReadView`]. It delays physical compaction: drop it soon.
 pub struct Reader {
-    moment: Moment,
+    moment: ReadView,
     rows: Box<dyn Rows + Send + Sync>,
     budget_bytes: usize,
     spare_work_bytes: usize,
@@ -20,7 +20,7 @@ pub struct Reader {
 
 impl Reader {
     /// Creates a reader. `rows` must not change, and must be no older than `moment`.
-    pub fn new(moment: Moment, rows: impl Rows + Send + Sync + 'static) -> Self {
+    pub fn new(moment: ReadView, rows: impl Rows + Send + Sync + 'static) -> Self {
         Reader { moment, rows: Box::new(rows), budget_bytes: MAX_BUDGET_BYTES, spare_work_bytes: 0 }
     }
 

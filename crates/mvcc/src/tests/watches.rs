@@ -7,7 +7,7 @@ use etcd_proto::{
 };
 
 use super::Store;
-use crate::watch::{Common, Hub, Limits, Page, Response, StreamId};
+use crate::watch::{Hub, Limits, Page, Response, SharedCounters, StreamId};
 use crate::{Command, KeyRange};
 
 pub const STREAM: StreamId = 0;
@@ -244,7 +244,7 @@ fn invalid_and_excess_watchers_are_rejected_and_the_stream_continues() {
 
 #[test]
 fn the_hubs_of_a_replica_share_the_limit_on_watchers() {
-    let (limits, common) = (Limits { watchers: 1, ..Limits::default() }, Common::default());
+    let (limits, common) = (Limits { watchers: 1, ..Limits::default() }, SharedCounters::default());
     let [mut one, mut other] = [(); 2].map(|()| Member::with(Hub::sharing(limits, common.clone())));
     one.watch(from(0));
     other.watch(from(0));
@@ -268,7 +268,7 @@ fn a_watcher_beyond_the_limit_on_names_is_told_so() {
 #[test]
 fn the_hubs_of_a_replica_share_the_limit_on_ranges_with_one_prefix() {
     const RANGES: u16 = 4096;
-    let common = Common::default();
+    let common = SharedCounters::default();
     let mut members =
         [(); 16].map(|()| Member::with(Hub::sharing(Limits::default(), common.clone())));
     let is_accepted = |member: &mut Member, number: u16| {

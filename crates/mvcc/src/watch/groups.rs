@@ -8,7 +8,7 @@ use etcd_proto::Event;
 
 use super::response::{Encoded, encode, revision_of};
 use super::selector::{Selector, shared_length};
-use super::shared_counters::Common;
+use super::shared_counters::SharedCounters;
 use super::{StreamId, WatchId};
 use crate::planted::{Bug, is_planted};
 
@@ -54,13 +54,13 @@ pub(super) struct Groups {
     retained_bytes: usize,
     /// The part of `retained_bytes` that `common` has counted.
     reported_bytes: usize,
-    pub common: Common,
+    pub common: SharedCounters,
     pub watchers: usize,
     pub watchers_with_previous: usize,
 }
 
 impl Groups {
-    pub fn new(common: Common) -> Self {
+    pub fn new(common: SharedCounters) -> Self {
         Groups { common, ..Groups::default() }
     }
 

@@ -11,7 +11,7 @@ use super::fetch::Page;
 use super::groups::Groups;
 use super::limits::Limits;
 use super::response::revision_of;
-use super::shared_counters::Common;
+use super::shared_counters::SharedCounters;
 use super::stream::{Delivery, Shared, Stream};
 use crate::Changes;
 use crate::planted::{Bug, is_planted};
@@ -62,7 +62,7 @@ impl Hub {
     }
 
     /// Creates an empty hub whose `limits` apply jointly to all hubs with a clone of `common`.
-    pub fn sharing(limits: Limits, common: Common) -> Self {
+    pub fn sharing(limits: Limits, common: SharedCounters) -> Self {
         let shared = Shared { limits, groups: Groups::new(common), ..Shared::default() };
         Hub { shared, streams: Streams::default() }
     }

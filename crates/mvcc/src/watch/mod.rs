@@ -16,7 +16,7 @@
 //!
 //! The caller feeds a [`Hub`] with changes, requests and *demand* (a stream has room for more
 //! responses), and carries out each [`Delivery`].
-//! A replica may have a hub per thread. Each receives all changes, and they share a [`Common`].
+//! A replica may have a hub per thread. Each receives all changes, and they share a [`SharedCounters`].
 //! Read `hub.rs` first.
 
 mod fetch;
@@ -34,7 +34,7 @@ pub use fetch::{Fetch, Page};
 pub use hub::{Counts, Hub};
 pub use limits::Limits;
 pub use response::Response;
-pub use shared_counters::Common;
+pub use shared_counters::SharedCounters;
 pub use stream::Delivery;
 
 /// Identifies a stream of watchers. The caller never reuses one.

@@ -18,7 +18,7 @@ const MAX_SELECTORS_PER_PREFIX: usize = 4096;
 
 /// State shared between hubs, which enforce [`Limits`](super::Limits) jointly through its clones.
 #[derive(Clone, Debug, Default)]
-pub struct Common {
+pub struct SharedCounters {
     totals: Arc<Totals>,
     pub(super) searches: Searches,
 }
@@ -41,7 +41,7 @@ struct Selectors {
     per_prefix: BTreeMap<Bytes, usize>,
 }
 
-impl Common {
+impl SharedCounters {
     /// Counts a watcher and the bytes that its range adds, unless either would exceed its limit.
     pub(super) fn try_add_watcher(
         &self,
@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_hub_retains_what_the_others_leave_or_an_equal_share() {
-        let common = Common::default();
+        let common = SharedCounters::default();
         assert_eq!(common.retention_bytes(0, 100), 100);
         common.retain(0, 100);
         assert_eq!(common.retention_bytes(0, 100), 50);
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn a_rejected_watcher_counts_for_nothing() {
-        let common = Common::default();
+        let common = SharedCounters::default();
         assert!(common.try_add_watcher(MAX_SELECTOR_BYTES, 2).is_ok());
         assert_eq!(
             [1, 0, 0].map(|bytes| common.try_add_watcher(bytes, 2).is_ok()),

@@ -13,7 +13,7 @@ use super::algorithms::ALGORITHMS;
 use super::certificate_fields::AltNames;
 use super::diagnosis::hosts;
 use super::error::TlsError;
-use super::go_compatibility::StandIn;
+use super::go_compatibility::SubstituteCertificate;
 use super::ipv6_alias::unalias;
 use super::loaded::{Files, Loaded};
 use super::node_names::Names;

@@ -30,20 +30,22 @@ const TRUE: [u8; 3] = [0x01, 0x01, 0xff];
 const VERSION_3: [u8; 5] = [0xa0, 0x03, 0x02, 0x01, 0x02];
 
 #[derive(Debug)]
-pub(crate) struct StandIn<'a> {
+pub(crate) struct SubstituteCertificate<'a> {
     /// The modified copy, or the original certificate if it needs no change.
     pub der: CertificateDer<'a>,
     /// The signed parts of the copy and of the original.
     signed: Option<(Vec<u8>, &'a [u8])>,
 }
 
-impl<'a> StandIn<'a> {
+impl<'a> SubstituteCertificate<'a> {
     pub fn of_leaf(der: &'a [u8]) -> Self {
-        StandIn::copy(der, true).unwrap_or(StandIn { der: der.into(), signed: None })
+        SubstituteCertificate::copy(der, true)
+            .unwrap_or(SubstituteCertificate { der: der.into(), signed: None })
     }
 
     pub fn of_issuer(der: &'a [u8]) -> Self {
-        StandIn::copy(der, false).unwrap_or(StandIn { der: der.into(), signed: None })
+        SubstituteCertificate::copy(der, false)
+            .unwrap_or(SubstituteCertificate { der: der.into(), signed: None })
     }
 
     fn copy(der: &'a [u8], is_leaf: bool) -> Option<Self> {
@@ -79,7 +81,7 @@ impl<'a> StandIn<'a> {
         {
             signed = sequence(&VERSION_3, contents(&signed)?);
         }
-        (signed != original).then(|| StandIn {
+        (signed != original).then(|| SubstituteCertificate {
             der: sequence(&signed, signature).into(),
             signed: Some((signed, original)),
         })
@@ -90,7 +92,7 @@ impl<'a> StandIn<'a> {
 #[derive(Debug)]
 pub(crate) struct OnOriginals<'a>(
     pub &'static dyn SignatureVerificationAlgorithm,
-    pub &'a [StandIn<'a>],
+    pub &'a [SubstituteCertificate<'a>],
 );
 
 impl SignatureVerificationAlgorithm for OnOriginals<'_> {

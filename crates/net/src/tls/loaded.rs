@@ -8,7 +8,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{Error, ServerConfig};
 
 use super::error::TlsError;
-use super::go_compatibility::StandIn;
+use super::go_compatibility::SubstituteCertificate;
 use super::pem_file::{certificates, private_key};
 use super::policy::{ClientCertificates, Policy};
 use super::provider::provider;
@@ -98,7 +98,7 @@ fn certified_key(certificate: &Path, key: &Path) -> Result<Arc<CertifiedKey>, Tl
     let chain = certificates(certificate)?;
     let signer = provider().key_provider.load_private_key(private_key(key)?);
     let signer = signer.map_err(|_| TlsError::new(key, UNSUPPORTED_KEY))?;
-    let leaf = StandIn::of_leaf(&chain[0]).der.into_owned();
+    let leaf = SubstituteCertificate::of_leaf(&chain[0]).der.into_owned();
     match CertifiedKey::new(vec![leaf], signer.clone()).keys_match() {
         Ok(()) => Ok(Arc::new(CertifiedKey::new(chain, signer))),
         Err(Error::InconsistentKeys(_)) => {

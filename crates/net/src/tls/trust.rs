@@ -20,7 +20,7 @@ use x509_parser::x509::X509Version;
 
 use super::algorithms::ALGORITHMS;
 use super::certificate_fields::parse;
-use super::go_compatibility::{OnOriginals, StandIn};
+use super::go_compatibility::{OnOriginals, SubstituteCertificate};
 
 /// The end of a connection that presents a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,10 +67,10 @@ impl Trust {
         if self.certificates.iter().any(|trusted| **trusted == **leaf) {
             return check_all(vec![leaf.to_vec()]);
         }
-        // webpki rejects some certificates that Go accepts, so it gets adjusted copies (`StandIn`).
+        // webpki rejects some certificates that Go accepts, so it gets adjusted copies (`SubstituteCertificate`).
         // `OnOriginals` makes it verify the signatures of the originals.
-        let mut chain = vec![StandIn::of_leaf(leaf)];
-        chain.extend(intermediates.iter().map(|it| StandIn::of_issuer(it)));
+        let mut chain = vec![SubstituteCertificate::of_leaf(leaf)];
+        chain.extend(intermediates.iter().map(|it| SubstituteCertificate::of_issuer(it)));
         let issuers = Vec::from_iter(chain[1..].iter().map(|it| it.der.clone()));
         let algorithms = Vec::from_iter(ALGORITHMS.all.iter().map(|it| OnOriginals(*it, &chain)));
         let algorithms: Vec<&dyn SignatureVerificationAlgorithm> =
@@ -84,15 +84,23 @@ impl Trust {
         };
         let accept = |path: &VerifiedPath<'_>| check_all(certificates(path)).map(drop);
         EndEntityCert::try_from(&chain[0].der)?
-            .verify_for_usage(&algorithms, &self.anchors, &issuers, now, Later, None, Some(&accept))
+            .verify_for_usage(
+                &algorithms,
+                &self.anchors,
+                &issuers,
+                now,
+                DeferredUsageCheck,
+                None,
+                Some(&accept),
+            )
             .map(|path| certificates(&path))
     }
 }
 
 /// Leaves extendedKeyUsage to [`check`], because webpki does not know anyExtendedKeyUsage.
-struct Later;
+struct DeferredUsageCheck;
 
-impl ExtendedKeyUsageValidator for Later {
+impl ExtendedKeyUsageValidator for DeferredUsageCheck {
     fn validate(&self, _: KeyPurposeIdIter<'_, '_>) -> Result<(), Error> {
         Ok(())
     }

@@ -10,7 +10,7 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 
 use super::algorithms::ALGORITHMS;
 use super::certificate_fields::parse;
-use super::go_compatibility::StandIn;
+use super::go_compatibility::SubstituteCertificate;
 use super::policy::Policy;
 use super::trust::{Trust, Usage, to_rustls};
 
@@ -31,7 +31,12 @@ macro_rules! verify_handshakes {
             leaf: &CertificateDer<'_>,
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            rustls::crypto::$name(message, &StandIn::of_leaf(leaf).der, signature, &ALGORITHMS)
+            rustls::crypto::$name(
+                message,
+                &SubstituteCertificate::of_leaf(leaf).der,
+                signature,
+                &ALGORITHMS,
+            )
         }
     };
 }

@@ -17,7 +17,7 @@ use raft::RpcError;
 use tokio::sync::oneshot;
 
 use super::{AcceptorDestination, AcceptorLink, AcceptorRoute, CallId};
-use crate::link::{Destination, Ended, Link};
+use crate::link::{CallResult, Destination, Link};
 use crate::transport::client::PeerClient;
 
 /// The link for large values to one acceptor. Clones share it.
@@ -147,7 +147,7 @@ impl Destination for Lane {
         result
     }
 
-    fn end(&self, ended: Vec<Ended<LaneCallId, Reply>>) {
+    fn end(&self, ended: Vec<CallResult<LaneCallId, Reply>>) {
         self.acceptor.end(ended.into_iter().map(|(it, result)| (it.id, result)).collect());
     }
 

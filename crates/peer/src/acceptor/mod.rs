@@ -11,8 +11,8 @@ use raft::RpcError;
 use service::node::context::context;
 use tokio::sync::oneshot;
 
-use super::batch::{Batch, BatchCalls, BatchReplies, Held};
-use super::link::{Destination, Ended, Link};
+use super::batch::{Batch, BatchCalls, BatchReplies, BatchReservation};
+use super::link::{CallResult, Destination, Link};
 use super::timeouts;
 use super::transport::client::PeerClient;
 
@@ -29,7 +29,7 @@ pub struct ServeAcceptor {
     /// have been served.
     pub answer: oneshot::Sender<Vec<Reply>>,
     /// The calls' share of the memory budget for batches, held until they are served.
-    pub held: Held,
+    pub held: BatchReservation,
 }
 
 impl ServeAcceptor {
@@ -38,7 +38,7 @@ impl ServeAcceptor {
     pub async fn ask(
         acceptor: &Recipient<ServeAcceptor>,
         calls: Vec<Call>,
-        held: Held,
+        held: BatchReservation,
     ) -> Option<Vec<Reply>> {
         let (answer, replies) = oneshot::channel();
         acceptor.try_send(ServeAcceptor { calls, answer, held }).ok()?;
@@ -176,7 +176,7 @@ impl Destination for AcceptorDestination {
     }
 
     /// Reports the results without error details: a round just goes on with the other acceptors.
-    fn end(&self, ended: Vec<Ended<CallId, Reply>>) {
+    fn end(&self, ended: Vec<CallResult<CallId, Reply>>) {
         let replies = ended.into_iter().map(|(id, result)| (id, result.ok())).collect();
         self.reply_to.do_send(Replies { from: self.acceptor.clone(), replies });
     }

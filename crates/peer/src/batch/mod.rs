@@ -26,7 +26,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use storage::encode_behind;
 use xxhash_rust::xxh3::xxh3_64;
 
-use self::numbers::Numbers;
+use self::numbers::IntegerLimit;
 
 /// The newest version of the wire format that this release reads and writes.
 pub const WIRE_VERSION: u8 = 15;
@@ -82,7 +82,7 @@ pub const BATCH_PATH: &str = "/peer/v1/batch";
 pub const BATCH_CONTENT_TYPE: &str = "application/x-gryadka-batch";
 
 /// A batch's reservation from the memory budget for batches that are being read or served.
-pub type Held = Option<service::memory::Reservation>;
+pub type BatchReservation = Option<service::memory::Reservation>;
 
 /// Calls from one node to another.
 #[derive(Debug, Serialize, Deserialize)]
@@ -207,7 +207,7 @@ fn decode_within<T: DeserializeOwned>(body: &[u8], numbers: usize) -> Result<T, 
         },
         [theirs, ..] => return Err(WireError::Version { theirs }),
     };
-    let mut message = postcard::Deserializer::from_flavor(Numbers::new(rest, numbers));
+    let mut message = postcard::Deserializer::from_flavor(IntegerLimit::new(rest, numbers));
     let decoded =
         T::deserialize(&mut message).and_then(|decoded| Ok((decoded, message.finalize()?)));
     match decoded {

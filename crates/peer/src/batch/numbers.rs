@@ -9,18 +9,18 @@ const MAX_RESERVED_ITEMS: usize = 256;
 /// A postcard input that fails after `left` more integers, counting lengths and enum tags. Three
 /// one-byte integers can decode to an item of hundreds of bytes. Strings and byte values are not
 /// counted, because they take no more memory than their encoded size.
-pub struct Numbers<'de> {
+pub struct IntegerLimit<'de> {
     bytes: Slice<'de>,
     left: usize,
 }
 
-impl<'de> Numbers<'de> {
+impl<'de> IntegerLimit<'de> {
     pub fn new(bytes: &'de [u8], most: usize) -> Self {
-        Numbers { bytes: Slice::new(bytes), left: most }
+        IntegerLimit { bytes: Slice::new(bytes), left: most }
     }
 }
 
-impl<'de> Flavor<'de> for Numbers<'de> {
+impl<'de> Flavor<'de> for IntegerLimit<'de> {
     type Remainder = &'de [u8];
     type Source = &'de [u8];
 

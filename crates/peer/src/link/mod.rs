@@ -24,7 +24,7 @@ use window::Window;
 use super::batch::MAX_BATCH_CALLS;
 
 /// A call's ID, and its reply or error.
-pub type Ended<CallId, Reply> = (CallId, Result<Reply, RpcError>);
+pub type CallResult<CallId, Reply> = (CallId, Result<Reply, RpcError>);
 
 /// The other end of a link: its message types, its transport, and the delivery of results.
 pub trait Destination: 'static {
@@ -71,7 +71,7 @@ pub trait Destination: 'static {
     ) -> impl Future<Output = Result<Vec<Self::Reply>, RpcError>>;
 
     /// Delivers the results to the callers.
-    fn end(&self, ended: Vec<Ended<Self::CallId, Self::Reply>>);
+    fn end(&self, ended: Vec<CallResult<Self::CallId, Self::Reply>>);
 
     /// Discards a call that fault injection has dropped, or whose reply it has dropped. The caller
     /// is not notified, and waits for its own timeout.

@@ -30,7 +30,7 @@ impl Destination for Answering {
         Ok(calls)
     }
 
-    fn end(&self, ended: Vec<Ended<bool, ()>>) {
+    fn end(&self, ended: Vec<CallResult<bool, ()>>) {
         ended.iter().for_each(|(_, reply)| self.0.send(reply.is_ok()).unwrap());
     }
 

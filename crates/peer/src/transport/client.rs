@@ -18,7 +18,7 @@ use net::dns::Responder;
 use prometheus::IntCounter;
 use raft::RpcError;
 use service::node::clocks;
-use service::node::clocks::Reading;
+use service::node::clocks::ClockReading;
 use service::node::context::context;
 use tokio_rustls::rustls;
 
@@ -68,7 +68,7 @@ pub struct PeerClient {
 struct ClockProbe {
     asked: Cell<Option<Instant>>,
     /// The latest reading, kept until the replies show that the expected node sent it.
-    reading: Cell<Option<Reading>>,
+    reading: Cell<Option<ClockReading>>,
 }
 
 struct Copies {
@@ -374,7 +374,7 @@ impl PeerClient {
         }
         if asked_clock_at.is_some() {
             let header = response.header(clocks::HEADER);
-            self.clock.reading.set(header.and_then(|it| Reading::parse(it, asked_clock_at)));
+            self.clock.reading.set(header.and_then(|it| ClockReading::parse(it, asked_clock_at)));
         }
         let replies = decode(&response.body).inspect_err(|_| self.pool.report(Responder::Unknown));
         replies.map_err(|error| Failure::MaybeServed(error.to_string().into()))

@@ -25,9 +25,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
-use identity::bootstrap_evidence::{Observation, Obstacle};
+use identity::bootstrap_evidence::{BootstrapObstacle, Observation};
 use identity::start::{Flags, Peers, Responses, Start, choose};
-use identity::{ClusterId, FeatureLevel, Founding, Nonce, ReplicaId, RestoreMark};
+use identity::{ClusterId, ClusterIdBuilder, FeatureLevel, Nonce, ReplicaId, RestoreMark};
 use os::lock;
 use storage::encode_at;
 use tokio::time::{Instant, sleep, timeout};
@@ -41,7 +41,7 @@ use crate::repair::condition::Event;
 use crate::repair::reports::SelfRepair;
 use crate::replica::Replica;
 use crate::storage::job::Job;
-use crate::storage::log::Belonging;
+use crate::storage::log::ClusterRecord;
 use crate::transport::peers::End;
 use crate::types::{Member, Published};
 
@@ -57,7 +57,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 const PEERS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The identity that each other member has reported, or `None` if it did not respond.
-type Answers = [(ReplicaId, Option<Identity>)];
+type PeerIdentities = [(ReplicaId, Option<Identity>)];
 
 /// Why a replica does not know its cluster.
 enum NoCluster {
@@ -71,10 +71,10 @@ enum NoCluster {
 
 /// The other members' responses about a replica with a new store.
 #[derive(Default)]
-struct Testimony {
+struct PeerReports {
     responses: Responses,
     /// The cluster that knows this store's nonce.
-    belonging: Option<Belonging>,
+    belonging: Option<ClusterRecord>,
     objection: Option<Cause>,
     /// Why a response is inconclusive.
     unsure: Option<String>,
@@ -244,7 +244,7 @@ impl Replica {
     }
 
     /// Asks the peers about their cluster. Then resumes, joins or bootstraps, as `choose` says.
-    async fn find_cluster(&self) -> Result<Belonging, NoCluster> {
+    async fn find_cluster(&self) -> Result<ClusterRecord, NoCluster> {
         let me = self.settings.id;
         let mut answers = match self.settings.joins {
             // A joining replica need not ask: the leader checks its nonce when it asks to join.
@@ -259,7 +259,7 @@ impl Replica {
             };
             self.discovery.observe(*id, seen);
         }
-        let Testimony { responses, belonging, objection, unsure } = self.testimony(&answers);
+        let PeerReports { responses, belonging, objection, unsure } = self.testimony(&answers);
         answers.retain(|(id, _)| self.settings.members.contains_key(id));
         let flags = Flags {
             self_repair: self.repairs_itself(),
@@ -275,7 +275,7 @@ impl Replica {
             (Start::Resume, _) => Ok(belonging.expect("a peer knows its store")),
             (Start::Rejoin, _) => Err(NoCluster::Lost),
             (Start::Exit, _) => Err(NoCluster::Never(objection())),
-            (Start::Wait(Obstacle::Disputed), _) => Err(NoCluster::NotYet(format!(
+            (Start::Wait(BootstrapObstacle::Disputed), _) => Err(NoCluster::NotYet(format!(
                 "{}; alternatively, that member has the wrong data directory",
                 objection().explain(&replacement(me))
             ))),
@@ -291,7 +291,7 @@ impl Replica {
 
     /// Asks the initial members again. One round of replies does not show that all were empty at
     /// the same time: between the replies, two may have bootstrapped and one of them lost its disk.
-    async fn confirm_members(&self, found: Belonging) -> Result<Belonging, NoCluster> {
+    async fn confirm_members(&self, found: ClusterRecord) -> Result<ClusterRecord, NoCluster> {
         let again = self.identify(&self.settings.members).await;
         let mut clusters = again.iter().filter_map(|(_, it)| it.as_ref()?.cluster);
         if self.found_with(&again)?.cluster != found.cluster
@@ -302,8 +302,8 @@ impl Replica {
         Ok(found)
     }
 
-    fn testimony(&self, answers: &Answers) -> Testimony {
-        let (me, own, mut said) = (self.settings.id, self.nonce(), Testimony::default());
+    fn testimony(&self, answers: &PeerIdentities) -> PeerReports {
+        let (me, own, mut said) = (self.settings.id, self.nonce(), PeerReports::default());
         said.responses.asked = answers.len();
         for (witness, identity) in answers {
             let Some(Identity { cluster: Some(cluster), founders, nonces, .. }) = identity else {
@@ -325,7 +325,7 @@ impl Replica {
                 Some(known) if *known == own || self.forgets_nonces() => {
                     said.responses.know_this_store += 1;
                     let founders = founders.clone();
-                    said.belonging.get_or_insert(Belonging { cluster: *cluster, founders });
+                    said.belonging.get_or_insert(ClusterRecord { cluster: *cluster, founders });
                 }
                 Some(_) => {
                     said.responses.know_another_store += 1;
@@ -348,7 +348,7 @@ impl Replica {
     }
 
     /// Computes the new cluster's ID, provided that all initial members have responded.
-    fn found_with(&self, answers: &Answers) -> Result<Belonging, NoCluster> {
+    fn found_with(&self, answers: &PeerIdentities) -> Result<ClusterRecord, NoCluster> {
         let silent: Vec<String> = answers
             .iter()
             .filter(|(_, identity)| identity.is_none())
@@ -372,7 +372,7 @@ impl Replica {
             }
             founders.insert(id, identity.nonce);
         }
-        Ok(Belonging { cluster: self.id_of(&founders, FeatureLevel::NEWEST), founders })
+        Ok(ClusterRecord { cluster: self.id_of(&founders, FeatureLevel::NEWEST), founders })
     }
 
     /// The feature level at which these initial members bootstrapped `cluster`, if they did.
@@ -385,7 +385,7 @@ impl Replica {
     }
 
     fn id_of(&self, founders: &BTreeMap<ReplicaId, Nonce>, level: FeatureLevel) -> ClusterId {
-        let mut founding = Founding::new(self.founding(level).unwrap_or_default());
+        let mut founding = ClusterIdBuilder::new(self.founding(level).unwrap_or_default());
         founders.values().for_each(|nonce| founding.add(*nonce));
         founding.id()
     }
@@ -415,7 +415,7 @@ impl Replica {
     }
 
     /// Asks a running member to record that this replica has joined.
-    async fn join(&self) -> Result<Belonging, NoCluster> {
+    async fn join(&self) -> Result<ClusterRecord, NoCluster> {
         let id = self.settings.id;
         let (cluster, witnesses) = self.cluster_of_others().await.map_err(NoCluster::NotYet)?;
         for witness in witnesses {
@@ -426,7 +426,7 @@ impl Replica {
             let joined = self.peers.call_in(meant, to, Lane::Members, call, JOIN_TIMEOUT);
             match joined.await {
                 Ok(Reply::Joined(Published::Noted)) => {
-                    return Ok(Belonging { cluster, founders: BTreeMap::new() });
+                    return Ok(ClusterRecord { cluster, founders: BTreeMap::new() });
                 }
                 Ok(Reply::Joined(Published::OtherNonce)) if self.repairs_itself() => {
                     return Err(NoCluster::Lost);

@@ -17,11 +17,11 @@ pub struct Evidence<'a> {
     pub announced: &'a BTreeMap<ReplicaId, String>,
     /// Whether a cluster's initial members had the IDs in the flags.
     pub has_same_initial_ids: bool,
-    pub testimonies: Vec<Testimony>,
+    pub testimonies: Vec<PeerReport>,
 }
 
 /// The response of a member that this replica knows of only from a calling cluster's member list.
-pub enum Testimony {
+pub enum PeerReport {
     /// The member or its cluster was started with the same member list as this replica.
     SharesFlags,
     /// The member's cluster has removed the members with these IDs.
@@ -48,9 +48,9 @@ impl Evidence<'_> {
         let mut verdict = Match::Unknown;
         for testimony in &self.testimonies {
             verdict = match testimony {
-                Testimony::SharesFlags => return Match::Own,
-                Testimony::Retired { ids, .. } if self.explains_peers(ids) => return Match::Own,
-                Testimony::Retired { cluster, .. } => Match::Foreign(*cluster),
+                PeerReport::SharesFlags => return Match::Own,
+                PeerReport::Retired { ids, .. } if self.explains_peers(ids) => return Match::Own,
+                PeerReport::Retired { cluster, .. } => Match::Foreign(*cluster),
             };
         }
         verdict

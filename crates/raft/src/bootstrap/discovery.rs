@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use identity::bootstrap_evidence::{Observation, Signs};
+use identity::bootstrap_evidence::{ClusterEvidence, Observation};
 use identity::{ClusterId, ReplicaId};
 use os::lock;
 use tokio::time::Instant;
@@ -23,7 +23,7 @@ pub struct Discovery(Mutex<Learned>);
 
 #[derive(Default)]
 struct Learned {
-    signs: Signs<ReplicaId>,
+    signs: ClusterEvidence<ReplicaId>,
     /// The peer URLs in the newest membership announced by the cluster that called last.
     announced: Urls,
     /// The cluster that sent `announced`, and the position of that membership in its log.
@@ -42,7 +42,7 @@ impl Discovery {
     }
 
     /// The evidence so far that a cluster already exists, which rules out bootstrapping one.
-    pub fn signs(&self) -> Signs<ReplicaId> {
+    pub fn signs(&self) -> ClusterEvidence<ReplicaId> {
         lock(&self.0).signs.clone()
     }
 

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use identity::reasons::WRONGLY_ALONE;
 use identity::{ReplicaId, RestoreMark};
-use kv::Refusal;
+use kv::RequestError;
 use os::lock;
 
 use crate::replica::Replica;
@@ -59,12 +59,12 @@ impl Replica {
 
     /// Fails if the member is wrongly alone and a command would change data. Those are the same commands
     /// that a cluster rejects while it waits for a restore, except for the first login's.
-    pub(crate) fn check_not_alone(&self, commands: &[Command]) -> Result<(), Refusal> {
+    pub(crate) fn check_not_alone(&self, commands: &[Command]) -> Result<(), RequestError> {
         let changes_data = |command: &Command| {
             !command.is_admitted(RestoreMark::AWAITED) && !is_token_key(command)
         };
         match self.is_wrongly_alone() && commands.iter().any(changes_data) {
-            true => Err(Refusal::Failed(WRONGLY_ALONE.into())),
+            true => Err(RequestError::Failed(WRONGLY_ALONE.into())),
             false => Ok(()),
         }
     }

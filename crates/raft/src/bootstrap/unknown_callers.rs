@@ -6,7 +6,7 @@ use std::time::Duration;
 use identity::{FeatureLevel, ReplicaId};
 use tokio::time::Instant;
 
-use super::cluster_match::{Evidence, Match, Testimony};
+use super::cluster_match::{Evidence, Match, PeerReport};
 use crate::message::Identity;
 use crate::planted::ShortcutBug;
 use crate::repair::reports::{RepairCall, RepairReply};
@@ -61,15 +61,15 @@ impl Replica {
         }
     }
 
-    async fn testimony_of(&self, id: ReplicaId, url: &str, other: &Identity) -> Option<Testimony> {
+    async fn testimony_of(&self, id: ReplicaId, url: &str, other: &Identity) -> Option<PeerReport> {
         let cluster = other.cluster?;
         if FeatureLevel::supported().any(|level| self.founding(level) == other.started_with)
             || self.founding_level(cluster, &other.founders).is_some()
         {
-            return Some(Testimony::SharesFlags);
+            return Some(PeerReport::SharesFlags);
         }
         match self.ask(cluster, (id, url), RepairCall::Retired, self.election_timeout()).await {
-            Ok((RepairReply::Retired(ids), _)) => Some(Testimony::Retired { cluster, ids }),
+            Ok((RepairReply::Retired(ids), _)) => Some(PeerReport::Retired { cluster, ids }),
             Ok(_) | Err(_) => None,
         }
     }

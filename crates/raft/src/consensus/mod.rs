@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 pub use config::config;
 use identity::ReplicaId;
-use kv::{LogPosition, Refusal};
+use kv::{LogPosition, RequestError};
 use openraft::async_runtime::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::error::{ClientWriteError, Fatal, InitializeError, LinearizableReadError, RaftError};
@@ -73,9 +73,9 @@ pub struct Committed {
     pub response: Response,
 }
 
-/// The outcome of a proposal. `Err(NotLeader)` means that nothing was appended. The inner `Refusal`
+/// The outcome of a proposal. `Err(NotLeader)` means that nothing was appended. The inner `RequestError`
 /// says that the proposal failed, or that its outcome is unknown.
-pub type Proposed = Result<Result<Committed, Refusal>, NotLeader>;
+pub type Proposed = Result<Result<Committed, RequestError>, NotLeader>;
 
 /// The state that determines when this replica campaigns next.
 pub struct ElectionState {
@@ -348,7 +348,7 @@ async fn track_leadership(
 type WriteResult = Result<ClientWriteResponse<Types>, RaftError<Types, ClientWriteError<Types>>>;
 
 async fn outcome(write: impl Future<Output = WriteResult>, deadline: Instant) -> Proposed {
-    let unknown = |why: &str| Ok(Err(Refusal::Unknown(why.into())));
+    let unknown = |why: &str| Ok(Err(RequestError::Unknown(why.into())));
     let Ok(result) = timeout_at(deadline, write).await else {
         return unknown(
             "no quorum of replicas confirmed the write in time; it may still take effect",
@@ -365,7 +365,7 @@ async fn outcome(write: impl Future<Output = WriteResult>, deadline: Instant) ->
             }
             ClientWriteError::ChangeMembershipError(_)
             | ClientWriteError::PreconditionFailed(_) => {
-                Ok(Err(Refusal::Failed(error.to_string())))
+                Ok(Err(RequestError::Failed(error.to_string())))
             }
         },
         Err(RaftError::Fatal(error)) => {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use identity::generation::Generation;
 use identity::{ClusterId, Nonce, Raise};
 use kv::v2::Indexed;
-use kv::{Command, Key, LogPosition, Refusal};
+use kv::{Command, Key, LogPosition, RequestError};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -178,7 +178,7 @@ fn add_replies(lines: &mut Lines) {
         ("installed", Reply::Snapshot(SnapshotReply::Installed { vote: leader() })),
         ("not-installed", Reply::Snapshot(SnapshotReply::HigherVote { vote: candidate() })),
         ("read-index", Reply::ReadIndex(position)),
-        ("submitted", Reply::Submitted(Err(Refusal::Unknown("why".into())))),
+        ("submitted", Reply::Submitted(Err(RequestError::Unknown("why".into())))),
         ("changed", Reply::Changed(Ok(Changed::Done))),
         ("not-changed", Reply::Changed(Err(ChangeError::NotFound("why".into())))),
         ("noted", Reply::Noted),

@@ -26,7 +26,7 @@ use identity::ReplicaId;
 use os::lock;
 use tokio::time::Instant;
 
-use super::flapping::Outages;
+use super::flapping::QuorumLosses;
 use crate::message::{Call, Lane, Probed, Reply};
 use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
@@ -34,10 +34,10 @@ use crate::transport::reachability::{UNREACHED_ELECTIONS, is_quorum};
 use crate::types::{Metrics, elapsed_since};
 
 /// The state that the quorum check keeps from one tick to the next.
-struct Looks {
+struct CheckState {
     /// The term in which this replica leads, and when this check first saw it lead in that term.
     leads: Option<(u64, Instant)>,
-    outages: Outages,
+    outages: QuorumLosses,
     /// When this replica last probed the voters, and its last log index at that time.
     probed: Option<(Instant, Option<u64>)>,
     hands_over_at: Instant,
@@ -52,9 +52,9 @@ impl Replica {
     /// Checks the quorum periodically until the replica stops.
     pub(crate) async fn check_quorum(self) {
         let now = Instant::now();
-        let mut looks = Looks {
+        let mut looks = CheckState {
             leads: None,
-            outages: Outages::default(),
+            outages: QuorumLosses::default(),
             probed: None,
             hands_over_at: now,
             silent_until: None,
@@ -137,7 +137,7 @@ impl Replica {
     /// Checks that a quorum responds to this leader, and that its disk completes writes. Without
     /// acknowledgements the quorum `is_lost`. The leader also withholds heartbeats (`is_silent`) if
     /// no quorum responds to its probes either, or if its disk hangs.
-    fn check_responses(&self, now: Instant, metrics: &Metrics, looks: &mut Looks) {
+    fn check_responses(&self, now: Instant, metrics: &Metrics, looks: &mut CheckState) {
         if is_planted(self.settings.bug, Bug::HeartbeatsWithoutQuorum) {
             return;
         }
@@ -195,7 +195,7 @@ impl Replica {
         now: Instant,
         silence: Duration,
         distance: Duration,
-        looks: &mut Looks,
+        looks: &mut CheckState,
     ) {
         let longest = self.settings.election.1;
         if ShortcutBug::FallsSilentForNobody.is_planted() {
@@ -215,7 +215,7 @@ impl Replica {
 
     /// Checks that a quorum can call this replica, and that it can store data. If not, and another
     /// voter can lead, this replica lets the others campaign first, and hands over if it leads.
-    async fn check_callable(&self, now: Instant, metrics: &Metrics, looks: &mut Looks) {
+    async fn check_callable(&self, now: Instant, metrics: &Metrics, looks: &mut CheckState) {
         if is_planted(self.settings.bug, Bug::LeadsUnreachable) {
             return;
         }

@@ -25,7 +25,7 @@ use crate::planted::ShortcutBug;
 use crate::replica::settings::Settings;
 use crate::storage::log::SharedLog;
 use crate::transport::connections::{Connection, Connections};
-use crate::transport::election_order::Precedence;
+use crate::transport::election_order::ElectionOrder;
 use crate::transport::network::Network;
 use crate::transport::peers::OwnPeers;
 use crate::transport::reachability::QuorumCheck;
@@ -48,7 +48,7 @@ pub struct Failover {
     consensus: Consensus,
     peers: OwnPeers,
     quorum: Arc<QuorumCheck>,
-    precedence: Arc<Precedence>,
+    precedence: Arc<ElectionOrder>,
     log: SharedLog,
     leader_contact: Arc<LeaderContact>,
     connections: Arc<Connections>,
@@ -128,7 +128,7 @@ impl Failover {
         };
         pause += turn * rivals().filter(|id| **id < me).count() as u32;
         // A member that has just granted a pre-vote must not campaign, or it would split the vote,
-        // which takes a second to resolve. `Precedence` prevents such a split only if the rival has
+        // which takes a second to resolve. `ElectionOrder` prevents such a split only if the rival has
         // a lower ID.
         let has_granted = || {
             lock(&self.memory).pre_voted_at.is_some_and(|at| at.elapsed() < turn * DEFERRED_TURNS)

@@ -30,7 +30,7 @@ const MEMORY_ELECTIONS: u32 = 2_000;
 
 /// The outages of a member's terms as the leader.
 #[derive(Default)]
-pub struct Outages {
+pub struct QuorumLosses {
     /// When the ongoing outage will be counted as a further outage.
     repeats_at: Option<Instant>,
     in_a_row: u32,
@@ -42,7 +42,7 @@ pub struct Outages {
     times_replaced: u32,
 }
 
-impl Outages {
+impl QuorumLosses {
     /// Records that this member is not leading. It counts as replaced only once another leads.
     pub(crate) fn note_following(&mut self, has_leader: bool) {
         let was_replaced = has_leader && std::mem::take(&mut self.has_tried);
@@ -114,7 +114,7 @@ mod tests {
             (TIMEOUT, ZERO, true, &[]),
         ] {
             let start = Instant::now();
-            let mut outages = Outages::default();
+            let mut outages = QuorumLosses::default();
             let makes_way = |number: &u32| {
                 let now = start + 12 * *number * TIMEOUT;
                 assert!(!outages.makes_way(now, ZERO, distance, TIMEOUT, || true));
@@ -134,7 +134,7 @@ mod tests {
     fn one_long_outage_is_enough_while_a_follower_can_take_over() {
         for (has_replacement, expected) in [(true, &[9, 17][..]), (false, &[])] {
             let start = Instant::now();
-            let mut outages = Outages::default();
+            let mut outages = QuorumLosses::default();
             let makes_way = |second: &u32| {
                 let silence = *second * TIMEOUT;
                 outages.makes_way(start + silence, silence, ZERO, TIMEOUT, || has_replacement)
@@ -147,7 +147,7 @@ mod tests {
     fn a_leader_makes_way_only_if_a_replacement_appears_soon_after_the_outages() {
         for (second, expected) in [(20, true), (40, false)] {
             let start = Instant::now();
-            let mut outages = Outages::default();
+            let mut outages = QuorumLosses::default();
             let mut makes_way = |second: u32, silence, has_replacement| {
                 let now = start + second * TIMEOUT;
                 outages.makes_way(now, silence, ZERO, TIMEOUT, || has_replacement)

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use identity::ReplicaId;
-use kv::Refusal;
+use kv::RequestError;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::admission::{Admission, MAX_LEARNERS, MemberRequest};
@@ -88,7 +88,7 @@ impl Replica {
         let position = position?;
         if timeout_at(deadline, self.state.applied(position.index)).await.is_err() {
             let why = "timed out reading the current membership; try again";
-            return Ok(Err(Refusal::Failed(why.into()).into()));
+            return Ok(Err(RequestError::Failed(why.into()).into()));
         }
         if is_joint(self.state.members().membership.membership())
             && self.finish_change(deadline).await?.is_err()
@@ -328,7 +328,7 @@ impl Replica {
                 "the address was changed, but member {id} may not have learned it; restart it at \
                  {peer_url} while the other members are running"
             );
-            return Ok(Err(Refusal::Unknown(why).into()));
+            return Ok(Err(RequestError::Unknown(why).into()));
         }
         Ok(changed)
     }
@@ -380,7 +380,7 @@ impl Replica {
         let _in_flight = self.placement.handover.admit_entry_by(deadline).await?;
         Ok(match self.consensus.change_members(change, deadline).await? {
             Ok(_) => Ok(Changed::Done),
-            Err(Refusal::Failed(why)) => Err(ChangeError::Conflict(why)),
+            Err(RequestError::Failed(why)) => Err(ChangeError::Conflict(why)),
             Err(refusal) => Err(refusal.into()),
         })
     }

@@ -3,7 +3,7 @@
 //! commits the feature level at which the cluster was bootstrapped.
 
 use identity::{FeatureLevel, Raise};
-use kv::Refusal;
+use kv::RequestError;
 use os::lock;
 use tokio::time::Instant;
 
@@ -12,7 +12,7 @@ use crate::planted::ShortcutBug;
 use crate::repair::cause::Cause;
 use crate::repair::condition::Event;
 use crate::replica::Replica;
-use crate::storage::log::Belonging;
+use crate::storage::log::ClusterRecord;
 use crate::types::{Publication, Published, Request, Response};
 
 impl Replica {
@@ -23,24 +23,24 @@ impl Replica {
 
     /// The feature level at which the cluster was bootstrapped, if the applied state is below it.
     pub fn level_due(&self) -> Option<FeatureLevel> {
-        let Belonging { cluster, founders } = lock(&self.log).belonging.clone()?;
+        let ClusterRecord { cluster, founders } = lock(&self.log).belonging.clone()?;
         self.founding_level(cluster, &founders).filter(|level| *level > self.state.feature_level())
     }
 
     /// Appends a member's publication, on the leader. `NotLeader` means that nothing was appended,
-    /// `Refusal` that the append failed or may have, and `Published` whether the nonce is accepted.
+    /// `RequestError` that the append failed or may have, and `Published` whether the nonce is accepted.
     pub(crate) async fn publish(
         &self,
         publication: Publication,
         deadline: Instant,
-    ) -> Result<Result<Published, Refusal>, NotLeader> {
+    ) -> Result<Result<Published, RequestError>, NotLeader> {
         if let Some(refusal) = self.state.members().refusal_of(&publication) {
             return Ok(Ok(refusal));
         }
         if let Some(level) = self.level_due()
             && let Err(error) = self.append_raise(Raise::FeatureLevel(level), deadline).await?
         {
-            return Ok(Err(Refusal::Failed(error.to_string())));
+            return Ok(Err(RequestError::Failed(error.to_string())));
         }
         let _in_flight = self.placement.handover.admit_entry_by(deadline).await?;
         let written = self.consensus.propose(Request::Publish(publication), deadline).await?;

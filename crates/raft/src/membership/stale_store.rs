@@ -42,7 +42,7 @@ use crate::planted::{Bug, is_planted};
 use crate::repair::cause::Cause;
 use crate::repair::condition::Event;
 use crate::repair::history::may_refute;
-use crate::repair::reports::Roster;
+use crate::repair::reports::KnownMembership;
 use crate::replica::Replica;
 use crate::storage::job::Job;
 use crate::transport::peers::End;
@@ -63,11 +63,11 @@ const TICK: Duration = Duration::from_millis(100);
 const REMIND_EVERY: Duration = Duration::from_secs(10);
 
 /// The generation of this replica that each other member has recorded.
-type Noted = BTreeMap<ReplicaId, Generation>;
+type RecordedGenerations = BTreeMap<ReplicaId, Generation>;
 
 impl Replica {
     /// Waits until this replica may participate. Returns `None` if it has stopped.
-    pub(crate) async fn enter(&self) -> Option<Noted> {
+    pub(crate) async fn enter(&self) -> Option<RecordedGenerations> {
         while self.pass_fence().await {
             if let Some(noted) = self.announce_until_confirmed().await {
                 tokio::task::spawn_local(self.clone().reach_floor());
@@ -80,8 +80,8 @@ impl Replica {
     }
 
     /// Announces this replica until it may participate. Returns `None` if it stops or is stale.
-    async fn announce_until_confirmed(&self) -> Option<Noted> {
-        let (began, mut noted) = (Instant::now(), Noted::new());
+    async fn announce_until_confirmed(&self) -> Option<RecordedGenerations> {
+        let (began, mut noted) = (Instant::now(), RecordedGenerations::new());
         self.participation
             .set_reason("announcing this replica's restart to the other members".into());
         let mut has_checked_again = false;
@@ -137,7 +137,7 @@ impl Replica {
 
     /// Advances the store's generation about once a second while the log grows, and announces each
     /// generation. Keeps retrying unresponsive members.
-    pub(crate) async fn go_on_announcing(self, mut noted: Noted) {
+    pub(crate) async fn go_on_announcing(self, mut noted: RecordedGenerations) {
         let mut due = Instant::now() + MARK_EVERY;
         let (mut announced, mut reminded) = (self.generation(), Instant::now());
         loop {
@@ -174,7 +174,7 @@ impl Replica {
 
     /// Announces the newest generation to all members that have not recorded it. Returns `None` if
     /// the replica has stopped, or turns out to be stale.
-    async fn announce(&self, noted: &mut Noted, timeout: Duration) -> Option<()> {
+    async fn announce(&self, noted: &mut RecordedGenerations, timeout: Duration) -> Option<()> {
         let members = self.newest_members().await?;
         let own = self.generation();
         let left = members
@@ -294,7 +294,7 @@ impl Replica {
 
     /// The members as others have reported them to a replica with a new store.
     fn reported_members(&self) -> Option<StoredMembership> {
-        let Roster { voters, urls, .. } =
+        let KnownMembership { voters, urls, .. } =
             Some(self.repair.roster()).filter(|it| it.since.is_some())?;
         let nodes = urls.into_iter().map(|(id, peer_url)| (id, Member { peer_url, nonce: None }));
         Some(StoredMembership::new(None, membership_of(voters, nodes.collect())?))

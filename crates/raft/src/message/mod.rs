@@ -12,7 +12,7 @@ use bytes::Bytes;
 use identity::generation::Generation;
 use identity::{ClusterId, Nonce, Raise, ReplicaId};
 use kv::v2::Indexed;
-use kv::{Answer, Key, LogPosition, Refusal, Submission};
+use kv::{Key, KeyResponse, LogPosition, RequestError, Submission};
 use postcard::ser_flavors::Flavor;
 pub use raft_rpcs::{AppendResponse, VoteRequest};
 use serde::{Deserialize, Serialize};
@@ -184,7 +184,7 @@ pub enum ChangeError {
     NotFound(String),
     /// The change failed for another reason, or its outcome is unknown.
     #[error(transparent)]
-    Refused(#[from] Refusal),
+    Refused(#[from] RequestError),
 }
 
 /// A member's response to a probe.
@@ -222,7 +222,7 @@ pub enum Reply {
     /// To [`Call::ReadIndex`]: the log position that the caller must apply before it reads.
     ReadIndex(LogPosition),
     /// The outcome of the command in a [`Call::Submit`].
-    Submitted(Result<Answer, Refusal>),
+    Submitted(Result<KeyResponse, RequestError>),
     /// The outcome of a [`Call::Change`] or a [`Call::Raise`].
     Changed(Result<Changed, ChangeError>),
     /// An acknowledgement without data, as for a [`Call::Hello`].
@@ -260,7 +260,7 @@ pub enum Reply {
         members: StoredMembership,
     },
     /// The outcome of the command in a [`Call::Execute`].
-    Executed(Result<Box<Indexed<Output>>, Refusal>),
+    Executed(Result<Box<Indexed<Output>>, RequestError>),
 }
 
 /// The response to a chunk of a snapshot.

@@ -2,7 +2,7 @@
 
 use identity::{ClusterId, ReplicaId};
 
-use super::reports::Doubt;
+use super::reports::DistrustReason;
 
 /// Why a replica cannot participate with its store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -20,7 +20,7 @@ pub enum Cause {
     )]
     OlderCopy { witness: ReplicaId, known: u64, own: u64 },
     #[error("its store {}, and the other members have a quorum without it", .0.describe())]
-    Untrusted(Doubt),
+    Untrusted(DistrustReason),
     #[error("its state at entry {index} differs from that of a majority")]
     StateDiffers { index: u64 },
     #[error(
@@ -54,7 +54,7 @@ impl Cause {
     pub fn explain(&self, replacement: &str) -> String {
         match self {
             // This store may be the newest after all: peers reject it once a copy has run instead.
-            Cause::OlderCopy { .. } | Cause::Untrusted(Doubt::Stale) => format!(
+            Cause::OlderCopy { .. } | Cause::Untrusted(DistrustReason::Stale) => format!(
                 "{self}; if this member has a newer data directory, put that back. If this is its \
                  newest, a copy has run in its place: keep the directory, and start it with \
                  self-repair on, or {replacement}"
@@ -90,7 +90,7 @@ mod tests {
     #[test]
     fn a_store_that_may_be_the_newest_gets_a_remedy_that_needs_no_newer_one() {
         let ambiguous = Cause::OlderCopy { witness: 4, known: 7, own: 7 };
-        for cause in [ambiguous, Cause::Untrusted(Doubt::Stale)] {
+        for cause in [ambiguous, Cause::Untrusted(DistrustReason::Stale)] {
             let advice = cause.explain("replace it");
             assert!(advice.contains("If this is its newest"), "{advice}");
             assert!(!advice.contains("restore its newest data"), "{advice}");

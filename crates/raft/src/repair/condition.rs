@@ -10,7 +10,7 @@
 //!       diverged or rejected
 //! ```
 //!
-//! A *fenced* replica may have lost data, and a `Doubt` says why. Its *floor* is the log position
+//! A *fenced* replica may have lost data, and a `DistrustReason` says why. Its *floor* is the log position
 //! that it must reach to be trusted again. Only an intact replica campaigns. A fenced or stopped
 //! one neither votes nor acknowledges entries, and serves no client. `Stopped` is final: the
 //! process exits, or applies the [`Remedy`] and starts again in `Fenced`. The [module](super) has
@@ -21,7 +21,7 @@ use identity::start::Response;
 use serde::{Deserialize, Serialize};
 
 use super::cause::Cause;
-use super::reports::{Doubt, Position, SelfRepair};
+use super::reports::{DistrustReason, Position, SelfRepair};
 use crate::planted::ShortcutBug;
 
 /// The action that the process must take for a replica that has stopped.
@@ -52,11 +52,11 @@ pub enum Condition {
     #[default]
     Intact,
     /// The replica waits for a leader to readmit it, or for the reports of all voters.
-    Fenced(Doubt),
+    Fenced(DistrustReason),
     /// The replica follows a leader until its log reaches `floor`, the position that it must hold
     /// before it may campaign.
     CatchingUp {
-        doubt: Doubt,
+        doubt: DistrustReason,
         floor: Option<Position>,
     },
     Stopped {
@@ -81,7 +81,7 @@ pub enum Event {
     QuorumConfirmed,
     /// A leader has readmitted the replica, or the reports of all voters let it return without one.
     /// It has durably entered the required term.
-    Admitted { doubt: Doubt, floor: Option<Position> },
+    Admitted { doubt: DistrustReason, floor: Option<Position> },
     /// The most complete log of all voters ends here, so the replica need not catch up further.
     FloorLowered(Option<Position>),
     /// The log has reached the floor, so the store is trusted again.
@@ -99,7 +99,7 @@ pub struct InitialCondition {
 
 /// A reason to distrust the store that persists across restarts. Variants are stored by position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum StoredDoubt {
+pub enum StoredDistrustReason {
     /// The store may lack its last writes.
     Torn,
     /// The store is new, and replaces one that was lost or set aside.
@@ -108,26 +108,32 @@ pub enum StoredDoubt {
     Resumed,
 }
 
-impl StoredDoubt {
+impl StoredDistrustReason {
     /// Returns the reason, if any, to distrust a store that has just been opened. `is_torn` says
     /// that it may lack its last writes, which is ignored unless `heeds_tails` is set.
     /// `has_admission` says that the log has the entry with which a leader readmitted this store.
     pub fn at_start(
-        stored: Option<StoredDoubt>,
+        stored: Option<StoredDistrustReason>,
         (is_torn, has_admission): (bool, bool),
         heeds_tails: bool,
-    ) -> Option<StoredDoubt> {
+    ) -> Option<StoredDistrustReason> {
         let doubt = match stored {
-            Some(StoredDoubt::Emptied) if has_admission => Some(StoredDoubt::Torn),
-            None if is_torn => Some(StoredDoubt::Torn),
+            Some(StoredDistrustReason::Emptied) if has_admission => {
+                Some(StoredDistrustReason::Torn)
+            }
+            None if is_torn => Some(StoredDistrustReason::Torn),
             stored => stored,
         };
         // An operator accepts the risk of lost writes by turning self-repair (`heeds_tails`) off.
-        doubt.filter(|it| heeds_tails || *it != StoredDoubt::Torn)
+        doubt.filter(|it| heeds_tails || *it != StoredDistrustReason::Torn)
     }
 
-    pub fn doubt(self) -> Doubt {
-        if self == StoredDoubt::Emptied { Doubt::Emptied } else { Doubt::Torn }
+    pub fn doubt(self) -> DistrustReason {
+        if self == StoredDistrustReason::Emptied {
+            DistrustReason::Emptied
+        } else {
+            DistrustReason::Torn
+        }
     }
 }
 
@@ -144,20 +150,28 @@ impl Condition {
             (_, Event::Rejected(cause)) => stop(cause, None),
             (_, Event::Diverged(cause)) => stop(cause, Some(Remedy::Distrust)),
             (_, Event::Stale(cause)) if policy == SelfRepair::Off => stop(cause, None),
-            (Fenced(Doubt::Damaged | Doubt::Emptied), Event::Stale(_)) => self.clone(),
-            (_, Event::Stale(_)) => Fenced(Doubt::Stale),
-            (Intact, Event::Lost) => Fenced(Doubt::Emptied),
-            (Fenced(Doubt::Emptied), Event::LossUnconfirmed) => Intact,
-            (Fenced(doubt @ (Doubt::Stale | Doubt::Damaged)), Event::QuorumConfirmed) => {
-                stop(Cause::Untrusted(*doubt), Some(Remedy::SetAside))
+            (Fenced(DistrustReason::Damaged | DistrustReason::Emptied), Event::Stale(_)) => {
+                self.clone()
             }
-            (Fenced(Doubt::Emptied), Event::Admitted { doubt: doubt @ Doubt::Emptied, floor })
-            | (Fenced(Doubt::Torn | Doubt::Stale), Event::Admitted { doubt, floor }) => {
-                CatchingUp { doubt, floor }
-            }
-            (&CatchingUp { doubt: doubt @ Doubt::Torn, floor }, Event::FloorLowered(last)) => {
-                CatchingUp { doubt, floor: floor.min(last) }
-            }
+            (_, Event::Stale(_)) => Fenced(DistrustReason::Stale),
+            (Intact, Event::Lost) => Fenced(DistrustReason::Emptied),
+            (Fenced(DistrustReason::Emptied), Event::LossUnconfirmed) => Intact,
+            (
+                Fenced(doubt @ (DistrustReason::Stale | DistrustReason::Damaged)),
+                Event::QuorumConfirmed,
+            ) => stop(Cause::Untrusted(*doubt), Some(Remedy::SetAside)),
+            (
+                Fenced(DistrustReason::Emptied),
+                Event::Admitted { doubt: doubt @ DistrustReason::Emptied, floor },
+            )
+            | (
+                Fenced(DistrustReason::Torn | DistrustReason::Stale),
+                Event::Admitted { doubt, floor },
+            ) => CatchingUp { doubt, floor },
+            (
+                &CatchingUp { doubt: doubt @ DistrustReason::Torn, floor },
+                Event::FloorLowered(last),
+            ) => CatchingUp { doubt, floor: floor.min(last) },
             (CatchingUp { .. }, Event::FloorReached) => Intact,
             (
                 _,
@@ -172,11 +186,11 @@ impl Condition {
     }
 
     /// Why the store is not trusted.
-    pub fn doubt(&self) -> Option<Doubt> {
+    pub fn doubt(&self) -> Option<DistrustReason> {
         match *self {
             Condition::Intact => None,
             Condition::Fenced(doubt) | Condition::CatchingUp { doubt, .. } => Some(doubt),
-            Condition::Stopped { .. } => Some(Doubt::Damaged),
+            Condition::Stopped { .. } => Some(DistrustReason::Damaged),
         }
     }
 
@@ -188,14 +202,15 @@ impl Condition {
     pub(crate) fn may_vote(&self, last: Option<Position>) -> bool {
         match *self {
             Condition::Intact => true,
-            Condition::CatchingUp { doubt: Doubt::Torn, floor } => last >= floor,
+            Condition::CatchingUp { doubt: DistrustReason::Torn, floor } => last >= floor,
             _ => false,
         }
     }
 
     /// Whether the replica's records of other members' nonces and generations can be trusted.
     pub(crate) fn is_witness(&self) -> bool {
-        self.may_take_part() || matches!(self, Condition::Fenced(Doubt::Torn | Doubt::Stale))
+        self.may_take_part()
+            || matches!(self, Condition::Fenced(DistrustReason::Torn | DistrustReason::Stale))
     }
 }
 
@@ -209,14 +224,14 @@ mod tests {
     #[test]
     fn a_store_is_given_up_only_with_self_repair_and_after_a_confirmed_quorum() {
         let (stale, forked) = (|| Stale(Cause::Replaced), || Diverged(Cause::Forked));
-        let admitted = || Admitted { doubt: Doubt::Emptied, floor: Some((1, 1)) };
-        let old = |remedy| Stopped { cause: Cause::Untrusted(Doubt::Stale), remedy };
+        let admitted = || Admitted { doubt: DistrustReason::Emptied, floor: Some((1, 1)) };
+        let old = |remedy| Stopped { cause: Cause::Untrusted(DistrustReason::Stale), remedy };
         let fork = |remedy| Stopped { cause: Cause::Forked, remedy };
         for (policy, events, expected) in [
             (On, vec![QuorumConfirmed], Intact),
-            (On, vec![Lost, FloorReached], Fenced(Doubt::Emptied)),
+            (On, vec![Lost, FloorReached], Fenced(DistrustReason::Emptied)),
             (On, vec![Lost, QuorumConfirmed, admitted(), FloorReached], Intact),
-            (On, vec![Lost, admitted(), stale(), FloorReached], Fenced(Doubt::Stale)),
+            (On, vec![Lost, admitted(), stale(), FloorReached], Fenced(DistrustReason::Stale)),
             (On, vec![stale(), QuorumConfirmed], old(Some(Remedy::SetAside))),
             (Copies, vec![stale(), QuorumConfirmed], old(None)),
             (On, vec![forked(), stale(), admitted()], fork(Some(Remedy::Distrust))),

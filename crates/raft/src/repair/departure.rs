@@ -10,7 +10,7 @@ use identity::ReplicaId;
 use tokio::time::Instant;
 
 use super::fence::{LEADER_TIMEOUT, REPORT_TIMEOUT};
-use super::reports::{RepairCall, Reports, Roster};
+use super::reports::{KnownMembership, RepairCall, Reports};
 use crate::replica::Replica;
 
 impl Replica {
@@ -57,7 +57,7 @@ impl Replica {
         Some(self.term() == term)
     }
 
-    pub(super) async fn hand_over_to_intact(&self, roster: &Roster, reports: &Reports) {
+    pub(super) async fn hand_over_to_intact(&self, roster: &KnownMembership, reports: &Reports) {
         let (now, applied) = (Instant::now(), reports[&self.settings.id].applied);
         let eligible = self.quorum.reachability.eligible(now);
         let can_lead = |id: &&ReplicaId| {

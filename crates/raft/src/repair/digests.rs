@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
-use kv::Refusal;
+use kv::RequestError;
 use tokio::time::{Instant, sleep};
 
 use super::cause::Cause;
@@ -28,10 +28,13 @@ const BYTES_PER_MS: usize = 128 << 10;
 
 impl Replica {
     /// Makes all members compare their states. Returns the log index at which they compare.
-    pub fn start_comparison(&self, deadline: Instant) -> LocalBoxFuture<'_, Result<u64, Refusal>> {
+    pub fn start_comparison(
+        &self,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'_, Result<u64, RequestError>> {
         Box::pin(async move {
             let level = self.state.feature_level().require(REPAIR_LEVEL);
-            level.map_err(|too_low| Refusal::Failed(too_low.to_string()))?;
+            level.map_err(|too_low| RequestError::Failed(too_low.to_string()))?;
             let call = |timeout_ms| Call::Execute {
                 command: Command::Repair(RepairCall::Compare),
                 timeout_ms,

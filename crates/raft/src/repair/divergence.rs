@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use super::cause::Cause;
 use super::condition::Event;
 use super::history::{FirstElection, contradicts, is_forked, is_second_cluster, overwrites};
-use super::reports::{Position, Report, Reports, Roster};
+use super::reports::{KnownMembership, Position, Report, Reports};
 use super::state::Suspicions;
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
@@ -87,7 +87,7 @@ impl Replica {
     pub(super) fn check_identity(
         &self,
         at_url: Option<Report>,
-        roster: &Roster,
+        roster: &KnownMembership,
         reports: &Reports,
     ) -> Result<(), String> {
         let (me, has_waited) = (self.settings.id, self.started.elapsed() > IDENTITY_TIMEOUT);
@@ -130,7 +130,11 @@ impl Replica {
     }
 
     /// Collects the peers' reports, and stops this replica if a quorum contradicts its history.
-    async fn compare_histories(&self, cluster: ClusterId, timeout: Duration) -> (Roster, Reports) {
+    async fn compare_histories(
+        &self,
+        cluster: ClusterId,
+        timeout: Duration,
+    ) -> (KnownMembership, Reports) {
         let (roster, reports) = self.gather_reports_within(cluster, timeout).await;
         if is_forked(self.settings.id, &roster, &reports) && !ShortcutBug::IgnoresForks.is_planted()
         {

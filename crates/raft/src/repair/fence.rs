@@ -14,18 +14,18 @@ use os::lock;
 use tokio::time::{Instant, sleep};
 
 use super::cause::Cause;
-use super::condition::{Condition, Event, Remedy, StoredDoubt};
+use super::condition::{Condition, Event, Remedy, StoredDistrustReason};
 use super::history::unused_term;
 use super::reports::{
-    Doubt, Position, RepairCall, RepairReply, Report, Reports, Resumption, Roster,
-    SKIPPED_GENERATIONS, SelfRepair, resumption, would_overwrite,
+    DistrustReason, KnownMembership, Position, RepairCall, RepairReply, Report, Reports,
+    Resumption, SKIPPED_GENERATIONS, SelfRepair, resumption, would_overwrite,
 };
 use crate::message::{Call, Lane, Reply, VoteRequest};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::state_machine::command::{Command, Output};
 use crate::storage::job::Job;
-use crate::storage::log::Belonging;
+use crate::storage::log::ClusterRecord;
 use crate::storage::store::write_doubt;
 use crate::types::{Vote, position_of};
 
@@ -48,7 +48,7 @@ const ACCEPT_TORN_TAIL: &str = ". If that cannot be mended, restart this member 
 impl Replica {
     /// Returns why this replica's store is distrusted, if it is. While the replica is fenced, the
     /// string says what it is waiting for.
-    pub fn doubt(&self) -> Option<(Doubt, Option<String>)> {
+    pub fn doubt(&self) -> Option<(DistrustReason, Option<String>)> {
         let condition = self.repair.condition();
         let waits = !condition.may_take_part();
         Some((condition.doubt()?, waits.then(|| self.participation.reason())))
@@ -90,12 +90,12 @@ impl Replica {
             Some(cluster) => cluster,
             None => self.cluster_of_others().await.map_err(waits)?.0,
         };
-        if ShortcutBug::VotesBeforeAdmission.is_planted() && doubt == Doubt::Emptied {
+        if ShortcutBug::VotesBeforeAdmission.is_planted() && doubt == DistrustReason::Emptied {
             return self.open_fence(cluster, doubt, (0, None), Some(1 << 10)).await;
         }
         let (roster, reports) = self.gather_reports(cluster).await;
         let count = reports.values().map(|it| it.known_count).max().unwrap_or(0);
-        let keeps_store = matches!(doubt, Doubt::Torn | Doubt::Stale);
+        let keeps_store = matches!(doubt, DistrustReason::Torn | DistrustReason::Stale);
         if let Some(url) = roster.urls.get(&self.settings.id).filter(|_| keeps_store) {
             let at_url = self.report_of(cluster, (self.settings.id, url), REPORT_TIMEOUT).await;
             self.check_identity(at_url, &roster, &reports)?;
@@ -116,14 +116,14 @@ impl Replica {
                     );
                     self.repair.note_resumption(&reports);
                 }
-                let count = (doubt == Doubt::Stale).then_some(count);
+                let count = (doubt == DistrustReason::Stale).then_some(count);
                 // When resuming from copies, skip terms if no log has changed since its process
                 // started (`has_served`): the original stores may have used the next ones.
                 let skips = is_from_copies && reports.values().all(|it| !it.has_served);
                 let term = if skips { unused_term(term, self.settings.seed) } else { term };
                 // A stale store continues as `Torn`, the only doubt that lets a replica vote while
                 // it catches up. Otherwise members that all resume could elect no leader.
-                return self.open_fence(cluster, Doubt::Torn, (term, floor), count).await;
+                return self.open_fence(cluster, DistrustReason::Torn, (term, floor), count).await;
             }
             Some(Err(why)) => reasons.push(why),
             None => {}
@@ -134,7 +134,7 @@ impl Replica {
         };
         // Offer the risky step only if no repair can come from the members that have responded.
         let is_intact = |id: &ReplicaId| reports.get(id).is_some_and(|it| it.doubt.is_none());
-        let is_stuck = doubt == Doubt::Torn && !roster.is_quorum(is_intact);
+        let is_stuck = doubt == DistrustReason::Torn && !roster.is_quorum(is_intact);
         let step = if is_stuck { ACCEPT_TORN_TAIL } else { "" };
         admitted.map_err(|why| waits([reasons, vec![why]].concat().join("; ")) + step)
     }
@@ -147,13 +147,13 @@ impl Replica {
         &self,
         cluster: ClusterId,
         helper: (ReplicaId, &str),
-        doubt: Doubt,
+        doubt: DistrustReason,
         count: u64,
     ) -> Result<(), String> {
         let (id, nonce) = (self.settings.id, lock(&self.log).nonce);
         let timeout = LEADER_TIMEOUT + self.report_timeout();
         let confirmed = self.ask(cluster, helper, RepairCall::Confirm(id), timeout).await;
-        let discards = matches!(doubt, Doubt::Stale | Doubt::Damaged);
+        let discards = matches!(doubt, DistrustReason::Stale | DistrustReason::Damaged);
         if discards && (confirmed.is_ok() || ShortcutBug::DiscardsLastCopy.is_planted()) {
             self.repair.handle(Event::QuorumConfirmed);
             return Ok(());
@@ -161,7 +161,7 @@ impl Replica {
         let (RepairReply::Confirmed(replaces, known_count), _) = confirmed? else {
             return Err("the leader gave an unexpected response".into());
         };
-        if doubt == Doubt::Torn && replaces.is_some_and(|known| known != nonce) {
+        if doubt == DistrustReason::Torn && replaces.is_some_and(|known| known != nonce) {
             self.repair.handle(Event::Stale(Cause::Replaced));
             return Ok(());
         }
@@ -174,7 +174,7 @@ impl Replica {
         log::info!(
             "replica {id}: admitted again at entry {index}; it votes once it has that entry"
         );
-        let count = (doubt == Doubt::Emptied).then_some(count.max(known_count));
+        let count = (doubt == DistrustReason::Emptied).then_some(count.max(known_count));
         self.open_fence(cluster, doubt, (term, Some((term, index))), count).await
     }
 
@@ -184,7 +184,7 @@ impl Replica {
     async fn open_fence(
         &self,
         cluster: ClusterId,
-        doubt: Doubt,
+        doubt: DistrustReason,
         (term, floor): (u64, Option<Position>),
         count: Option<u64>,
     ) -> Result<(), String> {
@@ -192,10 +192,10 @@ impl Replica {
         let skip = |count: u64| count.max(own.count).saturating_add(SKIPPED_GENERATIONS);
         let generation =
             count.map(|count| Generation { count: skip(count), tag: self.settings.seed });
-        let admission = floor.filter(|_| doubt == Doubt::Emptied);
+        let admission = floor.filter(|_| doubt == DistrustReason::Emptied);
         self.store_doubt(Some(doubt), generation, admission).await?;
         if lock(&self.log).belonging.is_none() {
-            let belonging = Belonging { cluster, founders: Default::default() };
+            let belonging = ClusterRecord { cluster, founders: Default::default() };
             self.jobs
                 .run(|done| Job::Belong(belonging, done))
                 .await
@@ -230,7 +230,7 @@ impl Replica {
 
     async fn store_doubt(
         &self,
-        doubt: Option<Doubt>,
+        doubt: Option<DistrustReason>,
         generation: Option<Generation>,
         admission: Option<Position>,
     ) -> Result<(), String> {
@@ -238,9 +238,9 @@ impl Replica {
         self.jobs.run(|done| Job::Note(Vec::new(), done)).await.map_err(|it| it.to_string())?;
         let disk = self.state.disk().clone();
         let doubt = doubt.map(|doubt| match (doubt, self.options.self_repair) {
-            (Doubt::Emptied, _) => StoredDoubt::Emptied,
-            (_, SelfRepair::Copies) => StoredDoubt::Resumed,
-            (_, _) => StoredDoubt::Torn,
+            (DistrustReason::Emptied, _) => StoredDistrustReason::Emptied,
+            (_, SelfRepair::Copies) => StoredDistrustReason::Resumed,
+            (_, _) => StoredDistrustReason::Torn,
         });
         let write =
             move || write_doubt(&disk, doubt, generation, admission).map_err(std::io::Error::other);
@@ -256,7 +256,7 @@ impl Replica {
         let mut asks_at = Instant::now() + FLOOR_INTERVAL;
         while let Condition::CatchingUp { doubt, floor } = self.repair.condition() {
             let reached = match doubt {
-                Doubt::Torn => lock(&self.log).last,
+                DistrustReason::Torn => lock(&self.log).last,
                 _ => self.state.summary().applied.last,
             };
             if reached.map(position_of) >= floor {
@@ -266,7 +266,7 @@ impl Replica {
                 return;
             }
             // The voter whose log set `floor` may have lost those entries since, so ask again.
-            if let (Doubt::Torn, Some(cluster)) = (doubt, self.peers.cluster().get())
+            if let (DistrustReason::Torn, Some(cluster)) = (doubt, self.peers.cluster().get())
                 && Instant::now() >= asks_at
             {
                 let (roster, reports) = self.gather_reports(cluster).await;
@@ -284,7 +284,7 @@ impl Replica {
     }
 
     /// Returns the newest known membership, and the reports of this replica and responding peers.
-    pub(crate) async fn gather_reports(&self, cluster: ClusterId) -> (Roster, Reports) {
+    pub(crate) async fn gather_reports(&self, cluster: ClusterId) -> (KnownMembership, Reports) {
         self.gather_reports_within(cluster, self.report_timeout()).await
     }
 
@@ -292,7 +292,7 @@ impl Replica {
         &self,
         cluster: ClusterId,
         timeout: Duration,
-    ) -> (Roster, Reports) {
+    ) -> (KnownMembership, Reports) {
         self.repair.turn_to(cluster);
         let (me, own) = (self.settings.id, self.report(self.settings.id).await);
         let mut urls = self.seed_members();
@@ -327,7 +327,7 @@ impl Replica {
         let call = call_of(RepairCall::Report, timeout);
         match self.peers.call_in(Some(cluster), member, Lane::Control, call, timeout).await.ok()? {
             Reply::OtherCluster { held: None } => {
-                Some(Report { doubt: Some(Doubt::Emptied), ..Report::default() })
+                Some(Report { doubt: Some(DistrustReason::Emptied), ..Report::default() })
             }
             reply => match reply_of(reply).ok()? {
                 (RepairReply::Report(report), _) => Some(*report),
@@ -355,7 +355,7 @@ impl Replica {
 /// skipped.
 fn choose_helper<'r>(
     own: ReplicaId,
-    roster: &'r Roster,
+    roster: &'r KnownMembership,
     reports: &Reports,
 ) -> Option<(ReplicaId, &'r str)> {
     let helpers = reports.iter().filter(|(id, report)| **id != own && report.takes_part);
@@ -387,7 +387,7 @@ mod tests {
     #[test]
     fn the_helper_has_the_highest_term_among_the_members_of_the_roster() {
         let urls = [1, 2, 3].map(|id| (id, format!("u{id}"))).into();
-        let roster = Roster { urls, ..Roster::default() };
+        let roster = KnownMembership { urls, ..KnownMembership::default() };
         let report = |(id, term)| (id, Report { term, takes_part: true, ..Report::default() });
         let reports = Reports::from([(1, 9), (2, 6), (3, 5), (4, 7)].map(report));
         assert_eq!(choose_helper(1, &roster, &reports), Some((2, "u2")));

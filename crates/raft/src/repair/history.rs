@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 
 use identity::{ClusterId, Nonce, ReplicaId};
 
-use super::reports::{Position, Report, Reports, Roster};
+use super::reports::{KnownMembership, Position, Report, Reports};
 use crate::message::Identity;
 use crate::state_machine::state::Members;
 
@@ -69,7 +69,7 @@ pub fn may_refute(witness: &Report, other: &Report) -> bool {
 }
 
 /// Whether a quorum contradicts this member (rule 4). `reports` include the member's own.
-pub fn is_forked(me: ReplicaId, roster: &Roster, reports: &Reports) -> bool {
+pub fn is_forked(me: ReplicaId, roster: &KnownMembership, reports: &Reports) -> bool {
     let objects = |other: &Report| other.doubt.is_none() && contradicts(&reports[&me], other);
     roster.is_quorum(|id| *id != me && reports.get(id).is_some_and(objects))
 }
@@ -84,7 +84,7 @@ pub struct FirstElection {
 }
 
 impl FirstElection {
-    pub fn new(me: ReplicaId, roster: &Roster, reports: &Reports) -> FirstElection {
+    pub fn new(me: ReplicaId, roster: &KnownMembership, reports: &Reports) -> FirstElection {
         let own = &reports[&me];
         let agreeing = reports.values().filter(|other| !contradicts(own, other));
         let floor = agreeing.filter_map(|other| other.applied).max();
@@ -164,7 +164,8 @@ mod tests {
 
     #[test]
     fn terms_are_skipped_only_in_a_cold_start_that_may_repeat_one() {
-        let roster = Roster { voters: vec![[1, 2, 3].into()], ..Roster::default() };
+        let roster =
+            KnownMembership { voters: vec![[1, 2, 3].into()], ..KnownMembership::default() };
         let same = || report(&[(0, 0), (2, 10)]);
         for (others, expected) in [
             (vec![same(), same()], None),

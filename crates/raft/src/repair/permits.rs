@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use identity::ReplicaId;
 
-use super::reports::{Doubt, Report, Reports, Roster};
+use super::reports::{DistrustReason, KnownMembership, Report, Reports};
 use crate::planted::ShortcutBug;
 
 /// How long a non-serving member keeps its repair permission without asking again or fetching data.
@@ -106,20 +106,20 @@ impl Scrubs {
 
 /// The one member that currently has permission to be repaired, and when that expires.
 #[derive(Default)]
-pub struct Turn(Option<(ReplicaId, Duration)>);
+pub struct RepairPermit(Option<(ReplicaId, Duration)>);
 
-impl Turn {
+impl RepairPermit {
     /// Grants or extends a member's permission to be repaired, if this file's three rules allow it.
     pub fn request(
         &mut self,
         member: ReplicaId,
         now: Duration,
-        (roster, reports): (&Roster, &Reports),
+        (roster, reports): (&KnownMembership, &Reports),
         scrubs: &mut Scrubs,
     ) -> Result<(), Denial> {
         let report = reports.get(&member).ok_or(Denial::NotAtItsUrl)?;
         let is_leaving = match report.doubt {
-            Some(Doubt::Torn) => return Ok(()),
+            Some(DistrustReason::Torn) => return Ok(()),
             None if !report.is_suspect => return Err(Denial::Intact),
             doubt => doubt.is_none(),
         };
@@ -129,7 +129,7 @@ impl Turn {
         }
         let comes_first = |other: &Report| match is_leaving {
             true => other.doubt.is_some(),
-            false => other.doubt == Some(Doubt::Emptied) && other.takes_part,
+            false => other.doubt == Some(DistrustReason::Emptied) && other.takes_part,
         };
         let is_done = |id| reports.get(&id).is_some_and(Report::is_intact);
         let holder = self.0.filter(|(id, until)| now < *until && !is_done(*id)).map(|(id, _)| id);
@@ -153,11 +153,13 @@ mod tests {
 
     #[test]
     fn one_of_two_damaged_followers_leaves_after_a_scrub_of_the_leader() {
-        let roster = Roster { voters: vec![[1, 2, 3].into()], ..Roster::default() };
+        let roster =
+            KnownMembership { voters: vec![[1, 2, 3].into()], ..KnownMembership::default() };
         let serving = |is_suspect| Report { takes_part: true, is_suspect, ..Report::default() };
         let mut reports =
             Reports::from([(1, serving(false)), (2, serving(true)), (3, serving(true))]);
-        let (mut turn, mut scrubs, now) = (Turn::default(), Scrubs::default(), Duration::ZERO);
+        let (mut turn, mut scrubs, now) =
+            (RepairPermit::default(), Scrubs::default(), Duration::ZERO);
         // The leader scrubs between two requests.
         let mut request = |member, reports: &Reports| {
             let given = turn.request(member, now, (&roster, reports), &mut scrubs);

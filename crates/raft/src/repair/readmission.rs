@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 
 use identity::{Nonce, ReplicaId};
 use kv::v2::Indexed;
-use kv::{LogPosition, Refusal};
+use kv::{LogPosition, RequestError};
 use os::lock;
 use tokio::time::{Instant, timeout_at};
 
 use super::permits::Denial;
-use super::reports::{RepairCall, RepairReply, Report, Roster};
+use super::reports::{KnownMembership, RepairCall, RepairReply, Report};
 use crate::feature_levels::REPAIR_LEVEL;
 use crate::message::{Call, Lane, NotLeader, Reply};
 use crate::planted::ShortcutBug;
@@ -18,7 +18,7 @@ use crate::replica::Replica;
 use crate::state_machine::command::{Command, Output};
 use crate::types::{Entry, Payload, Request, Response, position_of};
 
-type Served = Result<(RepairReply, Option<LogPosition>), Refusal>;
+type Served = Result<(RepairReply, Option<LogPosition>), RequestError>;
 
 impl Replica {
     /// Whether the cluster has reached the feature level that repairs and state comparisons need.
@@ -38,7 +38,7 @@ impl Replica {
     /// Builds this replica's report for member `to`.
     pub(crate) async fn report(&self, to: ReplicaId) -> Report {
         let members = self.newest_members().await.unwrap_or_default();
-        let roster = Roster {
+        let roster = KnownMembership {
             since: members.log_id().map(position_of),
             voters: members.membership().get_joint_config().clone(),
             urls: members.nodes().map(|(id, it)| (*id, it.peer_url.clone())).collect(),
@@ -94,7 +94,7 @@ impl Replica {
             }
             call => timeout_at(deadline, self.lead_repair(call, deadline)).await.unwrap_or_else(
                 |_| {
-                    Ok(Err(Refusal::Unknown(
+                    Ok(Err(RequestError::Unknown(
                         "no quorum of the other members confirmed it in time".into(),
                     )))
                 },
@@ -112,7 +112,7 @@ impl Replica {
     /// repaired now. `Confirm` then only responds, whereas `Admit` and `Compare` are appended to
     /// the Raft log.
     async fn lead_repair(&self, call: RepairCall, deadline: Instant) -> Result<Served, NotLeader> {
-        let failed = |why: String| Ok(Err(Refusal::Failed(why)));
+        let failed = |why: String| Ok(Err(RequestError::Failed(why)));
         let counts_old_vote = self.counts_old_vote();
         if !counts_old_vote {
             self.state.applied(self.confirm_leadership().await?.index).await;

@@ -30,7 +30,7 @@ pub enum SelfRepair {
 
 /// Why a member's store cannot be trusted. Variants are stored by position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Doubt {
+pub enum DistrustReason {
     /// The store may lack its last writes, for example because the end of its log was truncated.
     Torn,
     /// The store is new, and replaces a store that was lost or set aside.
@@ -41,12 +41,12 @@ pub enum Doubt {
     Damaged,
 }
 
-impl Doubt {
+impl DistrustReason {
     /// The reason, if any, to distrust the store of a replica that was started in this mode.
-    pub fn in_mode(mode: Mode) -> Option<Doubt> {
+    pub fn in_mode(mode: Mode) -> Option<DistrustReason> {
         match mode {
-            Mode::StandIn => Some(Doubt::Damaged),
-            Mode::Rejoin => Some(Doubt::Emptied),
+            Mode::StandIn => Some(DistrustReason::Damaged),
+            Mode::Rejoin => Some(DistrustReason::Emptied),
             Mode::Resume | Mode::AskPeers => None,
         }
     }
@@ -54,10 +54,10 @@ impl Doubt {
     /// The text that follows "its store" in a message.
     pub(crate) fn describe(self) -> &'static str {
         match self {
-            Doubt::Torn => "may lack its last writes",
-            Doubt::Emptied => "is new",
-            Doubt::Stale => "is an older copy",
-            Doubt::Damaged => "is damaged",
+            DistrustReason::Torn => "may lack its last writes",
+            DistrustReason::Emptied => "is new",
+            DistrustReason::Stale => "is an older copy",
+            DistrustReason::Damaged => "is damaged",
         }
     }
 }
@@ -101,14 +101,14 @@ pub enum RepairReply {
 
 /// The newest membership that a replica knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Roster {
+pub struct KnownMembership {
     pub(crate) since: Option<Position>,
     /// The voters. There are two sets during a membership change.
     pub(crate) voters: Vec<BTreeSet<ReplicaId>>,
     pub(crate) urls: BTreeMap<ReplicaId, String>,
 }
 
-impl Roster {
+impl KnownMembership {
     pub(crate) fn all_voters(&self) -> BTreeSet<ReplicaId> {
         self.voters.iter().flatten().copied().collect()
     }
@@ -123,7 +123,7 @@ impl Roster {
 /// A member's description of its store and its log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    pub(crate) doubt: Option<Doubt>,
+    pub(crate) doubt: Option<DistrustReason>,
     pub(crate) takes_part: bool,
     /// Whether a scrub (a check of all checksums) has found corruption, or may be about to.
     pub(crate) is_suspect: bool,
@@ -137,7 +137,7 @@ pub struct Report {
     /// The last entry of each recent term in its log, oldest first. The first element is the oldest
     /// entry whose term it knows.
     pub(crate) term_ends: Vec<Position>,
-    pub(crate) roster: Roster,
+    pub(crate) roster: KnownMembership,
     /// The highest generation count of the caller's store that this member knows.
     pub(crate) known_count: u64,
     /// The run IDs (`life`) of the members with which this one restarted from copies of their data.
@@ -156,7 +156,7 @@ impl Report {
     fn may_hold(&self, (term, index): Position) -> bool {
         let Some(end) = self.term_ends.iter().find(|end| index <= end.1) else { return false };
         let is_purged = index < self.term_ends[0].1;
-        term == end.0 || (is_purged && term < end.0 && self.doubt != Some(Doubt::Stale))
+        term == end.0 || (is_purged && term < end.0 && self.doubt != Some(DistrustReason::Stale))
     }
 }
 
@@ -180,7 +180,11 @@ pub struct Resumption {
 /// their copies, provided that no store is new or corrupt, no log has changed since its process
 /// started, and all share one history. A member also follows the others if they have already
 /// resumed from copies with it.
-pub fn resumption(me: ReplicaId, roster: &Roster, reports: &Reports) -> Result<Resumption, String> {
+pub fn resumption(
+    me: ReplicaId,
+    roster: &KnownMembership,
+    reports: &Reports,
+) -> Result<Resumption, String> {
     // A member that is still starting may turn out to be stale.
     let report = |id: &ReplicaId| reports.get(id).filter(|it| it.takes_part || it.doubt.is_some());
     let voters = roster.all_voters();
@@ -193,7 +197,7 @@ pub fn resumption(me: ReplicaId, roster: &Roster, reports: &Reports) -> Result<R
         ));
     }
     let (own, all) = (&reports[&me], Vec::from_iter(voters.iter().filter_map(report)));
-    let is_kept = |it: &Report| matches!(it.doubt, None | Some(Doubt::Torn));
+    let is_kept = |it: &Report| matches!(it.doubt, None | Some(DistrustReason::Torn));
     let term = all.iter().map(|it| it.term).max().unwrap_or(0);
     let fullest = all.iter().max_by_key(|it| it.last).unwrap_or(&own);
     let kept_floor = all.iter().filter(|it| is_kept(it)).map(|it| it.last).max().flatten();
@@ -202,7 +206,7 @@ pub fn resumption(me: ReplicaId, roster: &Roster, reports: &Reports) -> Result<R
     let has_quorum = roster.is_quorum(|id| reports[id].doubt.is_none())
         || (roster.is_quorum(|id| is_kept(&reports[id]))
             && kept_floor == fullest.last
-            && !any(Doubt::Damaged));
+            && !any(DistrustReason::Damaged));
     let from_copies = Resumption { term, floor: fullest.last, is_from_copies: true };
     let why = if has_quorum && is_kept(own) {
         return Ok(Resumption { term, floor: kept_floor, is_from_copies: false });
@@ -210,7 +214,7 @@ pub fn resumption(me: ReplicaId, roster: &Roster, reports: &Reports) -> Result<R
         return Ok(from_copies);
     } else if has_quorum {
         "the other members have no leader yet"
-    } else if any(Doubt::Emptied) || any(Doubt::Damaged) {
+    } else if any(DistrustReason::Emptied) || any(DistrustReason::Damaged) {
         "no majority of the members is intact"
     } else if all.iter().any(|it| it.has_served) {
         "most members run on older copies; to go on from the most complete one, restart all members"
@@ -234,7 +238,7 @@ pub fn would_overwrite(me: ReplicaId, count: u64, reports: &Reports) -> bool {
         let has_term = fullest.term_ends.iter().any(|end| end.0 == last.0);
         fullest.may_hold(last) && (has_term || !is_replaced)
     };
-    own.doubt == Some(Doubt::Stale)
+    own.doubt == Some(DistrustReason::Stale)
         && own.last != fullest.last
         && !own.last.is_none_or(is_held)
         && !ShortcutBug::ResumesOverOwnEntries.is_planted()
@@ -254,7 +258,7 @@ pub enum Comparison {
 /// Compares a member's digest with the voters'. `None` while too few have a digest at that index.
 pub fn comparison(
     (index, own): (u64, u64),
-    roster: &Roster,
+    roster: &KnownMembership,
     reports: &Reports,
 ) -> Option<Comparison> {
     let digest = |id: &ReplicaId| reports.get(id)?.digest.filter(|it| it.0 == index).map(|it| it.1);
@@ -269,16 +273,16 @@ pub fn comparison(
 
 #[cfg(test)]
 mod tests {
-    use super::Doubt::{Damaged, Emptied, Stale, Torn};
+    use super::DistrustReason::{Damaged, Emptied, Stale, Torn};
     use super::*;
 
-    fn roster() -> Roster {
-        Roster { voters: vec![[1, 2, 3].into()], ..Roster::default() }
+    fn roster() -> KnownMembership {
+        KnownMembership { voters: vec![[1, 2, 3].into()], ..KnownMembership::default() }
     }
 
     /// Member `n` has a log up to entry `n`.
-    fn reports(doubts: &[Option<Doubt>]) -> Reports {
-        let report = |(id, doubt): (u64, &Option<Doubt>)| {
+    fn reports(doubts: &[Option<DistrustReason>]) -> Reports {
+        let report = |(id, doubt): (u64, &Option<DistrustReason>)| {
             let (takes_part, last) = (doubt.is_none(), Some((1, id)));
             (
                 id,

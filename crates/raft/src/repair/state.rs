@@ -14,8 +14,8 @@ use tokio::time::Instant;
 use super::cause::{Cause, replacement};
 use super::condition::{Condition, Event, InitialCondition};
 use super::history::FirstElection;
-use super::permits::{Denial, Scrubs, Turn};
-use super::reports::{Comparison, Doubt, Position, Reports, Roster, SelfRepair};
+use super::permits::{Denial, RepairPermit, Scrubs};
+use super::reports::{Comparison, DistrustReason, KnownMembership, Position, Reports, SelfRepair};
 use crate::feature_levels::REPAIR_LEVEL;
 use crate::membership::participation::Participation;
 use crate::state_machine::state::State;
@@ -49,13 +49,13 @@ struct Memory {
     admission: Option<Position>,
     /// Whether the store was admitted since the last call of `take_admission`.
     is_newly_admitted: bool,
-    roster: Roster,
+    roster: KnownMembership,
     /// The cluster of `roster`. A replica without a cluster may query several in turn.
     roster_cluster: Option<ClusterId>,
     /// The run IDs (`Report::life`) of the members with which this one resumed from copies.
     resumed_with: BTreeSet<u64>,
     scrubs: Scrubs,
-    turn: Turn,
+    turn: RepairPermit,
     /// The run ID (`Report::life`) of the leader that this replica has asked to scrub its store.
     asked_to_scrub: Option<u64>,
     handed_over_at: Option<Instant>,
@@ -113,7 +113,7 @@ impl Repair {
     }
 
     /// Why its store is not trusted.
-    pub(crate) fn doubt(&self) -> Option<Doubt> {
+    pub(crate) fn doubt(&self) -> Option<DistrustReason> {
         lock(&self.memory).condition.doubt()
     }
 
@@ -201,16 +201,16 @@ impl Repair {
     pub(crate) fn turn_to(&self, cluster: ClusterId) {
         let memory = &mut *lock(&self.memory);
         if memory.roster_cluster.replace(cluster).is_some_and(|before| before != cluster) {
-            memory.roster = Roster::default();
+            memory.roster = KnownMembership::default();
         }
     }
 
     /// The newest members that others have reported.
-    pub(crate) fn roster(&self) -> Roster {
+    pub(crate) fn roster(&self) -> KnownMembership {
         lock(&self.memory).roster.clone()
     }
 
-    pub(crate) fn set_roster(&self, roster: Roster) {
+    pub(crate) fn set_roster(&self, roster: KnownMembership) {
         lock(&self.memory).roster = roster;
     }
 }
@@ -249,7 +249,7 @@ impl Repair {
         &self,
         member: ReplicaId,
         is_admission: bool,
-        roster: &Roster,
+        roster: &KnownMembership,
         reports: &Reports,
     ) -> Result<(), Denial> {
         assert_ne!(member, self.id, "a leader is not repaired");

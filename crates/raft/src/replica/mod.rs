@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use identity::ReplicaId;
-use kv::Refusal;
+use kv::RequestError;
 use os::{Throttle, lock};
 use settings::{Options, Settings};
 use tokio::time::{Instant, sleep};
@@ -156,10 +156,10 @@ impl Replica {
     }
 
     /// Waits until the replica participates.
-    pub(super) async fn wait_until_confirmed(&self, deadline: Instant) -> Result<(), Refusal> {
+    pub(super) async fn wait_until_confirmed(&self, deadline: Instant) -> Result<(), RequestError> {
         while !self.takes_part() {
             if Instant::now() >= deadline {
-                return Err(Refusal::Failed(self.participation.reason()));
+                return Err(RequestError::Failed(self.participation.reason()));
             }
             sleep(Duration::from_millis(20)).await;
         }

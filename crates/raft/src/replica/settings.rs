@@ -7,7 +7,7 @@ use identity::{ClusterId, ReplicaId};
 
 use crate::leadership::placement::policy::DEFAULT_PRIORITY;
 use crate::planted::Bug;
-use crate::repair::reports::{Doubt, SelfRepair};
+use crate::repair::reports::{DistrustReason, SelfRepair};
 use crate::types::Profile;
 
 /// The configuration of a replica.
@@ -49,7 +49,7 @@ pub struct Options {
     /// What the replica does about a store that may have lost data.
     pub self_repair: SelfRepair,
     /// Why the store may have lost data, if the process knows of a reason at startup.
-    pub doubt: Option<Doubt>,
+    pub doubt: Option<DistrustReason>,
     /// Whether the replica has a peer listener, on which an existing cluster could call it.
     pub can_be_called: bool,
     /// Whether the cluster has a distinctive name, so that any caller must belong to it.

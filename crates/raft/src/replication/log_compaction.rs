@@ -8,7 +8,7 @@ use os::lock;
 use tokio::time::{Instant, sleep};
 
 use crate::replica::Replica;
-use crate::storage::compaction::Standing;
+use crate::storage::compaction::MemberProgress;
 use crate::types::Metrics;
 
 /// How long a defragmentation keeps trimming the log: a few rounds of [`Replica::compact`].
@@ -25,10 +25,10 @@ impl Replica {
                 contacts.get(id).is_some_and(|it| it.silence > 2 * self.settings.election.1);
             let standing =
                 match metrics.replication.as_ref().map(|all| all.get(id).copied().flatten()) {
-                    Some(Some(matched)) => Standing::Has(matched.index),
-                    Some(None) => Standing::Unknown,
+                    Some(Some(matched)) => MemberProgress::Has(matched.index),
+                    Some(None) => MemberProgress::Unknown,
                     // A follower may lead next, so it keeps entries for unresponsive members.
-                    None => is_silent.then_some(Standing::Unknown)?,
+                    None => is_silent.then_some(MemberProgress::Unknown)?,
                 };
             Some((*id, standing))
         }));

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
-use kv::Refusal;
+use kv::RequestError;
 use tokio::time::{Instant, timeout_at};
 
 use crate::replica::Replica;
@@ -26,12 +26,12 @@ const MAX_LAG: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug)]
 pub enum Lag {
     /// No leader confirmed what is committed, and nothing was applied meanwhile.
-    Unconfirmed(Refusal),
+    Unconfirmed(RequestError),
     /// The cluster has committed entries that this replica fails to apply.
-    Behind(Refusal),
+    Behind(RequestError),
 }
 
-impl From<Lag> for Refusal {
+impl From<Lag> for RequestError {
     fn from(lag: Lag) -> Self {
         let (Lag::Unconfirmed(refusal) | Lag::Behind(refusal)) = lag;
         refusal
@@ -57,7 +57,7 @@ impl Replica {
             };
             let wait = async |index| self.state.applied(index).await;
             follow(target, timeout, applied, wait).await.map_err(|applied| {
-                Lag::Behind(Refusal::Failed(format!(
+                Lag::Behind(RequestError::Failed(format!(
                     "this replica has applied entry {applied} and needs {target}; use another one"
                 )))
             })

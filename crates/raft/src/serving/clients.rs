@@ -12,7 +12,7 @@ use std::sync::Once;
 use futures::future::{LocalBoxFuture, TryFutureExt};
 use identity::Raise;
 use kv::v2::{Event, Failure, Indexed, Write};
-use kv::{Answer, Key, Refusal, Submission};
+use kv::{Key, KeyResponse, RequestError, Submission};
 use tokio::time::{Instant, timeout_at};
 
 use super::peer_calls::{to_answer, unexpected};
@@ -30,7 +30,7 @@ impl Replica {
         key: Key,
         submission: Submission,
         deadline: Instant,
-    ) -> LocalBoxFuture<'_, Result<Answer, Refusal>> {
+    ) -> LocalBoxFuture<'_, Result<KeyResponse, RequestError>> {
         Box::pin(async move {
             if submission.is_read() {
                 self.catch_up(deadline).await?;
@@ -135,13 +135,13 @@ impl Replica {
     }
 
     /// Waits until this replica has applied every write that completed before the call.
-    pub fn catch_up(&self, deadline: Instant) -> LocalBoxFuture<'_, Result<(), Refusal>> {
+    pub fn catch_up(&self, deadline: Instant) -> LocalBoxFuture<'_, Result<(), RequestError>> {
         Box::pin(async move {
             self.wait_until_confirmed(deadline).await?;
             let position = self.read_index(deadline).await?;
             timeout_at(deadline, self.apply_read_index(position)).await.map_err(|_| {
                 let behind = self.state.summary().applied.index().unwrap_or(0);
-                Refusal::Failed(format!(
+                RequestError::Failed(format!(
                     "this replica is behind: it has applied entry {behind} and needs {}; use \
                      another one",
                     position.index

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::{LocalBoxFuture, join, join_all};
 use identity::ReplicaId;
-use kv::Refusal;
+use kv::RequestError;
 use tokio::time::Instant;
 
 use super::peer_calls::to_answer;
@@ -65,7 +65,7 @@ impl Replica {
                 let deadline = Instant::now() + batch.timeout;
                 let written = match self.may_append_forwarded(&batch.commands).await {
                     true => self.write_all(batch.commands, ids, deadline).await,
-                    false => vec![Ok(Err(Refusal::Failed(UNCALLED.into()))); batch.tags.len()],
+                    false => vec![Ok(Err(RequestError::Failed(UNCALLED.into()))); batch.tags.len()],
                 };
                 batch.tags.into_iter().zip(written)
             };

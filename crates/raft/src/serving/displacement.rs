@@ -4,7 +4,7 @@
 //! counts towards no command's quorum as a follower. It still votes and takes heartbeats, so that
 //! it can hand over its leadership, and so that reads and backups work if it has the only copy.
 
-use kv::Refusal;
+use kv::RequestError;
 use mvcc::{AuthChange, AuthCommand};
 use storage::DISPLACED;
 
@@ -34,8 +34,8 @@ pub(crate) fn is_token_key(command: &Command) -> bool {
     )
 }
 
-pub(crate) fn displaced_refusal() -> Refusal {
-    Refusal::Failed(identity::reasons::DIRECTORY_GONE.into())
+pub(crate) fn displaced_refusal() -> RequestError {
+    RequestError::Failed(identity::reasons::DIRECTORY_GONE.into())
 }
 
 impl Replica {

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use identity::ReplicaId;
 use kv::v2::Indexed;
-use kv::{Answer, Refusal};
+use kv::{KeyResponse, RequestError};
 use os::lock;
 use tokio::time::{Instant, sleep};
 
 use super::displacement::is_served_while_displaced;
 use crate::feature_levels::LEVEL_3;
-use crate::leadership::placement::preferences::Standing;
+use crate::leadership::placement::preferences::FollowerReport;
 use crate::message::envelope::{Envelope, PeerRequest, PeerResponse};
 use crate::message::{Announcement, Call, Lane, Reply};
 use crate::replica::Replica;
@@ -119,10 +119,10 @@ impl Replica {
     ) -> Result<PeerResponse, Reply> {
         match request {
             PeerRequest::Priority(priority) => {
-                self.placement.note_standing(from, Standing { priority, unreached: 0 });
+                self.placement.note_standing(from, FollowerReport { priority, unreached: 0 });
             }
             PeerRequest::Standing { priority, unreached } => {
-                self.placement.note_standing(from, Standing { priority, unreached });
+                self.placement.note_standing(from, FollowerReport { priority, unreached });
             }
             PeerRequest::Pin(term) => self.placement.pin(term),
             PeerRequest::Revoke(last) => {
@@ -169,7 +169,7 @@ impl Replica {
         deadline: Instant,
         lane: Lane,
         call: impl Fn(u32) -> Call,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<Reply, RequestError> {
         let me = self.settings.id;
         let mut leader = self.leader();
         loop {
@@ -190,12 +190,12 @@ impl Replica {
             let (hint, why) = match reply {
                 Ok(Reply::NotLeader { leader }) => (leader, NO_LEADER.into()),
                 Ok(Reply::Refused(why)) | Err(RpcError::NotSent(why)) => (None, why),
-                Err(RpcError::MaybeDelivered(why)) => return Err(Refusal::Unknown(why)),
+                Err(RpcError::MaybeDelivered(why)) => return Err(RequestError::Unknown(why)),
                 Ok(reply) => return Ok(reply),
             };
             leader = self.next_leader(leader, hint, PAUSE, deadline).await;
             if Instant::now() >= deadline {
-                return Err(Refusal::Failed(why));
+                return Err(RequestError::Failed(why));
             }
         }
     }
@@ -233,7 +233,7 @@ impl Replica {
         &self,
         publication: Publication,
         deadline: Instant,
-    ) -> Result<Published, Refusal> {
+    ) -> Result<Published, RequestError> {
         if let Some(refusal) = self.state.members().refusal_of(&publication) {
             return Ok(refusal);
         }
@@ -250,15 +250,15 @@ fn refused(why: impl ToString) -> Reply {
 }
 
 /// After an unexpected response, the outcome is unknown.
-pub fn unexpected(reply: &impl std::fmt::Debug) -> Refusal {
-    Refusal::Unknown(format!("unexpected response from the leader: {reply:?}"))
+pub fn unexpected(reply: &impl std::fmt::Debug) -> RequestError {
+    RequestError::Unknown(format!("unexpected response from the leader: {reply:?}"))
 }
 
 /// Converts the output of a [`Command::Submit`] into the client's response.
-pub fn to_answer(output: Indexed<Output>) -> Result<Answer, Refusal> {
+pub fn to_answer(output: Indexed<Output>) -> Result<KeyResponse, RequestError> {
     let Indexed { value, index, position, .. } = output;
     match value {
-        Output::Submitted(outcome) => Ok(Answer { outcome, index, position }),
+        Output::Submitted(outcome) => Ok(KeyResponse { outcome, index, position }),
         Output::Written(_)
         | Output::CountedDown
         | Output::V3(_)

@@ -6,7 +6,7 @@ use os::lock;
 
 use crate::message::{Announcement, Call, Reply, SnapshotChunk};
 use crate::planted::{Bug, ShortcutBug, is_planted};
-use crate::repair::reports::{Doubt, RepairCall};
+use crate::repair::reports::{DistrustReason, RepairCall};
 use crate::replica::Replica;
 use crate::state_machine::command::Command;
 use crate::transport::network::other_cluster;
@@ -49,7 +49,7 @@ impl Replica {
             return Some(Reply::Removed);
         }
         let acknowledges_early = ShortcutBug::RepairsTwoAtOnce.is_planted()
-            && self.doubt().is_some_and(|it| it.0 == Doubt::Emptied);
+            && self.doubt().is_some_and(|it| it.0 == DistrustReason::Emptied);
         if !self.takes_part() && !call.is_preliminary() && !acknowledges_early {
             let why = format!("replica {id} is waiting for a majority to acknowledge its restart");
             return Some(Reply::Refused(why));

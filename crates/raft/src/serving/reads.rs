@@ -13,7 +13,7 @@ use std::time::Duration;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use identity::ReplicaId;
-use kv::{LogPosition, Refusal};
+use kv::{LogPosition, RequestError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -36,7 +36,7 @@ const MAX_ROUNDS: u32 = 10;
 /// Methods for the member that serves the read.
 impl Replica {
     /// Gets the position that must be applied before a read that begins now is served.
-    pub(crate) async fn read_index(&self, deadline: Instant) -> Result<LogPosition, Refusal> {
+    pub(crate) async fn read_index(&self, deadline: Instant) -> Result<LogPosition, RequestError> {
         let mut why = "the timeout was too short".to_owned();
         while Instant::now() < deadline {
             let (read, position) = oneshot::channel();
@@ -49,12 +49,12 @@ impl Replica {
                     self.pause(deadline).await;
                 }
                 Ok(Err(_)) => {
-                    return Err(Refusal::Failed(identity::reasons::REPLICA_STOPPED.into()));
+                    return Err(RequestError::Failed(identity::reasons::REPLICA_STOPPED.into()));
                 }
                 Err(_) => {}
             }
         }
-        Err(Refusal::Failed(why))
+        Err(RequestError::Failed(why))
     }
 
     /// Runs rounds for the reads that wait, until the replica stops.
@@ -89,7 +89,7 @@ impl Replica {
         let position = match self.at_leader(deadline, Lane::Read, |_| Call::ReadIndex).await {
             // The leader may have assumed that this replica is still in the leader's term.
             Ok(Reply::ReadIndex(position)) if self.has_left_term(position.term) => {
-                Err(Refusal::Failed("the leader changed during the read".into()))
+                Err(RequestError::Failed("the leader changed during the read".into()))
             }
             Ok(Reply::ReadIndex(position)) => {
                 let mut recent = times.get();
@@ -98,7 +98,7 @@ impl Replica {
                 let applied =
                     self.applied_position().filter(|_| !ShortcutBug::IgnoresForks.is_planted());
                 let fits = self.check_history((position.term, position.index), applied);
-                fits.map(|()| position).map_err(Refusal::Failed)
+                fits.map(|()| position).map_err(RequestError::Failed)
             }
             Ok(other) => Err(unexpected(&other)),
             Err(refusal) => Err(refusal),

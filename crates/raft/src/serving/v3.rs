@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
-use kv::Refusal;
+use kv::RequestError;
 use kv::v2::Indexed;
 use mvcc::Proposal;
 use tokio::time::{Instant, sleep};
@@ -19,7 +19,7 @@ use crate::types::elapsed_since;
 const RECLAIM_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The outer error means that no outcome is known. The inner one is the state machine's rejection.
-type Executed = Result<Result<mvcc::Output, mvcc::Error>, Refusal>;
+type Executed = Result<Result<mvcc::Output, mvcc::Error>, RequestError>;
 
 impl Replica {
     /// Validates and runs a command, if it can be done before the deadline.

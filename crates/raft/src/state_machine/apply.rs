@@ -11,7 +11,7 @@ use kv::{Key, Submission};
 use storage::StoreError;
 
 use super::command::{Command, Output, RestoreBatch};
-use super::resident::Resident;
+use super::resident::CachedRows;
 use super::rows::RESTORE_MARK;
 use super::state::{State, Summary, position};
 use super::transaction::{Effects, Transaction};
@@ -62,7 +62,7 @@ impl<'a> Application<'a> {
     /// Starts from the applied state. With `needs_previous`, every v2 event includes the old node.
     pub fn new(
         state: &'a State,
-        resident: &'a mut Resident,
+        resident: &'a mut CachedRows,
         needs_previous: bool,
         v3: mvcc::Batch<'a, Current<'a>>,
         bug: Option<Bug>,
@@ -292,14 +292,14 @@ mod tests {
         summary: Summary,
         entries: u64,
         leads: bool,
-        resident: Resident,
+        resident: CachedRows,
     }
 
     impl Replica {
         fn new() -> Replica {
             let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
             disk.create_state(0).unwrap();
-            let resident = Resident::load(&disk, 0).unwrap();
+            let resident = CachedRows::load(&disk, 0).unwrap();
             Replica { disk, summary: Summary::default(), entries: 0, leads: true, resident }
         }
 

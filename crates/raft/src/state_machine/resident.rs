@@ -13,7 +13,7 @@ use super::rows::{DIRECTORY, lease_tag, named_rows};
 pub const CACHE_BYTES: usize = 32 << 20;
 
 /// In-memory copies of rows.
-pub struct Resident {
+pub struct CachedRows {
     /// Recently used records: reading one from the disk costs more than applying a command.
     pub records: Cache<Record>,
     /// All stored directories.
@@ -24,7 +24,7 @@ pub struct Resident {
     pub leases: BTreeMap<(Kind, Key), Lease>,
 }
 
-impl Resident {
+impl CachedRows {
     /// Reads the directories and TTLs of the state with this number.
     pub(crate) fn load(disk: &Disk, state: u32) -> Result<Self, StoreError> {
         let view = &disk.view();
@@ -35,7 +35,7 @@ impl Resident {
             let rows = named_rows(view, state, lease_tag(kind), "");
             rows.map(move |row| row.map(|(key, lease)| ((kind, key), lease)))
         });
-        Ok(Resident {
+        Ok(CachedRows {
             records: Cache::new(CACHE_BYTES),
             directory_bytes: directories.keys().map(|name| directory_bytes(name)).sum(),
             directories,

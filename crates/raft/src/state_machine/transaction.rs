@@ -1,19 +1,19 @@
 //! `Transaction`: the rows as the commands of one commit see them, with their unwritten changes.
 //!
 //! It implements the storage traits of the v2 tree (`Nodes`, `NodesMut`). A read tries the changes,
-//! then the in-memory copies (`Resident`), then the disk. A *record* is a key's row, a *lease* is a
+//! then the in-memory copies (`CachedRows`), then the disk. A *record* is a key's row, a *lease* is a
 //! TTL, and a *sweep* removes the rows of a deleted directory after the commit.
 
 use std::collections::BTreeMap;
 
 use kv::tree::{Directory, Kind, Lease, Nodes, NodesMut};
 use kv::v2::{Action, Event, Node, Ttl};
-use kv::{Key, Record, RequestTable, Weighed};
+use kv::{ByteSize, Key, Record, RequestTable};
 use serde::Serialize;
 use storage::{Disk, Space, StoreError, Writes, behind, encode, encode_at};
 
 use super::request_tables::{ABSENT_KEYS, RequestTables};
-use super::resident::{Resident, directory_bytes};
+use super::resident::{CachedRows, directory_bytes};
 use super::rows::{DIRECTORY, TREE_LEVEL, end_of, lease_tag, record, record_key, tagged};
 use super::state::{State, Summary};
 use super::sweep::Sweep;
@@ -29,7 +29,7 @@ pub struct Transaction<'a> {
     state: &'a State,
     disk: &'a Disk,
     state_number: u32,
-    resident: &'a mut Resident,
+    resident: &'a mut CachedRows,
     /// The index of the latest change.
     pub index: u64,
     /// Whether a write reads the previous record even if only its watch event needs it.
@@ -71,7 +71,7 @@ impl<'a> Transaction<'a> {
     pub fn new(
         state: &'a State,
         summary: &Summary,
-        resident: &'a mut Resident,
+        resident: &'a mut CachedRows,
         bug: Option<Bug>,
     ) -> Self {
         let (disk, state_number) = (state.disk(), summary.state_number);
@@ -258,7 +258,7 @@ impl NodesMut for Transaction<'_> {
 
     fn clear_below(&mut self, name: &str) {
         let Some((from, to)) = below(name) else { return };
-        let Resident { directories, directory_bytes: total, leases, .. } = self.resident;
+        let CachedRows { directories, directory_bytes: total, leases, .. } = self.resident;
         self.effects.needs_isolation = true;
         self.effects.sweep.clear(from.as_str().into());
         self.effects.sweep.clear(tagged(DIRECTORY, from.as_str()));

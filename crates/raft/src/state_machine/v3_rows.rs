@@ -24,9 +24,9 @@ impl Rows for Current<'_> {
 }
 
 /// The rows of a state at one moment, for readers.
-pub struct Viewed(pub Arc<DiskView>, pub u32);
+pub struct SnapshotView(pub Arc<DiskView>, pub u32);
 
-impl Rows for Viewed {
+impl Rows for SnapshotView {
     fn get(&self, row: &[u8]) -> Result<Option<Bytes>, Error> {
         self.0.get(Space::State(self.1), row).map_err(storage_error)
     }

@@ -35,7 +35,7 @@ const REST_BYTES: u64 = 8 << 20;
 const AMPLE_BYTES: u64 = 256 << 20;
 
 /// How much of the log another member is known to have.
-pub enum Standing {
+pub enum MemberProgress {
     /// The member has the entries up to this index.
     Has(u64),
     /// The member may need any entry.
@@ -95,11 +95,11 @@ impl Retention {
     }
 
     /// Replaces what is known of the members that may need entries.
-    pub(crate) fn note_members(&self, members: impl Iterator<Item = (ReplicaId, Standing)>) {
+    pub(crate) fn note_members(&self, members: impl Iterator<Item = (ReplicaId, MemberProgress)>) {
         let (purged, mut positions) = (self.purged(), lock(&self.positions));
         let position = |(id, standing)| match standing {
-            Standing::Has(index) => (id, Some(index)),
-            Standing::Unknown => (id, positions.get(&id).copied().unwrap_or(purged)),
+            MemberProgress::Has(index) => (id, Some(index)),
+            MemberProgress::Unknown => (id, positions.get(&id).copied().unwrap_or(purged)),
         };
         *positions = members.map(position).collect();
     }
@@ -251,7 +251,7 @@ mod tests {
     #[test]
     fn no_more_entries_are_kept_for_a_member_than_fit_into_memory() {
         let retention = retention(0, 2500, 9 << 20);
-        retention.note_members([(2, Standing::Has(3))].into_iter());
+        retention.note_members([(2, MemberProgress::Has(3))].into_iter());
         let _sending = retention.note_sending(3, 3);
         for (budget_bytes, upto) in [(320, 3), (319, 8)] {
             retention.state.set_memory_budget(budget_bytes);
@@ -262,12 +262,13 @@ mod tests {
     #[test]
     fn entries_are_kept_for_an_absent_member_until_they_exceed_the_state() {
         let retention = retention(0, 2500, 9 << 20);
-        retention.note_members([(2, Standing::Has(3)), (3, Standing::Has(9))].into_iter());
+        retention
+            .note_members([(2, MemberProgress::Has(3)), (3, MemberProgress::Has(9))].into_iter());
         assert_eq!(retention.purge_upto(), Some(3));
         // A new leader knows no position.
-        retention.note_members([(2, Standing::Unknown)].into_iter());
+        retention.note_members([(2, MemberProgress::Unknown)].into_iter());
         assert_eq!(retention.purge_upto(), Some(3));
-        retention.note_members([(4, Standing::Unknown)].into_iter());
+        retention.note_members([(4, MemberProgress::Unknown)].into_iter());
         assert_eq!(retention.purge_upto(), None);
         lock(&retention.log).sizes.push(11, 5 << 20);
         let last_log_id = Some(LogId::new_term_index(1, 11));

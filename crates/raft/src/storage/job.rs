@@ -9,7 +9,7 @@ use identity::generation::Generation;
 use storage::Staged;
 use tokio::sync::{mpsc, oneshot};
 
-use super::log::Belonging;
+use super::log::ClusterRecord;
 use crate::membership::generations::KnownGenerations;
 use crate::types::{Entry, Flushed, LogId, Responder, SnapshotMeta, Vote};
 
@@ -21,7 +21,7 @@ pub enum Job {
     /// Append entries to the log. They are already in the in-memory tail.
     Append(Vec<Entry>, Flushed),
     /// Record the cluster that this replica belongs to.
-    Belong(Belonging, oneshot::Sender<()>),
+    Belong(ClusterRecord, oneshot::Sender<()>),
     /// Record the generations (counters that expose a stale copy of a store) that other members
     /// announced, ignoring those of stale copies. Respond with all known generations.
     Note(Vec<(ReplicaId, Generation)>, oneshot::Sender<KnownGenerations>),

@@ -16,7 +16,7 @@ use crate::types::{LogId, Vote};
 
 /// The cluster that a replica belongs to.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Belonging {
+pub struct ClusterRecord {
     /// The ID that distinguishes the cluster from all others.
     pub cluster: ClusterId,
     /// The nonces of the initial members, if this replica is one of them.
@@ -29,7 +29,7 @@ pub struct LogIndex {
     /// A random number that was generated when the store was created.
     pub nonce: Nonce,
     /// The cluster, if it is known.
-    pub belonging: Option<Belonging>,
+    pub belonging: Option<ClusterRecord>,
     /// Whether release 0.3.0 converted the store from etcd. If so, the replica does not bootstrap a
     /// cluster, even with an empty log.
     pub(crate) was_converted: bool,

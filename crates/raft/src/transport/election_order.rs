@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 use crate::planted::ShortcutBug;
 
 /// Lets rivals with lower IDs campaign first.
-pub struct Precedence {
+pub struct ElectionOrder {
     id: ReplicaId,
     /// How long a rival has to collect its pre-votes, sync its vote and ask for ours.
     head_start: Duration,
@@ -27,9 +27,9 @@ pub struct Precedence {
     grants: Mutex<BTreeMap<ReplicaId, (u64, Instant)>>,
 }
 
-impl Precedence {
-    pub fn new(id: ReplicaId, shortest_election: Duration) -> Precedence {
-        Precedence { id, head_start: shortest_election / 2, grants: Mutex::default() }
+impl ElectionOrder {
+    pub fn new(id: ReplicaId, shortest_election: Duration) -> ElectionOrder {
+        ElectionOrder { id, head_start: shortest_election / 2, grants: Mutex::default() }
     }
 
     /// Records that this member has granted `rival` a pre-vote for `term`.
@@ -62,7 +62,7 @@ mod tests {
     const HEAD_START: Duration = Duration::from_millis(100);
     const TERM: u64 = 7;
 
-    async fn wait(precedence: &Precedence) -> Duration {
+    async fn wait(precedence: &ElectionOrder) -> Duration {
         let began = Instant::now();
         precedence.give_way(TERM).await;
         began.elapsed()
@@ -70,7 +70,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_a_recent_grant_to_a_lower_id_for_this_term_delays_a_member() {
-        let precedence = Precedence::new(2, 2 * HEAD_START);
+        let precedence = ElectionOrder::new(2, 2 * HEAD_START);
         precedence.note_grant(3, TERM);
         precedence.note_grant(1, TERM - 1);
         assert_eq!(wait(&precedence).await, Duration::ZERO);
@@ -81,7 +81,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_wait_lasts_one_head_start_for_each_rival_however_often_they_ask() {
-        let precedence = Precedence::new(3, 2 * HEAD_START);
+        let precedence = ElectionOrder::new(3, 2 * HEAD_START);
         precedence.note_grant(1, TERM);
         let keep_asking = async {
             for rival in [1, 2].repeat(50) {

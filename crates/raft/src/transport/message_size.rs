@@ -31,20 +31,20 @@ const TARGET_TIME: Duration = Duration::from_secs(2);
 
 /// The current message size limit and timeout state for one follower's link.
 #[derive(Clone, Copy)]
-pub struct Sizing {
+pub struct MessageSizer {
     max_bytes: usize,
     slow_until: Option<Instant>,
     /// How many large messages have timed out since the last one that got a response.
     timeouts: u32,
 }
 
-impl Default for Sizing {
-    fn default() -> Sizing {
-        Sizing { max_bytes: CHUNK_BYTES, slow_until: None, timeouts: 0 }
+impl Default for MessageSizer {
+    fn default() -> MessageSizer {
+        MessageSizer { max_bytes: CHUNK_BYTES, slow_until: None, timeouts: 0 }
     }
 }
 
-impl Sizing {
+impl MessageSizer {
     /// The most bytes of entries in a message, or `None` if the link needs no limit below the usual
     /// `CHUNK_BYTES`. A single entry may be larger.
     pub fn max_bytes(self) -> Option<usize> {
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     /// Sends 20 full messages over a link with this time per byte. Returns how many time out.
-    fn send(sizing: &mut Sizing, now: &mut Instant, time_per_byte: Duration) -> usize {
+    fn send(sizing: &mut MessageSizer, now: &mut Instant, time_per_byte: Duration) -> usize {
         let timeouts = (0..20).filter(|_| {
             let (start, bytes) = (*now, sizing.max_bytes().unwrap_or(CHUNK_BYTES));
             let (took, timeout) = (time_per_byte * bytes as u32, sizing.timeout(start, bytes));
@@ -112,13 +112,13 @@ mod tests {
         timeouts.count()
     }
 
-    fn waits_long(sizing: Sizing, now: Instant) -> bool {
+    fn waits_long(sizing: MessageSizer, now: Instant) -> bool {
         sizing.timeout(now, 1 << 20) > Duration::from_secs(9)
     }
 
     #[test]
     fn messages_fit_a_slow_link_after_one_timeout_and_grow_when_it_recovers() {
-        let (mut sizing, mut now) = (Sizing::default(), Instant::now());
+        let (mut sizing, mut now) = (MessageSizer::default(), Instant::now());
         assert_eq!(send(&mut sizing, &mut now, Duration::from_micros(8)), 1);
         assert_eq!(sizing.max_bytes(), Some(128 << 10));
         assert!(waits_long(sizing, now) && !waits_long(sizing, now + SLOW_FOR));
@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn a_partition_does_not_lengthen_later_timeouts() {
-        let (mut sizing, start) = (Sizing::default(), Instant::now());
+        let (mut sizing, start) = (MessageSizer::default(), Instant::now());
         let end = start + sizing.timeout(start, CHUNK_BYTES);
         sizing.note_end(start..end, CHUNK_BYTES, false);
         sizing.note_end(end..end + Duration::from_millis(200), MIN_BYTES, false);
@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn a_slow_link_is_recognized_even_if_a_quick_failure_follows_each_timeout() {
-        let (mut sizing, mut now) = (Sizing::default(), Instant::now());
+        let (mut sizing, mut now) = (MessageSizer::default(), Instant::now());
         for took in [3000, 10, 3000, 10].map(Duration::from_millis) {
             sizing.note_end(now..now + took, 1 << 20, false);
             now += took;

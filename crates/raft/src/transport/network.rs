@@ -1,4 +1,4 @@
-//! Implements openraft's network traits on top of `Peers`. `Network` creates a `Way`, which is an
+//! Implements openraft's network traits on top of `Peers`. `Network` creates a `LaneClient`, which is an
 //! RPC client, for each target replica and lane (class of traffic: entries, control, snapshots).
 
 use std::collections::BTreeMap;
@@ -17,14 +17,14 @@ use openraft::{OptionalSend, RaftNetworkFactory};
 use os::{Throttle, lock};
 use tokio::time::{Instant, sleep_until};
 
-use super::election_order::Precedence;
-use super::message_size::Sizing;
+use super::election_order::ElectionOrder;
+use super::message_size::MessageSizer;
 use super::peers::{OwnPeers, RpcError};
 use super::pipeline::{Follower, Pipeline};
 use super::reachability::{DISTANT, QuorumCheck};
 use super::snapshot_sender::{Sender, send_snapshot};
 use super::thrifty::{Append, Thrifty};
-use super::url_changes::Moves;
+use super::url_changes::UrlChanges;
 use crate::message::{AppendResponse, Call, Lane, Reply, VoteRequest};
 use crate::replica::settings::Settings;
 use crate::state_machine::adapter::SnapshotRows;
@@ -52,7 +52,7 @@ pub struct Network {
     /// Says when to withhold entries and heartbeats, so that followers can elect another leader.
     pub quorum: Arc<QuorumCheck>,
     /// Delays the pre-votes granted to this replica while a rival with a lower ID campaigns.
-    pub precedence: Arc<Precedence>,
+    pub precedence: Arc<ElectionOrder>,
     /// The interval between heartbeats.
     pub heartbeat: Duration,
     /// Decides which messages to a follower may be delayed and merged with later ones.
@@ -63,18 +63,18 @@ pub struct Network {
     pub snapshot_log: Arc<Throttle>,
     /// For each follower, the last log index covered by the latest snapshot sent to it.
     sent_snapshots: Arc<Mutex<BTreeMap<ReplicaId, u64>>>,
-    moves: Arc<Mutex<Moves>>,
+    moves: Arc<Mutex<UrlChanges>>,
 }
 
 /// An RPC client for one replica and one lane.
-pub struct Way {
+pub struct LaneClient {
     network: Network,
     to: ReplicaId,
     /// The target's peer URL. openraft keeps a client when the URL changes, so the client itself
-    /// switches to the new one: after a failed call, or when [`Moves`] says so.
+    /// switches to the new one: after a failed call, or when [`UrlChanges`] says so.
     url: Mutex<Arc<str>>,
     lane: Lane,
-    sizing: Mutex<Sizing>,
+    sizing: Mutex<MessageSizer>,
 }
 
 const BACKOFF: Duration = Duration::from_millis(50);
@@ -102,7 +102,7 @@ impl Network {
                 settings,
             ),
             quorum: Arc::new(QuorumCheck::new(settings.id, settings.election.1)),
-            precedence: Arc::new(Precedence::new(settings.id, settings.election.0)),
+            precedence: Arc::new(ElectionOrder::new(settings.id, settings.election.0)),
             heartbeat: settings.heartbeat,
             thrifty: Thrifty::new(
                 settings.id,
@@ -117,29 +117,29 @@ impl Network {
         }
     }
 
-    fn way(&self, to: ReplicaId, member: &Member, lane: Lane) -> Way {
+    fn way(&self, to: ReplicaId, member: &Member, lane: Lane) -> LaneClient {
         let url = Mutex::new(member.peer_url.as_str().into());
-        Way { network: self.clone(), to, url, lane, sizing: Mutex::default() }
+        LaneClient { network: self.clone(), to, url, lane, sizing: Mutex::default() }
     }
 }
 
 impl RaftNetworkFactory<Types> for Network {
-    type Network = Way;
+    type Network = LaneClient;
 
-    async fn new_client(&mut self, target: ReplicaId, node: &Member) -> Way {
+    async fn new_client(&mut self, target: ReplicaId, node: &Member) -> LaneClient {
         self.way(target, node, Lane::Log)
     }
 
-    async fn new_heartbeat_client(&mut self, target: ReplicaId, node: &Member) -> Way {
+    async fn new_heartbeat_client(&mut self, target: ReplicaId, node: &Member) -> LaneClient {
         self.way(target, node, Lane::Control)
     }
 
-    async fn new_snapshot_client(&mut self, target: ReplicaId, node: &Member) -> Way {
+    async fn new_snapshot_client(&mut self, target: ReplicaId, node: &Member) -> LaneClient {
         self.way(target, node, Lane::Snapshot)
     }
 }
 
-impl Way {
+impl LaneClient {
     fn url(&self) -> Arc<str> {
         let members = self.network.state.members();
         let mut url = lock(&self.url);
@@ -259,7 +259,7 @@ impl Way {
     }
 }
 
-impl Follower for Way {
+impl Follower for LaneClient {
     fn is_distant(&self) -> bool {
         self.network.quorum.reachability.distance(self.to) >= DISTANT
     }
@@ -298,9 +298,9 @@ fn to_wire(request: openraft::raft::VoteRequest<Types>) -> VoteRequest {
 }
 
 /// A follower's responses to a stream of AppendEntries requests.
-type Answers<'s> = BoxStream<'s, Result<AppendResult<Types>, SendError>>;
+type FollowerResponses<'s> = BoxStream<'s, Result<AppendResult<Types>, SendError>>;
 
-impl RaftNetworkV2<Types> for Way {
+impl RaftNetworkV2<Types> for LaneClient {
     type SnapshotData = SnapshotRows;
 
     async fn append_entries(
@@ -322,17 +322,18 @@ impl RaftNetworkV2<Types> for Way {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<Answers<'s>, SendError>>
+    ) -> BoxFuture<'s, Result<FollowerResponses<'s>, SendError>>
     where
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
         if self.lane != Lane::Log {
             return stream_append_sequential(self, input, option);
         }
-        let way: &'s Way = self;
+        let way: &'s LaneClient = self;
         let (thrifty, appended) = (way.network.thrifty.clone(), way.network.appended.subscribe());
         let answers = Pipeline::new(way.to, way, thrifty, input, appended).answers();
-        let answers: Answers<'s> = Box::pin(answers.map_ok(|result| result.map_err(Into::into)));
+        let answers: FollowerResponses<'s> =
+            Box::pin(answers.map_ok(|result| result.map_err(Into::into)));
         Box::pin(std::future::ready(Ok(answers)))
     }
 

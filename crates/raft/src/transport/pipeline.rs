@@ -27,7 +27,7 @@ const MAX_BYTES: usize = 256 << 10;
 
 type Request = AppendRequest;
 type Response = Result<AppendResponse, SendError>;
-type Answer = Result<StreamAppendResult, SendError>;
+type FollowerResponse = Result<StreamAppendResult, SendError>;
 
 /// How the pipeline sends to one follower, and what it needs to know about that follower's link.
 pub trait Follower: Sync {
@@ -90,7 +90,7 @@ impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
     }
 
     /// Yields the responses in the order of their requests, and ends after the first failure.
-    pub(crate) fn answers(self) -> impl Stream<Item = Answer> {
+    pub(crate) fn answers(self) -> impl Stream<Item = FollowerResponse> {
         stream::unfold(Some(self), |pipeline| async move {
             let mut pipeline = pipeline?;
             let (sent, response) = pipeline.next_response().await?;

@@ -14,9 +14,9 @@ const NOTICE: Duration = Duration::from_secs(2);
 
 /// The log ID of the latest membership that replaced a URL in use, and when that was first noticed.
 #[derive(Default)]
-pub struct Moves(Option<(Option<LogId>, Instant)>);
+pub struct UrlChanges(Option<(Option<LogId>, Instant)>);
 
-impl Moves {
+impl UrlChanges {
     /// Whether to switch from a member's old URL, which still responds, to the one in `members`.
     pub(crate) fn is_due(
         &mut self,

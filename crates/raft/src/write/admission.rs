@@ -1,15 +1,15 @@
 //! Decides which commands a leader or follower accepts when disk space or memory is short.
 //!
-//! `health::capacity::Account` has the usage and the rules. A "full" disk still has a *reserve*, kept for
+//! `health::capacity::ResourceAccount` has the usage and the rules. A "full" disk still has a *reserve*, kept for
 //! deletes and TTL refreshes. A leader takes a `Share` of it before it appends such a command.
 
 use std::collections::BTreeSet;
 
-use health::capacity::{Account, Cost, Effect, Holdings, Role, Shortage, Source, Stage};
+use health::capacity::{Cost, DataMemory, Effect, ResourceAccount, Role, Shortage, Source, Stage};
 use identity::ReplicaId;
 use kv::tree::Kind;
 use kv::v2::Write;
-use kv::{Key, MAX_VALUE_BYTES, Refusal, RequestTable};
+use kv::{Key, MAX_VALUE_BYTES, RequestError, RequestTable};
 use os::lock;
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, timeout_at};
@@ -72,7 +72,7 @@ fn costs_of(entries: &[Entry], unblocks: impl Fn(&mvcc::Proposal) -> bool) -> Ve
 /// The role of a follower whose acknowledgement the leader does not need for a commit.
 const UNNEEDED_FOLLOWER: Role = Role::Follower { is_quorum_full: false, is_committed: true };
 
-fn rejects_entries(account: &Account) -> bool {
+fn rejects_entries(account: &ResourceAccount) -> bool {
     account.admit(UNNEEDED_FOLLOWER, Cost::of(Effect::Adds)).is_err()
 }
 
@@ -82,12 +82,12 @@ pub struct Share<'a> {
 }
 
 /// A leader's resource account, and the full replicas that it needs for a quorum.
-pub(crate) struct LeaderRoom {
-    account: Account,
+pub(crate) struct LeaderCapacity {
+    account: ResourceAccount,
     full_quorum: Option<BTreeSet<ReplicaId>>,
 }
 
-impl LeaderRoom {
+impl LeaderCapacity {
     fn admit(&self, cost: Cost) -> Result<Source, Shortage> {
         self.account.admit(Role::Leader { is_quorum_full: self.full_quorum.is_some() }, cost)
     }
@@ -108,12 +108,14 @@ impl LeaderRoom {
 
 impl Replica {
     /// Returns the resource state and the shortage, if this replica leads and rejects new data.
-    pub(crate) fn shortage_as_leader(&self) -> Option<(LeaderRoom, Shortage)> {
+    pub(crate) fn shortage_as_leader(&self) -> Option<(LeaderCapacity, Shortage)> {
         if self.leader() != Some(self.settings.id) {
             return None;
         }
-        let room =
-            LeaderRoom { account: self.state.disk().account(), full_quorum: self.full_quorum() };
+        let room = LeaderCapacity {
+            account: self.state.disk().account(),
+            full_quorum: self.full_quorum(),
+        };
         let shortage = room.admit(Cost::of(Effect::Adds)).err()?;
         Some((room, shortage))
     }
@@ -128,12 +130,12 @@ impl Replica {
         &self,
         command: &Command,
         deadline: Instant,
-    ) -> Result<Share<'_>, Refusal> {
+    ) -> Result<Share<'_>, RequestError> {
         let mut waits_until = None;
         loop {
             let share = self.try_share_for(command, deadline).await;
             match &share {
-                Err(Refusal::Overloaded) => {}
+                Err(RequestError::Overloaded) => {}
                 Err(_) if self.has_successor_with_room() => {}
                 _ => return share,
             }
@@ -155,7 +157,7 @@ impl Replica {
         &self,
         command: &Command,
         deadline: Instant,
-    ) -> Result<Share<'_>, Refusal> {
+    ) -> Result<Share<'_>, RequestError> {
         let Some((room, shortage)) = self.shortage_as_leader() else {
             return Ok(Share { _permit: None });
         };
@@ -174,19 +176,19 @@ impl Replica {
         };
         share.ok_or_else(|| match self.ends_by_itself(&room) {
             // The shortage will pass, so report overload: clients retry, and no one is alarmed.
-            true => Refusal::Overloaded,
-            false => Refusal::Full(room.explain(shortage, self.settings.id)),
+            true => RequestError::Overloaded,
+            false => RequestError::Full(room.explain(shortage, self.settings.id)),
         })
     }
 
     /// Whether this replica is full only of garbage, which its store is about to free.
-    pub(crate) fn frees_enough(&self, account: &Account) -> bool {
-        let afterwards = Account { is_disk_full: false, ..*account };
+    pub(crate) fn frees_enough(&self, account: &ResourceAccount) -> bool {
+        let afterwards = ResourceAccount { is_disk_full: false, ..*account };
         account.is_disk_full && self.state.disk().frees_enough() && afterwards.shortage().is_none()
     }
 
     /// Whether the shortage ends once the stores have freed their garbage.
-    fn ends_by_itself(&self, room: &LeaderRoom) -> bool {
+    fn ends_by_itself(&self, room: &LeaderCapacity) -> bool {
         let frees_enough = self.frees_enough(&room.account);
         let Some(mut full) = room.full_quorum.clone() else { return frees_enough };
         if frees_enough {
@@ -269,19 +271,19 @@ impl Replica {
     }
 
     /// The resource account, with its memory usage updated since the last periodic measurement.
-    pub(crate) fn recounted_account(&self) -> Account {
+    pub(crate) fn recounted_account(&self) -> ResourceAccount {
         let mut account = self.state.disk().account();
         let holdings = self.state.holdings();
         // Only the periodic measurement counts all memory of leases, so keep its value if higher.
         let lease_bytes = account.memory.holdings.lease_bytes.max(holdings.lease_bytes);
-        account.memory.holdings = Holdings { lease_bytes, ..holdings };
+        account.memory.holdings = DataMemory { lease_bytes, ..holdings };
         account.update_stage();
         account
     }
 
     /// The account to check a leader's message against. A follower that catches up grows faster
     /// than it is measured, so its memory usage is recounted once memory is low.
-    pub(crate) fn account_for(&self, rpc: &AppendRequest) -> Account {
+    pub(crate) fn account_for(&self, rpc: &AppendRequest) -> ResourceAccount {
         let account = self.state.disk().account();
         let committed = rpc.leader_commit.map(|id| id.index);
         let catches_up = rpc.entries.first().is_some_and(|it| Some(it.log_id.index) <= committed);
@@ -289,9 +291,9 @@ impl Replica {
     }
 
     /// Whether this follower has the disk space and memory to accept the entries of a message.
-    /// `Account::admit` decides. A full follower accepts more if the leader has no quorum without
+    /// `ResourceAccount::admit` decides. A full follower accepts more if the leader has no quorum without
     /// it, unless the entries that are already committed (`backlog`) would exhaust its memory.
-    pub(crate) fn has_room_for(&self, rpc: &AppendRequest, account: &Account) -> bool {
+    pub(crate) fn has_room_for(&self, rpc: &AppendRequest, account: &ResourceAccount) -> bool {
         // Only a follower that rejects some entries needs to look at them.
         if !rejects_entries(account) {
             return true;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::future::{LocalBoxFuture, join_all};
 use identity::ReplicaId;
-use kv::Refusal;
+use kv::RequestError;
 use tokio::time::{Instant, timeout_at};
 
 use super::entries;
@@ -139,7 +139,7 @@ impl Replica {
             leader = self.next_leader(leader, rejected.hint, pause, deadline).await;
             for (position, attempt) in attempts.iter_mut().enumerate() {
                 if attempt.is_err() && is_withdrawn(position) {
-                    *attempt = Ok(Err(Refusal::Failed(WITHDRAWN.into())));
+                    *attempt = Ok(Err(RequestError::Failed(WITHDRAWN.into())));
                 }
             }
             if Instant::now() >= deadline || attempts.iter().all(Result::is_ok) {
@@ -150,9 +150,9 @@ impl Replica {
             let again = Box::pin(self.attempt(leader, open, is_authenticated, deadline)).await;
             attempts.iter_mut().filter(|it| it.is_err()).zip(again).for_each(|(it, new)| *it = new);
         }
-        let fail = |rejected: NotAppended| Err(Refusal::Failed(rejected.why));
+        let fail = |rejected: NotAppended| Err(RequestError::Failed(rejected.why));
         let end = |attempt: Attempt| match attempt.unwrap_or_else(fail) {
-            Err(refusal) if is_in_doubt => Err(Refusal::Unknown(refusal.to_string())),
+            Err(refusal) if is_in_doubt => Err(RequestError::Unknown(refusal.to_string())),
             executed => executed,
         };
         attempts.into_iter().map(end).collect()
@@ -214,14 +214,16 @@ impl Replica {
     }
 
     /// Checks a forwarded command, and returns the command to append for it.
-    pub(crate) fn accept_forwarded(&self, command: Command) -> Result<Command, Refusal> {
+    pub(crate) fn accept_forwarded(&self, command: Command) -> Result<Command, RequestError> {
         match command {
             Command::Authenticated(write) => Ok(Command::from(*write)),
-            Command::Receipts(_) => Err(Refusal::Failed("only a leader writes receipts".into())),
+            Command::Receipts(_) => {
+                Err(RequestError::Failed("only a leader writes receipts".into()))
+            }
             // The sender lags and thinks that authentication is off, so it checked no login.
             _ if command.is_unsigned_write() && self.state.is_auth_enabled() => {
                 let why = "authentication has been enabled; send the request again, with a login";
-                Err(Refusal::Failed(why.into()))
+                Err(RequestError::Failed(why.into()))
             }
             _ => Ok(command),
         }

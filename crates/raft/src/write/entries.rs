@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kv::v2::Indexed;
-use kv::{Key, MAX_VALUE_BYTES, Refusal};
+use kv::{Key, MAX_VALUE_BYTES, RequestError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -20,7 +20,7 @@ use crate::state_machine::receipts::WriteId;
 use crate::storage::log::CHUNK_BYTES;
 
 /// The outcome of a command: `NotLeader` if this replica does not lead, else its output or error.
-pub type Written = Result<Result<Indexed<Output>, Refusal>, NotLeader>;
+pub type Written = Result<Result<Indexed<Output>, RequestError>, NotLeader>;
 
 /// Commands that wait for an entry together.
 pub struct WaitingWrite {
@@ -42,9 +42,9 @@ impl WaitingWrite {
 }
 
 /// Passes an output through, or returns an error if a running restore blocked the command.
-pub fn admitted(output: Indexed<Output>) -> Result<Indexed<Output>, Refusal> {
+pub fn admitted(output: Indexed<Output>) -> Result<Indexed<Output>, RequestError> {
     match output.value {
-        Output::NotAdmitted(mark) => Err(Refusal::Failed(mark.rejection().into())),
+        Output::NotAdmitted(mark) => Err(RequestError::Failed(mark.rejection().into())),
         _ => Ok(output),
     }
 }

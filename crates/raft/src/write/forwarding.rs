@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use identity::ReplicaId;
 use kv::v2::Indexed;
-use kv::{Answer, LogPosition, Refusal};
+use kv::{KeyResponse, LogPosition, RequestError};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::entries::admitted;
@@ -30,7 +30,7 @@ const MIN_WAIT: Duration = Duration::from_secs(1);
 const LOST: &str = "the write was lost before the leader had committed it";
 
 /// The output of a command, or an error that says whether it may have taken effect.
-pub type Executed = Result<Indexed<Output>, Refusal>;
+pub type Executed = Result<Indexed<Output>, RequestError>;
 /// The result of offering a command to one leader. `Err` means that it may be sent again.
 pub type Attempt = Result<Executed, NotAppended>;
 
@@ -127,7 +127,7 @@ impl Replica {
             Box::pin(self.look_up(leader, *first, &mut attempts, deadline)).await;
         }
         for attempt in attempts.iter_mut().filter(|_| !is_visible) {
-            if let Ok(Err(Refusal::Unknown(why))) = attempt {
+            if let Ok(Err(RequestError::Unknown(why))) = attempt {
                 *attempt =
                     Err(NotAppended { hint: None, why: std::mem::take(why), is_in_doubt: true });
             }
@@ -214,7 +214,7 @@ impl Replica {
 }
 
 fn is_unknown(attempt: &Attempt) -> bool {
-    matches!(attempt, Ok(Err(Refusal::Unknown(_))))
+    matches!(attempt, Ok(Err(RequestError::Unknown(_))))
 }
 
 fn to_call(command: Command, timeout_ms: u32) -> Call {
@@ -230,11 +230,13 @@ fn to_attempt(reply: Result<Reply, RpcError>) -> Attempt {
         Ok(Reply::Refused(why)) | Err(RpcError::NotSent(why)) => {
             Err(NotAppended::because(None, why))
         }
-        Err(RpcError::MaybeDelivered(why)) => Ok(Err(Refusal::Unknown(why))),
+        Err(RpcError::MaybeDelivered(why)) => Ok(Err(RequestError::Unknown(why))),
         Ok(Reply::Executed(result)) => Ok(result.map(|output| *output)),
-        Ok(Reply::Submitted(result)) => Ok(result.map(|Answer { outcome, index, position }| {
-            Indexed::new(Output::Submitted(outcome), index, position)
-        })),
+        Ok(Reply::Submitted(result)) => {
+            Ok(result.map(|KeyResponse { outcome, index, position }| {
+                Indexed::new(Output::Submitted(outcome), index, position)
+            }))
+        }
         Ok(other) => Ok(Err(unexpected(&other))),
     }
 }

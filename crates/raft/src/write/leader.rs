@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use identity::ReplicaId;
-use kv::Refusal;
+use kv::RequestError;
 use kv::v2::Indexed;
 use os::lock;
 use tokio::sync::{mpsc, oneshot};
@@ -44,7 +44,7 @@ impl Replica {
         id: Option<WriteId>,
         deadline: Instant,
     ) -> Written {
-        let unknown = |why: &str| Ok(Err(Refusal::Unknown(why.into())));
+        let unknown = |why: &str| Ok(Err(RequestError::Unknown(why.into())));
         let level = command.feature_level();
         if let Err(too_low) = self.state.feature_level().require(level) {
             // A new leader may not have applied the entry that raised the level.
@@ -54,7 +54,7 @@ impl Replica {
             });
             confirmed.await.unwrap_or(Err(NotLeader(None)))?;
             if self.state.feature_level() < level {
-                return Ok(Err(Refusal::Failed(too_low.to_string())));
+                return Ok(Err(RequestError::Failed(too_low.to_string())));
             }
         }
         let _share = match self.share_for(&command, deadline).await {
@@ -71,7 +71,7 @@ impl Replica {
         let unchecked = (self.state.feature_level() < LEVEL_3).then(|| command.clone());
         let hold = || unchecked.as_ref().and_then(|command| self.check_hold(command).err());
         if let Some(why) = hold() {
-            return Ok(Err(Refusal::Failed(why)));
+            return Ok(Err(RequestError::Failed(why)));
         }
         match self.enqueue(queue, vec![command], vec![id], deadline).await.remove(0) {
             Ok(Ok(output)) => hold().map_or(Ok(Ok(output)), |why| unknown(&why)),
@@ -116,7 +116,7 @@ impl Replica {
             Ok(Err(_)) => "the replica has stopped; it may have taken effect",
             Err(_) => "no quorum of replicas confirmed the write in time; it may still take effect",
         };
-        vec![Ok(Err(Refusal::Unknown(why.into()))); count]
+        vec![Ok(Err(RequestError::Unknown(why.into()))); count]
     }
 
     /// The replicas without space for entries, if the others are not a quorum. The leader then

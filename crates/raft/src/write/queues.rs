@@ -3,7 +3,7 @@
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use kv::{LogPosition, Refusal};
+use kv::{LogPosition, RequestError};
 use os::lock;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -13,7 +13,7 @@ use super::entries::WaitingWrite;
 use super::revocations::Revocations;
 
 /// The channel on which a read waits for its read index.
-pub type WaitingRead = oneshot::Sender<Result<LogPosition, Refusal>>;
+pub type WaitingRead = oneshot::Sender<Result<LogPosition, RequestError>>;
 
 /// The queue that a write waits in.
 #[derive(Clone, Copy)]

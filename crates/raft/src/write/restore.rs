@@ -7,7 +7,7 @@
 
 use futures::future::LocalBoxFuture;
 use identity::RestoreMark;
-use kv::Refusal;
+use kv::RequestError;
 use kv::v2::Indexed;
 use tokio::time::Instant;
 
@@ -23,7 +23,7 @@ impl Replica {
         run: RestoreMark,
         batch: RestoreBatch,
         deadline: Instant,
-    ) -> LocalBoxFuture<'_, Result<Indexed<Output>, Refusal>> {
+    ) -> LocalBoxFuture<'_, Result<Indexed<Output>, RequestError>> {
         Box::pin(async move {
             if self.state.feature_level() < LEVEL_3 {
                 self.catch_up(deadline).await?;
@@ -33,7 +33,7 @@ impl Replica {
             }
             let mark = self.state.restore_mark();
             if !mark.admits(Some(run)) {
-                return Err(Refusal::Failed(mark.rejection().into()));
+                return Err(RequestError::Failed(mark.rejection().into()));
             }
             let command = match batch {
                 RestoreBatch::Nodes(writes) => Command::Load(writes),

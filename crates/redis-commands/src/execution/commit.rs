@@ -10,7 +10,7 @@
 //! A batch in which a renewal is tried ahead of its turn commits like one with scripts. A change
 //! function sees only the TTL as it was set, and could not tell whether a new one is longer.
 
-use kv::Refusal;
+use kv::RequestError;
 
 use crate::execution::batch::{Batch, Evaluation};
 use crate::execution::draft::{State, Write};
@@ -30,24 +30,24 @@ pub enum Swap {
 /// [`Refusal::Unknown`] means that nothing was changed.
 pub trait Register {
     /// Reads the key's state linearizably.
-    fn read(&self) -> impl Future<Output = Result<State, Refusal>>;
+    fn read(&self) -> impl Future<Output = Result<State, RequestError>>;
 
     /// Applies [`Batch::change_at`] atomically. Returns the states before and after.
-    fn change(&self, batch: &Batch) -> impl Future<Output = Result<(State, State), Refusal>>;
+    fn change(&self, batch: &Batch) -> impl Future<Output = Result<(State, State), RequestError>>;
 
     /// Writes if the key has the modified index `expected`, or is absent if that is `None`.
     fn swap(
         &self,
         expected: Option<u64>,
         write: Write,
-    ) -> impl Future<Output = Result<Swap, Refusal>>;
+    ) -> impl Future<Output = Result<Swap, RequestError>>;
 
     /// Calls [`Batch::evaluate`] with a sufficient budget.
     fn evaluate(
         &self,
         batch: &Batch,
         state: &State,
-    ) -> impl Future<Output = Result<Evaluation, Refusal>>;
+    ) -> impl Future<Output = Result<Evaluation, RequestError>>;
 
     /// Whether the batch's deadline has passed.
     fn is_overdue(&self) -> bool;
@@ -76,7 +76,7 @@ pub struct Failed {
     /// How many requests get the error.
     pub requests: usize,
     /// The error. After [`Refusal::Unknown`], the failed requests must never be evaluated again.
-    pub refusal: Refusal,
+    pub refusal: RequestError,
 }
 
 /// Commits `batch`. `guess` is a recent state of the key, which may be stale. It can save a
@@ -91,7 +91,7 @@ pub async fn commit(
 ) -> Result<Committed, Failed> {
     match commit_together(batch, guess, register).await {
         // A full disk still allows reads, renewals and deletes, so retry the first request alone.
-        Err(Failed { requests: 2.., refusal: Refusal::Full(_) }) if !register.is_overdue() => {
+        Err(Failed { requests: 2.., refusal: RequestError::Full(_) }) if !register.is_overdue() => {
             commit_together(&Batch::new(batch.requests()[..1].to_vec()), None, register).await
         }
         result => result,
@@ -105,7 +105,7 @@ async fn commit_together(
 ) -> Result<Committed, Failed> {
     let all = |refusal| Failed { requests: batch.requests().len(), refusal };
     let tried = |refusal| {
-        if let Refusal::Unknown(_) = refusal {
+        if let RequestError::Unknown(_) = refusal {
             batch.on_unknown(register.index_floor());
         }
         Failed { requests: batch.tried(), refusal }
@@ -148,7 +148,9 @@ async fn commit_together(
                         return Ok(Committed { replies, state });
                     }
                     None if before.index != state.index => {
-                        return Err(all(Refusal::Unknown("the script's reply was lost".into())));
+                        return Err(all(RequestError::Unknown(
+                            "the script's reply was lost".into(),
+                        )));
                     }
                     None if register.is_overdue() => break,
                     None => state,
@@ -169,7 +171,7 @@ async fn commit_together(
         };
         is_current = true;
     }
-    Err(all(Refusal::Overloaded))
+    Err(all(RequestError::Overloaded))
 }
 
 /// Whether `write` needs a change function instead of a compare-and-swap: it stores a value, or it
@@ -179,9 +181,9 @@ fn needs_change(write: &Write, state: &State) -> bool {
 }
 
 /// Reads the key. A read changes nothing, so an unknown outcome is reported as a definite failure.
-async fn read(register: &impl Register) -> Result<State, Refusal> {
+async fn read(register: &impl Register) -> Result<State, RequestError> {
     register.read().await.map_err(|refusal| match refusal {
-        Refusal::Unknown(why) => Refusal::Failed(why),
+        RequestError::Unknown(why) => RequestError::Failed(why),
         definite => definite,
     })
 }

@@ -13,7 +13,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use kv::{Cache, Key, Weighed};
+use kv::{ByteSize, Cache, Key};
 
 const CACHE_BYTES: usize = 4 << 20;
 
@@ -80,7 +80,7 @@ fn hash(value: &[u8]) -> u64 {
     BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
 }
 
-impl Weighed for Entry {
+impl ByteSize for Entry {
     fn size_bytes(&self) -> usize {
         0
     }

@@ -6,7 +6,7 @@
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
 
-use kv::{Key, Refusal};
+use kv::{Key, RequestError};
 
 use crate::execution::batch::Batch;
 use crate::execution::request::Request;
@@ -58,10 +58,15 @@ impl<Waiter> Queues<Waiter> {
     /// The key's queue or the node's is full.
     ///
     /// [`take`]: Queues::take
-    pub fn push(&mut self, key: &Key, request: Request, waiter: Waiter) -> Result<bool, Refusal> {
+    pub fn push(
+        &mut self,
+        key: &Key,
+        request: Request,
+        waiter: Waiter,
+    ) -> Result<bool, RequestError> {
         let bytes = cost(&request);
         if !self.has_room(key, bytes) {
-            return Err(Refusal::Overloaded);
+            return Err(RequestError::Overloaded);
         }
         let Some(queue) = self.keys.get_mut(key) else {
             let waiting = VecDeque::from([(request, waiter)]);
@@ -70,7 +75,7 @@ impl<Waiter> Queues<Waiter> {
             return Ok(true);
         };
         if queue.bytes + bytes > MAX_QUEUED_BYTES_PER_KEY {
-            return Err(Refusal::Overloaded);
+            return Err(RequestError::Overloaded);
         }
         queue.waiting.push_back((request, waiter));
         queue.bytes += bytes;

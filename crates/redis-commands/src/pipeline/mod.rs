@@ -23,7 +23,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kv::{Key, Refusal};
+use kv::{Key, RequestError};
 
 use self::group::Group;
 pub use self::node::{Clock, Ended, Node, Pause};
@@ -319,7 +319,7 @@ impl<Tag> Pipeline<Tag> {
     }
 
     /// Records the result of a command that ran outside the pipeline, such as `WATCH`.
-    pub fn on_other_reply(&mut self, result: &Result<Reply, Refusal>, took: Duration) {
+    pub fn on_other_reply(&mut self, result: &Result<Reply, RequestError>, took: Duration) {
         self.rules.on_input(self.node.clock.now().saturating_sub(took));
         self.rules.on_reply(result, took);
     }

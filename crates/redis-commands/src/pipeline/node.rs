@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Duration;
 
-use kv::Refusal;
+use kv::RequestError;
 
 use crate::Reply;
 use crate::execution::origin::Origins;
@@ -62,13 +62,13 @@ impl Node {
 /// The outcome of a request.
 pub struct Ended {
     /// The reply or the error. `None` if the request ran, but there was no memory for its reply.
-    pub result: Option<Result<Reply, Refusal>>,
+    pub result: Option<Result<Reply, RequestError>>,
     /// The size of the value that the request found.
     pub value_bytes: usize,
 }
 
-impl From<Result<Reply, Refusal>> for Ended {
-    fn from(result: Result<Reply, Refusal>) -> Ended {
+impl From<Result<Reply, RequestError>> for Ended {
+    fn from(result: Result<Reply, RequestError>) -> Ended {
         Ended { result: Some(result), value_bytes: 0 }
     }
 }

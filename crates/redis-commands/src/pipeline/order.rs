@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Poll, Waker};
 
-use kv::{Key, Refusal};
+use kv::{Key, RequestError};
 
 /// The writes of one connection, by their sequence numbers in its pipeline.
 #[derive(Default)]
@@ -37,8 +37,8 @@ pub struct Turn {
     is_deletion: AtomicBool,
 }
 
-pub(super) fn is_unknown(refusal: &Refusal) -> bool {
-    matches!(refusal, Refusal::Unknown(_) | Refusal::Superseded)
+pub(super) fn is_unknown(refusal: &RequestError) -> bool {
+    matches!(refusal, RequestError::Unknown(_) | RequestError::Superseded)
 }
 
 impl WriteOrder {
@@ -50,7 +50,7 @@ impl WriteOrder {
         Arc::new(Turn { order: self.clone(), number, key: key.clone(), is_deletion })
     }
 
-    pub fn note_outcome(&self, number: u64, refusal: Option<&Refusal>) {
+    pub fn note_outcome(&self, number: u64, refusal: Option<&RequestError>) {
         if refusal.is_some_and(is_unknown) {
             self.latest_unknown.fetch_max(number, SeqCst);
         }
@@ -100,7 +100,7 @@ impl Turn {
     }
 
     /// Marks the write as ended, with its error if any. This is idempotent.
-    pub fn end(&self, refusal: Option<&Refusal>) {
+    pub fn end(&self, refusal: Option<&RequestError>) {
         self.order.note_outcome(self.number, refusal);
         let mut unfinished = self.order.lock();
         if unfinished.writes.remove(&self.number).is_some() {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 use std::vec;
 
-use kv::Refusal;
+use kv::RequestError;
 
 use crate::Reply;
 
@@ -12,7 +12,7 @@ pub enum Response {
     /// A reply that was passed to `Pipeline::add_reply`.
     Known(Reply),
     /// The result of a request.
-    Result(Result<Reply, Refusal>),
+    Result(Result<Reply, RequestError>),
     /// The request ran, but there was no memory to keep its reply.
     Dropped,
 }
@@ -24,13 +24,13 @@ pub struct Replies<Tag> {
     parts: vec::IntoIter<(Tag, Option<Reply>)>,
     own: vec::IntoIter<Reply>,
     /// A single command's result, or the one that all commands of a group share if it did not run.
-    common: Option<Result<Reply, Refusal>>,
+    common: Option<Result<Reply, RequestError>>,
 }
 
 impl<Tag> Replies<Tag> {
     pub(super) fn new(
         parts: Vec<(Tag, Option<Reply>)>,
-        result: Option<Result<Reply, Refusal>>,
+        result: Option<Result<Reply, RequestError>>,
         took: Duration,
     ) -> Self {
         let commands = || parts.iter().filter(|(_, known)| known.is_none()).count();

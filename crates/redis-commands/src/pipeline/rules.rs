@@ -24,7 +24,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use kv::Refusal;
+use kv::RequestError;
 
 use super::node::Node;
 use super::order::{Turn, WriteOrder, is_unknown};
@@ -237,7 +237,7 @@ impl Rules {
         &self,
         number: u64,
         turn: Option<&Turn>,
-        refusal: Option<&Refusal>,
+        refusal: Option<&RequestError>,
     ) {
         match turn {
             Some(turn) => turn.end(refusal),
@@ -245,7 +245,7 @@ impl Rules {
         }
     }
 
-    pub(crate) fn on_reply(&mut self, result: &Result<Reply, Refusal>, took: Duration) {
+    pub(crate) fn on_reply(&mut self, result: &Result<Reply, RequestError>, took: Duration) {
         let has_failed = result.as_ref().map_or(true, |reply| *reply == WITHDRAWN);
         if has_failed && took >= self.shared.node.clock.timeout_for(0) / 2 {
             self.fresh_since = None;
@@ -255,7 +255,7 @@ impl Rules {
     pub(crate) fn on_reply_to_write(
         &mut self,
         number: u64,
-        result: &Result<Reply, Refusal>,
+        result: &Result<Reply, RequestError>,
         now: Duration,
     ) {
         if result.as_ref().is_err_and(is_unknown) {

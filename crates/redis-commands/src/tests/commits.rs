@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker};
 
-use kv::{Key, Refusal};
+use kv::{Key, RequestError};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -74,7 +74,7 @@ impl Model {
         &self,
         name: &'static str,
         choose: impl FnOnce(&State) -> Option<Write>,
-    ) -> Result<(State, State), Refusal> {
+    ) -> Result<(State, State), RequestError> {
         self.calls.borrow_mut().push(name);
         let fate = self.fates.borrow_mut().next().unwrap_or(Fate::Succeeds);
         self.last_fate.set(fate);
@@ -84,7 +84,7 @@ impl Model {
         let before = self.state.borrow().clone();
         match choose(&before) {
             Some(Write::Set(..)) if fate == Fate::DiskFull => {
-                return Err(Refusal::Full("no space".into()));
+                return Err(RequestError::Full("no space".into()));
             }
             Some(_) if matches!(fate, Fate::Fails | Fate::UnknownAndLost) => {}
             Some(write) => store(&mut self.state.borrow_mut(), write),
@@ -94,8 +94,10 @@ impl Model {
             Fate::Succeeds | Fate::Overtaken | Fate::DiskFull => {
                 Ok((before, self.state.borrow().clone()))
             }
-            Fate::Fails => Err(Refusal::Failed("no quorum".into())),
-            Fate::UnknownAndLost | Fate::UnknownAndApplied => Err(Refusal::Unknown("late".into())),
+            Fate::Fails => Err(RequestError::Failed("no quorum".into())),
+            Fate::UnknownAndLost | Fate::UnknownAndApplied => {
+                Err(RequestError::Unknown("late".into()))
+            }
         }
     }
 
@@ -113,24 +115,24 @@ impl Model {
 }
 
 impl Register for Model {
-    async fn read(&self) -> Result<State, Refusal> {
+    async fn read(&self) -> Result<State, RequestError> {
         Ok(self.operate("read", |_| None)?.0)
     }
 
-    async fn change(&self, batch: &Batch) -> Result<(State, State), Refusal> {
+    async fn change(&self, batch: &Batch) -> Result<(State, State), RequestError> {
         self.operate("change", |state| match self.takes_scripts {
             true => batch.change_at(state.clone(), 0, |state| self.evaluate_part(batch, state)),
             false => batch.change_at(state.clone(), 0, |_| panic!("it has no script")),
         })
     }
 
-    async fn swap(&self, expected: Option<u64>, write: Write) -> Result<Swap, Refusal> {
+    async fn swap(&self, expected: Option<u64>, write: Write) -> Result<Swap, RequestError> {
         let holds = |state: &State| expected == state.value.as_ref().map(|_| state.index);
         let (before, after) = self.operate("swap", |state| holds(state).then_some(write))?;
         Ok(if holds(&before) { Swap::Done(after) } else { Swap::Conflict(after) })
     }
 
-    async fn evaluate(&self, batch: &Batch, state: &State) -> Result<Evaluation, Refusal> {
+    async fn evaluate(&self, batch: &Batch, state: &State) -> Result<Evaluation, RequestError> {
         Ok(self.evaluate_part(batch, state).unwrap())
     }
 
@@ -182,7 +184,10 @@ fn conflicts_end_at_the_attempt_limit_or_the_deadline() {
         let model =
             Model { is_overdue, takes_scripts: false, ..Model::new(vec![Fate::Overtaken; 1000]) };
         let failed = model.commit(&Batch::new(vec![request(SCRIPT_INCR)]), None).err().unwrap();
-        assert_eq!((failed.refusal, model.calls.borrow().len()), (Refusal::Overloaded, 1 + swaps));
+        assert_eq!(
+            (failed.refusal, model.calls.borrow().len()),
+            (RequestError::Overloaded, 1 + swaps)
+        );
         assert_eq!(model.counter(), model.foreign_increments.get());
     }
 }
@@ -259,7 +264,7 @@ fn queues_are_bounded_per_key_and_per_node() {
 
     // A batch counts until it has ended.
     assert!(queues.take(&keys[0]).unwrap().0.len() <= 2048);
-    assert_eq!(queues.push(&keys[0], get.clone(), ()), Err(Refusal::Overloaded));
+    assert_eq!(queues.push(&keys[0], get.clone(), ()), Err(RequestError::Overloaded));
     while queues.take(&keys[0]).is_some() {}
     assert_eq!(queues.abandon(&keys[1]).len(), accepted[1]);
     for key in &keys[..2] {
@@ -279,7 +284,7 @@ fn a_request_that_skips_the_queue_occupies_its_key_and_counts_towards_the_bound(
 
     let begun = (0..100_000).take_while(|number| queues.try_begin(&key(*number), &get)).count();
     assert!(begun > 60_000, "{begun}");
-    assert_eq!(queues.push(&key(begun), get.clone(), "late"), Err(Refusal::Overloaded));
+    assert_eq!(queues.push(&key(begun), get.clone(), "late"), Err(RequestError::Overloaded));
     assert!(queues.take(&key(0)).is_none() && queues.try_begin(&key(begun), &get));
 }
 
@@ -338,7 +343,7 @@ proptest! {
                     }
                     guess = Some(state);
                 }
-                Err(Failed { refusal: Refusal::Unknown(_), .. }) => {
+                Err(Failed { refusal: RequestError::Unknown(_), .. }) => {
                     let may_apply = model.last_fate.get() == Fate::UnknownAndApplied;
                     prop_assert!(applied == 0 || (may_apply && applied == increments));
                 }

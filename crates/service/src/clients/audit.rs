@@ -14,8 +14,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
 
-use super::audit_sampling::{Kind, Repeats};
-use super::registry::Account;
+use super::audit_sampling::{Kind, RejectionSampler};
+use super::registry::ClientEntry;
 
 /// Operators select these lines by this name in `RUST_LOG`.
 const LOG_TARGET: &str = "gryadka::clients::audit";
@@ -30,14 +30,14 @@ type Output = Box<dyn Fn(&[u8]) + Send + Sync>;
 struct Log {
     output: Output,
     path: PathBuf,
-    repeats: Mutex<Repeats>,
+    repeats: Mutex<RejectionSampler>,
     shares_disk: OnceLock<bool>,
     store_reserve_bytes: AtomicU64,
 }
 
 impl Log {
     /// Ignores lock poisoning, because the counts are also written after a panic.
-    fn repeats(&self) -> MutexGuard<'_, Repeats> {
+    fn repeats(&self) -> MutexGuard<'_, RejectionSampler> {
         self.repeats.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -257,7 +257,13 @@ impl Entry {
         keys.for_each(|key| self.add(Action::Write, key.as_ref(), &[]));
     }
 
-    pub(super) fn write(&mut self, client: &Account, api: &str, operation: &str, outcome: &str) {
+    pub(super) fn write(
+        &mut self,
+        client: &ClientEntry,
+        api: &str,
+        operation: &str,
+        outcome: &str,
+    ) {
         if let Some(target) = self.target_if_done.take().filter(|_| outcome == "done") {
             self.set_target(target);
         }

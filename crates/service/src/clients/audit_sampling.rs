@@ -26,9 +26,9 @@ pub struct Kind {
 }
 
 #[derive(Default)]
-pub struct Repeats(BTreeMap<Kind, u64>);
+pub struct RejectionSampler(BTreeMap<Kind, u64>);
 
-impl Repeats {
+impl RejectionSampler {
     /// Returns whether this rejection gets a line of its own.
     pub fn add(&mut self, kind: Kind) -> bool {
         let has_place = self.0.len() < MAX_KINDS || self.0.contains_key(&kind);
@@ -53,7 +53,7 @@ mod tests {
     #[test]
     fn every_rejection_is_listed_or_counted_however_many_kinds_there_are() {
         let kind = |number: usize| Kind { operation: number.to_string(), ..Kind::default() };
-        let mut repeats = Repeats::default();
+        let mut repeats = RejectionSampler::default();
         let listed = (0..30_000).filter(|it| repeats.add(kind(it % 1000))).count() as u64;
         let counted: u64 = repeats.end_period().iter().map(|(_, count)| count).sum();
         assert_eq!(listed, (MAX_KINDS as u64 + 1) * MAX_LISTED);

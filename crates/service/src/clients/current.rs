@@ -11,9 +11,9 @@ use os::lock;
 use smallvec::SmallVec;
 
 use super::audit;
-use super::eviction::Traits;
+use super::eviction::ConnectionAttributes;
 use super::growth::Allowance;
-use super::registry::{Account, Session};
+use super::registry::{ClientEntry, Session};
 use super::scheduler::Holder;
 use super::warnings::warn;
 
@@ -26,7 +26,7 @@ tokio::task_local! {
 
 struct Current {
     session: Arc<Session>,
-    account: Arc<Account>,
+    account: Arc<ClientEntry>,
     /// The start of the request's first key.
     key: SmallVec<[u8; 48]>,
     /// The bytes of the request and its response that are not counted yet.
@@ -37,7 +37,7 @@ struct Current {
 }
 
 impl Current {
-    fn new(account: Arc<Account>, session: Arc<Session>) -> RefCell<Current> {
+    fn new(account: Arc<ClientEntry>, session: Arc<Session>) -> RefCell<Current> {
         RefCell::new(Current {
             session,
             account,
@@ -60,7 +60,7 @@ pub fn scope<F: Future>(session: Option<Arc<Session>>, work: F) -> impl Future<O
 
 /// The client and connection of a request, for work that another task does on its behalf.
 #[derive(Clone, Default)]
-pub struct Requester(Option<(Arc<Account>, Arc<Session>)>);
+pub struct Requester(Option<(Arc<ClientEntry>, Arc<Session>)>);
 
 impl Requester {
     pub fn current() -> Requester {
@@ -90,9 +90,9 @@ pub fn holder() -> Holder {
     holder.unwrap_or_default()
 }
 
-/// Associates the connection with the current request's key, and returns the connection's `Traits`:
+/// Associates the connection with the current request's key, and returns the connection's `ConnectionAttributes`:
 /// the hashes that identify similar connections when some must be closed.
-pub fn current_traits() -> Traits {
+pub fn current_traits() -> ConnectionAttributes {
     let traits = with(|Current { session, account, key, .. }| {
         if !key.is_empty() {
             session.set_key(key);
@@ -186,7 +186,7 @@ pub fn may_grow(allowance: Allowance, bytes: u64) -> bool {
 /// Counts and logs that the request was rejected for lack of the resource `lacking`.
 pub fn note_rejection(lacking: &str) {
     if with(|it| lock(&it.account.usage).rejections += 1).is_some() {
-        warn(format_args!("the limit on {lacking} is reached; rejected a request{Described}"));
+        warn(format_args!("the limit on {lacking} is reached; rejected a request{LogSuffix}"));
     }
 }
 
@@ -205,7 +205,7 @@ pub fn amend_audit(amend: impl FnOnce(&mut audit::Entry)) {
 }
 
 /// The summary of a finished request, for the usage statistics and the audit log.
-pub struct Ended<'a> {
+pub struct RequestSummary<'a> {
     pub api: &'static str,
     pub operation: &'a str,
     /// The outcome, as the metrics label it.
@@ -215,7 +215,7 @@ pub struct Ended<'a> {
 }
 
 /// Counts the request, and writes its line if it has one in the audit log.
-pub fn end_request(ended: Ended<'_>) {
+pub fn end_request(ended: RequestSummary<'_>) {
     let audited = with(|it| {
         let mut usage = lock(&it.account.usage);
         usage.add(Instant::now(), 1, std::mem::take(&mut it.bytes), &it.key);
@@ -232,9 +232,9 @@ pub fn end_request(ended: Ended<'_>) {
 }
 
 /// Names the current client and key at the end of a log line, if there is a client.
-pub struct Described;
+pub struct LogSuffix;
 
-impl fmt::Display for Described {
+impl fmt::Display for LogSuffix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let described = with(|it| match &it.key[..] {
             [] => write!(f, " from {}", it.account),

@@ -16,27 +16,34 @@ const LEVELS: usize = 4;
 /// What is known about a connection, from the most general to the most specific: its address, its
 /// client, the prefix of its key, and that key. Each one is a hash.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub struct Traits {
+pub struct ConnectionAttributes {
     values: [u64; LEVELS],
     known: usize,
 }
 
-impl Traits {
+impl ConnectionAttributes {
     /// The traits of a handshake, of which only the address is known.
-    pub fn of_address(address: IpAddr) -> Traits {
-        Traits { values: [FixedState::default().hash_one(address), 0, 0, 0], known: 1 }
+    pub fn of_address(address: IpAddr) -> ConnectionAttributes {
+        ConnectionAttributes {
+            values: [FixedState::default().hash_one(address), 0, 0, 0],
+            known: 1,
+        }
     }
 
-    pub(super) fn new(address: IpAddr, client: u64, [prefix, key]: [u64; 2]) -> Traits {
-        Traits {
-            values: [Traits::of_address(address).values[0], client, prefix, key],
+    pub(super) fn new(
+        address: IpAddr,
+        client: u64,
+        [prefix, key]: [u64; 2],
+    ) -> ConnectionAttributes {
+        ConnectionAttributes {
+            values: [ConnectionAttributes::of_address(address).values[0], client, prefix, key],
             known: LEVELS,
         }
     }
 
     /// Drops the key traits, for a connection that has not had the time to send a request.
-    pub fn without_key(self) -> Traits {
-        Traits { known: self.known.min(2), ..self }
+    pub fn without_key(self) -> ConnectionAttributes {
+        ConnectionAttributes { known: self.known.min(2), ..self }
     }
 
     fn known(&self) -> &[u64] {
@@ -51,8 +58,8 @@ pub(super) fn hash_key(key: &[u8]) -> [u64; 2] {
 /// The dominant set of similar connections. It is narrowed to the most frequent address, then
 /// client, key prefix and key, while each step keeps over an eighth of all connections. A prefix or
 /// a key must also keep over half of the connections from the previous step.
-pub struct Crowd {
-    traits: Traits,
+pub struct DominantGroup {
+    traits: ConnectionAttributes,
     /// Connections that share fewer than this many of the crowd's traits stay open.
     spared_below: usize,
     /// Whether the crowd is at least twice as large as the set that the new connection would join.
@@ -60,11 +67,18 @@ pub struct Crowd {
     must_yield: bool,
 }
 
-impl Crowd {
+impl DominantGroup {
     /// Finds the crowd among `all` connections, and compares it with the new connection.
-    pub fn among(all: impl Iterator<Item = Traits> + Clone, newcomer: Traits) -> Crowd {
+    pub fn among(
+        all: impl Iterator<Item = ConnectionAttributes> + Clone,
+        newcomer: ConnectionAttributes,
+    ) -> DominantGroup {
         let total = all.clone().count();
-        let mut crowd = Crowd { traits: Traits::default(), spared_below: 0, must_yield: false };
+        let mut crowd = DominantGroup {
+            traits: ConnectionAttributes::default(),
+            spared_below: 0,
+            must_yield: false,
+        };
         for level in 0..LEVELS {
             let mut counts = HashMap::<u64, usize>::default();
             for member in all.clone().filter(|it| it.known > level && crowd.likeness(*it) == level)
@@ -97,17 +111,17 @@ impl Crowd {
     }
 
     /// How many of the crowd's traits a connection shares. The closest matches are closed first.
-    pub fn likeness(&self, member: Traits) -> usize {
+    pub fn likeness(&self, member: ConnectionAttributes) -> usize {
         self.traits.known().iter().zip(member.known()).take_while(|(a, b)| a == b).count()
     }
 
     /// Whether a connection stays open even if it is idle.
-    pub fn spares(&self, member: Traits) -> bool {
+    pub fn spares(&self, member: ConnectionAttributes) -> bool {
         self.likeness(member) < self.spared_below
     }
 
     /// Whether a connection may be closed even if it is busy.
-    pub fn must_yield(&self, member: Traits) -> bool {
+    pub fn must_yield(&self, member: ConnectionAttributes) -> bool {
         self.must_yield && self.likeness(member) == self.traits.known
     }
 }
@@ -118,7 +132,7 @@ mod tests {
 
     #[test]
     fn only_an_address_with_far_more_connections_gives_up_a_busy_one() {
-        let host = |number: u8| Traits::of_address([10, 0, 0, number].into());
+        let host = |number: u8| ConnectionAttributes::of_address([10, 0, 0, number].into());
         // Whether host 1 is the crowd, whether it must yield, and whether host 2 is spared.
         for (hosts, newcomer, expected) in [
             (&[1, 1, 1, 1, 2][..], 3, (true, true, true)),
@@ -127,7 +141,7 @@ mod tests {
             (&[1, 1, 2, 3, 4], 5, (true, true, false)),
             (&[1, 2, 3], 4, (false, false, false)),
         ] {
-            let crowd = Crowd::among(hosts.iter().copied().map(host), host(newcomer));
+            let crowd = DominantGroup::among(hosts.iter().copied().map(host), host(newcomer));
             let found =
                 (crowd.likeness(host(1)) == 1, crowd.must_yield(host(1)), crowd.spares(host(2)));
             assert_eq!(found, expected, "{hosts:?} and {newcomer}");

@@ -1,7 +1,7 @@
 //! Tracks how much data each client has recently tried to add, to find the heaviest writers.
 //!
 //! The amounts are rough estimates of memory. They only rank the clients: whether anybody is
-//! rejected depends on the node's `health::capacity::Account`.
+//! rejected depends on the node's `health::capacity::ResourceAccount`.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -21,9 +21,9 @@ pub fn decayed(bytes: u64) -> u64 {
 
 /// A count of added bytes that decays exponentially.
 #[derive(Default)]
-pub struct Added(AtomicU64);
+pub struct DecayingCount(AtomicU64);
 
-impl Added {
+impl DecayingCount {
     pub fn bytes(&self) -> u64 {
         self.0.load(Relaxed)
     }
@@ -58,20 +58,20 @@ pub fn is_modest(bytes: u64, top_bytes: u64, most_bytes: u64) -> bool {
 /// The bytes that one client has recently added.
 #[derive(Default)]
 pub struct Growth {
-    pub total: Added,
-    busiest_connection: Added,
+    pub total: DecayingCount,
+    busiest_connection: DecayingCount,
     /// The bytes added by the client's quiet connections while its others were rejected.
-    spared: Added,
+    spared: DecayingCount,
 }
 
 impl Growth {
-    pub fn add(&self, connection: &Added, bytes: u64) {
+    pub fn add(&self, connection: &DecayingCount, bytes: u64) {
         self.total.add(bytes);
         self.busiest_connection.0.fetch_max(connection.add(bytes), Relaxed);
     }
 
     /// Undoes [`Growth::add`].
-    pub(crate) fn subtract(&self, connection: &Added, bytes: u64) {
+    pub(crate) fn subtract(&self, connection: &DecayingCount, bytes: u64) {
         [&self.total, connection].into_iter().for_each(|added| added.subtract(bytes));
     }
 
@@ -80,7 +80,7 @@ impl Growth {
     pub(crate) fn admits(
         &self,
         allowance: Allowance,
-        connection: &Added,
+        connection: &DecayingCount,
         age: Duration,
         bytes: u64,
     ) -> bool {
@@ -95,7 +95,9 @@ impl Growth {
     }
 
     pub fn decay(&self) {
-        [&self.total, &self.busiest_connection, &self.spared].into_iter().for_each(Added::decay);
+        [&self.total, &self.busiest_connection, &self.spared]
+            .into_iter()
+            .for_each(DecayingCount::decay);
     }
 }
 
@@ -105,7 +107,7 @@ mod tests {
 
     const ALLOWANCE: Allowance = Allowance { top_bytes: 100 << 20, limit_bytes: 256 << 20 };
 
-    fn adds_a_kib(client: &Growth, connection: &Added) -> bool {
+    fn adds_a_kib(client: &Growth, connection: &DecayingCount) -> bool {
         let is_admitted = client.admits(ALLOWANCE, connection, Duration::ZERO, 1024);
         client.add(connection, 1024);
         is_admitted
@@ -114,9 +116,12 @@ mod tests {
     #[test]
     fn neither_a_second_flood_nor_new_connections_get_more_than_a_small_share() {
         let client = Growth::default();
-        let busy = Added::default();
+        let busy = DecayingCount::default();
         assert_eq!((0..10_000).filter(|_| adds_a_kib(&client, &busy)).count(), 4096);
-        assert_eq!((0..10_000).filter(|_| adds_a_kib(&client, &Added::default())).count(), 4095);
+        assert_eq!(
+            (0..10_000).filter(|_| adds_a_kib(&client, &DecayingCount::default())).count(),
+            4095
+        );
         (0..60).for_each(|_| client.decay());
         assert!(adds_a_kib(&client, &busy));
     }

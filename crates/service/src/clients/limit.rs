@@ -112,7 +112,7 @@ impl Limit {
         let (waiter, granted) = oneshot::channel();
         // If the queue overflows, dropping the returned waiter fails its request with `Rejected`.
         let (ticket, _) = self.change(|scheduler| scheduler.enqueue(holder, amount, waiter));
-        let _place = Place(self, ticket);
+        let _place = QueueEntry(self, ticket);
         granted.await.map_err(|_| Rejected)
     }
 
@@ -151,9 +151,9 @@ impl Limit {
     }
 }
 
-struct Place<'a>(&'a Limit, Ticket);
+struct QueueEntry<'a>(&'a Limit, Ticket);
 
-impl Drop for Place<'_> {
+impl Drop for QueueEntry<'_> {
     fn drop(&mut self) {
         self.0.change(|scheduler| scheduler.cancel(self.1));
     }

@@ -33,12 +33,12 @@ mod usage;
 mod warnings;
 
 pub use current::{
-    Described, Ended, Requester, amend_audit, begin_request, current_session, current_traits,
-    end_request, fork, holder, identify, note_bytes, note_key, note_leases, note_login_attempt,
-    note_rejection, note_stream_bytes, scope, update_audit,
+    LogSuffix, RequestSummary, Requester, amend_audit, begin_request, current_session,
+    current_traits, end_request, fork, holder, identify, note_bytes, note_key, note_leases,
+    note_login_attempt, note_rejection, note_stream_bytes, scope, update_audit,
 };
 pub(crate) use current::{forget_growth, may_grow, note_growth};
-pub use eviction::{Crowd, Traits};
+pub use eviction::{ConnectionAttributes, DominantGroup};
 pub(crate) use growth::{Allowance, DECAY_INTERVAL, MODEST_BYTES, decayed, is_modest};
 pub use limit::{Grant, Limit, Rejected};
 pub use registry::{RedisState, Registry, Session};

@@ -1,4 +1,4 @@
-//! The clients and the open connections of a node. An `Account` is a client, and a `Session` is one
+//! The clients and the open connections of a node. An `ClientEntry` is a client, and a `Session` is one
 //! connection. The `Registry` holds both, and remembers a client for a while after it has left.
 
 use std::collections::{BTreeMap, HashMap};
@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 use os::lock;
 use tokio_util::sync::CancellationToken;
 
-use super::eviction::{Traits, hash_key};
-use super::growth::{Added, Growth};
-use super::usage::{Pace, Usage};
+use super::eviction::{ConnectionAttributes, hash_key};
+use super::growth::{DecayingCount, Growth};
+use super::usage::{TransferProgress, Usage};
 
 /// How long a disconnected client is remembered, and the maximum number of such clients.
 const KEPT_FOR: Duration = Duration::from_secs(60);
@@ -22,12 +22,12 @@ const MAX_GONE: usize = 1024;
 
 #[derive(Default)]
 pub struct Registry {
-    accounts: Mutex<Accounts>,
+    accounts: Mutex<ClientEntries>,
     sessions: Mutex<BTreeMap<u64, Weak<Session>>>,
 }
 
 /// A client: a user, if it has one, at an address.
-pub struct Account {
+pub struct ClientEntry {
     pub id: u64,
     pub user: Option<String>,
     pub address: IpAddr,
@@ -35,7 +35,7 @@ pub struct Account {
     pub(crate) growth: Growth,
 }
 
-impl fmt::Display for Account {
+impl fmt::Display for ClientEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.user {
             Some(user) => write!(f, "user {user:?} at {}", self.address),
@@ -45,23 +45,23 @@ impl fmt::Display for Account {
 }
 
 #[derive(Default)]
-struct Accounts {
-    all: HashMap<(Option<String>, IpAddr), Arc<Account>>,
+struct ClientEntries {
+    all: HashMap<(Option<String>, IpAddr), Arc<ClientEntry>>,
     /// The table size at which disconnected clients are next removed.
     sweep_at: usize,
     /// The last ID given out. Clients and connections share one sequence, and 0 is the node.
     last_id: u64,
 }
 
-impl Accounts {
-    fn find(&mut self, now: Instant, user: Option<&str>, address: IpAddr) -> Arc<Account> {
+impl ClientEntries {
+    fn find(&mut self, now: Instant, user: Option<&str>, address: IpAddr) -> Arc<ClientEntry> {
         if self.all.len() >= self.sweep_at {
             self.sweep(now);
         }
         let account = self.all.entry((user.map(str::to_owned), address)).or_insert_with(|| {
             self.last_id += 1;
             let user = user.map(str::to_owned);
-            Arc::new(Account {
+            Arc::new(ClientEntry {
                 id: self.last_id,
                 user,
                 address,
@@ -74,7 +74,7 @@ impl Accounts {
 
     fn sweep(&mut self, now: Instant) {
         let left_at =
-            |it: &Arc<Account>| (Arc::strong_count(it) == 1).then(|| lock(&it.usage).active_at);
+            |it: &Arc<ClientEntry>| (Arc::strong_count(it) == 1).then(|| lock(&it.usage).active_at);
         let mut times = Vec::from_iter(self.all.values().filter_map(left_at));
         times.sort_unstable();
         let too_early = times.iter().nth_back(MAX_GONE).copied();
@@ -91,18 +91,18 @@ pub struct Session {
     pub peer: SocketAddr,
     pub opened_at: Instant,
     /// The client to which requests are charged until they name a user.
-    pub(super) anonymous: Arc<Account>,
+    pub(super) anonymous: Arc<ClientEntry>,
     /// The client of the latest request that named a user.
-    latest: Mutex<Arc<Account>>,
+    latest: Mutex<Arc<ClientEntry>>,
     /// The ID of the client in `latest`, copied here so that frequent reads need no lock.
     latest_id: AtomicU64,
     /// The prefix and key hashes of the connection's first or watched key; 0 until it has one.
     key: [AtomicU64; 2],
     /// The state that `CLIENT LIST` shows. It is set only for Redis connections.
     pub redis: OnceLock<Mutex<RedisState>>,
-    pub(super) pace: Mutex<Pace>,
+    pub(super) pace: Mutex<TransferProgress>,
     ended: CancellationToken,
-    pub(super) added: Added,
+    pub(super) added: DecayingCount,
     registry: Arc<Registry>,
 }
 
@@ -129,9 +129,9 @@ impl Session {
             anonymous,
             key: Default::default(),
             redis: OnceLock::new(),
-            pace: Pace::new(now).into(),
+            pace: TransferProgress::new(now).into(),
             ended: CancellationToken::new(),
-            added: Added::default(),
+            added: DecayingCount::default(),
             registry: registry.clone(),
         });
         lock(&registry.sessions).insert(session.id, Arc::downgrade(&session));
@@ -139,7 +139,7 @@ impl Session {
     }
 
     /// The client that last used the connection.
-    pub fn account(&self) -> Arc<Account> {
+    pub fn account(&self) -> Arc<ClientEntry> {
         lock(&self.latest).clone()
     }
 
@@ -148,8 +148,12 @@ impl Session {
         self.latest_id.load(Relaxed)
     }
 
-    pub fn traits(&self) -> Traits {
-        Traits::new(self.peer.ip(), self.client(), self.key.each_ref().map(|it| it.load(Relaxed)))
+    pub fn traits(&self) -> ConnectionAttributes {
+        ConnectionAttributes::new(
+            self.peer.ip(),
+            self.client(),
+            self.key.each_ref().map(|it| it.load(Relaxed)),
+        )
     }
 
     pub(super) fn has_key(&self) -> bool {
@@ -160,7 +164,7 @@ impl Session {
         self.key.iter().zip(hash_key(key)).for_each(|(it, hash)| it.store(hash, Relaxed));
     }
 
-    pub(super) fn log_in(&self, user: &str) -> Arc<Account> {
+    pub(super) fn log_in(&self, user: &str) -> Arc<ClientEntry> {
         let mut latest = lock(&self.latest);
         if latest.user.as_deref() != Some(user) {
             *latest =
@@ -230,7 +234,7 @@ impl Registry {
         }
     }
 
-    pub(crate) fn top_adder(&self) -> Option<Arc<Account>> {
+    pub(crate) fn top_adder(&self) -> Option<Arc<ClientEntry>> {
         lock(&self.accounts).all.values().max_by_key(|it| it.growth.total.bytes()).cloned()
     }
 
@@ -240,7 +244,7 @@ impl Registry {
     }
 
     /// The clients that are connected, or have been lately.
-    pub(super) fn accounts(&self, now: Instant) -> Vec<Arc<Account>> {
+    pub(super) fn accounts(&self, now: Instant) -> Vec<Arc<ClientEntry>> {
         let mut accounts = lock(&self.accounts);
         accounts.sweep(now);
         accounts.all.values().cloned().collect()
@@ -253,7 +257,7 @@ mod tests {
 
     #[test]
     fn clients_that_come_and_go_leave_a_bounded_table_and_no_connected_one_is_forgotten() {
-        let (mut accounts, start) = (Accounts::default(), Instant::now());
+        let (mut accounts, start) = (ClientEntries::default(), Instant::now());
         let resident = accounts.find(start, Some("ann"), [10, 0, 0, 1].into());
         for visit in 0..20_000_u32 {
             let now = start + Duration::from_micros(visit.into());

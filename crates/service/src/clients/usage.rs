@@ -1,5 +1,5 @@
 //! Tracks one client's recent request rates, leases and busiest prefixes in bounded memory. No I/O.
-//! `Pace` measures whether a connection's large transfers are slow.
+//! `TransferProgress` measures whether a connection's large transfers are slow.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -123,7 +123,7 @@ impl Usage {
 }
 
 /// The combined progress of all large transfers on one connection.
-pub struct Pace {
+pub struct TransferProgress {
     transfers: usize,
     /// The memory that cannot be freed until the transfers end.
     pub pinned_bytes: u64,
@@ -131,25 +131,25 @@ pub struct Pace {
     step_bytes: usize,
 }
 
-impl Pace {
+impl TransferProgress {
     /// A connection is slow if it takes longer than this to transfer `STEP_BYTES`.
     const STEP_TIME: Duration = Duration::from_secs(1);
     const STEP_BYTES: usize = 2 << 20;
 
-    pub fn new(now: Instant) -> Pace {
-        Pace { transfers: 0, pinned_bytes: 0, step_began: now, step_bytes: 0 }
+    pub fn new(now: Instant) -> TransferProgress {
+        TransferProgress { transfers: 0, pinned_bytes: 0, step_began: now, step_bytes: 0 }
     }
 
     pub(crate) fn begin(&mut self, now: Instant) {
         if self.transfers == 0 {
-            *self = Pace::new(now);
+            *self = TransferProgress::new(now);
         }
         self.transfers += 1;
     }
 
     pub(crate) fn advance(&mut self, now: Instant, bytes: usize) {
         self.step_bytes += bytes;
-        if self.step_bytes >= Pace::STEP_BYTES {
+        if self.step_bytes >= TransferProgress::STEP_BYTES {
             (self.step_began, self.step_bytes) = (now, 0);
         }
     }
@@ -159,7 +159,7 @@ impl Pace {
     }
 
     pub(crate) fn is_slow(&self, now: Instant) -> bool {
-        self.transfers > 0 && now > self.step_began + Pace::STEP_TIME
+        self.transfers > 0 && now > self.step_began + TransferProgress::STEP_TIME
     }
 }
 

@@ -2,22 +2,22 @@
 
 use identity::FeatureLevel;
 use kv::v2::Node;
-use kv::{Answer, Key, Listed, Refusal, Scope};
+use kv::{Key, KeyListing, KeyResponse, RequestError, Scope};
 use raft::ReplicaId;
 
 /// A view of the local replica. It contacts no other node, so its results may be stale.
 pub trait LocalView: Send + Sync {
     /// Reads a key, as [`Command::Get`](kv::Command::Get) would. Runs on a thread that serves HTTP,
     /// so it must not block on anything but the store.
-    fn get(&self, key: &Key) -> Result<Answer, Refusal>;
+    fn get(&self, key: &Key) -> Result<KeyResponse, RequestError>;
 
     /// Lists the live records under a prefix. [`Scope::All`] runs on a thread
     /// that may block, [`Scope::Any`] on one that serves HTTP.
-    fn list(&self, prefix: &str, scope: Scope) -> Result<Listed, Refusal>;
+    fn list(&self, prefix: &str, scope: Scope) -> Result<KeyListing, RequestError>;
 
     /// Passes a consistent snapshot of all v2 nodes to `take` in chunks, until it returns false.
     /// Returns the last applied Raft log index. Runs on a thread that may block.
-    fn export_nodes(&self, take: &mut dyn FnMut(Vec<Node>) -> bool) -> Result<u64, Refusal>;
+    fn export_nodes(&self, take: &mut dyn FnMut(Vec<Node>) -> bool) -> Result<u64, RequestError>;
 
     /// The members of the cluster, in the order of their ids.
     fn members(&self) -> Vec<MemberView>;
@@ -30,7 +30,7 @@ pub trait LocalView: Send + Sync {
 
     /// A hash of all keys, for comparing nodes. It may be slow, and runs on a thread that may
     /// block.
-    fn hash(&self) -> Result<serde_json::Value, Refusal>;
+    fn hash(&self) -> Result<serde_json::Value, RequestError>;
 
     /// False while the replica's state may differ from the cluster's. Reads then use a quorum.
     fn serves_stale_reads(&self) -> bool {

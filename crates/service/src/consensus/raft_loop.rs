@@ -11,7 +11,7 @@ use futures::FutureExt;
 use identity::reasons::STOPPED_BEFORE_RESPONSE as STOPPED;
 use identity::{Raise, RestoreMark};
 use kv::v2::Indexed;
-use kv::{Answer, Key, Refusal, Submission};
+use kv::{Key, KeyResponse, RequestError, Submission};
 use raft::{
     ChangeError, CommandBatch, MachineCommand, MachineOutput, MemberRequest, Replica, ReplicaId,
     RestoreBatch, to_answer,
@@ -45,10 +45,10 @@ pub enum Request {
 /// A request that is run on its own, unlike commands and reads, which are batched.
 pub enum Task {
     /// Like [`Request::CatchUp`], without a permit. It is canceled when its client leaves.
-    CatchUp(oneshot::Sender<Result<(), Refusal>>),
+    CatchUp(oneshot::Sender<Result<(), RequestError>>),
     ChangeMembers(MemberRequest, oneshot::Sender<Result<(), ChangeError>>),
     /// Makes the members compare their states. The reply is the log index at which they do so.
-    Compare(oneshot::Sender<Result<u64, Refusal>>),
+    Compare(oneshot::Sender<Result<u64, RequestError>>),
     Defragment(oneshot::Sender<()>),
     /// Raises the feature level, the lowest index for new writes, or the state of a restore.
     Raise(Raise, oneshot::Sender<Result<(), ChangeError>>),
@@ -134,17 +134,17 @@ impl Request {
         submission: Submission,
         timeout: Duration,
         permit: Permit,
-    ) -> (Request, impl Future<Output = Result<Answer, Refusal>>) {
+    ) -> (Request, impl Future<Output = Result<KeyResponse, RequestError>>) {
         let explain = |refusal| name_silent(replica, refusal);
         if submission.is_read() {
-            let (client, caught_up) = Client::new(permit, Refusal::Failed);
+            let (client, caught_up) = Client::new(permit, RequestError::Failed);
             let read = caught_up.map(move |result| {
                 let ((), _permit) = result.map_err(explain)?;
                 replica.state().get(&key)
             });
             return (Request::CatchUp(timeout, client), read.left_future());
         }
-        let (client, executed) = Client::new(permit, Refusal::Unknown);
+        let (client, executed) = Client::new(permit, RequestError::Unknown);
         let written = executed.map(move |result| to_answer(result.map_err(explain)?.0));
         let command = MachineCommand::Submit(key, submission);
         (Request::Execute(command, timeout, client), written.right_future())
@@ -154,20 +154,20 @@ impl Request {
 /// A request's reply channel and admission permit.
 pub struct Client<T> {
     permit: Permit,
-    reply: oneshot::Sender<Result<(T, Permit), Refusal>>,
+    reply: oneshot::Sender<Result<(T, Permit), RequestError>>,
 }
 
 impl<T> Client<T> {
     /// Returns a `Client` and its reply's future. `stopped` builds the error if the node stops.
     fn new(
         permit: Permit,
-        stopped: fn(String) -> Refusal,
-    ) -> (Self, impl Future<Output = Result<(T, Permit), Refusal>> + Unpin) {
+        stopped: fn(String) -> RequestError,
+    ) -> (Self, impl Future<Output = Result<(T, Permit), RequestError>> + Unpin) {
         let (reply, result) = oneshot::channel();
         (Client { permit, reply }, result.map(move |it| it.map_err(|_| stopped(STOPPED.into()))?))
     }
 
-    fn respond(self, result: Result<T, Refusal>) {
+    fn respond(self, result: Result<T, RequestError>) {
         // The client may have gone.
         let _ = self.reply.send(result.map(|value| (value, self.permit)));
     }
@@ -192,15 +192,19 @@ impl RaftLoop {
         command: MachineCommand,
         timeout: Duration,
         permit: Permit,
-    ) -> impl Future<Output = Result<(Indexed<MachineOutput>, Permit), Refusal>> + use<> {
-        let (client, executed) = Client::new(permit, Refusal::Unknown);
+    ) -> impl Future<Output = Result<(Indexed<MachineOutput>, Permit), RequestError>> + use<> {
+        let (client, executed) = Client::new(permit, RequestError::Unknown);
         self.requests.send(Request::Execute(command, timeout, client));
         self.requests.wait(executed)
     }
 
     /// Waits until the replica has applied all writes that completed before the call.
-    pub async fn catch_up(&self, timeout: Duration, permit: Permit) -> Result<Permit, Refusal> {
-        let (client, caught_up) = Client::new(permit, Refusal::Failed);
+    pub async fn catch_up(
+        &self,
+        timeout: Duration,
+        permit: Permit,
+    ) -> Result<Permit, RequestError> {
+        let (client, caught_up) = Client::new(permit, RequestError::Failed);
         self.reads.send(Request::CatchUp(timeout, client));
         Ok(self.reads.wait(caught_up).await?.1)
     }
@@ -212,7 +216,7 @@ impl RaftLoop {
         submission: Submission,
         timeout: Duration,
         permit: Permit,
-    ) -> Result<Answer, Refusal> {
+    ) -> Result<KeyResponse, RequestError> {
         let handoff = if submission.is_read() { &self.reads } else { &self.requests };
         let (request, answered) = Request::submit(&self.replica, key, submission, timeout, permit);
         handoff.send(request);
@@ -225,8 +229,8 @@ impl RaftLoop {
         run: RestoreMark,
         batch: RestoreBatch,
         admission: Admission,
-    ) -> Result<Indexed<MachineOutput>, Refusal> {
-        let (client, restored) = Client::new(admission.permit, Refusal::Unknown);
+    ) -> Result<Indexed<MachineOutput>, RequestError> {
+        let (client, restored) = Client::new(admission.permit, RequestError::Unknown);
         let task = Task::Restore(run, batch, client);
         self.requests.send(Request::Task(task.into(), Instant::now() + admission.timeout));
         Ok(self.requests.wait(restored).await?.0)
@@ -237,15 +241,15 @@ impl RaftLoop {
         &self,
         timeout: Duration,
         task: impl FnOnce(oneshot::Sender<T>) -> Task,
-    ) -> Result<T, Refusal> {
+    ) -> Result<T, RequestError> {
         let (reply, result) = oneshot::channel();
         self.requests.send(Request::Task(task(reply).into(), Instant::now() + timeout));
-        self.requests.wait(result).await.map_err(|_| Refusal::Unknown(STOPPED.into()))
+        self.requests.wait(result).await.map_err(|_| RequestError::Unknown(STOPPED.into()))
     }
 }
 
 /// Adds the names of unresponsive replicas to an error that they may have caused.
-pub fn name_silent(replica: &Replica, refusal: Refusal) -> Refusal {
+pub fn name_silent(replica: &Replica, refusal: RequestError) -> RequestError {
     let contacts = replica.contacts().into_iter();
     refusal.naming_silent("replica", contacts.map(|(id, contact)| (id, contact.silence)))
 }

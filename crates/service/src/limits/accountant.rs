@@ -1,7 +1,7 @@
-//! Checks clients' commands against the node's resource account (`health::capacity::Account`), and tracks which
+//! Checks clients' commands against the node's resource account (`health::capacity::ResourceAccount`), and tracks which
 //! clients add the most data, here and on the other nodes. While memory is short, a *heavy* client,
 //! which adds more than its allowance, is rejected first. The allowance depends on the top client
-//! of all nodes, so the nodes exchange a `RoomReport`.
+//! of all nodes, so the nodes exchange a `CapacityReport`.
 
 use std::net::IpAddr;
 use std::sync::atomic::Ordering::Relaxed;
@@ -10,22 +10,22 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use health::capacity::{
-    Account, Backpressure, Budget, Cause, Cost, Resource, Role, Shortage, Stage, Usage,
+    Backpressure, Budget, Cause, Cost, Resource, ResourceAccount, Role, Shortage, Stage, Usage,
 };
 use health::status::MemoryUse;
-use kv::Refusal;
+use kv::RequestError;
 use os::lock;
 use raft::ShortcutBug;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use storage::Ledger;
+use storage::SharedAccount;
 
 use crate::clients;
 use crate::clients::{Allowance, DECAY_INTERVAL, Registry};
 
 /// A node's report to its peers about its memory and disk.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub struct RoomReport {
+pub struct CapacityReport {
     stage: u8,
     /// The bytes recently added by the node's top client, the client that adds the most.
     top_bytes: u64,
@@ -40,7 +40,7 @@ pub struct RoomReport {
 /// Keeps a node's resource account, and admits or rejects its clients' commands.
 #[derive(Default)]
 pub struct Accountant {
-    pub ledger: Arc<Ledger>,
+    pub ledger: Arc<SharedAccount>,
     top_bytes: AtomicU64,
     /// The highest `top_bytes` in the latest reports of the voters or acceptors.
     peers_top_bytes: AtomicU64,
@@ -62,7 +62,7 @@ struct Ranking {
 
 impl Accountant {
     /// The node's usage and limits for memory, disk and quota, as last measured.
-    pub fn account(&self) -> Account {
+    pub fn account(&self) -> ResourceAccount {
         self.ledger.account()
     }
 
@@ -72,12 +72,12 @@ impl Accountant {
     }
 
     /// Charges a command's cost to the current client, and rejects the command if there is no room.
-    pub fn admit(&self, cost: Cost) -> Result<(), Refusal> {
+    pub fn admit(&self, cost: Cost) -> Result<(), RequestError> {
         if cost.live_bytes + cost.history_bytes == 0 && !cost.adds_data() {
             return Ok(());
         }
         if self.ledger.is_displaced() {
-            return Err(Refusal::Failed(identity::reasons::DIRECTORY_GONE.into()));
+            return Err(RequestError::Failed(identity::reasons::DIRECTORY_GONE.into()));
         }
         let account = self.account();
         let bytes = account.lasting_bytes(cost);
@@ -106,8 +106,8 @@ impl Accountant {
     pub async fn admit_write(
         &self,
         estimate: Cost,
-        exact: impl AsyncFnOnce() -> Result<Cost, Refusal>,
-    ) -> Result<Cost, Refusal> {
+        exact: impl AsyncFnOnce() -> Result<Cost, RequestError>,
+    ) -> Result<Cost, RequestError> {
         let account = self.account();
         let is_delete = estimate.history_bytes > 0;
         let may_reject = self.ledger.is_displaced()
@@ -127,7 +127,7 @@ impl Accountant {
         }
     }
 
-    fn judge(account: &Account, is_heavy: bool, cost: Cost) -> Result<(), Refusal> {
+    fn judge(account: &ResourceAccount, is_heavy: bool, cost: Cost) -> Result<(), RequestError> {
         let why = match account.admit(Role::Entry { is_heavy }, cost) {
             Ok(_) => return Ok(()),
             Err(Shortage::History) if ShortcutBug::DeletesAreFree.is_planted() => return Ok(()),
@@ -142,7 +142,7 @@ impl Accountant {
                 "no space is left in memory for the clients that add the most data"
             }
         };
-        Err(Refusal::Full(why.into()))
+        Err(RequestError::Full(why.into()))
     }
 
     fn count(&self, bytes: u64) {
@@ -156,7 +156,7 @@ impl Accountant {
         }
     }
 
-    fn allowance(&self, account: &Account) -> Allowance {
+    fn allowance(&self, account: &ResourceAccount) -> Allowance {
         Allowance {
             top_bytes: self.top_bytes.load(Relaxed).max(self.peers_top_bytes.load(Relaxed)),
             limit_bytes: account.memory.available_bytes().unwrap_or(u64::MAX),
@@ -179,10 +179,10 @@ impl Accountant {
         }
     }
 
-    pub fn report(&self) -> RoomReport {
+    pub fn report(&self) -> CapacityReport {
         let account = self.account();
         let top_bytes = self.top_bytes.load(Relaxed);
-        RoomReport {
+        CapacityReport {
             stage: account.stage as u8,
             top_bytes,
             budget: Some(account.present_budget()),
@@ -207,7 +207,7 @@ impl Accountant {
     }
 
     /// Records the memory report of each voter or acceptor, including this node if it is one.
-    pub fn note_reports(&self, reports: &[Option<RoomReport>]) {
+    pub fn note_reports(&self, reports: &[Option<CapacityReport>]) {
         let stages = reports.iter().map(|it| it.map(|it| Stage::from_number(it.stage)));
         let quorum_stage = Stage::of_majority(stages);
         self.ledger.update(|account| {

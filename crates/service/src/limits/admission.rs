@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use kv::Refusal;
-use storage::Ledger;
+use kv::RequestError;
+use storage::SharedAccount;
 use tokio::time::Instant;
 
 use crate::clients::Limit;
@@ -66,7 +66,7 @@ impl Admitter {
     }
 
     /// Admits a command whose value is `bytes` long.
-    pub fn admit(&self, bytes: usize) -> impl Future<Output = Result<Admission, Refusal>> {
+    pub fn admit(&self, bytes: usize) -> impl Future<Output = Result<Admission, RequestError>> {
         self.admit_within(bytes, self.context.timeout_for(bytes))
     }
 
@@ -75,7 +75,7 @@ impl Admitter {
         &self,
         bytes: usize,
         timeout: Duration,
-    ) -> Result<Admission, Refusal> {
+    ) -> Result<Admission, RequestError> {
         self.check_open()?;
         match self.try_admit_command(bytes) {
             Some(permit) => Ok(Admission { timeout, permit, connection: 0 }),
@@ -94,7 +94,7 @@ impl Admitter {
         &self,
         bytes: usize,
         timeout: Duration,
-    ) -> Result<Admission, Refusal> {
+    ) -> Result<Admission, RequestError> {
         let arrived = Instant::now();
         let turn = async {
             // Bytes come first, so that a command that waits for them holds no command slot.
@@ -108,7 +108,7 @@ impl Admitter {
     }
 
     /// Admits a TTL refresh. Refreshes have their own slots, so other commands cannot delay them.
-    pub(crate) async fn admit_refresh(&self) -> Result<Admission, Refusal> {
+    pub(crate) async fn admit_refresh(&self) -> Result<Admission, RequestError> {
         let deadline = Instant::now() + self.context.timeout();
         let turn = match self.refreshes.try_take(1) {
             Some(turn) => turn,
@@ -122,10 +122,10 @@ impl Admitter {
     }
 
     /// Admits a scan of many keys, and reserves `bytes` of memory for its result.
-    pub(crate) async fn scan_permit(&self, bytes: usize) -> Result<Permit, Refusal> {
+    pub(crate) async fn scan_permit(&self, bytes: usize) -> Result<Permit, RequestError> {
         let deadline = Instant::now() + self.context.timeout();
         let largest_bytes = self.context.accountant.ledger.largest_listing_bytes();
-        let pooled_bytes = Ledger::LISTING_COPIES * bytes.min(largest_bytes);
+        let pooled_bytes = SharedAccount::LISTING_COPIES * bytes.min(largest_bytes);
         let listings = &self.context.memory().listings;
         let memory = listings.reserve_with_pool(bytes, pooled_bytes, deadline).await?;
         let turn = self.queue.wait(deadline, self.listings.take(1)).await?;
@@ -134,7 +134,7 @@ impl Admitter {
     }
 
     /// Waits for a listing slot, which an admitted request needs for a large read.
-    pub(crate) async fn admit_large_read(&self) -> Result<Permit, Refusal> {
+    pub(crate) async fn admit_large_read(&self) -> Result<Permit, RequestError> {
         Ok(Permit::new(self.listings.take(1).await.map_err(|_| self.queue.reject())?, None))
     }
 
@@ -147,8 +147,8 @@ impl Admitter {
         self.is_closed.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn check_open(&self) -> Result<(), Refusal> {
-        if self.is_closed.load(Ordering::Relaxed) { Err(Refusal::Stopping) } else { Ok(()) }
+    pub(crate) fn check_open(&self) -> Result<(), RequestError> {
+        if self.is_closed.load(Ordering::Relaxed) { Err(RequestError::Stopping) } else { Ok(()) }
     }
 
     pub(crate) async fn drained(&self, timeout: Duration) {
@@ -190,7 +190,10 @@ mod tests {
         let (admitter, bytes) = (Admitter::new(context()), 1 << 20);
         let _held = Vec::from_iter(std::iter::from_fn(|| admitter.try_admit_command(bytes)));
         let (arrived, timeout) = (Instant::now(), context().timeout_for(bytes));
-        assert_eq!(admitter.admit_within(bytes, timeout).await.err(), Some(Refusal::Overloaded));
+        assert_eq!(
+            admitter.admit_within(bytes, timeout).await.err(),
+            Some(RequestError::Overloaded)
+        );
         assert!((timeout - MIN_RUN_TIME..timeout).contains(&arrived.elapsed()));
         assert_eq!(admitter.admit_within(100, timeout).await.unwrap().timeout, timeout);
     }

@@ -1,11 +1,11 @@
-//! Updates a node's `health::capacity::Account` with the current size of its process, traffic and data. The
+//! Updates a node's `health::capacity::ResourceAccount` with the current size of its process, traffic and data. The
 //! server and the simulators call these functions periodically.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use std::{io, thread};
 
-use health::capacity::{Account, Holdings, Stage};
+use health::capacity::{DataMemory, ResourceAccount, Stage};
 use raft::ShortcutBug;
 use storage::{Disk, Space};
 
@@ -19,7 +19,7 @@ const TTL_BYTES: u64 = 400;
 impl Context {
     /// Records the memory of the process and its traffic. If the process cannot be measured, its
     /// previous measurement is kept.
-    pub fn measure_memory(&self) -> Account {
+    pub fn measure_memory(&self) -> ResourceAccount {
         let measurement = self.environment.memory();
         let connection_bytes = self.open_bytes(measurement.unwrap_or_default().socket_bytes);
         let mut traffic = self.memory().traffic();
@@ -34,16 +34,16 @@ impl Context {
     }
 
     /// Records the memory and disk usage of a CASPaxos node's data, given its number of TTL timers.
-    pub fn count_registers(&self, disk: Option<&Disk>, ttls: u64) -> Account {
+    pub fn count_registers(&self, disk: Option<&Disk>, ttls: u64) -> ResourceAccount {
         let [registers, dead] = [Space::Registers, Space::Dead]
             .map(|space| disk.map(|disk| disk.index_memory(space)).unwrap_or_default());
         // A deleted key has a register, and an entry of the same size in `Space::Dead`.
         let history_bytes = (2 * dead.space_bytes).min(dead.total_bytes);
-        let holdings = Holdings {
+        let holdings = DataMemory {
             key_bytes: dead.total_bytes - history_bytes,
             ttl_bytes: ttls * (TTL_BYTES + registers.mean_name_bytes),
             history_bytes,
-            ..Holdings::default()
+            ..DataMemory::default()
         };
         let usage = disk.map(|disk| disk.occupancy(disk.size_bytes(), 0)).unwrap_or_default();
         self.count_data(holdings, |account| account.disk = usage)
@@ -52,9 +52,9 @@ impl Context {
     /// Records the memory of the data, and updates the ranking of the heaviest writers.
     pub(crate) fn count_data(
         &self,
-        mut holdings: Holdings,
-        change: impl FnOnce(&mut Account),
-    ) -> Account {
+        mut holdings: DataMemory,
+        change: impl FnOnce(&mut ResourceAccount),
+    ) -> ResourceAccount {
         if ShortcutBug::DeletesAreFree.is_planted() {
             holdings.set_aside_bytes = 0;
         }
@@ -65,7 +65,7 @@ impl Context {
         })
     }
 
-    fn update_account(&self, change: impl FnOnce(&mut Account)) -> Account {
+    fn update_account(&self, change: impl FnOnce(&mut ResourceAccount)) -> ResourceAccount {
         let account = self.accountant.ledger.update(change);
         self.memory().resize(&account.memory);
         self.calls.fit(account.memory.pool_bytes());

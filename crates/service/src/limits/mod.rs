@@ -6,7 +6,7 @@
 //! | `admission`, `admission_limit`, `permit` | bound the commands and the bytes in flight |
 //! | `memory` | bounds the memory of requests, responses and events |
 //! | `held_open` | bounds the memory of connections, watch streams and lock waiters |
-//! | `survey` | measures the node's memory, disk and quota into the `health::capacity::Account` |
+//! | `survey` | measures the node's memory, disk and quota into the `health::capacity::ResourceAccount` |
 //! | `accountant` | checks each command against that account, and ranks clients by added data |
 //! | `quota_users` | ranks etcd's users by added data, and decides who gives way near the quota |
 

@@ -62,7 +62,7 @@ impl Context {
     }
 
     /// Fits the limit on waiters to the free memory, and closes connections if they hold too much.
-    pub(crate) fn limit_open(&self, account: &health::capacity::Account) {
+    pub(crate) fn limit_open(&self, account: &health::capacity::ResourceAccount) {
         let (memory, is_full) = (&account.memory, account.stage >= health::capacity::Stage::Full);
         self.waiters.set_capacity(waiter_capacity(self.waiters.used() as u64, memory));
         // Test first, since reading the socket queues is costly and can only lower the excess.

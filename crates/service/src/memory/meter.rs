@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use health::capacity::{Measurement, Stage};
-use storage::Ledger;
+use storage::SharedAccount;
 
 use super::machine;
 
@@ -71,7 +71,7 @@ impl Meter {
         let limit_bytes = machine::lowest_limit(root, groups)?.max(1);
         let available_bytes = machine::available_bytes(root, groups, used_bytes);
         let available_bytes = available_bytes.unwrap_or(limit_bytes).min(limit_bytes);
-        let cache_bytes = Ledger::cache_bytes_within(available_bytes, CACHE_BYTES) as u64;
+        let cache_bytes = SharedAccount::cache_bytes_within(available_bytes, CACHE_BYTES) as u64;
         let measurement = Measurement {
             limit_bytes,
             others_bytes: limit_bytes - available_bytes,

@@ -5,7 +5,7 @@
 //! not free.
 //!
 //! All responses, listings and pages of history take from one *pool*: the memory that the stored
-//! data leaves free, as computed by `health::capacity::Account`. Requests shrink the pool but never wait for
+//! data leaves free, as computed by `health::capacity::ResourceAccount`. Requests shrink the pool but never wait for
 //! it, because a request is held until its response, which needs the pool, has been built.
 //!
 //! Messages also share one *budget*: the configured size, or the free memory if that is less.
@@ -31,7 +31,7 @@ use std::time::Duration;
 
 use config::MemoryBudget;
 use health::capacity::{Measurement, Traffic};
-use kv::Refusal;
+use kv::RequestError;
 use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
@@ -208,7 +208,7 @@ impl Memory {
         mut memory: Reservation,
         bytes: usize,
         deadline: Instant,
-    ) -> Result<Reservation, Refusal> {
+    ) -> Result<Reservation, RequestError> {
         if memory.try_resize(if bytes > SMALL_BYTES { bytes } else { 0 }) {
             return Ok(memory);
         }

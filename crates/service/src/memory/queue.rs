@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 
-use kv::Refusal;
+use kv::RequestError;
 use tokio::time::{Instant, timeout_at};
 
 use crate::clients;
@@ -27,7 +27,7 @@ impl Queue {
         &self,
         deadline: Instant,
         turn: impl Future<Output = Result<T, Rejected>>,
-    ) -> Result<T, Refusal> {
+    ) -> Result<T, RequestError> {
         let _place = self.enter();
         timeout_at(deadline, turn).await.unwrap_or(Err(Rejected)).map_err(|_| self.reject())
     }
@@ -35,14 +35,14 @@ impl Queue {
     /// Counts a waiter until the result is dropped.
     pub(super) fn enter(&self) -> impl Drop {
         self.waiting.fetch_add(1, Relaxed);
-        Place(self)
+        QueueSlot(self)
     }
 
     /// Counts and logs a rejection for lack of the resource, and returns the request's error.
-    pub(crate) fn reject(&self) -> Refusal {
+    pub(crate) fn reject(&self) -> RequestError {
         self.rejected.fetch_add(1, Relaxed);
         clients::note_rejection(&self.resource);
-        Refusal::Overloaded
+        RequestError::Overloaded
     }
 
     pub(crate) fn waiting(&self) -> usize {
@@ -54,9 +54,9 @@ impl Queue {
     }
 }
 
-struct Place<'a>(&'a Queue);
+struct QueueSlot<'a>(&'a Queue);
 
-impl Drop for Place<'_> {
+impl Drop for QueueSlot<'_> {
     fn drop(&mut self) {
         self.0.waiting.fetch_sub(1, Relaxed);
     }

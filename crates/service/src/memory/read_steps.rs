@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use etcd_proto::{Code, Error};
-use kv::Refusal;
+use kv::RequestError;
 use tokio::time::{Instant, sleep};
 
 use super::budget::{Budget, RETRY_INTERVAL, Reservation};
@@ -73,7 +73,10 @@ impl<'a> ReadSteps<'a> {
     }
 
     /// Reserves the memory for an attempt, and sets its limit. Without a deadline, it cannot fail.
-    pub async fn reserve(&mut self, deadline: Option<Instant>) -> Result<Reservation, Refusal> {
+    pub async fn reserve(
+        &mut self,
+        deadline: Option<Instant>,
+    ) -> Result<Reservation, RequestError> {
         let (bytes, pooled_bytes) =
             (self.wanted_bytes, self.encoding.pooled_bytes(self.wanted_bytes));
         let memory = match deadline {

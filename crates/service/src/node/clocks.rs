@@ -39,7 +39,7 @@ pub struct Clocks {
 
 /// One reading of another member's clock.
 #[derive(Clone, Copy)]
-pub struct Reading {
+pub struct ClockReading {
     unix_ms: i64,
     received: Instant,
     /// For a response, when its request was sent. The clock was read after that.
@@ -48,19 +48,19 @@ pub struct Reading {
 
 struct Clock {
     /// The last two readings.
-    readings: [Reading; 2],
+    readings: [ClockReading; 2],
     warned: Option<Instant>,
 }
 
-impl Reading {
-    pub fn parse(header: &[u8], requested: Option<Instant>) -> Option<Reading> {
-        Reading::new(str::from_utf8(header).ok()?.parse().ok()?, requested)
+impl ClockReading {
+    pub fn parse(header: &[u8], requested: Option<Instant>) -> Option<ClockReading> {
+        ClockReading::new(str::from_utf8(header).ok()?.parse().ok()?, requested)
     }
 
     /// Creates a reading that has just arrived, or `None` for a negative or absurdly high time.
-    pub fn new(unix_ms: i64, requested: Option<Instant>) -> Option<Reading> {
+    pub fn new(unix_ms: i64, requested: Option<Instant>) -> Option<ClockReading> {
         // 48 bits leave room for the arithmetic below.
-        (unix_ms >> 48 == 0).then(|| Reading { unix_ms, received: Instant::now(), requested })
+        (unix_ms >> 48 == 0).then(|| ClockReading { unix_ms, received: Instant::now(), requested })
     }
 
     /// A lower bound on the clock's current time, since the reading took time to arrive.
@@ -123,7 +123,7 @@ impl Clocks {
     }
 
     /// Records a reading of a member's clock, and warns if it differs from this node's clock.
-    pub fn note(&self, member: String, reading: Reading) {
+    pub fn note(&self, member: String, reading: ClockReading) {
         let (mut clocks, now) = (lock(&self.others), Instant::now());
         clocks.retain(|_, clock| clock.age(now) < KEPT_FOR);
         if clocks.len() >= MAX_CLOCKS && !clocks.contains_key(&member) {
@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn the_clock_of_an_acceptor_that_has_stopped_does_not_count() {
-        let reading = Reading::new(7000, None).unwrap();
+        let reading = ClockReading::new(7000, None).unwrap();
         assert_eq!(reading.reached(reading.received), Some(Duration::from_secs(7)));
         assert_eq!(reading.reached(reading.received + COUNTS_FOR), None);
 
@@ -191,7 +191,7 @@ mod tests {
         let received = requested + Duration::from_secs(5);
         // This clock showed 100 s when the request left.
         let lead = |unix_ms, requested| {
-            Reading { unix_ms, received, requested }.certain_lead(105_000, received)
+            ClockReading { unix_ms, received, requested }.certain_lead(105_000, received)
         };
         for (unix_ms, expected) in [(100_000, 0), (105_000, 0), (98_000, -2000), (107_000, 2000)] {
             assert_eq!(lead(unix_ms, Some(requested)), expected);

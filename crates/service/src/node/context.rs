@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use config::{MemoryBudget, ReportedVersion};
-use kv::Refusal;
+use kv::RequestError;
 use tokio::sync::oneshot;
 
 use crate::clients::{Limit, Registry, SlowLog};
@@ -17,7 +17,7 @@ use crate::limits::accountant::Accountant;
 use crate::memory::{Calls, Memory};
 use crate::node::clocks::Clocks;
 use crate::node::environment::{Environment, System};
-use crate::node::round_trips::Distances;
+use crate::node::round_trips::RoundTrips;
 
 /// The default timeout of a command, followed by the maximum.
 pub const TIMEOUT: Duration = Duration::from_secs(3);
@@ -47,7 +47,7 @@ pub struct Context {
     pub clients: Arc<Registry>,
     pub slow_log: SlowLog,
     pub clocks: Clocks,
-    pub distances: Distances,
+    pub distances: RoundTrips,
     memory: OnceLock<Memory>,
     pub accountant: Accountant,
     pub calls: Calls,
@@ -101,7 +101,7 @@ impl Context {
             settings: Settings::default(),
             clients: Arc::default(),
             slow_log: SlowLog::default(),
-            distances: Distances::default(),
+            distances: RoundTrips::default(),
             memory: OnceLock::new(),
             accountant: Accountant::default(),
             watchers: Limit::new(100_000),
@@ -157,13 +157,13 @@ impl Context {
         &self,
         held: impl Send + 'static,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, Refusal> {
+    ) -> Result<T, RequestError> {
         let (reply, result) = oneshot::channel();
         self.environment.spawn_blocking(Box::new(move || {
             let output = work();
             drop(held);
             let _ = reply.send(output);
         }));
-        result.await.map_err(|_| Refusal::Stopping)
+        result.await.map_err(|_| RequestError::Stopping)
     }
 }

@@ -23,11 +23,11 @@ static SETTLED: Notify = Notify::const_new();
 
 /// A moment, on a clock that also runs while the machine is suspended.
 #[derive(Clone, Copy)]
-pub struct Moment(u64);
+pub struct BootInstant(u64);
 
-impl Moment {
-    pub fn now() -> Moment {
-        Moment(now().as_millis() as u64)
+impl BootInstant {
+    pub fn now() -> BootInstant {
+        BootInstant(now().as_millis() as u64)
     }
 
     /// Whether the process has been paused since this moment.
@@ -42,7 +42,7 @@ impl Moment {
     }
 }
 
-/// The time on the clock of [`Moment`].
+/// The time on the clock of [`BootInstant`].
 pub fn now() -> Duration {
     LazyLock::force(&HAS_TICKS);
     boot_time()

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use kv::Refusal;
+use kv::RequestError;
 use raft::Lag;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
@@ -29,7 +29,7 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(1);
 const GRACE: Duration = Duration::from_secs(3);
 
 /// The node that the monitor probes.
-pub(crate) trait Monitored {
+pub(crate) trait ProbeTarget {
     /// Whether the node needs probing, because it has watchers or serves Redis clients.
     fn is_in_use(&self) -> bool;
 
@@ -63,7 +63,7 @@ pub struct QuorumMonitor {
 
 impl QuorumMonitor {
     /// Probes until the node stops.
-    pub(crate) async fn run(&self, node: &impl Monitored) {
+    pub(crate) async fn run(&self, node: &impl ProbeTarget) {
         let mut peak = MAX_TIMEOUT / 4;
         while !self.is_stopping.load(Relaxed) {
             let mut is_urgent = false;
@@ -82,7 +82,7 @@ impl QuorumMonitor {
 
     /// Runs a probe, which is overdue after `max_wait`, and publishes the result.
     /// Returns the probe's latency if it passes.
-    async fn check(&self, node: &impl Monitored, max_wait: Duration) -> Option<Duration> {
+    async fn check(&self, node: &impl ProbeTarget, max_wait: Duration) -> Option<Duration> {
         let (began, mut probe) = (Instant::now(), pin!(node.probe()));
         let result = match timeout(max_wait, &mut probe).await {
             Ok(result) => result,
@@ -118,9 +118,10 @@ impl QuorumMonitor {
     fn set_outage(&self, cause: Option<Lag>) {
         self.outages.send_if_modified(|outages| {
             let is_stopping = self.is_stopping.load(Relaxed);
-            let cause = if is_stopping { Some(Lag::Unconfirmed(Refusal::Stopping)) } else { cause };
+            let cause =
+                if is_stopping { Some(Lag::Unconfirmed(RequestError::Stopping)) } else { cause };
             let is_change = outages.cause.is_some() != cause.is_some();
-            match cause.clone().filter(|_| is_change).map(Refusal::from) {
+            match cause.clone().filter(|_| is_change).map(RequestError::from) {
                 Some(why) if !is_stopping => log::warn!("this node cannot serve: {why}"),
                 None if is_change => log::info!("this node can serve again"),
                 _ => {}
@@ -226,14 +227,14 @@ mod tests {
     const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
     /// The latency of its probes.
-    impl Monitored for Cell<Duration> {
+    impl ProbeTarget for Cell<Duration> {
         fn is_in_use(&self) -> bool {
             true
         }
 
         async fn probe(&self) -> Result<(), Lag> {
             let probe = timeout(PROBE_TIMEOUT, sleep(self.get()));
-            probe.await.map_err(|_| Lag::Unconfirmed(Refusal::Failed("no quorum".into())))
+            probe.await.map_err(|_| Lag::Unconfirmed(RequestError::Failed("no quorum".into())))
         }
 
         fn end_watches(&self) {}

@@ -22,7 +22,7 @@ const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(3);
 
 /// The round-trip measurements of all links from this node to its peers.
 #[derive(Default)]
-pub struct Distances(Mutex<Vec<Weak<Published>>>);
+pub struct RoundTrips(Mutex<Vec<Weak<Published>>>);
 
 /// A link's measurements, as shared with other threads.
 struct Published {
@@ -33,7 +33,7 @@ struct Published {
     extends_deadlines: bool,
 }
 
-/// Measures the round trips of one link. Dropping it removes the link from `Distances`.
+/// Measures the round trips of one link. Dropping it removes the link from `RoundTrips`.
 pub struct Meter {
     round_trips: [Duration; SAMPLES],
     count: usize,
@@ -58,7 +58,7 @@ impl Meter {
     }
 }
 
-impl Distances {
+impl RoundTrips {
     /// Registers a link. With `extends_deadlines`, large writes get longer timeouts if it is slow.
     pub fn meter(&self, url: &str, extends_deadlines: bool) -> Meter {
         let (distance_micros, is_slow) = Default::default();
@@ -119,7 +119,7 @@ mod tests {
     #[test]
     fn the_distance_is_the_shortest_recent_round_trip_of_any_link_to_the_node() {
         let (url, ms) = ("http://distances.test:1", Duration::from_millis);
-        let distances = Distances::default();
+        let distances = RoundTrips::default();
         let (mut control, mut log) = (distances.meter(url, false), distances.meter(url, false));
         [900, 5].into_iter().for_each(|took| control.note_answer(0, ms(took)));
         assert_eq!(distances.to(url), Duration::ZERO, "two round trips are too few");

@@ -12,7 +12,7 @@ mod state_cache;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use kv::{Key, Refusal};
+use kv::{Key, RequestError};
 use redis_commands::pipeline::{Clock, Ended, Node, Pause, Turn};
 use redis_commands::{
     Batch, Committed, Failed, MAX_REPLY_BYTES, Queues, Reply, Request, ScriptCache, State,
@@ -22,7 +22,7 @@ use tokio::time::{Instant, timeout_at};
 
 use self::register::KeyRegister;
 use self::scripts::Scripts;
-use self::state_cache::Guesses;
+use self::state_cache::StateCache;
 use crate::clients::Requester;
 use crate::limits::admission::MAX_COMMANDS;
 use crate::memory::{Reservation, SMALL_BYTES};
@@ -41,7 +41,7 @@ pub struct Delivery {
 
 impl Delivery {
     pub fn stopped() -> Delivery {
-        let unknown = Refusal::Unknown("the node stopped during the request".into());
+        let unknown = RequestError::Unknown("the node stopped during the request".into());
         Delivery { ended: Err(unknown).into(), memory: None }
     }
 
@@ -70,7 +70,7 @@ struct Waiter {
 }
 
 impl Waiter {
-    fn respond(self, context: &Context, result: Result<Reply, Refusal>, value_bytes: usize) {
+    fn respond(self, context: &Context, result: Result<Reply, RequestError>, value_bytes: usize) {
         self.turn.iter().for_each(|turn| turn.end(result.as_ref().err()));
         let ended = Ended { result: Some(result), value_bytes };
         let mut delivery = Delivery { ended, memory: None };
@@ -104,14 +104,14 @@ impl Clock for NodeClock {
 pub struct RedisQueues {
     pub registers: Registers,
     queues: Mutex<Queues<Waiter>>,
-    guesses: Guesses,
+    guesses: StateCache,
     scripts: Scripts,
 }
 
 impl RedisQueues {
     pub fn new(registers: Registers, cache: Arc<ScriptCache>) -> Arc<RedisQueues> {
         let scripts = Scripts::new(cache, registers.admitter.context.environment.thread_clock());
-        let guesses = Guesses::new();
+        let guesses = StateCache::new();
         Arc::new(RedisQueues { registers, queues: Mutex::default(), guesses, scripts })
     }
 
@@ -132,7 +132,7 @@ impl RedisQueues {
     /// dropping it may fail the requests that wait behind it.
     ///
     /// Every error but [`Refusal::Unknown`] means that nothing was changed.
-    pub async fn run(self: &Arc<Self>, request: Request) -> Result<Reply, Refusal> {
+    pub async fn run(self: &Arc<Self>, request: Request) -> Result<Reply, RequestError> {
         let deadline = Instant::now() + self.context().timeout();
         let Some(key) = request.key().cloned() else {
             // Yield, or a pipeline of keyless requests would never let other tasks run.
@@ -159,7 +159,7 @@ impl RedisQueues {
         self: &Arc<Self>,
         request: Request,
         turn: Option<Arc<Turn>>,
-    ) -> Result<oneshot::Receiver<Delivery>, Refusal> {
+    ) -> Result<oneshot::Receiver<Delivery>, RequestError> {
         let key = request.key().expect("it has a key").clone();
         let (reply, result) = oneshot::channel();
         let deadline = Instant::now() + self.context().timeout();
@@ -173,7 +173,7 @@ impl RedisQueues {
         key: Key,
         request: Request,
         waiter: Waiter,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), RequestError> {
         let was_idle = self.lock().push(&key, request, waiter)?;
         if was_idle {
             let committer = Committer { node: self.clone(), key, is_done: false };
@@ -214,7 +214,11 @@ struct Committer {
 
 impl Committer {
     /// Commits the request that found the key idle, and leaves later ones to a task.
-    async fn commit_first(mut self, request: Request, deadline: Instant) -> Result<Reply, Refusal> {
+    async fn commit_first(
+        mut self,
+        request: Request,
+        deadline: Instant,
+    ) -> Result<Reply, RequestError> {
         let result = self.node.commit(&self.key, &Batch::new(vec![request]), deadline).await;
         if let Some((requests, waiters)) = self.take() {
             tokio::task::spawn_local(async move {
@@ -247,7 +251,7 @@ impl Committer {
         requests.drain(..overdue);
         for waiter in waiters.drain(..overdue) {
             let why = "the request timed out behind earlier ones on its key";
-            waiter.respond(self.node.context(), Err(Refusal::Failed(why.into())), 0);
+            waiter.respond(self.node.context(), Err(RequestError::Failed(why.into())), 0);
         }
         let Some(deadline) = waiters.last().map(|waiter| waiter.deadline) else { return };
         let batch = Batch::new(requests);
@@ -266,7 +270,7 @@ impl Committer {
             }
             Err(Failed { mut refusal, .. }) => {
                 if redis_commands::Bug::HidesUnknownCommits.is_planted() {
-                    refusal = Refusal::Overloaded;
+                    refusal = RequestError::Overloaded;
                 }
                 waiters
                     .into_iter()
@@ -281,9 +285,9 @@ impl Drop for Committer {
     fn drop(&mut self) {
         if !self.is_done {
             let waiters = self.node.lock().abandon(&self.key);
-            waiters
-                .into_iter()
-                .for_each(|waiter| waiter.respond(self.node.context(), Err(Refusal::Stopping), 0));
+            waiters.into_iter().for_each(|waiter| {
+                waiter.respond(self.node.context(), Err(RequestError::Stopping), 0)
+            });
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Implements `resp`'s `Register` trait for a CASPaxos register.
 
-use kv::{Key, Refusal};
+use kv::{Key, RequestError};
 use redis_commands::{Batch, Evaluation, Register, State, Swap, Write};
 use tokio::time::Instant;
 
@@ -15,11 +15,11 @@ pub(super) struct KeyRegister<'a> {
 }
 
 impl Register for KeyRegister<'_> {
-    async fn read(&self) -> Result<State, Refusal> {
+    async fn read(&self) -> Result<State, RequestError> {
         self.registers.read(self.key.clone()).await
     }
 
-    async fn change(&self, batch: &Batch) -> Result<(State, State), Refusal> {
+    async fn change(&self, batch: &Batch) -> Result<(State, State), RequestError> {
         let quick = batch.has_script().then(|| self.scripts.quick.clone());
         let shared = batch.clone();
         let change = move |state, started| {
@@ -30,11 +30,11 @@ impl Register for KeyRegister<'_> {
         self.registers.change(self.key.clone(), batch.value_bytes(), change).await
     }
 
-    async fn swap(&self, expected: Option<u64>, write: Write) -> Result<Swap, Refusal> {
+    async fn swap(&self, expected: Option<u64>, write: Write) -> Result<Swap, RequestError> {
         self.registers.swap(self.key.clone(), expected, write).await
     }
 
-    async fn evaluate(&self, batch: &Batch, state: &State) -> Result<Evaluation, Refusal> {
+    async fn evaluate(&self, batch: &Batch, state: &State) -> Result<Evaluation, RequestError> {
         self.scripts.evaluate(batch, state, self.deadline).await
     }
 

@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use kv::Refusal;
+use kv::RequestError;
 use redis_commands::{Batch, Budget, Evaluation, Interpreter, ScriptCache, State, TooLong};
 use tokio::sync::oneshot;
 
@@ -32,7 +32,7 @@ struct Job {
 }
 
 pub(super) struct Scripts {
-    pub quick: Quick,
+    pub quick: InlineEvaluator,
     /// The queue of the thread for long scripts, which starts on first use and exits on drop.
     jobs: OnceLock<Sender<Job>>,
     /// One job runs at a time, and clients take turns.
@@ -42,7 +42,7 @@ pub(super) struct Scripts {
 impl Scripts {
     pub fn new(cache: Arc<ScriptCache>, clock: fn() -> Instant) -> Scripts {
         let turns = Limit::with_queue(1, MAX_WAITING_JOBS);
-        Scripts { quick: Quick { cache, clock }, jobs: OnceLock::new(), turns }
+        Scripts { quick: InlineEvaluator { cache, clock }, jobs: OnceLock::new(), turns }
     }
 
     fn jobs(&self) -> Option<&Sender<Job>> {
@@ -60,15 +60,16 @@ impl Scripts {
         batch: &Batch,
         state: &State,
         deadline: tokio::time::Instant,
-    ) -> Result<Evaluation, Refusal> {
+    ) -> Result<Evaluation, RequestError> {
         if let Ok(evaluation) = self.quick.evaluate(batch, state) {
             return Ok(evaluation);
         }
         let (result, evaluated) = oneshot::channel();
-        let no_thread = || Refusal::Failed("the thread for long scripts is not running".into());
+        let no_thread =
+            || RequestError::Failed("the thread for long scripts is not running".into());
         let overloaded = || {
             clients::note_rejection("long scripts");
-            Refusal::Overloaded
+            RequestError::Overloaded
         };
         let evaluate = async {
             let turn = self.turns.take(1).await.map_err(|_| overloaded())?;
@@ -82,13 +83,13 @@ impl Scripts {
 
 /// Evaluates scripts on the calling thread, and gives up if they exceed a small budget.
 #[derive(Clone)]
-pub(super) struct Quick {
+pub(super) struct InlineEvaluator {
     pub cache: Arc<ScriptCache>,
     /// Advances only while the thread runs, so that a busy machine does not make a script long.
     clock: fn() -> Instant,
 }
 
-impl Quick {
+impl InlineEvaluator {
     pub fn evaluate(&self, batch: &Batch, state: &State) -> Result<Evaluation, TooLong> {
         QUICK.with_borrow_mut(|quick| {
             quick.take_if(|(own, _)| !Arc::ptr_eq(own, &self.cache));

@@ -7,7 +7,7 @@
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use kv::{Cache, Key, Weighed};
+use kv::{ByteSize, Cache, Key};
 use redis_commands::State;
 use tokio::time::Instant;
 
@@ -18,23 +18,23 @@ const MAX_VALUE_BYTES: usize = 4 << 10;
 /// may be too high by this much.
 const MAX_AGE: Duration = Duration::from_secs(1);
 
-struct Guess(State, Instant);
+struct CachedState(State, Instant);
 
-impl Weighed for Guess {
+impl ByteSize for CachedState {
     fn size_bytes(&self) -> usize {
         self.0.value.as_ref().map_or(0, |value| value.len())
     }
 }
 
-pub(super) struct Guesses(Mutex<Cache<Guess>>);
+pub(super) struct StateCache(Mutex<Cache<CachedState>>);
 
-impl Guesses {
-    pub fn new() -> Guesses {
-        Guesses(Mutex::new(Cache::new(CACHE_BYTES)))
+impl StateCache {
+    pub fn new() -> StateCache {
+        StateCache(Mutex::new(Cache::new(CACHE_BYTES)))
     }
 
     pub(crate) fn take(&self, key: &Key) -> Option<State> {
-        let Guess(state, seen_at) = self.lock().take(key)?;
+        let CachedState(state, seen_at) = self.lock().take(key)?;
         let age = Some(seen_at.elapsed()).filter(|age| *age < MAX_AGE)?.as_millis() as u64;
         Some(State { ttl_ms: state.ttl_ms.map(|ms| ms.saturating_sub(age).max(1)), ..state })
     }
@@ -47,11 +47,11 @@ impl Guesses {
         let state = State { value: Some(value.to_vec().into()), ..state };
         let now = Instant::now();
         let mut guesses = self.lock();
-        guesses.evict_expired(|Guess(_, seen_at)| *seen_at + MAX_AGE <= now);
-        guesses.insert(key.clone(), Guess(state, now));
+        guesses.evict_expired(|CachedState(_, seen_at)| *seen_at + MAX_AGE <= now);
+        guesses.insert(key.clone(), CachedState(state, now));
     }
 
-    fn lock(&self) -> MutexGuard<'_, Cache<Guess>> {
+    fn lock(&self) -> MutexGuard<'_, Cache<CachedState>> {
         self.0.lock().expect("a panic ends the process")
     }
 }
@@ -62,7 +62,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn abandoned_locks_do_not_stay_in_memory() {
-        let guesses = Guesses::new();
+        let guesses = StateCache::new();
         let key = |number| Key::try_from(format!("lock:{number}").as_str()).unwrap();
         let held = State { value: Some("me".into()), ..State::default() };
         for number in 0..100 {

@@ -5,7 +5,7 @@ use etcd_proto::request_op::Request;
 use etcd_proto::response_op::Response;
 use etcd_proto::{Compare, KeyValue, PutRequest, RequestOp, TxnRequest};
 use identity::RestoreMark;
-use kv::Refusal;
+use kv::RequestError;
 use kv::v2::Failure;
 use mvcc::{Command, Import, Proposal, RequestLimits};
 use raft::{LEVEL_6, MachineOutput, RestoreBatch};
@@ -84,8 +84,12 @@ impl Service {
         amend_audit(|entry| entry.plan_writes(kvs.iter().map(|kv| &kv.key)));
         let restored = v3.raft().restore(run, RestoreBatch::V3(proposal), admission).await?;
         let output = match restored.value {
-            MachineOutput::V3(output) => output.map_err(|it| Refusal::Failed(it.to_string()))?,
-            other => return Err(Refusal::Unknown(format!("unexpected output: {other:?}")).into()),
+            MachineOutput::V3(output) => {
+                output.map_err(|it| RequestError::Failed(it.to_string()))?
+            }
+            other => {
+                return Err(RequestError::Unknown(format!("unexpected output: {other:?}")).into());
+            }
         };
         let reader = v3.replica().state().try_v3()?;
         amend_audit(|entry| {
@@ -105,8 +109,9 @@ impl Service {
     }
 }
 
-fn proposal(command: &Command) -> Result<Proposal, Refusal> {
-    Proposal::within(command, RequestLimits::HIGHEST).map_err(|it| Refusal::Failed(it.to_string()))
+fn proposal(command: &Command) -> Result<Proposal, RequestError> {
+    Proposal::within(command, RequestLimits::HIGHEST)
+        .map_err(|it| RequestError::Failed(it.to_string()))
 }
 
 #[derive(Clone, Copy)]

@@ -16,7 +16,8 @@ use config::EtcdOptions;
 use identity::reasons::STOPPED_BEFORE_ANSWER as STOPPED;
 use identity::{FeatureLevel, Raise};
 use kv::{
-    Answer, Command, Consistency, Key, Listed, MAX_LISTING_BYTES, Refusal, Scope, Submission,
+    Command, Consistency, Key, KeyListing, KeyResponse, MAX_LISTING_BYTES, RequestError, Scope,
+    Submission,
 };
 use raft::{ChangeError, Changed, MemberChange};
 use tokio::sync::oneshot;
@@ -47,7 +48,7 @@ pub struct Submit {
     /// How long the client waits.
     pub timeout: Duration,
     /// Receives the command's result, or the reason why it failed.
-    pub answer: oneshot::Sender<Result<Answer, Refusal>>,
+    pub answer: oneshot::Sender<Result<KeyResponse, RequestError>>,
     /// Counts the command against the limit on work in flight, until it has a response.
     pub permit: Permit,
 }
@@ -63,7 +64,7 @@ pub struct List {
     /// How long the listing may go without progress before it fails.
     pub timeout: Duration,
     /// Receives the listed records, or the reason why the listing failed.
-    pub answer: oneshot::Sender<Result<Listed, Refusal>>,
+    pub answer: oneshot::Sender<Result<KeyListing, RequestError>>,
     /// Counts the listing against the limit on work in flight, until it has a response.
     pub permit: Permit,
 }
@@ -180,7 +181,7 @@ impl Service {
         &self,
         key: Key,
         submission: impl Into<Submission>,
-    ) -> Result<Answer, Refusal> {
+    ) -> Result<KeyResponse, RequestError> {
         let submission = submission.into();
         let timeout = self.context().timeout_for(submission.size_bytes());
         self.submit_within(key, submission, timeout).await
@@ -192,7 +193,7 @@ impl Service {
         key: Key,
         submission: impl Into<Submission>,
         timeout: Duration,
-    ) -> Result<Answer, Refusal> {
+    ) -> Result<KeyResponse, RequestError> {
         let submission = submission.into();
         let cost = submission.command.cost(key.as_str().len());
         let cost = self.admit_write(key.as_str(), cost).await?;
@@ -203,7 +204,11 @@ impl Service {
     }
 
     /// Reads a key: from the local replica if a stale read is possible, or else through a quorum.
-    pub async fn get(&self, key: Key, consistency: Consistency) -> Result<Answer, Refusal> {
+    pub async fn get(
+        &self,
+        key: Key,
+        consistency: Consistency,
+    ) -> Result<KeyResponse, RequestError> {
         match self.local_for(consistency) {
             Some(local) => {
                 self.admitter.check_open()?;
@@ -219,8 +224,8 @@ impl Service {
         &self,
         prefix: String,
         consistency: Consistency,
-        render: impl FnOnce(Listed) -> T + Send + 'static,
-    ) -> Result<T, Refusal> {
+        render: impl FnOnce(KeyListing) -> T + Send + 'static,
+    ) -> Result<T, RequestError> {
         let permit = self.admitter.scan_permit(MAX_LISTING_BYTES).await?;
         match self.local_for(consistency).cloned() {
             Some(local) => {
@@ -235,7 +240,11 @@ impl Service {
     }
 
     /// Whether a live record may exist under a prefix. Only `false` is certain.
-    pub async fn has_any(&self, prefix: String, consistency: Consistency) -> Result<bool, Refusal> {
+    pub async fn has_any(
+        &self,
+        prefix: String,
+        consistency: Consistency,
+    ) -> Result<bool, RequestError> {
         let permit = self.admitter.admit(0).await?.permit;
         let listed = match self.local_for(consistency) {
             Some(local) => local.list(&prefix, Scope::Any),
@@ -276,7 +285,7 @@ impl Service {
         };
         let (answer, result) = oneshot::channel();
         replica.change.do_send(ChangeMembers { change, timeout, answer, permit });
-        let stopped = |_| Err(Refusal::Unknown(STOPPED.into()).into());
+        let stopped = |_| Err(RequestError::Unknown(STOPPED.into()).into());
         Some(result.await.unwrap_or_else(stopped))
     }
 
@@ -287,7 +296,7 @@ impl Service {
 
     /// A hash of all keys, or `None` if this node has no replica. It counts against the limit on
     /// listings.
-    pub async fn hash(&self) -> Option<Result<serde_json::Value, Refusal>> {
+    pub async fn hash(&self) -> Option<Result<serde_json::Value, RequestError>> {
         let view = self.replica.as_ref()?.view.clone();
         Some(match self.admitter.scan_permit(0).await {
             Ok(permit) => self.context().blocking(permit, move || view.hash()).await.flatten(),
@@ -354,7 +363,7 @@ impl Service {
     }
 
     pub async fn raise(&self, raise: Raise) -> Result<(), ChangeError> {
-        let v3 = self.v3.as_ref().ok_or(Refusal::Failed("this node has no replica".into()))?;
+        let v3 = self.v3.as_ref().ok_or(RequestError::Failed("this node has no replica".into()))?;
         let _admitted = self.admitter.admit(0).await?;
         v3.raft().ask(Self::TIMEOUT, |reply| Task::Raise(raise, reply)).await?
     }
@@ -362,8 +371,8 @@ impl Service {
     /// Runs an export on a thread that may block, once the replica is up to date.
     pub async fn export(
         &self,
-        export: impl FnOnce(&dyn LocalView) -> Result<u64, Refusal> + Send + 'static,
-    ) -> Option<Result<u64, Refusal>> {
+        export: impl FnOnce(&dyn LocalView) -> Result<u64, RequestError> + Send + 'static,
+    ) -> Option<Result<u64, RequestError>> {
         let view = self.replica.as_ref()?.view.clone();
         let permit = match self.admitter.scan_permit(0).await {
             Ok(permit) => permit,
@@ -394,9 +403,9 @@ impl Service {
         self.state().as_ref().map(health::status::read)
     }
 
-    pub fn under_way(&self) -> health::status::UnderWay {
+    pub fn under_way(&self) -> health::status::InFlight {
         let (value_bytes, most_value_bytes) = self.admitter.values.in_use();
-        health::status::UnderWay {
+        health::status::InFlight {
             commands: self.admitter.commands.used(),
             most_commands: Self::MAX_COMMANDS,
             listings: self.admitter.listings.used(),
@@ -418,7 +427,7 @@ impl Service {
         key: Key,
         submission: Submission,
         admission: Admission,
-    ) -> Result<Answer, Refusal> {
+    ) -> Result<KeyResponse, RequestError> {
         let Admission { timeout, permit, .. } = admission;
         let is_read = submission.is_read();
         let message = |key, submission, permit| {
@@ -441,8 +450,8 @@ impl Service {
         };
         match result {
             Ok(result) => result?.unless_refused(),
-            Err(_) if is_read => Err(Refusal::Failed(STOPPED.into())),
-            Err(_) => Err(Refusal::Unknown(STOPPED.into())),
+            Err(_) if is_read => Err(RequestError::Failed(STOPPED.into())),
+            Err(_) => Err(RequestError::Unknown(STOPPED.into())),
         }
     }
 
@@ -451,12 +460,12 @@ impl Service {
         prefix: String,
         scope: Scope,
         permit: Permit,
-    ) -> Result<Listed, Refusal> {
+    ) -> Result<KeyListing, RequestError> {
         let (answer, result) = oneshot::channel();
         let timeout = self.context().timeout();
-        let actor = self.list.as_ref().ok_or_else(|| Refusal::Failed(STOPPED.into()))?;
+        let actor = self.list.as_ref().ok_or_else(|| RequestError::Failed(STOPPED.into()))?;
         actor.do_send(List { prefix, scope, timeout, answer, permit });
-        result.await.unwrap_or_else(|_| Err(Refusal::Failed(STOPPED.into())))
+        result.await.unwrap_or_else(|_| Err(RequestError::Failed(STOPPED.into())))
     }
 
     fn local_for(&self, consistency: Consistency) -> Option<&Arc<dyn LocalView>> {

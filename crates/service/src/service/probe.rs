@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use kv::{Command, Key, Refusal};
+use kv::{Command, Key, RequestError};
 use raft::Lag;
 use tokio::time::timeout;
 
 use super::Service;
 use crate::limits::admission::Admission;
-use crate::node::quorum_monitor::Monitored;
+use crate::node::quorum_monitor::ProbeTarget;
 
 /// The timeout of the read with which a request checks whether an outage is over.
 const RECOVERY_TIMEOUT: Duration = Duration::from_millis(250);
@@ -37,21 +37,21 @@ impl Service {
     }
 
     /// Checks the quorum with a linearizable read. It skips admission, so overload cannot fail it.
-    pub async fn check_quorum(&self, timeout: Duration) -> Result<(), Refusal> {
+    pub async fn check_quorum(&self, timeout: Duration) -> Result<(), RequestError> {
         self.admitter.check_open()?;
         let permit = self.admitter.exempt();
         let absent = Key::try_from("\0absent").expect("a constant");
         // Enforce the timeout here too, because the read extends its own on a slow link.
         let read =
             self.send(absent, Command::Get.into(), Admission { timeout, permit, connection: 0 });
-        let late = |_| Refusal::Failed("no quorum responded in time over a slow link".into());
+        let late = |_| RequestError::Failed("no quorum responded in time over a slow link".into());
         tokio::time::timeout(timeout + PROBE_MARGIN, read).await.map_err(late)??;
         self.quorum.note_quorum();
         Ok(())
     }
 
     /// Fails unless a quorum has responded recently, or does so now.
-    pub(super) async fn check_serving(&self) -> Result<(), Refusal> {
+    pub(super) async fn check_serving(&self) -> Result<(), RequestError> {
         match self.quorum.outage() {
             Some(lag) => self.check_quorum(RECOVERY_TIMEOUT).await.map_err(|_| lag.into()),
             None if self.quorum.is_serving() => Ok(()),
@@ -60,7 +60,7 @@ impl Service {
     }
 }
 
-impl Monitored for Service {
+impl ProbeTarget for Service {
     fn is_in_use(&self) -> bool {
         self.redis_address.is_some()
             || self.subscriptions.counts().watchers > 0

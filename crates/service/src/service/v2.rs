@@ -8,7 +8,8 @@ use health::capacity::Cost;
 use identity::RestoreMark;
 use kv::v2::{Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write};
 use kv::{
-    Consistency, Key, Listed, MAX_LISTING_BYTES, MAX_VALUE_BYTES, Refusal, Submission, Verdict,
+    Consistency, Key, KeyListing, MAX_LISTING_BYTES, MAX_VALUE_BYTES, RequestError, Submission,
+    Verdict,
 };
 
 use super::Service;
@@ -51,7 +52,7 @@ impl Service {
     }
 
     /// Checks a command on the named v2 node against the resource account, and returns its cost.
-    pub(super) async fn admit_write(&self, name: &str, cost: Cost) -> Result<Cost, Refusal> {
+    pub(super) async fn admit_write(&self, name: &str, cost: Cost) -> Result<Cost, RequestError> {
         // A delete costs memory only on CASPaxos, where it leaves a tombstone.
         let is_raft = self.v3.is_some() || matches!(self.route, super::Route::Replica(_));
         if !cost.adds_data() && (cost.history_bytes == 0 || is_raft) {
@@ -164,7 +165,7 @@ impl Service {
                     self.context().memory().listings.reject();
                 }
                 let why = format!("the listing exceeds {max_bytes} bytes");
-                return Err(Refusal::TooLarge(why).into());
+                return Err(RequestError::TooLarge(why).into());
             }
             all.value.directory = all.value.directory.or(page.directory);
             all.value.nodes.append(&mut page.nodes);
@@ -212,13 +213,14 @@ impl Service {
         self.keyspace.as_deref().filter(|keyspace| keyspace.is_enabled())
     }
 
-    pub(super) fn keyspace(&self) -> Result<&dyn Keyspace, Refusal> {
-        let missing = || Refusal::Failed("this node has no TTLs, directories or watches".into());
+    pub(super) fn keyspace(&self) -> Result<&dyn Keyspace, RequestError> {
+        let missing =
+            || RequestError::Failed("this node has no TTLs, directories or watches".into());
         self.keyspace.as_deref().ok_or_else(missing)
     }
 }
 
-fn to_listing(Listed { records, index, position }: Listed) -> Indexed<Listing> {
+fn to_listing(KeyListing { records, index, position }: KeyListing) -> Indexed<Listing> {
     let nodes = records.into_iter().map(|(key, record)| Node::from_record(key, record));
     Indexed::new(Listing::new(None, nodes.collect()), index, position)
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use identity::RestoreMark;
 use kv::v2::{Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write};
-use kv::{Consistency, Key, Refusal};
+use kv::{Consistency, Key, RequestError};
 use raft::{MachineCommand, MachineOutput, Observer, RestoreBatch, Store, TREE_LEVEL, to_event};
 use tokio::sync::Notify;
 
@@ -102,7 +102,7 @@ impl ReplicaKeyspace {
         &self,
         consistency: Consistency,
         Admission { timeout, permit, .. }: Admission,
-    ) -> Result<Permit, Refusal> {
+    ) -> Result<Permit, RequestError> {
         let replica = self.raft.replica();
         if consistency == Consistency::Stale && replica.has_caught_up() {
             return Ok(permit);
@@ -116,7 +116,7 @@ impl ReplicaKeyspace {
         run: RestoreMark,
         batch: RestoreBatch,
         admission: Admission,
-        result_of: fn(MachineOutput) -> Result<T, Refusal>,
+        result_of: fn(MachineOutput) -> Result<T, RequestError>,
     ) -> Reply<'_, T> {
         Box::pin(async move {
             let result = self.raft.restore(run, batch, admission).await;
@@ -157,7 +157,7 @@ impl Keyspace for ReplicaKeyspace {
             let (output, _) = executed.await.map_err(|refusal| name_silent(replica, refusal))?;
             let event = to_event(output);
             if let Err(Failure::Refused(refusal)) = &event
-                && !matches!(refusal, Refusal::IdReused | Refusal::Superseded)
+                && !matches!(refusal, RequestError::IdReused | RequestError::Superseded)
             {
                 FAILED_PROPOSALS.inc();
             }
@@ -173,7 +173,7 @@ impl Keyspace for ReplicaKeyspace {
     ) -> Reply<'_, Vec<Error>> {
         self.restore(run, RestoreBatch::Nodes(writes), admission, |output| match output {
             MachineOutput::Loaded(errors) => Ok(errors),
-            other => Err(Refusal::Unknown(format!("unexpected output: {other:?}"))),
+            other => Err(RequestError::Unknown(format!("unexpected output: {other:?}"))),
         })
     }
 
@@ -185,8 +185,8 @@ impl Keyspace for ReplicaKeyspace {
     ) -> Reply<'_, u64> {
         self.restore(run, RestoreBatch::V3(import), admission, |output| match output {
             MachineOutput::V3(Ok(output)) => Ok(output.imported),
-            MachineOutput::V3(Err(error)) => Err(Refusal::Failed(error.to_string())),
-            other => Err(Refusal::Unknown(format!("unexpected output: {other:?}"))),
+            MachineOutput::V3(Err(error)) => Err(RequestError::Failed(error.to_string())),
+            other => Err(RequestError::Unknown(format!("unexpected output: {other:?}"))),
         })
     }
 

@@ -11,7 +11,7 @@ use std::task::{self, Poll, Waker};
 use std::time::{Instant, SystemTime};
 
 use bytes::Bytes;
-use kv::Refusal;
+use kv::RequestError;
 use kv::v2::{Cursor, Event};
 use os::lock;
 
@@ -128,10 +128,10 @@ impl Subscriptions {
     }
 
     /// Adds a watcher, which ends after one event unless `is_stream`.
-    pub fn open(self: &Arc<Self>, is_stream: bool) -> Result<(Sink, Subscription), Refusal> {
+    pub fn open(self: &Arc<Self>, is_stream: bool) -> Result<(Sink, Subscription), RequestError> {
         let (mut queues, mut grant) = (lock(&self.queues), self.context.watchers.nothing());
         if queues.len() >= MAX_WATCHERS || !grant.claim(&self.context.clients, "watchers") {
-            return Err(Refusal::Overloaded);
+            return Err(RequestError::Overloaded);
         }
         let id = self.next_id.fetch_add(1, Relaxed);
         let queue = queues.entry(id).or_default().clone();

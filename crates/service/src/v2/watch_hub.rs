@@ -15,7 +15,7 @@ use std::thread::ThreadId;
 use std::time::SystemTime;
 
 use actix::{Actor, Addr, AsyncContext, Handler, Message};
-use kv::Refusal;
+use kv::RequestError;
 use kv::v2::{Error, ErrorCode, Event, Failure, History, Indexed, Since, Watch};
 use os::lock;
 
@@ -94,7 +94,7 @@ impl WatchHub {
     /// Adds a watcher to the calling thread's actor, and returns the current index.
     pub async fn watch(&self, watch: Watch, sink: Sink) -> Result<Indexed<()>, Failure> {
         let added = self.own_actor().send(AddWatcher { watch, sink }).await;
-        Ok(Indexed::new((), added.map_err(|_| Refusal::Stopping)??, None))
+        Ok(Indexed::new((), added.map_err(|_| RequestError::Stopping)??, None))
     }
 
     fn own_actor(&self) -> Addr<Hub> {

@@ -4,23 +4,23 @@ use std::sync::LazyLock;
 
 use etcd_proto::{Code, Error};
 use identity::reasons::{Reason, classify};
-use kv::Refusal;
+use kv::RequestError;
 use os::Throttle;
 use raft::Replica;
 
 static LOGGED: LazyLock<Throttle> = LazyLock::new(Throttle::default);
 
-pub(super) fn explain(replica: &Replica, refusal: Refusal) -> Error {
+pub(super) fn explain(replica: &Replica, refusal: RequestError) -> Error {
     match refusal {
-        Refusal::Failed(_) if replica.leader().is_none() => Error::NoLeader,
+        RequestError::Failed(_) if replica.leader().is_none() => Error::NoLeader,
         refusal => v3_error(refusal),
     }
 }
 
 /// The etcd error for a request that Raft did not complete. An unknown outcome is a timeout.
-pub fn v3_error(refusal: Refusal) -> Error {
+pub fn v3_error(refusal: RequestError) -> Error {
     match refusal {
-        Refusal::Failed(why) => match classify(&why) {
+        RequestError::Failed(why) => match classify(&why) {
             // These need an operator, and etcd has no error for them.
             Some(
                 Reason::Restoring
@@ -37,12 +37,12 @@ pub fn v3_error(refusal: Refusal) -> Error {
                 Error::Timeout
             }
         },
-        Refusal::Unknown(_) => Error::Timeout,
-        Refusal::Stopping => Error::Stopped,
-        Refusal::Overloaded => Error::TooManyRequests,
-        Refusal::Full(_) => Error::NoSpace,
-        Refusal::TooLarge(why) => Error::new(Code::ResourceExhausted, why),
-        Refusal::IdReused | Refusal::Superseded => {
+        RequestError::Unknown(_) => Error::Timeout,
+        RequestError::Stopping => Error::Stopped,
+        RequestError::Overloaded => Error::TooManyRequests,
+        RequestError::Full(_) => Error::NoSpace,
+        RequestError::TooLarge(why) => Error::new(Code::ResourceExhausted, why),
+        RequestError::IdReused | RequestError::Superseded => {
             Error::new(Code::InvalidArgument, refusal.to_string())
         }
     }
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn a_client_sees_our_own_text_only_where_etcd_has_no_error() {
-        let error = |why: &str| v3_error(Refusal::Failed(why.into()));
+        let error = |why: &str| v3_error(RequestError::Failed(why.into()));
         assert_eq!(error("the timeout was too short"), Error::Timeout);
         assert_eq!(error("http://m2:2380: Connection refused (os error 111)"), Error::Timeout);
         assert_eq!(error("the replica has stopped"), Error::Stopped);

@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use config::EtcdOptions;
-use mvcc::watch::{Common, Limits};
+use mvcc::watch::{Limits, SharedCounters};
 use mvcc::{Bug, Changes, Lease, Lessor, Observer};
 use os::lock;
 use raft::{Clock, LeaseTimers, Store};
@@ -75,7 +75,7 @@ impl V3Feed {
         let timers = LeaseTimers::new(Lessor::new(lease_grace, bug), lease_clock);
         let leases = Leases::new(timers, &context.calls);
         let watches = Watches::new(Shared {
-            common: Common::default(),
+            common: SharedCounters::default(),
             pages: Pages::new(context, store.state().clone()),
             limits: watch_limits,
             bug,

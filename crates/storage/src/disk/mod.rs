@@ -33,8 +33,8 @@ use writes::{STATES, Space, Writes};
 use super::error::StoreError;
 use super::files::{create_directory, lock_file};
 use super::open_error::{OpenError, PRE_LOG_FORMAT, failed, unusable};
-use super::shared_account::Ledger;
-use crate::engine::{Change, Damage, Error, Log, RealDirectory, SimulatedDirectory, View};
+use super::shared_account::SharedAccount;
+use crate::engine::{Change, Corruption, Error, Log, RealDirectory, SimulatedDirectory, View};
 pub use crate::engine::{Durability, Usage, Work};
 
 /// The size of the store's segment files. It affects startup time: a node reads the newest one.
@@ -55,7 +55,7 @@ pub type Pair = (Bytes, Bytes);
 /// Each map (`Space`) has one writing thread and any number of readers. After a failed write, every
 /// call fails, even on views. The disk's contents are then unknown, so the process must exit.
 #[derive(Clone)]
-pub struct Disk(Log, Arc<Ledger>);
+pub struct Disk(Log, Arc<SharedAccount>);
 
 impl Disk {
     /// Opens what a node has stored in a directory, which is created if it is missing.
@@ -191,7 +191,7 @@ impl Disk {
     }
 
     /// Attaches the node's shared record of memory and disk usage, which sizes the buffers.
-    pub fn with_ledger(self, ledger: Arc<Ledger>) -> Disk {
+    pub fn with_ledger(self, ledger: Arc<SharedAccount>) -> Disk {
         ledger.follow(self.0.displacement().clone());
         Disk(self.0, ledger)
     }
@@ -203,7 +203,7 @@ impl Disk {
     }
 
     /// The node's shared record of memory and disk usage.
-    pub fn ledger(&self) -> &Ledger {
+    pub fn ledger(&self) -> &SharedAccount {
         &self.1
     }
 
@@ -429,7 +429,7 @@ pub(super) fn refuse_old_format(path: &Path) -> Result<(), OpenError> {
 
 pub(super) fn broken(error: Error) -> StoreError {
     let (path, why) = match error {
-        Error::Damaged(Damage { path, offset, why, .. }) => {
+        Error::Damaged(Corruption { path, offset, why, .. }) => {
             (path, format!("it is damaged at offset {offset}: {why}"))
         }
         Error::Failed { path, what, why, .. } => (path, format!("{what} failed: {why}")),

@@ -1,6 +1,6 @@
 //! A store's disk and memory usage, and whether either is full.
 
-use health::capacity::{Account, Shortage};
+use health::capacity::{ResourceAccount, Shortage};
 
 use super::Disk;
 use super::writes::Space;
@@ -8,8 +8,8 @@ use crate::engine::{IndexMemory, RESERVE_BYTES};
 
 impl Disk {
     /// The node's memory and disk usage, updated with whether the disk is full now.
-    pub fn account(&self) -> Account {
-        Account { is_disk_full: self.is_full(), ..self.ledger().account() }
+    pub fn account(&self) -> ResourceAccount {
+        ResourceAccount { is_disk_full: self.is_full(), ..self.ledger().account() }
     }
 
     /// Whether the disk or the memory is full.

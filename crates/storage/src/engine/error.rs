@@ -7,7 +7,7 @@ use std::{fmt, io};
 #[derive(Clone, PartialEq, Eq, Debug, derive_more::Display)]
 pub enum Error {
     /// The stored data is corrupt or missing. Nothing was changed on the disk.
-    Damaged(Damage),
+    Damaged(Corruption),
     /// An I/O operation failed. After a failed write or sync, the disk's contents are unknown, so
     /// all later operations fail.
     #[display("{}: {what} failed: {why}", path.display())]
@@ -33,7 +33,7 @@ pub enum Error {
 
 /// The location of corrupt data in the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Damage {
+pub struct Corruption {
     /// The file that is corrupt or missing.
     pub path: PathBuf,
     /// Where in the file, in bytes.
@@ -44,7 +44,7 @@ pub struct Damage {
     pub why: String,
 }
 
-impl fmt::Display for Damage {
+impl fmt::Display for Corruption {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} is damaged at offset {}", self.path.display(), self.offset)?;
         if let Some(sequence) = self.sequence {

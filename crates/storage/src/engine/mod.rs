@@ -67,11 +67,11 @@ mod read;
 mod recovery;
 
 pub use append::{Durability, Pair, Work};
-pub use error::{Damage, Error};
+pub use error::{Corruption, Error};
 pub use file_system::displacement::Displacement;
 pub use file_system::nonblocking::without_waiting;
 pub use file_system::real::RealDirectory;
-pub use file_system::simulated::{Dice, SimulatedDirectory};
+pub use file_system::simulated::{RandomSource, SimulatedDirectory};
 pub use file_system::{Directory, File, FileId};
 pub use format::record::Change;
 pub use index::IndexMemory;

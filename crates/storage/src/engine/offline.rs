@@ -9,7 +9,7 @@ use crate::engine::maintenance::{SPARE, TEMPORARY};
 use crate::engine::read::segment_reader::SegmentReader;
 use crate::engine::read::shared_state::Source;
 use crate::engine::recovery;
-use crate::engine::recovery::{Reading, TornTail};
+use crate::engine::recovery::{RecoveryMode, TornTail};
 
 /// A summary of a log's contents.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -29,7 +29,7 @@ pub struct Contents {
 /// Reads every byte of a log that is not open, and changes nothing. `None` when there is
 /// no log.
 pub fn verify(directory: &dyn Directory) -> Result<Option<Contents>, Error> {
-    let found = recovery::recover(directory, Reading::Full)?;
+    let found = recovery::recover(directory, RecoveryMode::Full)?;
     Ok(found.map(|found| Contents {
         last_frame: found.link.sequence,
         segments: found.segments.len(),
@@ -45,7 +45,7 @@ pub fn dump(
     directory: &dyn Directory,
     mut visit: impl FnMut(u32, &[u8], &[u8]),
 ) -> Result<bool, Error> {
-    let Some(found) = recovery::recover(directory, Reading::Full)? else { return Ok(false) };
+    let Some(found) = recovery::recover(directory, RecoveryMode::Full)? else { return Ok(false) };
     for (space, key, place) in found.index.all() {
         let source = &Source::written(found.segments[&place.segment].file.clone());
         visit(space, &key, &SegmentReader { directory, source, on_miss: &|| () }.value(place)?);

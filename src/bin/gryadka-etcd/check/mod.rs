@@ -17,7 +17,7 @@ use crate::data_directory::conversion::{Source, discard};
 use crate::data_directory::inspection::{explain, survey};
 use crate::flags::certificates::{Authorities, Certificates};
 use crate::flags::plan::Plan;
-use crate::flags::raw_settings::Given;
+use crate::flags::raw_settings::RawSettings;
 
 /// The store's overhead per version of a key, including the space reserved for deleting it.
 const RECORD_BYTES: u64 = 100;
@@ -28,7 +28,7 @@ const MAX_LISTED_KEYS: usize = 20;
 const ATTEMPTS: usize = 3;
 
 /// Returns the text to print, and whether the switch will work.
-pub fn check(given: Given) -> (String, bool) {
+pub fn check(given: RawSettings) -> (String, bool) {
     let mut report = Report::default();
     if let Some(plan) = report.plan(given) {
         report.listeners(&plan);
@@ -50,7 +50,7 @@ pub fn check(given: Given) -> (String, bool) {
 
 impl Report {
     /// Builds the plan. Each rejected setting is reported and dropped, to find further problems.
-    fn plan(&mut self, mut given: Given) -> Option<Plan> {
+    fn plan(&mut self, mut given: RawSettings) -> Option<Plan> {
         self.problems.append(&mut given.hazards);
         let plan = loop {
             match Plan::new(&given) {

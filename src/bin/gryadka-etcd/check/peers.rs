@@ -7,7 +7,7 @@ use futures::future::{join, join_all};
 use net::tls;
 use net::tls::{Callers, Tls};
 use os::address::HttpUrl;
-use peer::Inquirer;
+use peer::DiscoveryClient;
 use raft::bootstrap::etcd::origin::Origin;
 use serde_json::Value;
 use tokio_rustls::rustls::pki_types::ServerName;
@@ -82,7 +82,7 @@ async fn ask_members(
     is_generated: bool,
 ) {
     let no_common_key = &rustls::Error::AlertReceived(rustls::AlertDescription::HandshakeFailure);
-    let inquirer = &Inquirer::default();
+    let inquirer = &DiscoveryClient::default();
     let asked = origin.members.iter().map(async |(id, urls)| {
         let (mut failures, mut url) = (Vec::new(), None);
         for one in urls {
@@ -121,7 +121,7 @@ async fn ask_members(
 }
 
 /// The compacted revision of a member, and the hash of its history from there to `revision`.
-async fn hash(inquirer: &Inquirer, url: &HttpUrl, revision: i64) -> Option<(i64, u64)> {
+async fn hash(inquirer: &DiscoveryClient, url: &HttpUrl, revision: i64) -> Option<(i64, u64)> {
     let request = serde_json::json!({ "revision": revision }).to_string();
     let response = inquirer.get(url, HASH_PATH, &request).await.ok();
     let (_, body) = response.filter(|(status, _)| *status == StatusCode::OK)?;

@@ -12,7 +12,7 @@ use identity::ReplicaId;
 use mvcc::{AuthChange, AuthCommand, Command, Digests, Logged, Record, Replay, RowWrite, Seed};
 use os::address::HttpUrl;
 use prost::Message;
-use raft::Seeding;
+use raft::StoreBuilder;
 use raft::bootstrap::etcd::origin::{Data, Origin};
 use storage::{Disk, ReplicaIdentity, StoreError, claim};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
@@ -140,7 +140,7 @@ impl Source {
         self.omissions()?.iter().for_each(|line| log::warn!("{line}"));
         let history = &self.history;
         let disk = open_store(store, history.id)?;
-        let mut seeding = Seeding::new(disk.clone()).map_err(unwritable)?;
+        let mut seeding = StoreBuilder::new(disk.clone()).map_err(unwritable)?;
         let (Digests { all, recent }, revision) =
             self.read_database(|_| (), |it| seeding.add(it))?;
         let state = self.replay(&mut seeding, all, bcrypt_cost)?;
@@ -188,7 +188,12 @@ impl Source {
     }
 
     /// Applies the requests in etcd's log to the store. Returns `digest`, extended by the new rows.
-    fn replay(&self, seeding: &mut Seeding, digest: u64, bcrypt_cost: u32) -> Result<u64, String> {
+    fn replay(
+        &self,
+        seeding: &mut StoreBuilder,
+        digest: u64,
+        bcrypt_cost: u32,
+    ) -> Result<u64, String> {
         let mut hash = Xxh3::with_seed(digest);
         if self.history.changes.is_empty() {
             return Ok(hash.digest());

@@ -11,7 +11,7 @@ use config::Deployment;
 use futures::future::join_all;
 use identity::{Nonce, ReplicaId};
 use os::address::HttpUrl;
-use peer::{FOUNDING_PATH, Inquirer};
+use peer::{DiscoveryClient, FOUNDING_PATH};
 use raft::Store;
 use raft::bootstrap::etcd::agreement::PeerStatus;
 use raft::bootstrap::etcd::directory::Owner;
@@ -108,7 +108,7 @@ fn stored_members(member: &Member) -> Result<Option<(ReplicaId, Origin)>, String
 
 /// Asks the other members whether they list the member `own` under its peer URL.
 async fn listed_by(member: &Member, own: ReplicaId, origin: &Origin) -> BTreeSet<ReplicaId> {
-    let inquirer = &Inquirer::default();
+    let inquirer = &DiscoveryClient::default();
     let others = origin.members.iter().filter(|(id, _)| **id != own);
     let asked = others.flat_map(|(id, urls)| urls.iter().map(move |url| (*id, url)));
     let asked = asked.map(async |(id, url)| {
@@ -120,7 +120,7 @@ async fn listed_by(member: &Member, own: ReplicaId, origin: &Origin) -> BTreeSet
 
 /// The peer URLs that the server at `peer`, which may be etcd, lists for the member `own`.
 async fn listed_urls(
-    inquirer: &Inquirer,
+    inquirer: &DiscoveryClient,
     peer: &HttpUrl,
     own: ReplicaId,
     origin: &Origin,

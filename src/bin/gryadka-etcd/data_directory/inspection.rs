@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use ::identity::start::REPAIR_RECORD;
-use raft::Seeding;
+use raft::StoreBuilder;
 use raft::bootstrap::etcd::directory::{Error, Facts, Inspection, Owner, Responses, owner};
 use serde::de::DeserializeOwned;
 use storage::Disk;
@@ -68,7 +68,7 @@ pub fn inspect(
 /// this also records that fact in the directory.
 pub fn has_served(own: &Path) -> Result<bool, String> {
     let disk = Disk::open(&own.join(STORE)).map_err(|error| error.to_string())?;
-    let has_served = Seeding::has_served(&disk).map_err(|error| error.to_string())?;
+    let has_served = StoreBuilder::has_served(&disk).map_err(|error| error.to_string())?;
     if has_served {
         identity::note_joined(own);
     }
@@ -141,7 +141,7 @@ fn is_left_over(layout: &Layout, file_digest: u64, is_dry: bool) -> Result<bool,
     }
     let (digests, _) = source.read_database(|_| (), discard)?;
     let disk = Disk::open(&layout.own().join(STORE)).map_err(|error| error.to_string())?;
-    let converted = Seeding::converted_from(&disk).map_err(|error| error.to_string())?;
+    let converted = StoreBuilder::converted_from(&disk).map_err(|error| error.to_string())?;
     Ok(converted == Some((digests.all, source.history.last.1)))
 }
 

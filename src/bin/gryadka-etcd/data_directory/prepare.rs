@@ -11,11 +11,11 @@ use ::identity::Nonce;
 use ::identity::start::Flags;
 use gryadka::node::EtcdFront;
 use os::address::HttpUrl;
-use raft::bootstrap::etcd::agreement::{Candidate, Charter};
+use raft::bootstrap::etcd::agreement::{BootstrapRecord, Candidate};
 use raft::bootstrap::etcd::directory;
 use raft::bootstrap::etcd::directory::{Action, Identity, Record, Responses};
 use raft::bootstrap::etcd::origin::Origin;
-use raft::{Admission, Member, Seeding};
+use raft::{Admission, Member, StoreBuilder};
 use storage::{Directory, RealDirectory, replace_json};
 
 use crate::bootstrap::{Bootstrapping, Outcome};
@@ -82,7 +82,7 @@ fn look_up(plan: &Plan) -> Result<Identity, String> {
 
 /// Returns the agreed initial state of the cluster, for initial members that start late. `None` on
 /// a member that was added later.
-pub fn charter(layout: &Layout) -> Option<Charter> {
+pub fn charter(layout: &Layout) -> Option<BootstrapRecord> {
     let record = inspection::read::<Record>(&layout.own().join(FOUNDED)).ok().flatten();
     record?.charter
 }
@@ -199,7 +199,7 @@ fn write_record(own: &Path, record: &Record) -> Result<(), String> {
 /// Prepares an initial member's store for the initial cluster state that the members agreed on.
 fn seed(own: &Path, record: Record, keeps_state: bool) -> Result<(), String> {
     let Record { candidate, charter, .. } = record;
-    let Charter { cluster, origin, urls, founders } = charter.expect("it is chosen");
+    let BootstrapRecord { cluster, origin, urls, founders } = charter.expect("it is chosen");
     let disk = open_store(&own.join(STORE), candidate.id)?;
     if keeps_state {
         let member = |(id, url): (&u64, &HttpUrl)| match origin.voters.contains(id) {
@@ -207,11 +207,11 @@ fn seed(own: &Path, record: Record, keeps_state: bool) -> Result<(), String> {
             false => (*id, Member::new(url.to_string(), Admission::Learner)),
         };
         let members = BTreeMap::from_iter(urls.iter().map(member));
-        Seeding::new(disk.clone())
+        StoreBuilder::new(disk.clone())
             .and_then(|it| it.finish(members, origin.voters, origin.removed))
             .map_err(|error| error.to_string())?;
     }
-    Seeding::belong(&disk, cluster, candidate.nonce).map_err(|error| error.to_string())?;
+    StoreBuilder::belong(&disk, cluster, candidate.nonce).map_err(|error| error.to_string())?;
     identity::note_joined(own);
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use gryadka::node::{Endpoint, HostNames, Listeners, Serves};
 use os::address::HttpUrl;
 
-use crate::flags::raw_settings::{Given, invalid};
+use crate::flags::raw_settings::{RawSettings, invalid};
 
 const DASHBOARD: &str = "listen-dashboard-urls";
 
@@ -62,7 +62,7 @@ pub fn peer_url(name: &str, text: &str) -> Result<HttpUrl, String> {
 }
 
 /// Parses a setting's URLs. As in etcd, they are sorted as text and deduplicated.
-pub fn urls(given: &Given, name: &str) -> Result<Vec<Url>, String> {
+pub fn urls(given: &RawSettings, name: &str) -> Result<Vec<Url>, String> {
     let mut texts = given.list(name);
     texts.sort();
     texts.dedup();
@@ -72,7 +72,7 @@ pub fn urls(given: &Given, name: &str) -> Result<Vec<Url>, String> {
     texts.iter().map(|text| Url::parse(name, text)).collect()
 }
 
-pub fn listeners(given: &Given) -> Result<Listeners, String> {
+pub fn listeners(given: &RawSettings) -> Result<Listeners, String> {
     let clients = if given.has("listen-client-http-urls") { Serves::Grpc } else { Serves::Clients };
     let mut listeners = Listeners::default();
     for (name, serves) in [
@@ -110,7 +110,7 @@ pub fn listeners(given: &Given) -> Result<Listeners, String> {
 }
 
 /// The member's name, and the hosts under which its settings say that the members are reached.
-fn own_hosts(given: &Given) -> Vec<String> {
+fn own_hosts(given: &RawSettings) -> Vec<String> {
     let settings = ["advertise-client-urls", "initial-advertise-peer-urls", "initial-cluster"];
     let items = settings.into_iter().flat_map(|name| given.list(name));
     let urls = items.filter_map(|item| Url::parse("", item.rsplit('=').next()?).ok());

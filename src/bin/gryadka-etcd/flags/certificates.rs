@@ -8,7 +8,7 @@ use net::tls;
 use net::tls::{ClientCertificates, Files, Policy, Tls, Versions};
 
 use crate::flags::addresses::Url;
-use crate::flags::raw_settings::{Given, Note, invalid};
+use crate::flags::raw_settings::{Note, RawSettings, invalid};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
@@ -49,7 +49,7 @@ pub enum Authorities {
 /// Derives one side's TLS configuration. Returns `None` if none of its `urls` uses https and it has
 /// no certificate for calling peers.
 pub fn plan(
-    given: &Given,
+    given: &RawSettings,
     (side, urls): (Side, &[Url]),
     data_dir: &Path,
     notes: &mut Vec<Note>,
@@ -125,7 +125,7 @@ pub fn plan(
 
 /// Rejects a side that must check certificates, but would listen at its default URL, which is plain
 /// HTTP. An `http://` URL that the operator has written is meant, as during a move to TLS.
-fn require_chosen_urls(given: &Given, side: Side) -> Result<(), String> {
+fn require_chosen_urls(given: &RawSettings, side: Side) -> Result<(), String> {
     let listen = format!("listen-{}-urls", side.name());
     let advertise = match side {
         Side::Client => "advertise-client-urls",
@@ -143,7 +143,7 @@ fn require_chosen_urls(given: &Given, side: Side) -> Result<(), String> {
     Err(invalid(&listen, why))
 }
 
-fn pair(given: &Given, cert: &str, key: &str) -> Result<Option<(PathBuf, PathBuf)>, String> {
+fn pair(given: &RawSettings, cert: &str, key: &str) -> Result<Option<(PathBuf, PathBuf)>, String> {
     match (given.path(cert), given.path(key)) {
         (Some(_), None) => Err(invalid(key, format!("is required with --{cert}"))),
         (None, Some(_)) => Err(invalid(cert, format!("is required with --{key}"))),
@@ -151,7 +151,7 @@ fn pair(given: &Given, cert: &str, key: &str) -> Result<Option<(PathBuf, PathBuf
     }
 }
 
-fn policy(given: &Given, side: Side, is_required: bool) -> Result<Policy, String> {
+fn policy(given: &RawSettings, side: Side, is_required: bool) -> Result<Policy, String> {
     let (mut policy, name) = (Policy::default(), side.name());
     policy.client_certificates =
         if is_required { ClientCertificates::Required } else { ClientCertificates::Ignored };
@@ -173,7 +173,7 @@ fn policy(given: &Given, side: Side, is_required: bool) -> Result<Policy, String
 }
 
 /// Checks `--cipher-suites`. Unsupported suites are safe to omit, as long as one suite remains.
-pub fn check_cipher_suites(given: &Given, notes: &mut Vec<Note>) -> Result<(), String> {
+pub fn check_cipher_suites(given: &RawSettings, notes: &mut Vec<Note>) -> Result<(), String> {
     let mut suites = given.list("cipher-suites");
     // Skip the suites of TLS 1.3. As in Go, they are always offered.
     suites.retain(|name| !name.starts_with("TLS_AES_") && !name.starts_with("TLS_CHACHA20_"));

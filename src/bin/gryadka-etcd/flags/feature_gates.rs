@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use log::Level;
 
-use crate::flags::raw_settings::{Given, Note, invalid};
+use crate::flags::raw_settings::{Note, RawSettings, invalid};
 use crate::flags::table::NEEDLESS_GATES;
 use crate::flags::values;
 
@@ -15,7 +15,7 @@ const ALL_ALPHA: &str = "AllAlpha";
 
 /// Whether `CompactHashCheck`, the only gate that has an effect here, is on. An unknown gate is an
 /// error, because a gate of a later etcd release might affect security or durability.
-pub fn compact_hash_check(given: &Given, notes: &mut Vec<Note>) -> Result<bool, String> {
+pub fn compact_hash_check(given: &RawSettings, notes: &mut Vec<Note>) -> Result<bool, String> {
     let list = given.list(FLAG);
     let mut gates = BTreeMap::new();
     for gate in &list {

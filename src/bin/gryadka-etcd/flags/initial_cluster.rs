@@ -8,7 +8,7 @@ use raft::bootstrap::etcd::cluster_match::InitialCluster;
 use sha1::{Digest, Sha1};
 
 use crate::flags::addresses::peer_url;
-use crate::flags::raw_settings::{Given, invalid};
+use crate::flags::raw_settings::{RawSettings, invalid};
 use crate::flags::table::{NO_DISCOVERY, Treatment};
 
 const CLUSTER: &str = "initial-cluster";
@@ -45,7 +45,7 @@ impl Bootstrap {
 }
 
 /// Decides whether the member bootstraps or joins. `advertised` is this member's peer URLs.
-pub fn plan(given: &Given, name: &str, advertised: &[HttpUrl]) -> Result<Bootstrap, String> {
+pub fn plan(given: &RawSettings, name: &str, advertised: &[HttpUrl]) -> Result<Bootstrap, String> {
     let joins = given.choice("initial-cluster-state", &[("new", false), ("existing", true)])?;
     let token = given.text("initial-cluster-token");
     let mut members = members(given)?;
@@ -90,7 +90,7 @@ pub fn plan(given: &Given, name: &str, advertised: &[HttpUrl]) -> Result<Bootstr
 }
 
 /// Parses `--initial-cluster` into each member name's peer URLs, sorted as text.
-fn members(given: &Given) -> Result<BTreeMap<String, Vec<HttpUrl>>, String> {
+fn members(given: &RawSettings) -> Result<BTreeMap<String, Vec<HttpUrl>>, String> {
     let (pairs, mut members) = (given.list(CLUSTER), BTreeMap::<_, Vec<_>>::new());
     if pairs.len() > MAX_MEMBERS {
         return Err(invalid(CLUSTER, format!("lists more than {MAX_MEMBERS} URLs")));

@@ -19,7 +19,7 @@ use crate::flags::addresses::urls;
 use crate::flags::certificates::{Certificates, Side};
 use crate::flags::feature_gates::compact_hash_check;
 use crate::flags::initial_cluster::Bootstrap;
-use crate::flags::raw_settings::{Given, Note, invalid};
+use crate::flags::raw_settings::{Note, RawSettings, invalid};
 use crate::flags::table::{NO_DISCOVERY, Treatment};
 use crate::flags::{addresses, certificates, initial_cluster, values};
 use crate::logging::Logging;
@@ -63,7 +63,7 @@ pub struct Member {
 }
 
 impl Plan {
-    pub fn new(given: &Given) -> Result<Plan, String> {
+    pub fn new(given: &RawSettings) -> Result<Plan, String> {
         given.check_protections()?;
         let mut notes = given.notes.clone();
         notes.extend(given.hazards.iter().map(|line| (Level::Warn, line.clone())));
@@ -143,7 +143,7 @@ impl Plan {
 
 impl Member {
     fn new(
-        given: &Given,
+        given: &RawSettings,
         listeners: &Listeners,
         peer_url: HttpUrl,
         notes: &mut Vec<Note>,
@@ -194,7 +194,7 @@ impl Member {
 }
 
 /// Adds a note for each setting without effect, and fails at the first unsupported setting.
-fn check_unhonoured(given: &Given, notes: &mut Vec<Note>) -> Result<(), String> {
+fn check_unhonoured(given: &RawSettings, notes: &mut Vec<Note>) -> Result<(), String> {
     for (setting, value) in given.iter().filter(|(_, value)| !value.is_empty()) {
         let why = match setting.treatment {
             Treatment::Honoured { .. } => continue,
@@ -211,7 +211,7 @@ fn check_unhonoured(given: &Given, notes: &mut Vec<Note>) -> Result<(), String> 
     Ok(())
 }
 
-fn raft_settings(given: &Given, notes: &mut Vec<Note>) -> Result<RaftSettings, String> {
+fn raft_settings(given: &RawSettings, notes: &mut Vec<Note>) -> Result<RaftSettings, String> {
     let (heartbeat_ms, election) =
         (given.number("heartbeat-interval"), given.number("election-timeout"));
     if heartbeat_ms == 0 {
@@ -237,7 +237,7 @@ fn raft_settings(given: &Given, notes: &mut Vec<Note>) -> Result<RaftSettings, S
     })
 }
 
-fn auto_compaction(given: &Given, notes: &mut Vec<Note>) -> Result<AutoCompaction, String> {
+fn auto_compaction(given: &RawSettings, notes: &mut Vec<Note>) -> Result<AutoCompaction, String> {
     let modes = [("periodic", "periodic"), ("revision", "revision"), ("fit", "fit")];
     let mode = given.choice("auto-compaction-mode", &modes)?;
     let retention = given.text("auto-compaction-retention");
@@ -261,7 +261,7 @@ fn auto_compaction(given: &Given, notes: &mut Vec<Note>) -> Result<AutoCompactio
         .map_err(|why| invalid("auto-compaction-retention", why))
 }
 
-fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
+fn api(given: &RawSettings, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
     // A limit of zero stands for the default, which is returned as `None`.
     let limit = |name, default| {
         let limit = usize::try_from(given.number(name)).unwrap_or(usize::MAX);
@@ -323,7 +323,7 @@ fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
 }
 
 /// Returns the lifetime of auth tokens, or `None` for the default.
-fn token_ttl(given: &Given, notes: &mut Vec<Note>) -> Result<Option<Duration>, String> {
+fn token_ttl(given: &RawSettings, notes: &mut Vec<Note>) -> Result<Option<Duration>, String> {
     let seconds = given.number("auth-token-ttl").min(u32::MAX.into());
     let options = given.list("auth-token");
     let option = |name| options.iter().find_map(|it| it.strip_prefix(name)?.strip_prefix('='));

@@ -11,7 +11,7 @@ use crate::flags::values::Kind;
 
 /// The settings that the operator gave, by flag name. Getters fall back to etcd's defaults.
 #[derive(Default)]
-pub struct Given {
+pub struct RawSettings {
     values: BTreeMap<&'static str, String>,
     /// The flag, variable or file key that set each value, for messages.
     sources: BTreeMap<&'static str, String>,
@@ -38,7 +38,7 @@ pub fn invalid(name: &str, why: impl Display) -> String {
     format!("--{name}: {why}")
 }
 
-impl Given {
+impl RawSettings {
     /// Validates and sets a value. `source` is the flag, variable or file key that supplied it.
     pub fn set(&mut self, setting: &Setting, source: &str, text: &str) -> Result<(), String> {
         let kind = if setting.is_obsolete() { Kind::Text } else { setting.kind };

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use config::{ReportedVersion, Threads};
 
-use crate::flags::raw_settings::{Given, invalid};
+use crate::flags::raw_settings::{RawSettings, invalid};
 use crate::flags::table::{Setting, WITHOUT_FLAG};
 use crate::flags::values::{Kind, boolean};
 use crate::flags::yaml;
@@ -36,11 +36,11 @@ const IGNORED: [&str; 11] = [
 pub enum Request {
     Help,
     Version(ReportedVersion),
-    Serve(Given),
+    Serve(RawSettings),
 }
 
 /// A flag that prints a text instead of starting the member.
-enum Question {
+enum InfoFlag {
     Help,
     Version,
 }
@@ -51,11 +51,11 @@ pub fn read(
     environment: impl IntoIterator<Item = (OsString, OsString)>,
     read_file: impl FnOnce(&Path) -> Result<String, String>,
 ) -> Result<Request, String> {
-    let (mut given, mut spelled) = (Given::default(), BTreeSet::new());
+    let (mut given, mut spelled) = (RawSettings::default(), BTreeSet::new());
     let variables = Variable::all(environment);
     match read_flags(arguments, &mut given, &mut spelled)? {
-        Some(Question::Help) => return Ok(Request::Help),
-        Some(Question::Version) => return version(given, &variables).map(Request::Version),
+        Some(InfoFlag::Help) => return Ok(Request::Help),
+        Some(InfoFlag::Version) => return version(given, &variables).map(Request::Version),
         None => {}
     }
     let named = variables.iter().find(|it| it.is_etcds() && it.flag() == "config-file");
@@ -78,7 +78,11 @@ pub fn read(
 }
 
 /// Adds the flags and variables that a configuration file does not replace.
-fn complete_file(mut file: Given, flags: &Given, variables: &[Variable]) -> Result<Given, String> {
+fn complete_file(
+    mut file: RawSettings,
+    flags: &RawSettings,
+    variables: &[Variable],
+) -> Result<RawSettings, String> {
     let mut replaced = Vec::new();
     for (setting, value) in flags.iter().filter(|(_, value)| !value.is_empty()) {
         let flag = format!("--{}", setting.name);
@@ -113,7 +117,7 @@ fn complete_file(mut file: Given, flags: &Given, variables: &[Variable]) -> Resu
 }
 
 /// Returns the etcd version for `--version`. As in etcd, the configuration file is not read.
-fn version(mut given: Given, variables: &[Variable]) -> Result<ReportedVersion, String> {
+fn version(mut given: RawSettings, variables: &[Variable]) -> Result<ReportedVersion, String> {
     for variable in variables.iter().filter(|it| it.flag() == "reported-version") {
         variable.apply(&mut given, false)?;
     }
@@ -123,9 +127,9 @@ fn version(mut given: Given, variables: &[Variable]) -> Result<ReportedVersion, 
 /// Parses flags as Go's `flag` package does: one or two dashes, and a boolean's value after `=`.
 fn read_flags(
     arguments: impl IntoIterator<Item = OsString>,
-    given: &mut Given,
+    given: &mut RawSettings,
     spelled: &mut BTreeSet<String>,
-) -> Result<Option<Question>, String> {
+) -> Result<Option<InfoFlag>, String> {
     let text = |word: OsString| word.into_string().map_err(|it| format!("{it:?} is not UTF-8"));
     let mut words = arguments.into_iter().map(text).peekable();
     let mut request = None;
@@ -144,12 +148,12 @@ fn read_flags(
         };
         let (name, value) = flag.split_once('=').map_or((flag, None), |it| (it.0, Some(it.1)));
         if ["h", "help"].contains(&name) {
-            return Ok(Some(Question::Help));
+            return Ok(Some(InfoFlag::Help));
         }
         if name == "version" {
             let is_on = Kind::Bool.normalize(value.unwrap_or("true"));
             request =
-                (is_on.map_err(|why| invalid(name, why))? == "true").then_some(Question::Version);
+                (is_on.map_err(|why| invalid(name, why))? == "true").then_some(InfoFlag::Version);
             continue;
         }
         let source = format!("--{name}");
@@ -201,7 +205,7 @@ impl Variable {
 
     /// Applies the variable to `given`. An unknown name is only a warning, because Kubernetes
     /// derives variables from the names of services.
-    fn apply(&self, given: &mut Given, overrides: bool) -> Result<(), String> {
+    fn apply(&self, given: &mut RawSettings, overrides: bool) -> Result<(), String> {
         let (name, suffix) = (self.name(), self.suffix.as_str());
         let text = self.value.to_str().ok_or(format!("{name} is not UTF-8"));
         if let Some((_, kind)) = WITHOUT_FLAG.iter().find(|(known, _)| *known == suffix) {

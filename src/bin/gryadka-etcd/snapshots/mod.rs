@@ -17,7 +17,7 @@ use backup::replace::commit_backup;
 use gryadka::http::provenance;
 use kv::DEFAULT_INDEX_BUMP;
 use raft::bootstrap::etcd::directory::{Identity, Owner, Record};
-use raft::{Remains, Store};
+use raft::{OfflineState, Store};
 use storage::Disk;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -35,35 +35,35 @@ const SET_ASIDE: &str = "gryadka-before-restore";
 const STAGED: &str = "restoring";
 
 /// The data of a stopped `gryadka-etcd` member.
-struct Held {
+struct MemberData {
     id: u64,
     provenance: Provenance,
-    remains: Remains,
+    remains: OfflineState,
 }
 
-impl Held {
+impl MemberData {
     /// Reads the data in the member's directory. Returns `None` if the member has no cluster.
-    fn current(member: &Member) -> Result<Option<Held>, String> {
+    fn current(member: &Member) -> Result<Option<MemberData>, String> {
         let own = member.layout.own();
         match survey(member, false)? {
             (_, Owner::Converted(identity)) => {
-                identity::write(&identity, &own).and_then(|()| Held::read(&own))
+                identity::write(&identity, &own).and_then(|()| MemberData::read(&own))
             }
             (facts, Owner::Member(_)) if facts.has_joined || inspection::has_served(&own)? => {
-                Held::read(&own)
+                MemberData::read(&own)
             }
             _ => Ok(None),
         }
     }
 
-    fn read(own: &Path) -> Result<Option<Held>, String> {
+    fn read(own: &Path) -> Result<Option<MemberData>, String> {
         let Identity { id, .. } =
             identity::read(own)?.ok_or_else(|| identity::unusable(own, "missing"))?;
         let disk = Disk::open(&own.join(STORE)).map_err(|error| error.to_string())?;
         let store = Store::open(disk, Nonce(rand::random()), None).map_err(|it| it.to_string())?;
         let Some(cluster) = store.cluster() else { return Ok(None) };
         let remains = store.into_remains()?;
-        Ok(Some(Held {
+        Ok(Some(MemberData {
             id,
             provenance: provenance(cluster, remains.last, &remains.members),
             remains,
@@ -75,10 +75,10 @@ impl Held {
 pub fn save(member: &Member, file: &Path) -> Result<String, String> {
     let layout = &member.layout;
     as_owner(layout, || {
-        let held = Held::current(member)?.filter(|it| !it.provenance.members.is_empty());
+        let held = MemberData::current(member)?.filter(|it| !it.provenance.members.is_empty());
         let nothing =
             || format!("{} holds no data of a gryadka-etcd cluster", layout.data_dir.display());
-        let Held { provenance, remains, .. } = held.ok_or_else(nothing)?;
+        let MemberData { provenance, remains, .. } = held.ok_or_else(nothing)?;
         let write = || {
             let snapshot = Snapshot::new(&remains.v3, Some(provenance))?;
             let mut out =
@@ -110,7 +110,7 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
                 file.display()
             ));
         }
-        let current = Held::current(member)?;
+        let current = MemberData::current(member)?;
         let is_own = current.is_some();
         let etcd = if is_own { None } else { etcd_that_ran(layout)? };
         // A member that was down during the switch from etcd has no name in the snapshot's list.
@@ -120,11 +120,13 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
         // Without current data, use the data that an earlier restore set aside, unless etcd has run
         // since. Ignore that data if it is from another cluster and its member `was_down`.
         let held = match (current, last_numbered(&layout.member().join(SET_ASIDE))) {
-            (None, Some((_, earlier))) if etcd.is_none() => Held::read(&earlier)?.filter(|held| {
-                let is_current =
-                    saved.as_ref().is_some_and(|it| it.cluster == held.provenance.cluster);
-                is_current || !was_down(held.id)
-            }),
+            (None, Some((_, earlier))) if etcd.is_none() => {
+                MemberData::read(&earlier)?.filter(|held| {
+                    let is_current =
+                        saved.as_ref().is_some_and(|it| it.cluster == held.provenance.cluster);
+                    is_current || !was_down(held.id)
+                })
+            }
             (current, _) => current,
         };
         let members = members(held.as_ref().map(|it| &it.provenance), saved.as_ref());
@@ -174,7 +176,7 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
     })
 }
 
-fn check_nothing_is_lost(held: &Held, snapshot: &Database) -> Result<(), String> {
+fn check_nothing_is_lost(held: &MemberData, snapshot: &Database) -> Result<(), String> {
     let lacking = comparison::lacking(&held.remains.v3, &held.provenance, snapshot);
     let (what, remedy) = match lacking.map_err(|error| error.to_string())? {
         Some(what) => (what, "Take a snapshot here with `snapshot save`, or"),
@@ -191,7 +193,7 @@ fn check_nothing_is_lost(held: &Held, snapshot: &Database) -> Result<(), String>
 
 /// Returns how many revisions the restore skips, so that no revision is reused. The number is
 /// rounded, so that lagging members compute the same one.
-fn revisions_to_skip(held: Option<&Held>, snapshot: &Database) -> io::Result<i64> {
+fn revisions_to_skip(held: Option<&MemberData>, snapshot: &Database) -> io::Result<i64> {
     let (step, revision) = (DEFAULT_INDEX_BUMP as i64, snapshot.live_keys(|_| Ok(()))?);
     let ahead = held.map_or(0, |it| it.remains.v3.revision().saturating_sub(revision).max(0));
     Ok((ahead + step / 2) / step * step + step)

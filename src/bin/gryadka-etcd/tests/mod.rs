@@ -10,7 +10,7 @@ use gryadka::node::Serves;
 
 use crate::flags::initial_cluster::Bootstrap;
 use crate::flags::plan::Plan;
-use crate::flags::raw_settings::Given;
+use crate::flags::raw_settings::RawSettings;
 use crate::flags::sources;
 use crate::flags::sources::Request;
 use crate::flags::table::{SETTINGS, Treatment};
@@ -19,7 +19,7 @@ use crate::flags::values::Kind;
 const HTTPS: &str = "--listen-client-urls https://[::]:1 --advertise-client-urls https://h:1";
 
 /// A shell's line: variables, then flags. Any configuration file holds `file`.
-fn given(line: &str, file: &str) -> Result<Given, String> {
+fn given(line: &str, file: &str) -> Result<RawSettings, String> {
     let (variables, flags): (Vec<_>, Vec<_>) = line
         .split_whitespace()
         .partition(|word| word.starts_with("ETCD_") || word.starts_with("GRYADKA_"));

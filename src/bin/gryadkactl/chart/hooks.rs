@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cli::helm_rollout::{
-    Change, Facts, GRACE_PERIOD, Ordinal, Reason, Step, Tried, Verdict, Wanted,
+    AttemptedSteps, Change, DesiredState, Facts, GRACE_PERIOD, Ordinal, Reason, Step, Verdict,
 };
 use cli::{check_release, helm_rollout, say};
 use client::Operator;
@@ -60,7 +60,7 @@ pub struct Apply {
 struct Hook<'a> {
     release: &'a Release,
     kubernetes: Kubernetes<'a>,
-    wanted: Wanted,
+    wanted: DesiredState,
     /// How long the hook waits for progress before it fails.
     wait: Duration,
     /// For each pod: its `kubernetes::incarnation` and health, and when this pair was first seen.
@@ -132,7 +132,7 @@ pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
         }
     }
     // The change would delete members' pods, so remove those members from the cluster now.
-    let decide = |wanted: &Wanted, facts: &Facts, tried: &Tried| {
+    let decide = |wanted: &DesiredState, facts: &Facts, tried: &AttemptedSteps| {
         let unfinished = match facts.members.are_confirmed {
             true => facts.members.needs_rescan.then_some(Step::Rescan),
             false => Some(Step::Wait("the cluster has no quorum".into())),
@@ -181,11 +181,11 @@ pub async fn apply(release: &Release, arguments: Apply) -> Result {
 
 impl<'a> Hook<'a> {
     fn new(release: &'a Release, replicas: Ordinal, wait_seconds: u64) -> Self {
-        let wanted = Wanted {
+        let wanted = DesiredState {
             name: release.name.clone(),
             kind: release.kind(),
             replicas,
-            ..Wanted::default()
+            ..DesiredState::default()
         };
         let (kubernetes, wait) = (Kubernetes(release), Duration::from_secs(wait_seconds));
         Hook { release, kubernetes, wanted, wait, seen: BTreeMap::new() }
@@ -196,11 +196,11 @@ impl<'a> Hook<'a> {
     async fn run(
         &mut self,
         values: Option<&str>,
-        decide: impl Fn(&Wanted, &Facts, &Tried) -> Step,
+        decide: impl Fn(&DesiredState, &Facts, &AttemptedSteps) -> Step,
     ) -> Result<Facts> {
         let id = format!("{:016x}", rand::random::<u64>());
         within(GRACE_PERIOD, async || self.kubernetes.claim(&id).await).await?;
-        let (mut tried, mut deadline) = (Tried::new(), Instant::now() + self.wait);
+        let (mut tried, mut deadline) = (AttemptedSteps::new(), Instant::now() + self.wait);
         loop {
             let survey = self.survey_with_retry().await?;
             // Stop if a later upgrade has begun, because a hook outlives Helm's wait for it.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cli::helm_rollout::{Members, Ordinal};
 use client::Operator;
 use futures::future::select_ok;
-use identity::start::{Listing, Place};
+use identity::start::{ListedMember, Listing};
 use identity::{ClusterId, ReplicaId};
 use serde_json::{Value, json};
 
@@ -42,9 +42,9 @@ impl View {
         let ids =
             if is_raft { self.replicas.keys().copied().collect() } else { acceptors.collect() };
         let place = match all.contains(&own) {
-            true if is_raft && unsettled.contains(&own) => Place::Added,
-            true => Place::Started,
-            false => Place::Nothing,
+            true if is_raft && unsettled.contains(&own) => ListedMember::Added,
+            true => ListedMember::Started,
+            false => ListedMember::Nothing,
         };
         Listing { cluster: self.cluster, ids, place }
     }

@@ -17,7 +17,7 @@ use acceptor_store::{StoredConfiguration, read_configuration};
 use cli::helm_rollout::Ordinal;
 use gryadka::node::read_facts;
 use identity::ClusterId;
-use identity::start::{Place, Stage, Standing, Stored, standing};
+use identity::start::{DirectoryStatus, ListedMember, Stage, Stored, standing};
 use os::terminal::warn;
 use raft::bootstrap::etcd::directory::{IDENTITY_FILE, Identity, OWN_DIRECTORY};
 use rustix::process::{Pid, Signal, getppid, kill_process};
@@ -210,27 +210,30 @@ async fn settle(volume: &Volume<'_>, own: Ordinal) -> Result<Option<View>> {
     loop {
         let cluster = view.as_ref().map(|it| it.cluster);
         match standing(volume.stored(own), view.as_ref().map(|it| it.listing(own)).as_ref()) {
-            Standing::Former => warn(format!(
+            DirectoryStatus::Former => warn(format!(
                 "this volume has the data of a former member; moved it to {} until this pod is a \
                  healthy member again",
                 volume.set_aside(&former(cluster))?.display()
             )),
-            Standing::Foreign => warn(format!(
+            DirectoryStatus::Foreign => warn(format!(
                 "this volume's data may be another cluster's; moved it to {}",
                 volume.set_aside("other-cluster-")?.display()
             )),
             // Only Raft waits. A CASPaxos acceptor must be running before it can be added.
-            Standing::Wait if release.is_raft() => {
+            DirectoryStatus::Wait if release.is_raft() => {
                 if !std::mem::replace(&mut has_warned, true) {
                     warn("waiting until the chart's hook adds this pod to the members");
                 }
                 sleep(POLL).await;
                 view = ask().await.ok().or(view);
             }
-            Standing::Bootstrap if release.restores => {
+            DirectoryStatus::Bootstrap if release.restores => {
                 return volume.mark(AWAITS_RESTORE, true).map(|()| None);
             }
-            Standing::Resume | Standing::Bootstrap | Standing::Join | Standing::Wait => {
+            DirectoryStatus::Resume
+            | DirectoryStatus::Bootstrap
+            | DirectoryStatus::Join
+            | DirectoryStatus::Wait => {
                 return Ok(view);
             }
         }
@@ -305,7 +308,7 @@ pub async fn attend(release: &Release, own: Ordinal, mut loaded: u64) -> Result 
         if volume.has_former_data()
             && is_ready(&release.url(own)).await
             && let Ok(view) = members::read(release, own, true).await
-            && view.listing(own).place == Place::Started
+            && view.listing(own).place == ListedMember::Started
             && view.members.unsettled.is_empty()
         {
             for path in volume.directories(&former(Some(view.cluster))) {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cli::acceptors::plan::Operation;
 use cli::acceptors::single_step::SingleStep;
-use cli::{AcceptorControl, At, ControlError, Format, Layout, Pace, boxed};
+use cli::{AcceptorControl, ControlError, Format, Layout, ProposerChoice, RescanRate, boxed};
 use structopt::StructOpt;
 
 use crate::connection::cluster_file::ClusterFile;
@@ -133,8 +133,8 @@ pub struct Rescans {
 }
 
 impl Rescans {
-    fn pace(&self) -> Pace {
-        Pace { keys_per_second: self.rate }
+    fn pace(&self) -> RescanRate {
+        RescanRate { keys_per_second: self.rate }
     }
 }
 
@@ -148,7 +148,7 @@ pub struct Single {
     options: Options,
     /// The proposer that performs the step, or `all`; every proposer adopts the result
     #[structopt(name = "PROPOSER")]
-    at: At,
+    at: ProposerChoice,
     /// The acceptor
     #[structopt(name = "ACCEPTOR")]
     acceptor: String,

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use acceptor_store::RedisStore;
 use cli::say;
 use config::{
-    AcceptorPlace, ConfigError, Deployment, Described, EXIT_BAD_CONFIG, RedisAddress,
+    AcceptorLocation, ConfigError, ConfigFile, Deployment, EXIT_BAD_CONFIG, RedisAddress,
     check_together,
 };
 use gryadka::node::{StartError, check_security};
@@ -39,13 +39,13 @@ pub fn run(Arguments { files }: Arguments) -> ! {
     let (mut errors, mut nodes) = (Vec::new(), Vec::new());
     let mut servers = BTreeSet::new();
     for file in files {
-        match Described::load(&file) {
-            Ok(Described::Cluster(cluster)) => {
+        match ConfigFile::load(&file) {
+            Ok(ConfigFile::Cluster(cluster)) => {
                 let named = cluster.in_order().find_map(|node| named_files(node).err());
                 errors.extend(named.map(|why| format!("{}: {why}", file.display())));
                 errors.extend(cluster.in_order().flat_map(|node| old_data(node, &mut servers)));
             }
-            Ok(Described::Node(node)) => {
+            Ok(ConfigFile::Node(node)) => {
                 errors.extend(
                     named_files(&node).err().map(|why| format!("{}: {why}", file.display())),
                 );
@@ -67,7 +67,7 @@ pub fn run(Arguments { files }: Arguments) -> ! {
 fn old_data(node: &Deployment, asked: &mut BTreeSet<(String, RedisAddress)>) -> Vec<String> {
     let mut found = Vec::from_iter(node.old_data().map(|old| format!("{}: {old}", node.node)));
     for acceptor in node.actors.proposer.iter().flat_map(|proposer| &proposer.acceptors) {
-        let AcceptorPlace::Redis { storage, is_transient } = &acceptor.place else { continue };
+        let AcceptorLocation::Redis { storage, is_transient } = &acceptor.place else { continue };
         if !asked.insert((node.cluster.clone(), storage.clone())) {
             continue;
         }

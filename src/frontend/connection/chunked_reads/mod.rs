@@ -61,7 +61,7 @@ pub(crate) fn reset_if_evicted(stream: &Stream) {
 }
 
 /// A connection that yields its bytes in bounded portions.
-pub struct Portions {
+pub struct ChunkedReader {
     stream: Stream,
     /// The certificates of the TLS connection from which a request was relayed.
     relayed: Option<Vec<CertificateDer<'static>>>,
@@ -81,10 +81,10 @@ pub struct Portions {
     has_keepalive: bool,
 }
 
-impl Portions {
+impl ChunkedReader {
     /// Wraps a new connection.
     pub fn new(stream: Stream) -> Self {
-        Portions {
+        ChunkedReader {
             stream,
             relayed: None,
             stalled: None,
@@ -102,7 +102,7 @@ impl Portions {
 
     /// Wraps one relayed request, whose original TLS connection presented these certificates.
     pub(crate) fn relayed(stream: Stream, certificates: Vec<CertificateDer<'static>>) -> Self {
-        let mut portions = Portions::new(stream);
+        let mut portions = ChunkedReader::new(stream);
         portions.relayed = Some(certificates);
         // The relay closes its side only when the client has cancelled the request.
         portions.activity.since.set(Since::without_grace());
@@ -237,13 +237,13 @@ fn ignore_upgrade(read: &mut [u8], begins_line: bool) -> bool {
     false
 }
 
-impl Drop for Portions {
+impl Drop for ChunkedReader {
     fn drop(&mut self) {
         reset_if_evicted(&self.stream);
     }
 }
 
-impl AsyncRead for Portions {
+impl AsyncRead for ChunkedReader {
     fn poll_read(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -287,7 +287,7 @@ impl AsyncRead for Portions {
     }
 }
 
-impl AsyncWrite for Portions {
+impl AsyncWrite for ChunkedReader {
     fn poll_write(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,

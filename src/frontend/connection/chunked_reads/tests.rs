@@ -8,7 +8,7 @@ use super::*;
 use crate::frontend::connection::read_scheduler::PORTION_LINES;
 
 /// A connection that has had its first turn, with nothing to take.
-async fn connected() -> (TcpStream, Portions) {
+async fn connected() -> (TcpStream, ChunkedReader) {
     let (client, mut portions) = new().await;
     assert_eq!(turn(&mut portions).await, b"");
     while portions.waits.get() {
@@ -17,15 +17,15 @@ async fn connected() -> (TcpStream, Portions) {
     (client, portions)
 }
 
-async fn new() -> (TcpStream, Portions) {
+async fn new() -> (TcpStream, ChunkedReader) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let (client, server) = tokio::join!(TcpStream::connect(address), listener.accept());
-    (client.unwrap(), Portions::new(Either::Left(server.unwrap().0)))
+    (client.unwrap(), ChunkedReader::new(Either::Left(server.unwrap().0)))
 }
 
 /// What one turn takes: what is there before the connection is pending.
-async fn turn(portions: &mut Portions) -> Vec<u8> {
+async fn turn(portions: &mut ChunkedReader) -> Vec<u8> {
     let mut taken = Vec::new();
     std::future::poll_fn(|cx| {
         let mut bytes = [0; 8192];
@@ -128,7 +128,7 @@ async fn nothing_is_taken_while_an_answer_waits() {
     let (mut client, mut portions) = connected().await;
     let answer = vec![b'a'; 1 << 20];
     let mut sent = 0;
-    let fill = |portions: &mut Portions, sent: &mut usize| {
+    let fill = |portions: &mut ChunkedReader, sent: &mut usize| {
         let waker = futures::task::noop_waker();
         let mut cx = Context::from_waker(&waker);
         while let Poll::Ready(written) = Pin::new(&mut *portions).poll_write(&mut cx, &answer) {

@@ -143,7 +143,7 @@ pub fn page(name: &str, page: &Page, with_values: bool) -> String {
 
 /// Which part of a directory is shown.
 #[derive(Clone, Copy)]
-pub struct Shown {
+pub struct Depth {
     /// The maximum number of levels.
     pub depth: usize,
     /// Whether names that start with an underscore are included.
@@ -156,7 +156,7 @@ pub struct Shown {
 type Entry<'a> = (&'a str, &'a Node);
 
 /// Renders the result of reading a directory.
-pub fn listing(name: &str, listing: &Listing, shown: Shown) -> String {
+pub fn listing(name: &str, listing: &Listing, shown: Depth) -> String {
     let prefix_bytes = if name.is_empty() { 0 } else { name.len() + 1 };
     let entries = listing.nodes.iter().map(|node| (&node.key.as_str()[prefix_bytes..], node));
     let mut entries: Vec<Entry> = entries.collect();
@@ -182,7 +182,7 @@ struct Directory<'a> {
 }
 
 impl<'a> Directory<'a> {
-    fn render(&self, key: &'a str, shown: Shown) -> NodeJson<'a> {
+    fn render(&self, key: &'a str, shown: Depth) -> NodeJson<'a> {
         let nodes = self.children(shown);
         if let Some(stored) = self.stored {
             return NodeJson { nodes, ..NodeJson::new(stored, None) };
@@ -193,7 +193,7 @@ impl<'a> Directory<'a> {
         NodeJson { key, dir: true, nodes, created_index, modified_index, ..NodeJson::default() }
     }
 
-    fn children(&self, shown: Shown) -> Vec<NodeJson<'a>> {
+    fn children(&self, shown: Depth) -> Vec<NodeJson<'a>> {
         let Some(depth) = shown.depth.checked_sub(1) else { return Vec::new() };
         let mut nodes = Vec::new();
         let mut directories: BTreeMap<&str, Directory> = BTreeMap::new();
@@ -209,7 +209,7 @@ impl<'a> Directory<'a> {
                 }
             }
         }
-        let below = Shown { depth, ..shown };
+        let below = Depth { depth, ..shown };
         nodes.extend(directories.iter().map(|(key, directory)| directory.render(key, below)));
         nodes.sort_by_key(|node| node.key);
         nodes
@@ -233,7 +233,7 @@ mod tests {
         let entries = nodes.iter().map(|(path, node)| (*path, node)).collect();
         let directory = Directory { stored: None, entries };
         let children =
-            |depth, hidden| directory.children(Shown { depth, hidden, limit: usize::MAX });
+            |depth, hidden| directory.children(Depth { depth, hidden, limit: usize::MAX });
         let keys = |nodes: &[NodeJson]| nodes.iter().map(|n| n.key.to_owned()).collect::<Vec<_>>();
         let flat = children(1, false);
         assert_eq!(keys(&flat), ["x/a", "x/b", "x/b!"]);

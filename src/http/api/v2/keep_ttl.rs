@@ -7,13 +7,13 @@ use kv::v2::{Error, ErrorCode, Indexed, Operation, Write};
 use redis_commands::{Lifetime, Swap};
 
 use crate::frontend::body;
-use crate::http::api::v2::response::{Answerer, EtcdError};
+use crate::http::api::v2::response::{EtcdError, ResponseBuilder};
 use crate::http::{ClientState, Protocol};
 
 /// Swaps the value. The response omits the nodes, as with `noValueOnSuccess`.
 pub async fn swap(
     state: &ClientState,
-    answerer: &Answerer,
+    answerer: &ResponseBuilder,
     write: Write,
 ) -> Result<HttpResponse, EtcdError> {
     let invalid = |why| EtcdError::Invalid { code: 209, cause: format!("\"keepTtl\" {why}") };

@@ -1,13 +1,13 @@
 //! Directories as JSON: nested in one response as in etcd, or in flat pages.
 
 use actix_web::HttpRequest;
-use kv::Refusal;
+use kv::RequestError;
 use kv::v2::{Failure, Indexed, Listing, Page, PageRequest};
 
 use super::parameters::Parameters;
 use crate::frontend::body;
 use crate::http::api::v2::json;
-use crate::http::api::v2::json::{MAX_LISTING_DEPTH, Shown};
+use crate::http::api::v2::json::{Depth, MAX_LISTING_DEPTH};
 use crate::http::api::v2::response::EtcdError;
 use crate::http::{ClientState, Connections};
 
@@ -21,7 +21,7 @@ pub async fn whole(
     let (service, consistency) = (&state.service, parameters.consistency(state.v2_reads));
     let mut pages = page_request(name, parameters);
     let depth = if parameters.recursive { MAX_LISTING_DEPTH } else { 1 };
-    let shown = Shown { depth, hidden: pages.hidden, limit: pages.limit };
+    let shown = Depth { depth, hidden: pages.hidden, limit: pages.limit };
     let own = name.to_owned();
     let render = move |listed: Indexed<Listing>| {
         listed.map(|listing| {
@@ -38,13 +38,13 @@ pub async fn whole(
             .list_nodes(name, pages.recursive, consistency, connection, render.clone())
             .await
         {
-            Err(Failure::Refused(Refusal::TooLarge(_))) if service.has_pages() => {}
+            Err(Failure::Refused(RequestError::TooLarge(_))) if service.has_pages() => {}
             listed => return listed,
         }
     }
     service.join_pages(pages, consistency, render).await.map_err(|failure| match failure {
-        Failure::Refused(Refusal::TooLarge(why)) => {
-            Refusal::TooLarge(format!("{why}; add after= to list it in pages")).into()
+        Failure::Refused(RequestError::TooLarge(why)) => {
+            RequestError::TooLarge(format!("{why}; add after= to list it in pages")).into()
         }
         failure => failure,
     })

@@ -22,8 +22,8 @@ use actix_web::http::Method;
 use actix_web::http::header::{ACCEPT, CONTENT_TYPE};
 use actix_web::{HttpRequest, HttpResponse, web};
 use kv::v2::{Error, ErrorCode, Event, Failure, Indexed, Operation, Write};
-use kv::{Consistency, Refusal};
-use response::{Answerer, BYTES, EtcdError, put_cursor};
+use kv::{Consistency, RequestError};
+use response::{BYTES, EtcdError, ResponseBuilder, put_cursor};
 use service::memory::Reservation;
 
 use self::parameters::Parameters;
@@ -44,7 +44,7 @@ const NO_DIRECTORIES: &str = "explicit directories need an order across keys, wh
 
 /// Handles every method on `/v2/keys` and below.
 pub async fn keys(request: HttpRequest, payload: web::Payload, state: State) -> HttpResponse {
-    let answerer = Answerer::new(&state.cluster_id);
+    let answerer = ResponseBuilder::new(&state.cluster_id);
     let response = handle(&request, payload, &state, &answerer).await;
     // Errors count against the memory budget too, because they may quote a large value.
     let response = sending::write(response.unwrap_or_else(|error| answerer.error(&error))).await;
@@ -56,14 +56,14 @@ pub async fn keys(request: HttpRequest, payload: web::Payload, state: State) -> 
 /// Responds to any other path below `/v2` with an error in etcd's format. Some of etcd's clients
 /// treat a response without an error code as success.
 pub async fn nothing(state: State) -> HttpResponse {
-    Answerer::new(&state.cluster_id).error(&EtcdError::Api(not_here()))
+    ResponseBuilder::new(&state.cluster_id).error(&EtcdError::Api(not_here()))
 }
 
 async fn handle(
     request: &HttpRequest,
     payload: web::Payload,
     state: &ClientState,
-    answerer: &Answerer,
+    answerer: &ResponseBuilder,
 ) -> Result<HttpResponse, EtcdError> {
     let method = request.method();
     let allowed = match state.protocol {
@@ -107,7 +107,10 @@ async fn handle(
 }
 
 /// Cancels a write that could delete a key or shorten its TTL, if its client disconnects.
-pub(super) fn withdraw_if_harmful(request: &HttpRequest, write: &Write) -> Result<(), Refusal> {
+pub(super) fn withdraw_if_harmful(
+    request: &HttpRequest,
+    write: &Write,
+) -> Result<(), RequestError> {
     let is_harmful = match write.operation {
         Operation::Create | Operation::CreateInOrder => false,
         Operation::Delete | Operation::CompareAndDelete(_) => true,
@@ -153,7 +156,7 @@ async fn apply(
 async fn get(
     request: &HttpRequest,
     state: &ClientState,
-    answerer: &Answerer,
+    answerer: &ResponseBuilder,
     name: &str,
     parameters: &Parameters,
 ) -> Result<HttpResponse, EtcdError> {

@@ -4,7 +4,7 @@ use actix_web::http::StatusCode;
 use actix_web::http::header::{ALLOW, HeaderName, HeaderValue};
 use actix_web::{HttpResponse, HttpResponseBuilder, ResponseError};
 use identity::OwnCluster;
-use kv::Refusal;
+use kv::RequestError;
 use kv::v2::{Action, Cursor, Error, ErrorCode, Event, Failure, Indexed, Node};
 use serde::Serialize;
 
@@ -68,8 +68,8 @@ impl From<Failure> for EtcdError {
     }
 }
 
-impl From<Refusal> for EtcdError {
-    fn from(refusal: Refusal) -> Self {
+impl From<RequestError> for EtcdError {
+    fn from(refusal: RequestError) -> Self {
         EtcdError::Api(refusal.into())
     }
 }
@@ -94,20 +94,20 @@ pub fn with_cluster(mut response: HttpResponseBuilder, id: &OwnCluster) -> HttpR
 /// because some of etcd's clients treat a response without one as success.
 pub fn refuse(path: &str, error: ApiError) -> HttpResponse {
     match path.starts_with("/v2/") {
-        true => Answerer::new(&OwnCluster::default()).error(&error.into()),
+        true => ResponseBuilder::new(&OwnCluster::default()).error(&error.into()),
         false => error.error_response(),
     }
 }
 
 /// Builds responses in etcd's format, with etcd's headers.
-pub struct Answerer {
+pub struct ResponseBuilder {
     cluster: OwnCluster,
 }
 
-impl Answerer {
+impl ResponseBuilder {
     /// Creates a builder whose responses carry this cluster's ID.
     pub fn new(cluster: &OwnCluster) -> Self {
-        Answerer { cluster: cluster.clone() }
+        ResponseBuilder { cluster: cluster.clone() }
     }
 
     fn head(&self, mut response: HttpResponseBuilder, indices: Indices) -> HttpResponseBuilder {
@@ -176,7 +176,7 @@ impl Answerer {
             EtcdError::Api(error) => {
                 let code = match error {
                     ApiError::Unauthorized(_) | ApiError::Forbidden(_) => 110,
-                    ApiError::Refused(Refusal::IdReused | Refusal::Superseded) => 209,
+                    ApiError::Refused(RequestError::IdReused | RequestError::Superseded) => 209,
                     ApiError::Refused(_) => 300,
                     _ => 209,
                 };

@@ -14,14 +14,14 @@ use service::v3::{Login, Requirement};
 
 use crate::frontend::connection::activity::{Streaming, UNBUFFERED};
 use crate::http::api::v2::json;
-use crate::http::api::v2::response::{Answerer, EtcdError};
+use crate::http::api::v2::response::{EtcdError, ResponseBuilder};
 use crate::http::request::authorization::Authorization;
 use crate::http::{ClientState, Connections};
 
 pub async fn start(
     request: &HttpRequest,
     state: &ClientState,
-    answerer: &Answerer,
+    answerer: &ResponseBuilder,
     mut watch: Watch,
 ) -> Result<HttpResponse, EtcdError> {
     state.require_keyspace().await?;

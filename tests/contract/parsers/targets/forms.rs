@@ -14,7 +14,7 @@ use actix_web::test::{TestRequest, call_service, init_service};
 use actix_web::{App, web};
 use gryadka::actors::{List, Service, Submit};
 use gryadka::http::{CLIENT_ROUTES, ClientState, Configurations, Metrics, Protocol, add_routes};
-use kv::{Answer, Listed, Record, apply_once};
+use kv::{KeyListing, KeyResponse, Record, apply_once};
 
 use super::Target;
 
@@ -103,7 +103,7 @@ impl Handler<Submit> for Store {
         if outcome.after != record {
             self.written.replace(Some(outcome.after.clone()));
         }
-        answer.send(Ok(Answer { outcome, index: 2, position: None })).unwrap();
+        answer.send(Ok(KeyResponse { outcome, index: 2, position: None })).unwrap();
     }
 }
 
@@ -111,6 +111,6 @@ impl Handler<List> for Store {
     type Result = ();
 
     fn handle(&mut self, List { answer, .. }: List, _: &mut Context<Self>) {
-        answer.send(Ok(Listed { records: Vec::new(), index: 1, position: None })).unwrap();
+        answer.send(Ok(KeyListing { records: Vec::new(), index: 1, position: None })).unwrap();
     }
 }

@@ -1,4 +1,4 @@
-//! HTTP connections, through [`Portions`] and the real HTTP server on a loopback socket.
+//! HTTP connections, through [`ChunkedReader`] and the real HTTP server on a loopback socket.
 //!
 //! Sent as it is, the input must neither hang nor panic the server. Sent as the bodies of
 //! valid requests, it must arrive unchanged. Its first byte sets the size of the writes.
@@ -13,7 +13,7 @@ use actix_web::dev::AppConfig;
 use actix_web::{App, HttpResponse, web};
 use bytes::Bytes;
 use futures::FutureExt;
-use gryadka::http::{Activity, Portions, Stream};
+use gryadka::http::{Activity, ChunkedReader, Stream};
 use socket2::SockRef;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -97,7 +97,7 @@ async fn exchange(
 
 async fn serve(socket: TcpStream) -> Vec<Bytes> {
     let (portions, bodies) =
-        (Portions::new(Stream::Left(socket)), Rc::new(RefCell::new(Vec::new())));
+        (ChunkedReader::new(Stream::Left(socket)), Rc::new(RefCell::new(Vec::new())));
     let (activity, received): (Rc<Activity>, _) = (portions.activity(), bodies.clone());
     let app = App::new()
         .wrap_fn(move |mut request, service| {

@@ -8,7 +8,7 @@ use caspaxos::{Event, Failure};
 use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use kv::{Answer, Command, Outcome};
+use kv::{Command, KeyResponse, Outcome};
 use service::clients::Session;
 use service::consensus::handoff;
 use service::consensus::handoff::Inbox;
@@ -104,7 +104,7 @@ impl World {
             return;
         };
         drop(permit);
-        let result = result.map_err(Into::into).map(|outcome| Answer {
+        let result = result.map_err(Into::into).map(|outcome| KeyResponse {
             index: outcome.after.modified_index,
             outcome,
             position: None,

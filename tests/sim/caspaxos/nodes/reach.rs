@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use caspaxos::repair::readiness;
-use caspaxos::repair::readiness::{NotReady, Objector, OwnAcceptor, Reach, ReachRequest};
+use caspaxos::repair::readiness::{
+    BlockingPeer, NotReady, OwnAcceptor, ReachRequest, Reachability,
+};
 
 use super::links::Leg;
 use super::tasks::{Purpose, Task};
@@ -84,11 +86,12 @@ impl World {
         let Some(Process { tasks, proposer, .. }) = &mut self.processes[node] else { return };
         let Some((_, mut responses)) = tasks.asking.take_if(|(it, _)| *it == round) else { return };
         responses.retain(|_, response| *response == Some(false));
-        let objector = |peer| Objector { url: name(peer).to_string(), acceptor: Some(name(peer)) };
+        let objector =
+            |peer| BlockingPeer { url: name(peer).to_string(), acceptor: Some(name(peer)) };
         let objectors = responses.into_keys().map(objector).collect();
         tasks.reach =
             tasks.reach.after(self.now, proposer.configuration(), objectors, self.planted);
-        if tasks.reach != Reach::Settled {
+        if tasks.reach != Reachability::Settled {
             self.plan_task(node, Task::AskPeers);
         }
     }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use caspaxos::repair::readiness::{Reach, ReachRequest};
+use caspaxos::repair::readiness::{ReachRequest, Reachability};
 use caspaxos::repair::{Next, Repairer, Statuses, can_spare, leave, rewrite};
 use caspaxos::{
     AcceptorId, Configuration, ConfigurationStep, Event, Lifetime, MembershipRequest, Planted,
@@ -54,7 +54,7 @@ pub struct Tasks {
     surveys: BTreeMap<u64, Survey>,
     /// A step that waits for these commands of its rescan.
     rescan: Option<(ConfigurationStep, BTreeSet<u64>)>,
-    pub reach: Reach,
+    pub reach: Reachability,
     /// The round in which the peers are being asked, and their responses.
     pub asking: Option<(u64, BTreeMap<usize, Option<bool>>)>,
 }
@@ -67,7 +67,7 @@ impl Tasks {
             repairer,
             surveys: BTreeMap::new(),
             rescan: None,
-            reach: Reach::NotAsked,
+            reach: Reachability::NotAsked,
             asking: None,
         }
     }

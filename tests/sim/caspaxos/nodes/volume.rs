@@ -3,19 +3,19 @@
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use acceptor_store::{AcceptorIdentity, EmbeddedStore, Protected, SaveCopy};
+use acceptor_store::{AcceptorIdentity, EmbeddedStore, SafetyCopyStore, SaveCopy};
 use caspaxos::repair::safety_copy::Cause;
 use caspaxos::{AcceptorId, Bug, Configuration, Epoch, Membership};
 use identity::ClusterId;
 use identity::start::Flags;
-use storage::{Disk, Ledger, SimulatedDirectory};
+use storage::{Disk, SharedAccount, SimulatedDirectory};
 
 use super::Flaw;
 
 const SEGMENT_BYTES: u32 = 16 << 10;
 const LARGE_SEGMENT_BYTES: u32 = 512 << 10;
 
-pub type Store = Protected<EmbeddedStore, SafetyCopies>;
+pub type Store = SafetyCopyStore<EmbeddedStore, SafetyCopies>;
 
 #[derive(Default)]
 pub struct Volume {
@@ -78,7 +78,7 @@ impl Volume {
         &self,
         acceptor: AcceptorId,
         drawn: u64,
-        ledger: Arc<Ledger>,
+        ledger: Arc<SharedAccount>,
         flaw: Option<Flaw>,
     ) -> Option<Store> {
         let identity = AcceptorIdentity { cluster: "sim".into(), acceptor: acceptor.clone() };
@@ -92,7 +92,7 @@ impl Volume {
         let mode = seeds::volume::Volume::default()
             .start(Flags::default(), |_| store.membership().cluster.is_some());
         mode.expect("an intact store starts");
-        Some(Protected::new(acceptor, store, self.safety_copies.clone()))
+        Some(SafetyCopyStore::new(acceptor, store, self.safety_copies.clone()))
     }
 
     pub fn snapshot(&self) -> Volume {

@@ -3,7 +3,7 @@
 
 use caspaxos::{
     AcceptorId, Age, Ballot, Call, Caller, Configuration, Epoch, Event, Fence, Membership,
-    MembershipRequest, OldCopy, RegisterRequest, RegisterValue, Request, StoreVersion,
+    MembershipRequest, RegisterRequest, RegisterValue, Request, StaleStore, StoreVersion,
     TombstoneFloor,
 };
 use identity::ClusterId;
@@ -69,7 +69,7 @@ impl World {
     }
 
     /// Nobody is taken for an old copy who is none.
-    pub(super) fn on_old_copy(&mut self, old: &OldCopy) -> Result<(), String> {
+    pub(super) fn on_old_copy(&mut self, old: &StaleStore) -> Result<(), String> {
         self.note(|_| format!("found: {old:?}"));
         let place =
             |id: &AcceptorId| self.names.iter().position(|name| name == id).expect("it is listed");

@@ -30,15 +30,15 @@ use std::time::Duration;
 use identity::{ClusterId, FeatureLevel, Nonce, Raise};
 use kv::Key;
 
-use super::discovery::{Answers, Finding};
+use super::discovery::{DiscoveryResult, StatusResponses};
 use crate::proposer::context::Context;
 use crate::{AcceptorId, Age, Caller, Effect, Epoch, Fence, Reply, Request, Token, Unidentified};
 
 /// The task that discovers the cluster. It runs until every initial member has been admitted.
 #[derive(Clone, Debug)]
-pub struct Identification {
+pub struct ClusterDiscovery {
     token: Token,
-    pub answers: Answers,
+    pub answers: StatusResponses,
     /// The cluster ID derived from the previous round of statuses, if all stores were empty in it.
     candidate: Option<ClusterId>,
     /// The cluster that is being bootstrapped, and the stores that still need to be admitted.
@@ -47,7 +47,7 @@ pub struct Identification {
     retries: u32,
 }
 
-impl Identification {
+impl ClusterDiscovery {
     /// The delay before unresponsive acceptors are asked again.
     const RETRY_AFTER: Duration = Duration::from_millis(200);
     /// The number of retries before discovery restarts. A restart discards the replies in flight,
@@ -58,8 +58,9 @@ impl Identification {
     /// proposer belonged to before.
     pub fn start(previous: Option<ClusterId>, context: &mut Context) -> Self {
         let token = Token { key: Key::configuration(), round: context.next_round() };
-        let answers = Answers::new(context.configuration.clone(), previous);
-        let search = Identification { token, answers, candidate: None, founded: None, retries: 0 };
+        let answers = StatusResponses::new(context.configuration.clone(), previous);
+        let search =
+            ClusterDiscovery { token, answers, candidate: None, founded: None, retries: 0 };
         search.ask(context);
         context.set_timer(search.token.clone(), Self::RETRY_AFTER);
         search
@@ -118,13 +119,13 @@ impl Identification {
                     self.ask(context);
                 }
                 let (cluster, missing, is_known) = match self.answers.find().ok()? {
-                    Finding::Belongs(cluster, missing) => (cluster, missing, true),
-                    Finding::Founds(cluster) if !self.may_found(cluster) => {
-                        *self = Identification::start(None, context);
+                    DiscoveryResult::Belongs(cluster, missing) => (cluster, missing, true),
+                    DiscoveryResult::Founds(cluster) if !self.may_found(cluster) => {
+                        *self = ClusterDiscovery::start(None, context);
                         self.candidate = Some(cluster);
                         return None;
                     }
-                    Finding::Founds(cluster) => {
+                    DiscoveryResult::Founds(cluster) => {
                         (cluster, self.answers.given.acceptors().cloned().collect(), false)
                     }
                 };

@@ -26,7 +26,7 @@ use rand::Rng;
 use crate::planted::is_planted;
 use crate::proposer::context::Context;
 use crate::{
-    AcceptorId, Configuration, Effect, MembershipRequest, OldCopy, Reply, Request, StoreClaim,
+    AcceptorId, Configuration, Effect, MembershipRequest, Reply, Request, StaleStore, StoreClaim,
     StoreVersion, Token,
 };
 
@@ -158,7 +158,7 @@ impl Confirmation {
                     && self.recheck.as_ref() == Some(token)
                 {
                     let (acceptor, told) = (self.acceptor.clone(), self.claim.store_version());
-                    let old = OldCopy { acceptor, told, witness, known };
+                    let old = StaleStore { acceptor, told, witness, known };
                     context.effects.push(Effect::FoundOldCopy(old));
                 }
                 self.known.get_or_insert(status.known);

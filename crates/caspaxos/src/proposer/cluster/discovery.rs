@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use identity::{ClusterId, Founding};
+use identity::{ClusterId, ClusterIdBuilder};
 
 use crate::{AcceptorId, AcceptorStatus, Configuration, Epoch, Fence, Quorum, Unidentified};
 
 /// The statuses that a proposer has collected while discovering its cluster.
 #[derive(Clone, Debug)]
-pub struct Answers {
+pub struct StatusResponses {
     /// The configuration that the proposer was given.
     pub given: Configuration,
     /// The cluster that the proposer belonged to before, if any.
@@ -18,16 +18,16 @@ pub struct Answers {
 
 /// The conclusion from the statuses.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Finding {
+pub enum DiscoveryResult {
     /// The cluster is to be bootstrapped with this ID.
     Founds(ClusterId),
     /// The proposer belongs to this cluster. The listed initial members are not admitted yet.
     Belongs(ClusterId, Vec<AcceptorId>),
 }
 
-impl Answers {
+impl StatusResponses {
     pub fn new(given: Configuration, previous: Option<ClusterId>) -> Self {
-        Answers { given, previous, by_acceptor: BTreeMap::new() }
+        StatusResponses { given, previous, by_acceptor: BTreeMap::new() }
     }
 
     /// The configuration that discovery uses: the newest that members of the `previous` cluster
@@ -70,7 +70,7 @@ impl Answers {
     }
 
     /// Determines the cluster, or explains why the statuses do not identify one.
-    pub(crate) fn find(&self) -> Result<Finding, Unidentified> {
+    pub(crate) fn find(&self) -> Result<DiscoveryResult, Unidentified> {
         self.check_stores()?;
         let configuration = self.newest();
         let mut members: BTreeMap<ClusterId, Vec<AcceptorId>> = BTreeMap::new();
@@ -85,7 +85,7 @@ impl Answers {
         if let Some((&cluster, holders)) = members.iter().find(is_quorum) {
             self.check_previous(cluster, &holders[0])?;
             self.check_configuration(cluster)?;
-            return Ok(Finding::Belongs(cluster, self.missing_members(cluster)));
+            return Ok(DiscoveryResult::Belongs(cluster, self.missing_members(cluster)));
         }
         let mut members =
             members.into_iter().map(|(cluster, holders)| (holders[0].clone(), cluster));
@@ -96,13 +96,13 @@ impl Answers {
         }
     }
 
-    fn find_among_empty(&self) -> Result<Finding, Unidentified> {
+    fn find_among_empty(&self) -> Result<DiscoveryResult, Unidentified> {
         if let Some((id, _)) = self.asked().find(|(_, status)| status.registers > 0) {
             return Err(Unidentified::NotEmpty(id.clone()));
         }
         self.check_silent()?;
         match self.previous {
-            None => Ok(Finding::Founds(self.bootstrap_id())),
+            None => Ok(DiscoveryResult::Founds(self.bootstrap_id())),
             Some(cluster) => {
                 let empty = self.newest().acceptors().cloned().collect();
                 Err(Unidentified::AllLost { cluster, empty })
@@ -115,7 +115,7 @@ impl Answers {
         &self,
         holder: AcceptorId,
         cluster: ClusterId,
-    ) -> Result<Finding, Unidentified> {
+    ) -> Result<DiscoveryResult, Unidentified> {
         let is_previous = self.check_previous(cluster, &holder);
         if is_previous.is_ok() {
             self.check_configuration(cluster)?;
@@ -124,7 +124,7 @@ impl Answers {
         is_previous?;
         // Another proposer may be bootstrapping the cluster right now.
         if self.newest().epoch == Epoch::FOUNDING && cluster == self.bootstrap_id() {
-            return Ok(Finding::Founds(cluster));
+            return Ok(DiscoveryResult::Founds(cluster));
         }
         let empty = self.asked().filter(|(_, status)| status.cluster.is_none());
         let empty = empty.map(|(id, _)| id.clone()).collect();
@@ -187,7 +187,7 @@ impl Answers {
     fn bootstrap_id(&self) -> ClusterId {
         let mut founders: Vec<_> = self.asked().collect();
         founders.sort_unstable_by_key(|(id, _)| *id);
-        let mut founding = Founding::new(self.newest().digest());
+        let mut founding = ClusterIdBuilder::new(self.newest().digest());
         founders.into_iter().for_each(|(_, status)| founding.add(status.nonce));
         founding.id()
     }
@@ -224,7 +224,7 @@ mod tests {
         AcceptorStatus { cluster: ClusterId::new(cluster), fence, ..empty(nonce) }
     }
 
-    type Found = Result<Finding, Unidentified>;
+    type Found = Result<DiscoveryResult, Unidentified>;
 
     fn found(configuration: &Configuration, answers: &[(&str, AcceptorStatus)]) -> Found {
         found_by(0, configuration, answers)
@@ -237,13 +237,13 @@ mod tests {
         answers: &[(&str, AcceptorStatus)],
     ) -> Found {
         let statuses = answers.iter().map(|(id, status)| (AcceptorId::from(*id), status.clone()));
-        let mut answers = Answers::new(configuration.clone(), ClusterId::new(previous));
+        let mut answers = StatusResponses::new(configuration.clone(), ClusterId::new(previous));
         answers.by_acceptor = statuses.collect();
         answers.find()
     }
 
     fn belongs(cluster: u64) -> Found {
-        Ok(Finding::Belongs(ClusterId::new(cluster).unwrap(), Vec::new()))
+        Ok(DiscoveryResult::Belongs(ClusterId::new(cluster).unwrap(), Vec::new()))
     }
 
     fn why(found: Found) -> String {
@@ -255,19 +255,24 @@ mod tests {
         let some = [("a1", empty(1)), ("a2", empty(2))];
         assert!(why(found(&three(), &some)).contains("no answer from acceptor a3"));
         let all = [("a3", empty(3)), ("a1", empty(1)), ("a2", empty(2))];
-        let Ok(Finding::Founds(cluster)) = found(&three(), &all) else { panic!("all are empty") };
+        let Ok(DiscoveryResult::Founds(cluster)) = found(&three(), &all) else {
+            panic!("all are empty")
+        };
         // Other proposers derive the same ID while the bootstrap is in progress.
         let number = cluster.number();
         let half = [("a3", empty(3)), ("a1", of(number, 1, three())), ("a2", empty(2))];
-        assert_eq!(found(&three(), &half), Ok(Finding::Founds(cluster)));
+        assert_eq!(found(&three(), &half), Ok(DiscoveryResult::Founds(cluster)));
         // The last initial member is admitted even if the others already serve, unless its nonce
         // has changed since the bootstrap.
         let most = |nonce| {
             let founder = |nonce| of(number, nonce, three());
             [("a1", founder(1)), ("a2", founder(2)), ("a3", empty(nonce))]
         };
-        assert_eq!(found(&three(), &most(3)), Ok(Finding::Belongs(cluster, vec!["a3".into()])));
-        assert_eq!(found(&three(), &most(9)), Ok(Finding::Belongs(cluster, Vec::new())));
+        assert_eq!(
+            found(&three(), &most(3)),
+            Ok(DiscoveryResult::Belongs(cluster, vec!["a3".into()]))
+        );
+        assert_eq!(found(&three(), &most(9)), Ok(DiscoveryResult::Belongs(cluster, Vec::new())));
         let full = AcceptorStatus { registers: 1, ..empty(3) };
         let error = why(found(&three(), &[("a1", empty(1)), ("a3", full)]));
         assert!(error.contains("a3 belongs to no cluster, yet holds registers"), "{error}");

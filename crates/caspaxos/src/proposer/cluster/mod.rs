@@ -8,14 +8,14 @@ pub(crate) mod confirmation;
 mod discovery;
 pub(crate) mod reconfiguration;
 
-use bootstrap::Identification;
+use bootstrap::ClusterDiscovery;
 use confirmation::Confirmation;
 use kv::{Cache, Key, Outcome};
 use reconfiguration::{Progress, Reconfiguration};
 
 use super::Proposer;
 use super::context::Context;
-use super::round::queue::{Asker, Pending};
+use super::round::queue::{Pending, Requester};
 use super::round::state::Phase;
 use crate::planted::Bug;
 use crate::{
@@ -259,7 +259,7 @@ impl Proposer {
                 }
             }
             Progress::Decides(command, deadline) => {
-                let pending = Pending::new(Asker::Reconfiguration, command.into(), deadline);
+                let pending = Pending::new(Requester::Reconfiguration, command.into(), deadline);
                 self.submit(Key::configuration(), pending);
             }
             Progress::InForce(fence) => {
@@ -275,7 +275,7 @@ impl Proposer {
     pub(super) fn identify(&mut self) {
         if self.identification.is_none() {
             let previous = self.context.cluster.or(self.previous_cluster);
-            self.identification = Some(Identification::start(previous, &mut self.context));
+            self.identification = Some(ClusterDiscovery::start(previous, &mut self.context));
         }
     }
 

@@ -38,7 +38,7 @@ use crate::{
 
 /// A watermark that is being raised.
 #[derive(Clone, Debug)]
-struct Raising {
+struct PendingWatermark {
     id: CommandId,
     round: u64,
     fence: Fence,
@@ -97,10 +97,10 @@ struct Sweep {
 
 /// The watermarks and sweeps of a proposer, under one configuration.
 #[derive(Clone, Debug, Default)]
-pub struct Sweeping {
+pub struct GarbageCollection {
     epoch: Epoch,
     acceptors: Vec<AcceptorId>,
-    raising: Option<Raising>,
+    raising: Option<PendingWatermark>,
     /// The completion time and ballot counter of each watermark that is not due yet.
     watermarks: VecDeque<(Instant, u64)>,
     /// The bound for removal: the newest due watermark's counter, and the latest watermark's index.
@@ -111,7 +111,7 @@ pub struct Sweeping {
     replied_at: Instant,
 }
 
-impl Sweeping {
+impl GarbageCollection {
     pub fn is_meant(&self, token: &Token) -> bool {
         self.sweeps.contains_key(&token.round)
             || self.raising.as_ref().is_some_and(|raising| raising.round == token.round)
@@ -127,11 +127,11 @@ impl Sweeping {
             let (epoch, acceptors) =
                 (context.configuration.epoch, context.configuration.acceptors());
             let acceptors = acceptors.cloned().collect();
-            *self = Sweeping { epoch, acceptors, ..Sweeping::default() };
+            *self = GarbageCollection { epoch, acceptors, ..GarbageCollection::default() };
         }
     }
 
-    fn end_raising(&mut self, is_raised: bool, context: &mut Context) -> Option<Raising> {
+    fn end_raising(&mut self, is_raised: bool, context: &mut Context) -> Option<PendingWatermark> {
         let raising = self.raising.take()?;
         let collected = Collected { removed: 0, left: usize::from(!is_raised) };
         context.effects.push(Effect::Collected { id: raising.id, collected });
@@ -161,7 +161,7 @@ impl Sweeping {
         if aged.len() < self.acceptors.len() {
             return None;
         }
-        let Raising { fence, retain, .. } = self.end_raising(true, context)?;
+        let PendingWatermark { fence, retain, .. } = self.end_raising(true, context)?;
         let mut counter = self.due.map(|due| due.counter);
         while self.watermarks.len() as u64 >= GRACE_WATERMARKS
             && let Some(&(raised_at, older)) = self.watermarks.front()

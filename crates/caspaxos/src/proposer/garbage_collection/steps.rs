@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use kv::Key;
 
-use super::{Item, Raising, Sweep};
+use super::{Item, PendingWatermark, Sweep};
 use crate::proposer::Proposer;
-use crate::proposer::round::queue::{Asker, Pending};
+use crate::proposer::round::queue::{Pending, Requester};
 use crate::{
     AcceptorId, Bug, Collected, CollectedKeys, CommandId, Effect, Fence, Instant,
     MembershipRequest, RegisterRequest, Reply, Request, Token, TombstoneFloor,
@@ -59,7 +59,7 @@ impl Proposer {
             let raise = MembershipRequest::RaiseFence { fence: fence.clone() };
             sweeping.ask_all(&token, &Request::Membership(raise), context);
             let (round, aged) = (token.round, Vec::new());
-            sweeping.raising = Some(Raising { id, round, fence, retain, aged });
+            sweeping.raising = Some(PendingWatermark { id, round, fence, retain, aged });
             context.set_timer(token, timeout);
         });
     }
@@ -121,7 +121,7 @@ impl Proposer {
         } else if sweeping.on_swept(token, from, reply, context) && self.works.len() < MAX_WORKS {
             // Allow the rewrite about one attempt, because retries would congest slow acceptors.
             let deadline = context.now + context.settings.round_timeout.max(context.round_trip * 4);
-            let repair = Pending::new(Asker::Nobody, crate::repair::rewrite().into(), deadline);
+            let repair = Pending::new(Requester::Nobody, crate::repair::rewrite().into(), deadline);
             self.submit(token.key.clone(), repair);
         }
     }

@@ -3,11 +3,11 @@
 use kv::{Command, Key};
 
 use crate::Instant;
-use crate::proposer::round::queue::{Asker, Intent, Pending};
+use crate::proposer::round::queue::{Intent, Pending, Requester};
 
 /// Commands that the observer wants run.
 pub type Commands = Vec<(Key, Pending)>;
 
 pub fn pending(id: u64, command: Command, intent: Intent, deadline: Instant) -> Pending {
-    Pending::new(Asker::Observer(id), command.into(), deadline).with_intent(intent)
+    Pending::new(Requester::Observer(id), command.into(), deadline).with_intent(intent)
 }

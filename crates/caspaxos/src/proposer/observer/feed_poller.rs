@@ -1,5 +1,5 @@
 //! Polls the change feeds of all acceptors, and scans their registers for changes that a feed has
-//! dropped. A `Follower` reads one feed of one acceptor, and `Following` drives them all. Each
+//! dropped. A `Follower` reads one feed of one acceptor, and `FeedPoller` drives them all. Each
 //! acceptor has a feed for keys with a TTL and one for all keys. Their entries are *hints*:
 //! accepted versions, which may not be chosen. A *round* here is a call's sequence number.
 
@@ -21,7 +21,7 @@ const MAX_SCANS: usize = 128;
 const PAGE_BYTES: u32 = 64 << 10;
 
 /// The information that a reply to a poll or a scan has revealed.
-pub enum News {
+pub enum FeedUpdate {
     Hints(Coverage, Vec<Hint>),
     /// Changes of watched keys may have been missed at this acceptor.
     Gap,
@@ -64,16 +64,16 @@ struct Call {
 }
 
 #[derive(Clone)]
-pub struct Following {
+pub struct FeedPoller {
     settings: ObserverSettings,
     followers: Vec<Follower>,
     /// The calls in flight, by round number, which is also the order of their deadlines.
     calls: BTreeMap<u64, Call>,
 }
 
-impl Following {
+impl FeedPoller {
     pub fn new(settings: ObserverSettings) -> Self {
-        Following { settings, followers: Vec::new(), calls: BTreeMap::new() }
+        FeedPoller { settings, followers: Vec::new(), calls: BTreeMap::new() }
     }
 
     pub fn reset(&mut self, configuration: &Configuration) {
@@ -188,7 +188,12 @@ impl Following {
         (!follower.is_polling).then_some(due)
     }
 
-    pub fn on_reply(&mut self, round: u64, reply: Option<Reply>, now: Instant) -> Option<News> {
+    pub fn on_reply(
+        &mut self,
+        round: u64,
+        reply: Option<Reply>,
+        now: Instant,
+    ) -> Option<FeedUpdate> {
         let call = self.calls.remove(&round)?;
         let follower = &mut self.followers[call.follower];
         let is_fenced = matches!(reply, Some(Reply::Fenced(_)));
@@ -205,7 +210,7 @@ impl Following {
 }
 
 impl Follower {
-    fn on_polled(&mut self, round: u64, reply: Option<Reply>) -> Option<News> {
+    fn on_polled(&mut self, round: u64, reply: Option<Reply>) -> Option<FeedUpdate> {
         self.is_polling = false;
         match reply? {
             Reply::Observed(Observed::Hints(hints, next)) => {
@@ -214,15 +219,15 @@ impl Follower {
                     true => self.caught_up = round,
                     false => self.polled_at = None,
                 }
-                Some(News::Hints(self.coverage, hints))
+                Some(FeedUpdate::Hints(self.coverage, hints))
             }
             Reply::Observed(Observed::Gap(end)) => {
                 (self.position, self.caught_up) = (Some(end), round);
                 if self.coverage == Coverage::All {
-                    return Some(News::Gap);
+                    return Some(FeedUpdate::Gap);
                 }
                 self.queued.insert(Scope::Tree("".into()), None);
-                Some(News::Hints(self.coverage, Vec::new()))
+                Some(FeedUpdate::Hints(self.coverage, Vec::new()))
             }
             Reply::Fenced(_) => {
                 self.polled_at = None;
@@ -238,7 +243,7 @@ impl Follower {
         scope: Scope,
         after: Option<Key>,
         reply: Option<Reply>,
-    ) -> Option<News> {
+    ) -> Option<FeedUpdate> {
         self.scanning.remove(&(scope.clone(), round));
         let hints = match (reply, scope) {
             (Some(Reply::WasRead { accepted, record }), Scope::Key(key)) => {
@@ -261,7 +266,7 @@ impl Follower {
                 return None;
             }
         };
-        Some(News::Hints(self.coverage, hints))
+        Some(FeedUpdate::Hints(self.coverage, hints))
     }
 
     /// Queues the rest of a scan. If the scope is already queued, the earlier start key wins.

@@ -21,7 +21,7 @@ const MAX_DOUBTS: usize = 65_536;
 
 /// A watched key that may have changed, and that a quorum read has yet to check.
 #[derive(Clone, Default)]
-struct Doubt {
+struct UnverifiedKey {
     /// The highest hinted index.
     hinted: u64,
     /// The index of the latest version that a round has found chosen.
@@ -38,24 +38,24 @@ struct Doubt {
     failing_since: Option<Instant>,
 }
 
-impl Doubt {
+impl UnverifiedKey {
     fn has_reached(&self, index: u64) -> bool {
         self.found >= index && self.reads_needed == 0
     }
 }
 
 #[derive(Clone)]
-pub struct Learning {
+pub struct Learner {
     settings: ObserverSettings,
-    doubts: BTreeMap<Key, Doubt>,
+    doubts: BTreeMap<Key, UnverifiedKey>,
     queue: BTreeSet<(Instant, Key)>,
     running: BTreeMap<u64, Key>,
 }
 
-impl Learning {
+impl Learner {
     pub fn new(settings: ObserverSettings) -> Self {
         let (doubts, queue, running) = Default::default();
-        Learning { settings, doubts, queue, running }
+        Learner { settings, doubts, queue, running }
     }
 
     pub fn is_overloaded(&self) -> bool {
@@ -67,7 +67,7 @@ impl Learning {
         scope.select(&self.doubts).map(|(key, doubt)| (key.clone(), doubt.hinted)).collect()
     }
 
-    /// Whether an entry of [`Learning::doubts_in`] is resolved.
+    /// Whether an entry of [`Learner::doubts_in`] is resolved.
     pub fn is_resolved(&self, key: &Key, hinted: u64) -> bool {
         self.doubts.get(key).is_none_or(|doubt| doubt.has_reached(hinted))
     }
@@ -94,8 +94,8 @@ impl Learning {
     }
 
     /// Returns the key's entry, and makes its read due now unless a command is in flight.
-    fn raise(&mut self, key: Key, now: Instant) -> &mut Doubt {
-        let new = Doubt { due: Some(Instant::MAX), ..Doubt::default() };
+    fn raise(&mut self, key: Key, now: Instant) -> &mut UnverifiedKey {
+        let new = UnverifiedKey { due: Some(Instant::MAX), ..UnverifiedKey::default() };
         let doubt = self.doubts.entry(key.clone()).or_insert(new);
         if let Some(due) = doubt.due.filter(|due| *due > now) {
             self.queue.remove(&(due, key.clone()));

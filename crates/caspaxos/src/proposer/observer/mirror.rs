@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use kv::{Key, Record, Weighed};
+use kv::{ByteSize, Key, Record};
 use smol_str::SmolStr;
 
 use super::cursor::{Digest, State, fingerprint};

@@ -26,13 +26,13 @@ mod watchers;
 use commands::Commands;
 pub use expiry::Countdown;
 use expiry::Expiry;
-use feed_poller::{Following, News};
+use feed_poller::{FeedPoller, FeedUpdate};
 use identity::FeatureLevel;
 use kv::Key;
 pub use mirror::WatcherId;
 pub use settings::ObserverSettings;
 pub use watchers::Notice;
-use watchers::Watching;
+use watchers::Watchers;
 
 use super::context::{Context, Report};
 use crate::{AcceptorId, Coverage, Epoch, Instant, Lease, Reply, Token};
@@ -41,8 +41,8 @@ use crate::{AcceptorId, Coverage, Epoch, Instant, Lease, Reply, Token};
 pub struct Observer {
     pub settings: ObserverSettings,
     pub expiry: Expiry,
-    pub watching: Watching,
-    pub following: Following,
+    pub watching: Watchers,
+    pub following: FeedPoller,
     /// The configuration whose acceptors are followed.
     epoch: Option<Epoch>,
     /// The pending timer's number (`Token::round`), and when it fires.
@@ -55,8 +55,8 @@ impl Observer {
     pub fn new(settings: ObserverSettings) -> Self {
         Observer {
             expiry: Expiry::new(settings.clone()),
-            watching: Watching::new(settings.clone()),
-            following: Following::new(settings.clone()),
+            watching: Watchers::new(settings.clone()),
+            following: FeedPoller::new(settings.clone()),
             settings,
             epoch: None,
             timer: None,
@@ -104,13 +104,13 @@ impl Observer {
         self.has_news = true;
         self.watching.check_soon();
         match self.following.on_reply(round, reply, context.now) {
-            Some(News::Hints(Coverage::Leased, hints)) => {
+            Some(FeedUpdate::Hints(Coverage::Leased, hints)) => {
                 hints.into_iter().for_each(|hint| self.expiry.on_hint(from, hint, context));
             }
-            Some(News::Hints(Coverage::All, hints)) => {
+            Some(FeedUpdate::Hints(Coverage::All, hints)) => {
                 hints.into_iter().for_each(|hint| self.watching.on_hint(hint, context));
             }
-            Some(News::Gap) => self.watching.on_gap(from, &mut self.following, context),
+            Some(FeedUpdate::Gap) => self.watching.on_gap(from, &mut self.following, context),
             None => {}
         }
     }

@@ -36,7 +36,7 @@ pub enum Position {
 /// The start of a watch, and the response that establishes it.
 pub type Start = Result<(Position, Indexed<()>), Error>;
 
-pub struct Resuming<'a> {
+pub struct WatchStart<'a> {
     pub mirror: &'a mut Mirror,
     pub bookmarks: &'a mut Bookmarks,
     pub watch: &'a Watch,
@@ -50,7 +50,7 @@ pub struct Resuming<'a> {
     pub now: Instant,
 }
 
-impl Resuming<'_> {
+impl WatchStart<'_> {
     /// Starts or rejects the watch. Returns `None` if the mirror must catch up first.
     pub fn start(&mut self) -> Option<Start> {
         match self.scope {

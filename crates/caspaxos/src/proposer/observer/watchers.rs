@@ -7,15 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kv::v2::{Cursor, Failure, Indexed, Since, Watch};
-use kv::{Key, Refusal};
+use kv::{Key, RequestError};
 
 use super::bookmarks::{Bookmark, Bookmarks};
 use super::cursor::State;
-use super::feed_poller::{Demand, Following};
-use super::learner::Learning;
+use super::feed_poller::{Demand, FeedPoller};
+use super::learner::Learner;
 use super::mirror::{Change, MIRROR_BYTES, Mirror, Scope, WatcherId};
 use super::settings::ObserverSettings;
-use super::watch_start::{Position, Resuming};
+use super::watch_start::{Position, WatchStart};
 use crate::proposer::context::Context;
 use crate::{AcceptorId, Age, Bug, Hint, Instant, Version};
 
@@ -52,10 +52,10 @@ struct Barrier {
 }
 
 #[derive(Clone)]
-pub struct Watching {
+pub struct Watchers {
     settings: ObserverSettings,
     pub mirror: Mirror,
-    pub learning: Learning,
+    pub learning: Learner,
     pub bookmarks: Bookmarks,
     pub notices: Vec<Notice>,
     watchers: BTreeMap<WatcherId, Watcher>,
@@ -66,11 +66,11 @@ pub struct Watching {
     swept_at: Instant,
 }
 
-impl Watching {
+impl Watchers {
     pub fn new(settings: ObserverSettings) -> Self {
-        Watching {
+        Watchers {
             mirror: Mirror::new(),
-            learning: Learning::new(settings.clone()),
+            learning: Learner::new(settings.clone()),
             bookmarks: Bookmarks::new(),
             settings,
             notices: Vec::new(),
@@ -94,7 +94,7 @@ impl Watching {
         &mut self,
         id: WatcherId,
         watch: Watch,
-        feeds: &mut Following,
+        feeds: &mut FeedPoller,
         context: &mut Context,
     ) {
         let scope = match Key::try_from(watch.name.as_str()) {
@@ -131,11 +131,11 @@ impl Watching {
 
     /// Establishes or rejects a watch. Returns false if the mirror must catch up first.
     fn try_start(&mut self, id: WatcherId, is_current: bool, context: &Context) -> bool {
-        let Watching { mirror, bookmarks, watchers, .. } = self;
+        let Watchers { mirror, bookmarks, watchers, .. } = self;
         let Watcher { watch, scope, position } = watchers.get_mut(&id).expect("it was added");
         let (age, kept_since, now) = (context.age, context.keeps_tombstones_since(), context.now);
         let mut resuming =
-            Resuming { mirror, bookmarks, watch, scope, is_current, age, kept_since, now };
+            WatchStart { mirror, bookmarks, watch, scope, is_current, age, kept_since, now };
         match resuming.start() {
             None => return false,
             Some(Ok((start, started))) => {
@@ -159,7 +159,7 @@ impl Watching {
         }
     }
 
-    pub(crate) fn on_gap(&mut self, at: &AcceptorId, feeds: &mut Following, context: &Context) {
+    pub(crate) fn on_gap(&mut self, at: &AcceptorId, feeds: &mut FeedPoller, context: &Context) {
         if context.is_planted(Bug::IgnoresFeedGaps) {
             return;
         }
@@ -189,7 +189,7 @@ impl Watching {
             let why = format!("watched keys exceed {MIRROR_BYTES} bytes; watch a narrower prefix");
             self.watchers.remove(&id);
             self.notices.push(match self.barriers.remove(&id) {
-                Some(_) => Notice::Started(id, Box::new(Err(Refusal::TooLarge(why).into()))),
+                Some(_) => Notice::Started(id, Box::new(Err(RequestError::TooLarge(why).into()))),
                 None => Notice::Dropped(id),
             });
         }
@@ -205,7 +205,7 @@ impl Watching {
     }
 
     /// Starts the waiting watches whose keys are now mirrored, and rejects those that timed out.
-    pub(crate) fn on_tick(&mut self, feeds: &mut Following, context: &Context) {
+    pub(crate) fn on_tick(&mut self, feeds: &mut FeedPoller, context: &Context) {
         self.should_check = false;
         for (id, mut barrier) in std::mem::take(&mut self.barriers) {
             if self.pass(id, &mut barrier, feeds, context) && self.try_start(id, true, context) {
@@ -215,7 +215,7 @@ impl Watching {
                 self.barriers.insert(id, barrier);
             } else {
                 let why = "could not read the watched keys from a quorum of acceptors in time";
-                self.reject(id, Refusal::Failed(why.into()).into(), context.now);
+                self.reject(id, RequestError::Failed(why.into()).into(), context.now);
             }
         }
         if context.now >= self.swept_at + self.settings.timeout {
@@ -231,7 +231,7 @@ impl Watching {
         &mut self,
         id: WatcherId,
         barrier: &mut Barrier,
-        feeds: &Following,
+        feeds: &FeedPoller,
         context: &Context,
     ) -> bool {
         let (scope, quorum) = (&self.watchers[&id].scope, &context.configuration.prepare);
@@ -276,7 +276,7 @@ impl Watching {
     }
 
     /// Stops mirroring the keys and prefixes that have had no watcher for a while.
-    fn sweep(&mut self, feeds: &mut Following, now: Instant) {
+    fn sweep(&mut self, feeds: &mut FeedPoller, now: Instant) {
         self.swept_at = now;
         let is_crowded = self.mirror.views.len() > self.watchers.len() + MAX_LINGERING;
         let unused = self.mirror.views.iter().filter(|(_, view)| {

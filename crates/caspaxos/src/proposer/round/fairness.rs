@@ -12,7 +12,7 @@ use kv::Key;
 use rand::Rng;
 
 use super::Round;
-use super::contention::Contest;
+use super::contention::Contention;
 use crate::proposer::context::Context;
 
 /// How long a key counts as contested after this proposer last competed for it with a rival.
@@ -25,7 +25,7 @@ const WAIT_ROUND_TRIPS: u32 = 16;
 const MAX_MEAN_WAIT: Duration = Duration::from_millis(30);
 
 impl Context {
-    fn contest(&mut self, key: &Key) -> Option<Contest> {
+    fn contest(&mut self, key: &Key) -> Option<Contention> {
         self.contests.evict_expired(|contest| contest.ends_at <= self.now);
         if self.contests.is_empty() {
             return None;
@@ -45,13 +45,14 @@ impl Context {
     /// Records that a rival and this proposer want the key at the same time.
     pub(crate) fn note_contest(&mut self, key: &Key) {
         let heard_at = self.contest(key).map(|_| self.now);
-        self.contests.insert(key.clone(), Contest { heard_at, ends_at: self.now + CONTESTED_FOR });
+        self.contests
+            .insert(key.clone(), Contention { heard_at, ends_at: self.now + CONTESTED_FOR });
     }
 
     /// Records that another proposer is working on the key, if it is contested.
     pub(crate) fn note_rival(&mut self, key: &Key) {
         if let Some(contest) = self.contest(key) {
-            self.contests.insert(key.clone(), Contest { heard_at: Some(self.now), ..contest });
+            self.contests.insert(key.clone(), Contention { heard_at: Some(self.now), ..contest });
         }
     }
 }

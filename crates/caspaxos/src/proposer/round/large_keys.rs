@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use kv::{Cache, Key, Weighed};
+use kv::{ByteSize, Cache, Key};
 
 use crate::{Ballot, Instant};
 
@@ -50,7 +50,7 @@ impl LargeKey {
     }
 }
 
-impl Weighed for LargeKey {
+impl ByteSize for LargeKey {
     fn size_bytes(&self) -> usize {
         0
     }

@@ -17,8 +17,8 @@ mod yielding;
 
 use std::time::Duration;
 
-use kv::{Key, Outcome, Verdict, Weighed};
-use state::{Phase, Reading, Work, note};
+use kv::{ByteSize, Key, Outcome, Verdict};
+use state::{Phase, ReadState, Work, note};
 
 use super::context::{CachedPromise, Context};
 use crate::planted::{Bug, is_planted};
@@ -57,18 +57,18 @@ impl Round<'_> {
             self.pause(PAUSE);
         } else if may_read && self.work.waiting.are_reads() {
             let asking = self.work.waiting.len();
-            self.work.phase = Phase::Reading(Reading { asking, ..Reading::default() });
+            self.work.phase = Phase::Reading(ReadState { asking, ..ReadState::default() });
             self.start(RegisterRequest::Read);
         } else if is_full && self.work.failures > 0 && self.work.waiting.may_need_no_write() {
             // Try a read (rule 10), which can answer a delete of an absent key. That delete could
             // never end otherwise, because full acceptors reject a prepare for a key they lack.
             let asking = self.work.waiting.len();
-            let reading = Reading { asking, needs_absence: true, ..Reading::default() };
+            let reading = ReadState { asking, needs_absence: true, ..ReadState::default() };
             self.work.phase = Phase::Reading(reading);
             self.start(RegisterRequest::Read);
         } else if self.context.large_keys.needs_probe(self.key) {
             // This read answers no command. It only tests whether the large replies get through.
-            self.work.phase = Phase::Reading(Reading::default());
+            self.work.phase = Phase::Reading(ReadState::default());
             self.start(RegisterRequest::Read);
         } else if let Some(time) = self.wait_for_turn() {
             self.pause(time);
@@ -328,7 +328,7 @@ impl Round<'_> {
     /// Repeats the read of a large key at the nearest acceptor if its reply was outdated. The
     /// newest value may have reached it since, and asking again is much cheaper than a write-back.
     pub(super) fn read_nearest_again(&mut self) {
-        if let Phase::Reading(Reading { read_deadline: Some(_), outdated, .. }) = &self.work.phase
+        if let Phase::Reading(ReadState { read_deadline: Some(_), outdated, .. }) = &self.work.phase
             && self.context.large_keys.contains(self.key)
             && let Some(nearest) = self.context.settings.nearest.clone()
             && outdated.iter().any(|(_, id)| *id == nearest)

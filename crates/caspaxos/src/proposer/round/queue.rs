@@ -1,4 +1,4 @@
-//! The queue of commands on one key (`Waiting`), and how a round applies them (`Waiting::apply`).
+//! The queue of commands on one key (`CommandQueue`), and how a round applies them (`CommandQueue::apply`).
 //!
 //! An *attempt* is a command's change in an accept that was sent. If that round fails, the next one
 //! looks the attempt up in the value's `Lineage`, so that no command is applied twice.
@@ -14,13 +14,13 @@ use smallvec::SmallVec;
 use crate::planted::{Bug, is_planted};
 use crate::proposer::context::{Context, GRACE_WATERMARKS, Report};
 use crate::{
-    Annotation, Ballot, Change, ChangeFunction, CommandId, Effect, Failure, Fate, Instant, Lease,
-    Leases, Lifetime, Lineage, RegisterValue, Version,
+    Ancestry, Annotation, Ballot, Change, ChangeFunction, CommandId, Effect, Failure, Instant,
+    Lease, Leases, Lifetime, Lineage, RegisterValue, Version,
 };
 
 /// The recipient of a command's result.
 #[derive(Clone, Copy, Debug)]
-pub enum Asker {
+pub enum Requester {
     /// A client, with its ID for the command.
     Client(CommandId),
     /// The reconfiguration that the command decides.
@@ -55,7 +55,7 @@ struct Attempt {
 /// A command that waits for its answer.
 #[derive(Clone, Debug)]
 pub struct Pending {
-    asker: Asker,
+    asker: Requester,
     submission: Submission,
     intent: Intent,
     /// The ID of the restore from a backup that the command is part of, if any.
@@ -78,7 +78,7 @@ impl Pending {
     const MAX_ATTEMPTS: usize = 64;
 
     /// A command that was not tried yet.
-    pub fn new(asker: Asker, submission: Submission, deadline: Instant) -> Self {
+    pub fn new(asker: Requester, submission: Submission, deadline: Instant) -> Self {
         Pending {
             asker,
             submission,
@@ -103,7 +103,7 @@ impl Pending {
 
     /// Its deadline, if it is a client's command.
     pub(crate) fn client_deadline(&self) -> Option<Instant> {
-        matches!(self.asker, Asker::Client(_)).then_some(self.deadline)
+        matches!(self.asker, Requester::Client(_)).then_some(self.deadline)
     }
 
     /// The size of the command's values and request ID.
@@ -114,9 +114,9 @@ impl Pending {
     /// Whether the command is a client's write or an expiry, which an unfinished restore blocks.
     fn writes_a_key(&self) -> bool {
         match self.asker {
-            Asker::Client(_) => !self.submission.is_read(),
-            Asker::Observer(_) | Asker::Nobody => matches!(self.intent, Intent::Expire(_)),
-            Asker::Reconfiguration => false,
+            Requester::Client(_) => !self.submission.is_read(),
+            Requester::Observer(_) | Requester::Nobody => matches!(self.intent, Intent::Expire(_)),
+            Requester::Reconfiguration => false,
         }
     }
 
@@ -129,7 +129,7 @@ impl Pending {
 
     /// Whether this is a client's command that was never tried and would add data to `current`.
     fn needs_space(&self, current: &Version) -> bool {
-        matches!(self.asker, Asker::Client(_)) && self.is_untried() && self.adds_data(current)
+        matches!(self.asker, Requester::Client(_)) && self.is_untried() && self.adds_data(current)
     }
 
     fn adds_data(&self, current: &Version) -> bool {
@@ -187,18 +187,18 @@ impl Pending {
 
     fn answer(&self, result: Result<Outcome, Failure>, context: &mut Context) {
         match self.asker {
-            Asker::Client(id) => {
+            Requester::Client(id) => {
                 if let (Ok(_), Some(leases)) = (&result, &self.leases) {
                     context.answered_leases.push((id, **leases));
                 }
                 context.effects.push(Effect::Answer { id, result });
             }
-            Asker::Observer(id) => {
+            Requester::Observer(id) => {
                 let has_changed = result.ok().map(|outcome| outcome.before != outcome.after);
                 context.reports.push(Report::Ended(id, has_changed));
             }
-            Asker::Reconfiguration => context.decision = Some(result),
-            Asker::Nobody => {}
+            Requester::Reconfiguration => context.decision = Some(result),
+            Requester::Nobody => {}
         }
     }
 
@@ -219,7 +219,7 @@ impl Pending {
     /// `Unknown` if the lineage cannot tell, or `None` if the command must be applied.
     fn settle(&mut self, base: &Lineage, context: &Context) -> Option<Result<Outcome, Failure>> {
         let with_fate = |fate| self.attempts.iter().find(|it| base.fate_of(it.change) == fate);
-        if let Some(included) = with_fate(Fate::Included) {
+        if let Some(included) = with_fate(Ancestry::Included) {
             // The included attempt need not be the last one, so report its own leases.
             self.leases = included.leases.clone();
             return Some(Ok(included.outcome.clone()));
@@ -228,7 +228,7 @@ impl Pending {
         // register that recorded an attempt, so the outcome is unknown.
         let is_lost = (self.watermarks > GRACE_WATERMARKS
             && !is_planted!(context.planted, TrustsSweptLineage))
-            || with_fate(Fate::Forgotten).is_some()
+            || with_fate(Ancestry::Forgotten).is_some()
             || self.attempts.len() >= Self::MAX_ATTEMPTS;
         is_lost.then_some(Err(Failure::Unknown))
     }
@@ -236,9 +236,9 @@ impl Pending {
 
 /// The commands that wait on one key, in the order of their arrival.
 #[derive(Clone, Debug, Default)]
-pub struct Waiting(VecDeque<Pending>);
+pub struct CommandQueue(VecDeque<Pending>);
 
-impl Waiting {
+impl CommandQueue {
     pub fn push(&mut self, pending: Pending) {
         if self.0.is_empty() {
             // Most queues never hold a second command.
@@ -268,7 +268,7 @@ impl Waiting {
     /// a client, has not been tried, and has no request ID to store.
     pub(crate) fn may_need_no_write(&self) -> bool {
         self.0.iter().all(|pending| {
-            matches!(pending.asker, Asker::Client(_))
+            matches!(pending.asker, Requester::Client(_))
                 && pending.is_untried()
                 && pending.submission.id_to_remember().is_none()
         })
@@ -292,7 +292,7 @@ impl Waiting {
     /// Whether a command refreshes a TTL, or comes from the proposer itself, as an expiry does.
     pub(crate) fn has_urgent(&self) -> bool {
         self.0.iter().any(|pending| {
-            !matches!(pending.asker, Asker::Client(_)) || pending.lifetime().is_refresh()
+            !matches!(pending.asker, Requester::Client(_)) || pending.lifetime().is_refresh()
         })
     }
 
@@ -304,7 +304,8 @@ impl Waiting {
 
     /// Extends the commands' deadlines to at least `until`, except for a reconfiguration's.
     pub(crate) fn postpone_deadlines(&mut self, until: Instant) {
-        let commands = self.0.iter_mut().filter(|it| !matches!(it.asker, Asker::Reconfiguration));
+        let commands =
+            self.0.iter_mut().filter(|it| !matches!(it.asker, Requester::Reconfiguration));
         commands.for_each(|pending| pending.deadline = pending.deadline.max(until));
     }
 
@@ -320,7 +321,8 @@ impl Waiting {
 
     /// Fails a client's command as if its deadline had passed.
     pub(crate) fn withdraw(&mut self, id: CommandId, context: &mut Context) {
-        let is_meant = |pending: &Pending| matches!(pending.asker, Asker::Client(own) if own == id);
+        let is_meant =
+            |pending: &Pending| matches!(pending.asker, Requester::Client(own) if own == id);
         if is_planted!(context.planted, WithdrawalHidesAttempts) {
             self.0.iter_mut().filter(|it| is_meant(it)).for_each(|it| it.attempts.clear());
         }
@@ -337,7 +339,7 @@ impl Waiting {
     /// Deletes and refreshes keep trying until their deadline, since space may be freed by then.
     ///
     /// A change function is judged here by its effect on an absent key, for which a full acceptor
-    /// would reject the prepare. [`Waiting::apply`] judges it again by the value that is found.
+    /// would reject the prepare. [`CommandQueue::apply`] judges it again by the value that is found.
     pub(crate) fn refuse_changes(&mut self, context: &mut Context) {
         self.fail(|pending| pending.needs_space(&Version::default()), context);
     }

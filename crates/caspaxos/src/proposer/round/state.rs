@@ -3,7 +3,7 @@
 use kv::Outcome;
 use smallvec::SmallVec;
 
-use super::queue::Waiting;
+use super::queue::CommandQueue;
 use crate::{AcceptorId, Ballot, Instant, Quorum, RegisterValue, Version};
 
 /// Acceptors of one round. The usual three need no allocation.
@@ -16,7 +16,7 @@ pub enum Phase {
     #[default]
     Idle,
     /// A read without a write (rule 10).
-    Reading(Reading),
+    Reading(ReadState),
     /// Phase one, with the highest ballot that was accepted so far and its value. While the cluster
     /// restarts from old copies, `holders` lists the acceptors that have accepted any value.
     Preparing {
@@ -65,7 +65,7 @@ pub struct Work {
     /// Whether the round began with a cached promise.
     pub is_on_cached_promise: bool,
     /// The queued commands, starting with those in the current round.
-    pub waiting: Waiting,
+    pub waiting: CommandQueue,
     /// The number of consecutive failed rounds.
     pub failures: u32,
     /// How many rounds have timed out without a conflict since the last success. It lengthens the
@@ -95,7 +95,7 @@ impl Work {
 
 /// The state of a read: the newest record found, and the acceptors that reported it.
 #[derive(Clone, Debug, Default)]
-pub struct Reading {
+pub struct ReadState {
     /// How many of the waiting commands the read will answer.
     pub asking: usize,
     /// Whether those commands are writes, which a read can answer only if the key has no register.
@@ -114,7 +114,7 @@ pub struct Reading {
     pub read_deadline: Option<Instant>,
 }
 
-impl Reading {
+impl ReadState {
     /// Records an acceptor's reply.
     pub fn note(&mut self, from: AcceptorId, accepted: Ballot, version: Version) {
         if self.answered.contains(&from) {
@@ -142,17 +142,17 @@ impl Reading {
     }
 
     /// The read as if only the acceptors that reported this lower ballot had replied.
-    pub(crate) fn only(&self, ballot: Ballot, version: Version) -> Reading {
+    pub(crate) fn only(&self, ballot: Ballot, version: Version) -> ReadState {
         let holders = self.outdated.iter().filter(|(it, _)| *it == ballot);
         let holders: Acceptors = holders.map(|(_, id)| id.clone()).collect();
-        Reading {
+        ReadState {
             asking: self.asking,
             needs_absence: self.needs_absence,
             answered: holders.clone(),
             highest: ballot,
             version,
             holders,
-            ..Reading::default()
+            ..ReadState::default()
         }
     }
 

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use kv::Weighed;
+use kv::ByteSize;
 
 use super::Round;
 use super::state::Phase;

@@ -37,7 +37,7 @@ pub struct Change {
 
 /// Whether a value descends from an earlier attempt at a change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Fate {
+pub enum Ancestry {
     /// The value descends from the change.
     Included,
     /// The value does not descend from the change.
@@ -103,13 +103,13 @@ impl Lineage {
     }
 
     /// Whether the value descends from `change`.
-    pub fn fate_of(&self, change: Change) -> Fate {
+    pub fn fate_of(&self, change: Change) -> Ancestry {
         if self.last_changes.contains(&change) {
-            Fate::Included
+            Ancestry::Included
         } else if change.version <= self.forgotten {
-            Fate::Forgotten
+            Ancestry::Forgotten
         } else {
-            Fate::Excluded
+            Ancestry::Excluded
         }
     }
 }
@@ -136,20 +136,20 @@ mod tests {
         let base = Lineage::default().extended(ballot(1, "p1")).extended(ballot(2, "p2"));
         let mine = base.extended(ballot(3, "p1"));
         let change = mine.last().unwrap();
-        assert_eq!(mine.fate_of(change), Fate::Included);
-        assert_eq!(mine.extended(ballot(4, "p2")).fate_of(change), Fate::Included);
-        assert_eq!(base.fate_of(change), Fate::Excluded);
-        assert_eq!(base.extended(ballot(4, "p2")).fate_of(change), Fate::Excluded);
+        assert_eq!(mine.fate_of(change), Ancestry::Included);
+        assert_eq!(mine.extended(ballot(4, "p2")).fate_of(change), Ancestry::Included);
+        assert_eq!(base.fate_of(change), Ancestry::Excluded);
+        assert_eq!(base.extended(ballot(4, "p2")).fate_of(change), Ancestry::Excluded);
         let mut turns = base.clone();
         for counter in 4..1000 {
             let author = if counter % 2 == 0 { "p2" } else { "p3" };
             turns = turns.extended(ballot(counter, author));
         }
-        assert_eq!(turns.fate_of(change), Fate::Excluded, "whatever others do");
+        assert_eq!(turns.fate_of(change), Ancestry::Excluded, "whatever others do");
         for counter in 0..Lineage::MAX_CHANGES as u64 + 1 {
             turns = turns.extended(ballot(1000 + counter, &format!("q{counter}")));
         }
         assert_eq!(turns.last_changes.len(), Lineage::MAX_CHANGES);
-        assert_eq!(turns.fate_of(change), Fate::Forgotten);
+        assert_eq!(turns.fate_of(change), Ancestry::Forgotten);
     }
 }

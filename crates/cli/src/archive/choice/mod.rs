@@ -13,7 +13,7 @@ use etcd_proto::times::TimeMark;
 use super::catalog::Chain;
 use super::name::FileName;
 use crate::ControlError;
-use crate::v3_data::marks::{Ambiguous, Place, Search};
+use crate::v3_data::marks::{Ambiguous, RevisionAtTime, Search};
 use crate::v3_data::when::{Time, When};
 
 /// The longest expected delay until a change reaches a connected `backup --follow` (the follower).
@@ -164,7 +164,7 @@ impl<'a> Chooser<'a, '_> {
     /// uncertain if the backups' times are ambiguous, or if the next full backup is missing and no
     /// file shows that the base was still the newest at `time`.
     fn in_chain(&self, chain: &'a Chain, time: Time) -> Result<Choice<'a>, NoChoice> {
-        let Place { mut revision, after, .. } = self.place(chain, time)?;
+        let RevisionAtTime { mut revision, after, .. } = self.place(chain, time)?;
         if after.is_some_and(|mark| mark.time_ms <= time.plus(MAX_LAG).0) {
             // The first full backup may be dated earlier than the last changes that it contains.
             revision = revision.max(chain.fulls[0].last);
@@ -194,7 +194,7 @@ impl<'a> Chooser<'a, '_> {
 
     /// Finds the revision that was current at `time`. It reads only the segments around that time,
     /// and uses the times in the file names for the others.
-    fn place(&self, chain: &Chain, time: Time) -> Result<Place, NoChoice> {
+    fn place(&self, chain: &Chain, time: Time) -> Result<RevisionAtTime, NoChoice> {
         let mut search = Search::new(time);
         let is_later = |at: usize| chain.segments.get(at).is_none_or(|it| it.time > time);
         for (at, name) in chain.segments.iter().enumerate() {

@@ -12,7 +12,7 @@ use crate::archive::catalog::Chain;
 use crate::archive::directory::Directory;
 use crate::archive::fingerprint;
 use crate::archive::name::{FileName, Kind, Link};
-use crate::archive::users::Stated;
+use crate::archive::users::StatedVersion;
 use crate::v3_data::nodes::{etcd_error, read_page};
 use crate::v3_data::pager::Pager;
 use crate::v3_data::spool::detached;
@@ -68,11 +68,13 @@ impl Position {
 
     pub async fn read(directory: &Directory, chain: &Chain) -> Result<Position, ControlError> {
         let (files, newest) = (directory.clone(), chain.fulls.last().copied());
-        let read = move || newest.map(|full| Stated::read(&files, &full));
+        let read = move || newest.map(|full| StatedVersion::read(&files, &full));
         let stated = tokio::task::spawn_blocking(read).await.expect("reading does not panic");
         let users = stated.map(|stated| match stated {
-            Stated::Version(in_file) => Saved { reported: Some(in_file), in_file },
-            Stated::Nothing | Stated::Unreadable => Saved { reported: None, in_file: 0 },
+            StatedVersion::Version(in_file) => Saved { reported: Some(in_file), in_file },
+            StatedVersion::Nothing | StatedVersion::Unreadable => {
+                Saved { reported: None, in_file: 0 }
+            }
         });
         let mut position = Position { head: Head::of(chain), users, ..Position::default() };
         let tip = chain.tip();

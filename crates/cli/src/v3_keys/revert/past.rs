@@ -11,7 +11,7 @@ use super::{Revert, unspooled};
 use crate::KeyError;
 use crate::restore::access::is_v3_protected;
 use crate::restore::past_keys::{PastKeys, read_keys};
-use crate::restore::revert_source::KeptSource;
+use crate::restore::revert_source::RevertSource;
 use crate::v3_data::nodes::Nodes;
 use crate::v3_data::preview;
 use crate::v3_data::sorter::Keys;
@@ -35,7 +35,7 @@ impl Revert {
             Err(KeyError::Arguments(why)) => self.resolve_unfinished(present.cluster_id, why)?,
             revision => revision?,
         };
-        let kept = KeptSource::new(present.cluster_id, revision, &self.selection);
+        let kept = RevertSource::new(present.cluster_id, revision, &self.selection);
         let mut spool = Spool::new().map_err(unspooled)?;
         // A single key needs no saved copy, because one write cannot stop halfway.
         let is_to_keep = self.is_confirmed && self.key.is_none();
@@ -61,7 +61,7 @@ impl Revert {
             Err(error @ KeyError::Arguments(_)) => {
                 let path =
                     kept.find(nodes, &self.selection, present.revision).await?.ok_or(error)?;
-                let saved = KeptSource::describe(&path);
+                let saved = RevertSource::describe(&path);
                 warn(format!("note: revision {revision} has been compacted; using {saved}"));
                 let keys = self.read_keys(path, None).await?.keys;
                 Ok((Source { revision, origin: Origin::Resumed(kept) }, keys))
@@ -91,11 +91,11 @@ impl Revert {
     /// with `why`. A time such as `10m ago` never repeats, so the error lists the unfinished
     /// reverts.
     fn resolve_unfinished(&self, cluster_id: u64, mut why: String) -> Result<i64, KeyError> {
-        for (revision, time, path) in KeptSource::unfinished(cluster_id, &self.selection) {
+        for (revision, time, path) in RevertSource::unfinished(cluster_id, &self.selection) {
             if time.is_some_and(|time| self.to == Some(When::Time(time))) {
                 return Ok(revision);
             }
-            why += &format!(". Pass --to {revision} to use {}", KeptSource::describe(&path));
+            why += &format!(". Pass --to {revision} to use {}", RevertSource::describe(&path));
         }
         Err(KeyError::Arguments(why))
     }

@@ -5,7 +5,7 @@ use std::io;
 use etcd_proto::ResponseHeader;
 use os::terminal::warn;
 
-use crate::restore::revert_source::KeptSource;
+use crate::restore::revert_source::RevertSource;
 use crate::restore::saved_keys::Draft;
 use crate::v3_data::when::When;
 
@@ -16,14 +16,14 @@ pub struct Source {
 
 pub enum Origin {
     History {
-        kept: KeptSource,
+        kept: RevertSource,
         /// A draft file of the past keys, which `keep` saves so that a revert can be resumed.
         copy: Option<Box<io::Result<Draft>>>,
         /// Whether an earlier run has begun to write.
         has_begun: bool,
     },
     /// The revision is compacted, and the keys come from the file that an earlier run saved.
-    Resumed(KeptSource),
+    Resumed(RevertSource),
     /// A file or an archive, with the ID of its cluster if it names one.
     File(Option<u64>),
 }

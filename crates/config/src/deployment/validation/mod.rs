@@ -11,7 +11,8 @@ use caspaxos::{Configuration, MAX_ACCEPTORS, UnsafeConfiguration};
 use os::address::HttpUrl;
 
 use super::{
-    AcceptorPlace, AcceptorRef, Deployment, LoadActor, ProposerActor, QuorumSizes, Serving, names,
+    AcceptorLocation, AcceptorRef, Deployment, LoadActor, ProposerActor, QuorumSizes, Serving,
+    names,
 };
 use crate::error::{Problem, listed};
 
@@ -173,8 +174,8 @@ impl Deployment {
                 Err(Problem::at(format!("actors.proposer.acceptors[{index}]"), message))
             };
             match place {
-                AcceptorPlace::Node { node } if node == this && own == Some(id) => (),
-                AcceptorPlace::Node { node } if node == this => {
+                AcceptorLocation::Node { node } if node == this && own == Some(id) => (),
+                AcceptorLocation::Node { node } if node == this => {
                     let runs = listed(own);
                     return wrong(format!(
                         "acceptor {id} should be on this node, {this}, whose acceptor is: {runs}; \
@@ -187,15 +188,15 @@ impl Deployment {
                          give one of the two another id"
                     ));
                 }
-                AcceptorPlace::Node { node } if self.peers.contains_key(node) => (),
-                AcceptorPlace::Node { node } => {
+                AcceptorLocation::Node { node } if self.peers.contains_key(node) => (),
+                AcceptorLocation::Node { node } => {
                     let known = listed(self.peers.keys());
                     return wrong(format!(
                         "node {node:?} of acceptor {id} is not among the peers ({known}); add it \
                          to peers, or name this node, {this}"
                     ));
                 }
-                AcceptorPlace::Redis { .. } => (),
+                AcceptorLocation::Redis { .. } => (),
             }
         }
         Ok(())
@@ -232,7 +233,7 @@ pub(crate) fn check_acceptors(path: &str, acceptors: &[AcceptorRef]) -> Result<(
                 _ if *id == other.id => {
                     format!("acceptor {id} is also acceptors[{earlier}]; list it once")
                 }
-                (AcceptorPlace::Node { node }, AcceptorPlace::Node { node: same })
+                (AcceptorLocation::Node { node }, AcceptorLocation::Node { node: same })
                     if node == same =>
                 {
                     format!(
@@ -240,8 +241,8 @@ pub(crate) fn check_acceptors(path: &str, acceptors: &[AcceptorRef]) -> Result<(
                     )
                 }
                 (
-                    AcceptorPlace::Redis { storage, .. },
-                    AcceptorPlace::Redis { storage: same, .. },
+                    AcceptorLocation::Redis { storage, .. },
+                    AcceptorLocation::Redis { storage: same, .. },
                 ) if storage == same => format!(
                     "Redis at {storage} is also acceptors[{earlier}]; give each acceptor a server \
                      of its own"

@@ -21,7 +21,7 @@ const AGE_OFFSET: u64 = 1 << 20;
 
 /// An acceptor's metadata in release 900dea8.
 #[derive(Default, Deserialize)]
-pub struct Standing {
+pub struct AcceptorMetadata {
     pub epoch: Epoch,
     pub configuration: Option<OldConfiguration>,
     pub age: Age,
@@ -31,7 +31,7 @@ pub struct Standing {
     pub is_enrolled: bool,
 }
 
-impl Standing {
+impl AcceptorMetadata {
     /// Converts the metadata. `counter` is the highest ballot counter in the acceptor's registers.
     pub fn into_membership(self, cluster: &KnownCluster, counter: u64) -> Membership {
         // 900dea8 enrolled acceptors at the first membership change. After that, one that is
@@ -99,7 +99,7 @@ pub fn convert(
         }
         target.put(Space::Registers, key, encode(&register))
     })?;
-    let standing = source.get("meta", "standing")?.map(|bytes| decode::<Standing>(&bytes));
+    let standing = source.get("meta", "standing")?.map(|bytes| decode::<AcceptorMetadata>(&bytes));
     let standing = standing.transpose().context("acceptor metadata")?.unwrap_or_default();
     let membership = standing.into_membership(cluster, counter);
     target.put(Space::Acceptor, b"membership", encode(&membership))?;

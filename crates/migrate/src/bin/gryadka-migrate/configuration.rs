@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use caspaxos::{AcceptorAddress, AcceptorId, Configuration, Epoch, Quorum};
-use config::{AcceptorPlace, Deployment, RedisAddress};
+use config::{AcceptorLocation, Deployment, RedisAddress};
 use identity::ClusterId;
 use serde::Deserialize;
 
@@ -45,7 +45,7 @@ fn redis_url(address: &RedisAddress, is_transient: bool) -> AcceptorAddress {
 }
 
 /// Acceptors as a cluster or deployment file declares them.
-pub type Declared = Vec<(AcceptorId, AcceptorPlace)>;
+pub type Declared = Vec<(AcceptorId, AcceptorLocation)>;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RedisAcceptor {
@@ -78,7 +78,7 @@ impl KnownCluster {
 
     pub fn declare(&mut self, acceptors: Declared) {
         for (id, place) in acceptors {
-            if let AcceptorPlace::Redis { storage, .. } = place {
+            if let AcceptorLocation::Redis { storage, .. } = place {
                 self.declared.insert(id, storage);
             }
         }
@@ -123,8 +123,8 @@ fn initial_configuration(node: &Deployment) -> Option<Configuration> {
     let proposer = node.actors.proposer.as_ref()?;
     let addresses = proposer.acceptors.iter().filter_map(|acceptor| {
         let address = match &acceptor.place {
-            AcceptorPlace::Redis { storage, is_transient } => redis_url(storage, *is_transient),
-            AcceptorPlace::Node { node: name } => {
+            AcceptorLocation::Redis { storage, is_transient } => redis_url(storage, *is_transient),
+            AcceptorLocation::Node { node: name } => {
                 let url = node.peers.get(name).cloned().or_else(|| node.peer_url())?;
                 AcceptorAddress(url.to_string().into())
             }

@@ -25,7 +25,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use config::{Deployment, Described, OldData};
+use config::{ConfigFile, Deployment, OldData};
 use identity::ClusterId;
 use structopt::StructOpt;
 
@@ -110,9 +110,9 @@ impl Run {
         if path.is_dir() {
             return self.directory(path);
         }
-        match Described::load(path)? {
-            Described::Node(node) => self.node(&node, Vec::new())?,
-            Described::Cluster(cluster) => {
+        match ConfigFile::load(path)? {
+            ConfigFile::Node(node) => self.node(&node, Vec::new())?,
+            ConfigFile::Cluster(cluster) => {
                 for node in cluster.in_order() {
                     let result = self.node(node, Vec::from_iter(cluster.acceptors().clone()));
                     self.report(result);

@@ -17,7 +17,7 @@ use acceptor_store::RedisStore;
 use caspaxos::{AcceptorId, Age, Ballot, CollectedKeys, Epoch, Membership, TombstoneFloor};
 use redis::{Connection, Pipeline, cmd, pipe};
 
-use crate::acceptor::{Standing, convert_value, summary};
+use crate::acceptor::{AcceptorMetadata, convert_value, summary};
 use crate::configuration::{KnownCluster, RedisAcceptor};
 use crate::directory::check_id;
 use crate::encoding::{NEW_VERSION, decode_register, encode};
@@ -40,7 +40,7 @@ pub fn discover(name: &str, cluster: &mut KnownCluster) {
     while let Some(next) = cluster.redis_acceptors().into_iter().find(|it| !asked.contains(it)) {
         let standing = Server::connect(name, &next).and_then(|mut server| server.old_standing());
         // Ignore a failure here. It is reported when that server is migrated.
-        if let Ok(Standing { configuration: Some(configuration), .. }) = standing {
+        if let Ok(AcceptorMetadata { configuration: Some(configuration), .. }) = standing {
             cluster.learn(configuration);
         }
         asked.insert(next);
@@ -175,7 +175,7 @@ impl Server {
     }
 
     /// The metadata as release 900dea8 left it.
-    fn old_standing(&mut self) -> Result<Standing> {
+    fn old_standing(&mut self) -> Result<AcceptorMetadata> {
         let live = self.hash(&self.live(STANDING))?;
         if !live.contains_key(MIGRATING) && !live.contains_key("cluster") {
             return parse_standing(&live);
@@ -208,19 +208,19 @@ impl Server {
     }
 }
 
-fn parse_standing(fields: &Hash) -> Result<Standing> {
+fn parse_standing(fields: &Hash) -> Result<AcceptorMetadata> {
     let number = |name: &str| match fields.get(name) {
         Some(text) => String::from_utf8_lossy(text).parse::<u64>().context(name),
         None => Ok(0),
     };
     let configuration = fields.get("configuration").map(|text| serde_json::from_slice(text));
-    Ok(Standing {
+    Ok(AcceptorMetadata {
         epoch: Epoch(number("epoch")?),
         configuration: configuration.transpose().context("configuration")?,
         age: Age(number("age")?),
         floor: TombstoneFloor { counter: number("counter")?, index: number("index")? },
         is_enrolled: fields.contains_key("enrolled"),
-        ..Standing::default()
+        ..AcceptorMetadata::default()
     })
 }
 

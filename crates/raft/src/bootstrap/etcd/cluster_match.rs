@@ -21,7 +21,7 @@ pub struct InitialCluster {
 
 /// The members of a running cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Roster {
+pub struct MemberList {
     /// Each member's name and peer URL. A member that has never started has an empty name.
     pub members: BTreeMap<ReplicaId, (String, String)>,
     pub removed: BTreeSet<ReplicaId>,
@@ -44,7 +44,7 @@ impl InitialCluster {
     }
 
     /// Compares the flags with the roster of the member that responded at the URL `at`.
-    pub fn classify(&self, at: &HttpUrl, Roster { members, removed }: &Roster) -> Match {
+    pub fn classify(&self, at: &HttpUrl, MemberList { members, removed }: &MemberList) -> Match {
         let has_id = |id: &ReplicaId| match members.get(id) {
             Some((name, _)) => {
                 self.has_token || *name == self.names[id] || name.is_empty() && *id == self.own
@@ -95,7 +95,7 @@ mod tests {
             let flags = InitialCluster { own: 1, urls, names, has_token };
             let member =
                 |(id, name, host): (u64, &str, u64)| (id, (name.into(), url(host).to_string()));
-            let roster = Roster {
+            let roster = MemberList {
                 members: members.into_iter().map(member).collect(),
                 removed: BTreeSet::from_iter(removed),
             };

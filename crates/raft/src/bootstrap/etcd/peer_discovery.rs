@@ -7,13 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use identity::bootstrap_evidence::{Observation, Signs};
+use identity::bootstrap_evidence::{ClusterEvidence, Observation};
 use identity::start::{Flags, Peers, Responses, Start, choose};
 use identity::{ClusterId, Nonce, ReplicaId};
 use os::address::HttpUrl;
 
-use crate::bootstrap::etcd::agreement::{Candidate, Needs, PeerStatus, Statuses, Step};
-use crate::bootstrap::etcd::cluster_match::{InitialCluster, Match, Roster};
+use crate::bootstrap::etcd::agreement::{Candidate, PeerStatus, RequiredVoters, Statuses, Step};
+use crate::bootstrap::etcd::cluster_match::{InitialCluster, Match, MemberList};
 
 /// How long a majority waits for a member that is still converting etcd's files. A member that is
 /// left out needs a snapshot later.
@@ -45,7 +45,7 @@ pub struct ClusterCall {
 }
 
 #[derive(Default)]
-pub struct Lookout {
+pub struct PeerDiscovery {
     pub heard: Statuses,
     /// The URLs that have been polled at least once.
     pub tried: BTreeSet<HttpUrl>,
@@ -53,7 +53,7 @@ pub struct Lookout {
     pub initial: Option<InitialCluster>,
     /// Whether a new cluster would reject clients until an operator has restored it.
     pub awaits_restore: bool,
-    signs: Signs<Peer>,
+    signs: ClusterEvidence<Peer>,
     /// The cluster to which each caller claims to belong.
     callers: BTreeMap<Peer, ClusterId>,
     /// The cluster at each URL that responded as a member of a foreign cluster.
@@ -70,10 +70,10 @@ pub struct Lookout {
     announced: BTreeMap<ReplicaId, HttpUrl>,
 }
 
-impl Lookout {
-    /// Creates a lookout from the URLs that [`Lookout::member_urls`] returned before a restart.
-    pub fn remembering(member_urls: &[HttpUrl]) -> Lookout {
-        let mut lookout = Lookout::default();
+impl PeerDiscovery {
+    /// Creates a lookout from the URLs that [`PeerDiscovery::member_urls`] returned before a restart.
+    pub fn remembering(member_urls: &[HttpUrl]) -> PeerDiscovery {
+        let mut lookout = PeerDiscovery::default();
         for url in member_urls {
             lookout.signs.observe(Peer::At(url.clone()), Observation::Member);
         }
@@ -142,19 +142,19 @@ impl Lookout {
     /// `--await-restore` a majority is enough, because the new cluster serves no client. But that
     /// flag may be left over from an earlier restore, so it counts only while nothing suggests that
     /// the earlier cluster still exists.
-    fn needs(&self, may_be_repaired: bool, listened: Duration, is_settled: bool) -> Needs {
+    fn needs(&self, may_be_repaired: bool, listened: Duration, is_settled: bool) -> RequiredVoters {
         let is_converting = self.heard.values().any(|peer| *peer == PeerStatus::Converting);
         let has_waited = is_settled && (!is_converting || listened >= CONVERSION_TIMEOUT);
         match self.signs.obstacle(false, listened) {
-            Some(sign) if may_be_repaired => Needs::All(sign.to_string()),
-            None if may_be_repaired && !self.awaits_restore => Needs::All(
+            Some(sign) if may_be_repaired => RequiredVoters::All(sign.to_string()),
+            None if may_be_repaired && !self.awaits_restore => RequiredVoters::All(
                 "a new cluster needs all of its members once, because an absent one may have the \
                  data of an earlier cluster. To restore a backup without it, start all others with \
                  --await-restore. To begin empty without it, start them with --self-repair=false"
                     .into(),
             ),
-            _ if has_waited => Needs::Majority,
-            _ => Needs::AllForNow,
+            _ if has_waited => RequiredVoters::Majority,
+            _ => RequiredVoters::AllForNow,
         }
     }
 
@@ -240,7 +240,7 @@ impl Lookout {
 
     /// Learns the ID of the member that responds at `url`, so that its calls count under that URL.
     /// A sign under a bare ID would never end, not even once an empty member has replaced it there.
-    fn locate_callers(&mut self, url: &HttpUrl, roster: &Roster) {
+    fn locate_callers(&mut self, url: &HttpUrl, roster: &MemberList) {
         let is_there =
             |(_, (_, listed)): &(_, &(String, String))| listed.parse().ok().as_ref() == Some(url);
         if let Some((id, _)) = roster.members.iter().find(is_there) {
@@ -293,18 +293,18 @@ mod tests {
         let url = |id: u64| format!("http://m{id}:1").parse::<HttpUrl>().unwrap();
         let origin = Origin::empty([1, 2].map(|id| (id, vec![url(id)])).into());
         let [me, peer] = [1, 2].map(|id| Candidate::new(id, Nonce(id), origin.clone()));
-        let cluster = identity::Founding::new(8).id();
+        let cluster = identity::ClusterIdBuilder::new(8).id();
         // Member 9 of an earlier cluster runs at the peer's URL, and never announces that URL.
         let call = || ClusterCall { cluster, from: 9, to: 8, members: BTreeMap::new() };
         let members = [(9, ("m2".into(), url(2).to_string()))].into();
-        let roster = Roster { members, ..Roster::default() };
+        let roster = MemberList { members, ..MemberList::default() };
         let running = PeerStatus::Running {
             cluster: Some(cluster),
             nonces: BTreeMap::new(),
             charter: None,
             roster,
         };
-        let mut lookout = Lookout::default();
+        let mut lookout = PeerDiscovery::default();
         lookout.note_call(&me, call());
         lookout.note_response(&url(2), Some(running), Duration::ZERO);
         lookout.note_call(&me, call());

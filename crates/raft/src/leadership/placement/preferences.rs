@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::policy::DEFAULT_PRIORITY;
 
-/// How often a follower repeats a non-default `Standing`, and how long a report stays valid.
+/// How often a follower repeats a non-default `FollowerReport`, and how long a report stays valid.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const REPORT_LIFETIME: Duration = Duration::from_secs(4);
 /// A follower is caught up if it has the log that the leader had one to two intervals ago.
@@ -21,51 +21,56 @@ const YIELD_TIME: Duration = Duration::from_secs(10);
 
 /// The priority and connectivity that a follower reports to its leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Standing {
+pub struct FollowerReport {
     pub priority: u32,
     /// How many voters the follower lacks two-way contact with. A follower whose round trip to a
     /// majority is too long for it to lead reports all of them.
     pub unreached: u32,
 }
 
-impl Standing {
+impl FollowerReport {
     /// The default, which needs no report.
-    const USUAL: Standing = Standing { priority: DEFAULT_PRIORITY, unreached: 0 };
+    const USUAL: FollowerReport = FollowerReport { priority: DEFAULT_PRIORITY, unreached: 0 };
 }
 
 /// The inputs for choosing a leader.
 #[derive(Default)]
 pub struct Preferences {
     /// Each follower's latest report, and when it arrived.
-    standings: BTreeMap<ReplicaId, (Standing, Instant)>,
+    standings: BTreeMap<ReplicaId, (FollowerReport, Instant)>,
     /// The term in which an operator wants this replica to lead, and when that was requested.
     pin: Option<(u64, Instant)>,
     yielded_at: Option<Instant>,
     /// This replica's last report: its receiver, its content and its time.
-    reported: Option<(ReplicaId, Standing, Instant)>,
+    reported: Option<(ReplicaId, FollowerReport, Instant)>,
     /// Two samples of the leader's last log index, older first, and the time of the newer one.
     ends: Option<([Option<u64>; 2], Instant)>,
 }
 
 impl Preferences {
-    pub fn note_standing(&mut self, now: Instant, from: ReplicaId, standing: Standing) {
+    pub fn note_standing(&mut self, now: Instant, from: ReplicaId, standing: FollowerReport) {
         self.standings.retain(|_, (_, at)| now - *at < REPORT_LIFETIME);
         self.standings.insert(from, (standing, now));
     }
 
-    pub fn standing_of(&self, now: Instant, id: ReplicaId) -> Standing {
+    pub fn standing_of(&self, now: Instant, id: ReplicaId) -> FollowerReport {
         let reported = self.standings.get(&id).filter(|(_, at)| now - *at < REPORT_LIFETIME);
-        reported.map_or(Standing::USUAL, |(standing, _)| *standing)
+        reported.map_or(FollowerReport::USUAL, |(standing, _)| *standing)
     }
 
     /// Whether this follower should send a report now. If so, the report counts as sent.
-    pub fn take_report(&mut self, now: Instant, leader: ReplicaId, standing: Standing) -> bool {
+    pub fn take_report(
+        &mut self,
+        now: Instant,
+        leader: ReplicaId,
+        standing: FollowerReport,
+    ) -> bool {
         let is_known = match self.reported {
             Some((to, sent, at)) if to == leader && sent == standing => {
-                standing == Standing::USUAL || now - at < REPORT_INTERVAL
+                standing == FollowerReport::USUAL || now - at < REPORT_INTERVAL
             }
             Some(_) => false,
-            None => standing == Standing::USUAL,
+            None => standing == FollowerReport::USUAL,
         };
         if !is_known {
             self.reported = Some((leader, standing, now));

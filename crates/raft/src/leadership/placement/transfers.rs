@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::handover::{Handover, STEP_TIMEOUT};
 use super::policy::{Advice, DEFAULT_PRIORITY, Policy, Reason, Voter, Voters};
-use super::preferences::{Preferences, Standing};
+use super::preferences::{FollowerReport, Preferences};
 use crate::consensus::Consensus;
 use crate::feature_levels::{LEVEL_5, LEVEL_6};
 use crate::message::envelope::PeerRequest;
@@ -160,7 +160,7 @@ impl Placement {
     }
 
     /// Records a follower's reported priority and connectivity.
-    pub(crate) fn note_standing(&self, from: ReplicaId, standing: Standing) {
+    pub(crate) fn note_standing(&self, from: ReplicaId, standing: FollowerReport) {
         lock(&self.preferences).note_standing(Instant::now(), from, standing);
     }
 
@@ -212,7 +212,7 @@ impl Placement {
         self.transfer_to(to, now + 2 * (STEP_TIMEOUT + self.election_timeout)).await
     }
 
-    /// Sends this follower's `Standing` to the leader, if due. A corrupt member reports priority 0.
+    /// Sends this follower's `FollowerReport` to the leader, if due. A corrupt member reports priority 0.
     pub(crate) fn report_standing(&self, now: Instant, leader: ReplicaId, is_damaged: bool) {
         // If the round trip to a majority takes half an election timeout, this member's heartbeats
         // would be acknowledged too rarely for it to lead. So it reports all voters as unreached.
@@ -224,7 +224,7 @@ impl Placement {
         let mut preferences = lock(&self.preferences);
         let is_unwilling = is_damaged || preferences.has_yielded(now);
         let priority = if is_unwilling { 0 } else { self.priority };
-        if preferences.take_report(now, leader, Standing { priority, unreached }) {
+        if preferences.take_report(now, leader, FollowerReport { priority, unreached }) {
             let request = PeerRequest::Standing { priority, unreached };
             spawn_local(self.tell(leader, request, LeadershipCall::Priority(priority)));
         }
@@ -277,7 +277,7 @@ impl Placement {
         let remote = membership.voter_ids().filter(|id| *id != me && is_remote(*id)).count() as u32;
         let follower = |id| {
             let matched = replication.get(&id).copied().flatten().map(|it| it.index);
-            let Standing { priority, unreached } = preferences.standing_of(now, id);
+            let FollowerReport { priority, unreached } = preferences.standing_of(now, id);
             // To judge `needs_leader`, assume that the follower cannot reach the remote voters.
             // Without reports, assume that it misses as many voters as this leader does.
             let assumed = if has_reports { remote } else { own_unreached };

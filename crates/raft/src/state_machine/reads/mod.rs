@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use kv::tree::{Directory, Kind, Nodes};
 use kv::v2::{Failure, Indexed, Listing, Node, Ttl};
-use kv::{Key, Record, Refusal};
+use kv::{Key, Record, RequestError};
 use serde::de::DeserializeOwned;
 use storage::{DiskView, Pairs, Space, StoreError};
 
@@ -60,7 +60,10 @@ impl State {
 
     /// Like `State::export`, but includes TTLs. Directories come first, parents before their
     /// children. Directories that are implied by their contents are omitted.
-    pub fn export_nodes(&self, take: &mut dyn FnMut(Vec<Node>) -> bool) -> Result<u64, Refusal> {
+    pub fn export_nodes(
+        &self,
+        take: &mut dyn FnMut(Vec<Node>) -> bool,
+    ) -> Result<u64, RequestError> {
         self.export_with_v3(take).map(|(applied, _)| applied)
     }
 
@@ -68,7 +71,7 @@ impl State {
     pub fn export_with_v3(
         &self,
         take: &mut dyn FnMut(Vec<Node>) -> bool,
-    ) -> Result<(u64, mvcc::Reader), Refusal> {
+    ) -> Result<(u64, mvcc::Reader), RequestError> {
         let (view, summary, v3) = self.full_view()?;
         let reader = Reader::at(self, view, summary);
         let (view, state) = (&reader.view, reader.summary.state_number);
@@ -112,7 +115,7 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn new(state: &'a State) -> Result<Self, Refusal> {
+    fn new(state: &'a State) -> Result<Self, RequestError> {
         let (view, summary) = state.isolated_view()?;
         Ok(Reader::at(state, view, summary))
     }
@@ -143,7 +146,7 @@ impl<'a> Reader<'a> {
 
     /// Lists the stored directories under `prefix`, and then the keys. Unless `recursive`, the keys
     /// are read from the gaps between the subdirectories, whose prefixes are in `skipped`.
-    fn list(&self, prefix: &str, recursive: bool) -> Result<Vec<Node>, Refusal> {
+    fn list(&self, prefix: &str, recursive: bool) -> Result<Vec<Node>, RequestError> {
         let (mut nodes, mut bytes) = (Vec::new(), [0; 2]);
         let max_bytes = self.state.disk().ledger().largest_listing_bytes();
         let mut push = |node: Result<Node, StoreError>| {

@@ -2,7 +2,7 @@
 
 use kv::tree::Nodes;
 use kv::v2::{Indexed, Page, PageBuilder, PageRequest};
-use kv::{Key, Refusal};
+use kv::{Key, RequestError};
 use storage::{StoreError, behind};
 
 use super::Reader;
@@ -15,7 +15,7 @@ const SCAN_BYTES: usize = 8 << 10;
 
 impl State {
     /// Lists part of a directory, as of one index.
-    pub fn page(&self, request: PageRequest) -> Result<Indexed<Page>, Refusal> {
+    pub fn page(&self, request: PageRequest) -> Result<Indexed<Page>, RequestError> {
         let mut reader = Reader::new(self)?;
         let page = reader.page(request).map_err(unreadable)?;
         let newest = page.nodes.iter().map(|node| node.modified_index).max().unwrap_or(0);

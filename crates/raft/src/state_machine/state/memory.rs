@@ -1,6 +1,6 @@
 //! The memory usage of the applied state.
 
-use health::capacity::Holdings;
+use health::capacity::DataMemory;
 use mvcc::IndexSizes;
 use storage::Space;
 
@@ -11,7 +11,7 @@ const TTL_BYTES: u64 = 350;
 
 impl State {
     /// The current memory usage of all keyspaces and of the store's index.
-    pub fn holdings(&self) -> Holdings {
+    pub fn holdings(&self) -> DataMemory {
         let summary = self.summary();
         let index = self.disk.index_memory(Space::State(summary.state_number));
         // Only the rows of the v3 keyspace are packed.

@@ -13,7 +13,7 @@ use std::time::Duration;
 use identity::{FeatureLevel, RestoreMark};
 use kv::tree::{Countdown, Kind, Lease, Timers};
 use kv::v2::Ttl;
-use kv::{Answer, Command, Key, Listed, Record, Refusal, Scope, apply};
+use kv::{Command, Key, KeyListing, KeyResponse, Record, RequestError, Scope, apply};
 use os::lock;
 use storage::{Disk, DiskView, Pairs, Space, StoreError, decode};
 
@@ -22,7 +22,7 @@ use super::catch_up_limits::CatchUpLimits;
 use super::forwarded_writes::ForwardedWrites;
 use super::hash::{Capture, StateHash};
 use super::rows::{AFTER_RECORDS, broken_state, decode_row, end_of};
-use super::v3_rows::Viewed;
+use super::v3_rows::SnapshotView;
 use crate::support::clock::Clock;
 use crate::support::watch;
 use crate::types::SnapshotMeta;
@@ -39,7 +39,7 @@ pub struct Summary {
     /// The feature level of the cluster.
     pub level: FeatureLevel,
     /// The in-memory part of the v3 keyspace as of the last applied entry.
-    pub(crate) v3: mvcc::Moment,
+    pub(crate) v3: mvcc::ReadView,
     pub(crate) restore: RestoreMark,
 }
 
@@ -283,7 +283,7 @@ impl State {
     }
 
     /// The record of a key, its TTL, and what was applied when it was read.
-    pub(super) fn record(&self, key: &Key) -> Result<(Record, Option<Ttl>, Applied), Refusal> {
+    pub(super) fn record(&self, key: &Key) -> Result<(Record, Option<Ttl>, Applied), RequestError> {
         let visible = self.read_rows()?;
         let (view, space) = (self.rows_of(&visible), Space::State(visible.summary.state_number));
         let ttl = visible.expiry.timers.get(Kind::Key, key, || self.clock.now());
@@ -297,23 +297,23 @@ impl State {
     }
 
     /// Reads a key.
-    pub fn get(&self, key: &Key) -> Result<Answer, Refusal> {
+    pub fn get(&self, key: &Key) -> Result<KeyResponse, RequestError> {
         let (record, _, applied) = self.record(key)?;
         // A record may become visible before the summary includes its entry.
         let index = applied.changes.max(record.modified_index);
         let position = applied.position();
-        Ok(Answer { outcome: apply(&record, &Command::Get, 0), index, position })
+        Ok(KeyResponse { outcome: apply(&record, &Command::Get, 0), index, position })
     }
 
     /// Lists the records under a prefix, from a point-in-time view.
-    pub fn list(&self, prefix: &str, scope: Scope) -> Result<Listed, Refusal> {
+    pub fn list(&self, prefix: &str, scope: Scope) -> Result<KeyListing, RequestError> {
         let (view, summary) = self.isolated_view()?;
         let mut records = Vec::new();
         let mut bytes = 0;
         let max_bytes = self.disk.ledger().largest_listing_bytes();
         for entry in self::records(&view, summary.state_number, prefix) {
             let (key, record) = entry.map_err(unreadable)?;
-            bytes += Listed::entry_bytes(&key, &record);
+            bytes += KeyListing::entry_bytes(&key, &record);
             if bytes > max_bytes {
                 return Err(listing_too_large(max_bytes));
             }
@@ -324,7 +324,7 @@ impl State {
         }
         let newest = records.iter().map(|(_, record)| record.modified_index).max();
         let index = summary.applied.changes.max(newest.unwrap_or(0));
-        Ok(Listed { records, index, position: summary.applied.position() })
+        Ok(KeyListing { records, index, position: summary.applied.position() })
     }
 
     /// Returns a view of the records, and the summary. The records may be newer than the summary,
@@ -335,7 +335,7 @@ impl State {
     }
 
     /// Returns a view and the summary. Only plain puts can make the view newer than the summary.
-    pub(super) fn isolated_view(&self) -> Result<(Arc<DiskView>, Summary), Refusal> {
+    pub(super) fn isolated_view(&self) -> Result<(Arc<DiskView>, Summary), RequestError> {
         let visible = self.read_rows()?;
         Ok((self.rows_of(&visible), visible.summary.clone()))
     }
@@ -347,14 +347,15 @@ impl State {
     }
 
     /// [`State::isolated_view`], with a reader of the v3 keyspace on the same view.
-    pub(crate) fn full_view(&self) -> Result<(Arc<DiskView>, Summary, mvcc::Reader), Refusal> {
+    pub(crate) fn full_view(&self) -> Result<(Arc<DiskView>, Summary, mvcc::Reader), RequestError> {
         let (view, summary) = self.isolated_view()?;
-        let v3 = mvcc::Reader::new(summary.v3.clone(), Viewed(view.clone(), summary.state_number));
+        let v3 =
+            mvcc::Reader::new(summary.v3.clone(), SnapshotView(view.clone(), summary.state_number));
         Ok((view, summary, v3))
     }
 
     /// Keeps the currently readable v3 history on the disk for as long as the result is held.
-    pub fn pin_v3(&self) -> mvcc::Moment {
+    pub fn pin_v3(&self) -> mvcc::ReadView {
         self.read().summary.v3.clone()
     }
 
@@ -373,7 +374,7 @@ impl State {
         self.capture().map_err(broken_state)?.hash(&|| true, |_| ())
     }
 
-    pub(crate) fn capture(&self) -> Result<Capture, Refusal> {
+    pub(crate) fn capture(&self) -> Result<Capture, RequestError> {
         let (view, summary, v3) = self.full_view()?;
         Ok(Capture { view, state_number: summary.state_number, applied: summary.applied, v3 })
     }
@@ -425,13 +426,13 @@ pub fn to_record(key: &[u8], value: &[u8]) -> Result<(Key, Record), StoreError> 
 
 /// Converts a read error into a client's error. An unreadable disk is fatal, but readers need not
 /// act on that, because the storage thread notices it and exits.
-pub fn unreadable(error: StoreError) -> Refusal {
-    Refusal::Failed(format!("this replica cannot read its state: {error}"))
+pub fn unreadable(error: StoreError) -> RequestError {
+    RequestError::Failed(format!("this replica cannot read its state: {error}"))
 }
 
 /// The error for a listing above its limit.
-pub fn listing_too_large(max_bytes: usize) -> Refusal {
-    Refusal::TooLarge(format!(
+pub fn listing_too_large(max_bytes: usize) -> RequestError {
+    RequestError::TooLarge(format!(
         "the directory holds more than {max_bytes} bytes; list a narrower one"
     ))
 }

@@ -5,13 +5,13 @@
 use std::sync::RwLockReadGuard;
 use std::time::Duration;
 
-use kv::Refusal;
+use kv::RequestError;
 use os::lock;
 use storage::{SnapshotError, SnapshotSink};
 
 use super::{State, Visible};
 use crate::state_machine::catch_up_limits::CatchUpLimits;
-use crate::state_machine::v3_rows::Viewed;
+use crate::state_machine::v3_rows::SnapshotView;
 
 /// The polling interval at which the storage thread and blocked readers wait for each other.
 pub const POLL: Duration = Duration::from_millis(10);
@@ -57,10 +57,10 @@ impl State {
     }
 
     /// Takes the read lock in order to read rows. Fails while a snapshot replaces them.
-    pub(super) fn read_rows(&self) -> Result<RwLockReadGuard<'_, Visible>, Refusal> {
+    pub(super) fn read_rows(&self) -> Result<RwLockReadGuard<'_, Visible>, RequestError> {
         let why = "this replica is installing a snapshot; try again, or use another one";
         let visible = self.read();
-        if visible.is_being_replaced { Err(Refusal::Failed(why.into())) } else { Ok(visible) }
+        if visible.is_being_replaced { Err(RequestError::Failed(why.into())) } else { Ok(visible) }
     }
 
     /// The v3 keyspace as it is now. The reader holds a view of the disk: drop it soon.
@@ -75,9 +75,9 @@ impl State {
     }
 
     /// As [`State::v3`], but fails instead of blocking. Event loops use this.
-    pub fn try_v3(&self) -> Result<mvcc::Reader, Refusal> {
+    pub fn try_v3(&self) -> Result<mvcc::Reader, RequestError> {
         let visible = self.read_rows()?;
-        let rows = Viewed(self.rows_of(&visible), visible.summary.state_number);
+        let rows = SnapshotView(self.rows_of(&visible), visible.summary.state_number);
         Ok(mvcc::Reader::new(visible.summary.v3.clone(), rows))
     }
 }

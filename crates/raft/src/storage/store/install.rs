@@ -7,7 +7,7 @@ use storage::{Staged, StoreError, Writes};
 use super::records::fact;
 use super::{Store, put_fact};
 use crate::planted::{Bug, is_planted};
-use crate::state_machine::resident::Resident;
+use crate::state_machine::resident::CachedRows;
 use crate::state_machine::rows::restore_mark;
 use crate::state_machine::state::{Applied, Summary};
 use crate::state_machine::v3_rows::{Current, broken};
@@ -23,7 +23,7 @@ impl Store {
         staged: &Staged,
     ) -> Result<(), StoreError> {
         // Leave out `v3`, or this copy would keep the old v3 index in memory.
-        let before = Summary { v3: mvcc::Moment::default(), ..self.state.summary() };
+        let before = Summary { v3: mvcc::ReadView::default(), ..self.state.summary() };
         if meta.last_log_id <= before.applied.last
             && !is_planted(self.bug, Bug::SnapshotOverNewerState)
         {
@@ -81,7 +81,7 @@ impl Store {
     }
 
     fn load(&mut self, state_number: u32) -> Result<(), StoreError> {
-        self.resident = Resident::load(&self.disk, state_number)?;
+        self.resident = CachedRows::load(&self.disk, state_number)?;
         self.v3.load(&Current(&self.disk, state_number)).map_err(broken)
     }
 }

@@ -42,10 +42,10 @@ use storage::{Disk, DiskView, Durability, Space, StoreError, Writes};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-pub use self::offline::Remains;
+pub use self::offline::OfflineState;
 use self::records::{decode_entry, fact, index_of, key_of, put_fact, read_fact};
 pub use self::repair_facts::{first_condition, write_doubt, write_superseded};
-pub use self::seeding::Seeding;
+pub use self::seeding::StoreBuilder;
 use self::syncer::Staged;
 pub use self::syncer::Syncer;
 use super::job::Job;
@@ -56,7 +56,7 @@ use crate::format::Formatted;
 use crate::membership::generations::{ReplicaGenerations, StoredGeneration};
 use crate::planted::{Bug, is_planted};
 use crate::state_machine::command::Observer;
-use crate::state_machine::resident::Resident;
+use crate::state_machine::resident::CachedRows;
 use crate::state_machine::rows::restore_mark;
 use crate::state_machine::state::{Applied, Members, State, Summary};
 use crate::state_machine::sweep::Sweep;
@@ -71,7 +71,7 @@ pub struct Store {
     log: SharedLog,
     syncer: Arc<Syncer>,
     bug: Option<Bug>,
-    resident: Resident,
+    resident: CachedRows,
     observer: Option<Box<dyn Observer>>,
     v3: mvcc::Machine,
     v3_observer: Option<Box<dyn mvcc::Observer>>,
@@ -135,7 +135,7 @@ impl Store {
         let summary = Summary { applied, members, state_number, level, v3: v3.moment(), restore };
         drop(view);
         finish_sweep(&disk, state_number, &mut Cache::new(0))?;
-        let resident = Resident::load(&disk, state_number)?;
+        let resident = CachedRows::load(&disk, state_number)?;
         let state = State::new(disk.clone(), summary.clone()).with_clock(clock);
         let leases = resident.leases().map(|(kind, key, mut lease)| {
             if is_planted(bug, Bug::RestartEndsTtls) {

@@ -12,11 +12,11 @@ use storage::StoreError;
 use super::Store;
 use crate::state_machine::command::{Command, RestoreBatch};
 use crate::state_machine::state::Members;
-use crate::state_machine::v3_rows::{Current, Viewed, broken};
+use crate::state_machine::v3_rows::{Current, SnapshotView, broken};
 use crate::types::{LogId, Payload, Request};
 
 /// The contents of a stopped replica.
-pub struct Remains {
+pub struct OfflineState {
     /// A reader of the v3 keyspace after the last entry of the log.
     pub v3: mvcc::Reader,
     /// The membership after the last entry of the log.
@@ -29,7 +29,7 @@ pub struct Remains {
 
 impl Store {
     /// Reads the state and the log. Fails while a restore is unfinished.
-    pub fn into_remains(mut self) -> Result<Remains, String> {
+    pub fn into_remains(mut self) -> Result<OfflineState, String> {
         if !self.state.restore_mark().admits(None) {
             return Err("a restore with gryadkactl is unfinished".into());
         }
@@ -42,7 +42,7 @@ impl Store {
         self.apply_in_memory(has_other_keys).map_err(|error| error.to_string())
     }
 
-    fn apply_in_memory(&mut self, mut has_other_keys: bool) -> Result<Remains, StoreError> {
+    fn apply_in_memory(&mut self, mut has_other_keys: bool) -> Result<OfflineState, StoreError> {
         let (summary, mut machine) = (self.state.summary(), std::mem::take(&mut self.v3));
         let (mut members, mut last) = (Members::clone(&summary.members), summary.applied.last);
         let mut batch =
@@ -70,15 +70,15 @@ impl Store {
         })?;
         failure.map_or(Ok(()), |error| Err(broken(error)))?;
         let newer = batch.finish().into_iter().flat_map(|(rows, _)| rows).collect();
-        let stored = Viewed(self.disk.view().into(), summary.state_number);
+        let stored = SnapshotView(self.disk.view().into(), summary.state_number);
         let v3 = mvcc::Reader::new(machine.moment(), Overlay { stored, newer });
-        Ok(Remains { v3, members, last, has_other_keys })
+        Ok(OfflineState { v3, members, last, has_other_keys })
     }
 }
 
 /// Stored rows, overlaid with in-memory changes. `None` removes a row.
 struct Overlay {
-    stored: Viewed,
+    stored: SnapshotView,
     newer: BTreeMap<Vec<u8>, Option<Bytes>>,
 }
 

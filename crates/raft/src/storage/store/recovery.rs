@@ -10,7 +10,7 @@ use super::records::fact;
 use super::{Store, put_fact};
 use crate::format::Formatted;
 use crate::state_machine::command::Command;
-use crate::storage::log::{Belonging, CHUNK_BYTES};
+use crate::storage::log::{CHUNK_BYTES, ClusterRecord};
 use crate::types::{Entry, LogId, Membership, Payload, Request};
 
 impl Store {
@@ -58,7 +58,7 @@ impl Store {
             let log_id = LogId::new_term_index(term, index);
             self.put_entry(&mut writes, &Entry { log_id, payload })?;
         }
-        put_fact(&mut writes, fact::CLUSTER, &Belonging { cluster, founders: BTreeMap::new() });
+        put_fact(&mut writes, fact::CLUSTER, &ClusterRecord { cluster, founders: BTreeMap::new() });
         writes.remove(storage::Space::Meta, fact::DOUBT);
         if let Some(last) = last.filter(|_| last > written) {
             put_fact(&mut writes, fact::PURGED, &Formatted(&last));

@@ -10,7 +10,7 @@ use crate::feature_levels::REPAIR_LEVEL;
 use crate::membership::generations::StoredGeneration;
 use crate::planted::ShortcutBug;
 use crate::repair::cause::Cause;
-use crate::repair::condition::{Condition, InitialCondition, StoredDoubt};
+use crate::repair::condition::{Condition, InitialCondition, StoredDistrustReason};
 use crate::repair::reports::{Position, SelfRepair};
 use crate::replica::settings::Options;
 
@@ -25,15 +25,19 @@ pub fn first_condition(
     let admission: Option<Position> = read_fact(&disk.view(), fact::ADMISSION)?;
     let heeds_tails =
         options.self_repair == SelfRepair::On && !ShortcutBug::TrustsTornTail.is_planted();
-    let stored: Option<StoredDoubt> = read_fact(&disk.view(), fact::DOUBT)?;
+    let stored: Option<StoredDistrustReason> = read_fact(&disk.view(), fact::DOUBT)?;
     let is_torn = disk.log().was_torn() && disk.feature_level()? >= REPAIR_LEVEL;
     let has_admission = admission.is_some() && first_last >= admission;
-    let next =
-        StoredDoubt::at_start(stored, (cluster.is_some() && is_torn, has_admission), heeds_tails);
+    let next = StoredDistrustReason::at_start(
+        stored,
+        (cluster.is_some() && is_torn, has_admission),
+        heeds_tails,
+    );
     if next.is_some() != stored.is_some() {
         write_doubt(disk, next, None, None)?;
     }
-    let doubt = next.map(StoredDoubt::doubt).or(options.doubt.filter(|_| cluster.is_none()));
+    let doubt =
+        next.map(StoredDistrustReason::doubt).or(options.doubt.filter(|_| cluster.is_none()));
     if heeds_tails {
         disk.log().guard_tail();
     }
@@ -62,7 +66,7 @@ pub fn write_superseded(
 /// `admission` the position of the log entry that admitted it in place of a lost store.
 pub fn write_doubt(
     disk: &Disk,
-    doubt: Option<StoredDoubt>,
+    doubt: Option<StoredDistrustReason>,
     own: Option<Generation>,
     admission: Option<Position>,
 ) -> Result<(), StoreError> {
@@ -87,19 +91,19 @@ mod tests {
     use storage::SimulatedDirectory;
 
     use super::*;
-    use crate::repair::reports::Doubt;
+    use crate::repair::reports::DistrustReason;
 
     #[test]
     fn a_new_store_whose_log_has_its_admission_counts_as_torn() {
         let admission = Some((2, 10));
         for (self_repair, last, expected) in [
-            (SelfRepair::On, Some((2, 9)), Some(Doubt::Emptied)),
-            (SelfRepair::On, admission, Some(Doubt::Torn)),
-            (SelfRepair::Off, Some((2, 9)), Some(Doubt::Emptied)),
+            (SelfRepair::On, Some((2, 9)), Some(DistrustReason::Emptied)),
+            (SelfRepair::On, admission, Some(DistrustReason::Torn)),
+            (SelfRepair::Off, Some((2, 9)), Some(DistrustReason::Emptied)),
             (SelfRepair::Off, admission, None),
         ] {
             let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
-            write_doubt(&disk, Some(StoredDoubt::Emptied), None, admission).unwrap();
+            write_doubt(&disk, Some(StoredDistrustReason::Emptied), None, admission).unwrap();
             let repair = first_condition(
                 &disk,
                 Options { self_repair, ..Options::default() },

@@ -13,18 +13,18 @@ use super::{put_fact, read_fact};
 use crate::format::Formatted;
 use crate::state_machine::state::{Applied, Members};
 use crate::state_machine::v3_rows::{Current, add_rows};
-use crate::storage::log::{Belonging, CHUNK_BYTES};
+use crate::storage::log::{CHUNK_BYTES, ClusterRecord};
 use crate::types::{LogId, Member, membership_of};
 
 const STATE: u32 = 0;
 
 /// Fills a disk that no replica has opened yet.
-pub struct Seeding {
+pub struct StoreBuilder {
     disk: Disk,
     writes: Writes,
 }
 
-impl Seeding {
+impl StoreBuilder {
     /// Sets the newest feature level, as for any new cluster. Rows already on `disk` are kept.
     pub fn new(disk: Disk) -> Result<Self, StoreError> {
         let mut writes = Writes::default();
@@ -34,7 +34,7 @@ impl Seeding {
         if !disk.states().contains(&STATE) {
             disk.create_state(STATE)?;
         }
-        Ok(Seeding { disk, writes: Writes::default() })
+        Ok(StoreBuilder { disk, writes: Writes::default() })
     }
 
     /// Drains rows of the v3 keyspace from `rows` into the store.
@@ -59,7 +59,7 @@ impl Seeding {
         self.flush(Durability::Now)
     }
 
-    /// Makes the rows the first state of a cluster with these members. Call [`Seeding::belong`]
+    /// Makes the rows the first state of a cluster with these members. Call [`StoreBuilder::belong`]
     /// next. All members that do this must have the same rows.
     ///
     /// # Panics
@@ -85,7 +85,7 @@ impl Seeding {
     pub fn belong(disk: &Disk, cluster: ClusterId, nonce: Nonce) -> Result<(), StoreError> {
         let mut writes = Writes::default();
         put_fact(&mut writes, fact::NONCE, &nonce);
-        put_fact(&mut writes, fact::CLUSTER, &Belonging { cluster, founders: BTreeMap::new() });
+        put_fact(&mut writes, fact::CLUSTER, &ClusterRecord { cluster, founders: BTreeMap::new() });
         disk.commit(writes, Durability::Now)
     }
 

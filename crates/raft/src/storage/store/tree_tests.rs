@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kv::v2::Operation::{Create, CreateInOrder, Delete, Set, Update};
 use kv::v2::{ErrorCode, Event, Failure, Operation, Write};
-use kv::{Key, Refusal, RequestId, Scope, Submission};
+use kv::{Key, RequestError, RequestId, Scope, Submission};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -65,7 +65,7 @@ fn apply(store: &mut Store, commands: &[Command]) {
 
 /// Applies a write and returns what a leader would respond.
 fn ask(store: &mut Store, write: &Write) -> Result<Event, Failure> {
-    let mut resident = Resident::load(&store.disk, 0).unwrap();
+    let mut resident = CachedRows::load(&store.disk, 0).unwrap();
     let mut rows = Transaction::new(&store.state, &store.state.summary(), &mut resident, None);
     let result = kv::tree::write(&mut rows, write, true).unwrap();
     apply(store, &[Command::Write(write.clone())]);
@@ -133,7 +133,7 @@ fn retries_get_their_first_result_even_after_a_recursive_delete() {
     let first = writes.each_ref().map(|write| ask(&mut store, write).unwrap());
     assert_eq!(writes.each_ref().map(|write| ask(&mut store, write).unwrap()), first);
     let other_ttl = request(Update, "d/k", "refresh ttl=8 id=b");
-    assert_eq!(ask(&mut store, &other_ttl), Err(Refusal::IdReused.into()));
+    assert_eq!(ask(&mut store, &other_ttl), Err(RequestError::IdReused.into()));
     let as_command = Submission::new(writes[0].command(), writes[0].request_id.clone());
     apply(&mut store, &[Command::Submit(key("d/k"), as_command)]);
     assert_eq!(store.state.summary().applied.changes, 5);

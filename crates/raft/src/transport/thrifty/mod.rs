@@ -55,8 +55,8 @@ pub struct Thrifty {
 
 #[derive(Default)]
 struct Follower {
-    entries: Pace,
-    heartbeats: Pace,
+    entries: ResponseTime,
+    heartbeats: ResponseTime,
     last_heartbeat: Option<Instant>,
     /// The round trips of its latest heartbeats.
     heartbeat_times: Recent,
@@ -73,7 +73,7 @@ struct Follower {
 
 /// How quickly a follower responds to one kind of message.
 #[derive(Default)]
-struct Pace {
+struct ResponseTime {
     /// When the message that is in flight was sent.
     owes_since: Option<Instant>,
     /// The last round trip, or `None` if the last message got no response.
@@ -82,7 +82,7 @@ struct Pace {
     is_resting: bool,
 }
 
-impl Pace {
+impl ResponseTime {
     fn is_prompt(&self, now: Instant) -> bool {
         !self.is_resting
             && self.owes_since.is_none_or(|since| now.duration_since(since) < MAX_DELAY)
@@ -242,7 +242,7 @@ impl Thrifty {
         let mut followers = lock(&self.followers);
         let follower = followers.entry(append.to).or_default();
         let took = answer.map(|_| now.duration_since(append.began));
-        follower.entries = Pace { took, ..Pace::default() };
+        follower.entries = ResponseTime { took, ..ResponseTime::default() };
         let may_rest = matches!(answer, Some(AppendResponse::Success)) && bytes < LARGE_BYTES;
         follower.rest = may_rest.then(|| (append.began + self.rest, append.committed));
         if let (Some(AppendResponse::Success), Some(term)) = (answer, append.entries_term) {

@@ -6,7 +6,7 @@ mod renewals;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use kv::Refusal;
+use kv::RequestError;
 
 use super::*;
 use crate::pipeline::{Clock, Ended, Node, Output, Pause, Pipeline, Response, Start};
@@ -51,8 +51,8 @@ fn key(ttl_ms: Option<u64>) -> State {
     State { value: Some("1".into()), index: 1, ttl_ms }
 }
 
-fn unknown() -> Result<Reply, Refusal> {
-    Err(Refusal::Unknown(String::new()))
+fn unknown() -> Result<Reply, RequestError> {
+    Err(RequestError::Unknown(String::new()))
 }
 
 /// The reply to a request, or `None` if it has to wait.
@@ -91,7 +91,7 @@ impl Connection {
             shown.extend(replies.map(|((), response)| match response {
                 Response::Result(Ok(reply)) if reply == WITHDRAWN => "withdrawn".into(),
                 Response::Result(Ok(reply)) | Response::Known(reply) => show(&reply),
-                Response::Result(Err(Refusal::Unknown(_))) => "?".into(),
+                Response::Result(Err(RequestError::Unknown(_))) => "?".into(),
                 Response::Result(Err(_)) | Response::Dropped => "!".into(),
             }));
         }
@@ -113,7 +113,12 @@ impl Connection {
         self.replies()
     }
 
-    fn fail(&mut self, lines: &str, result: Result<Reply, Refusal>, after: Duration) -> String {
+    fn fail(
+        &mut self,
+        lines: &str,
+        result: Result<Reply, RequestError>,
+        after: Duration,
+    ) -> String {
         let (number, _) = self.start(lines).unwrap();
         self.clock.advance(after);
         self.pipeline.on_ended(number, result.into());
@@ -147,7 +152,7 @@ fn a_first_ttl_runs_when_everything_else_is_withdrawn() {
     let troubles: [fn(&mut Connection); 3] = [
         |it| it.pipeline.on_client_gone(),
         |it| it.clock.pause(),
-        |it| drop(it.fail("GET other", Err(Refusal::Overloaded), TIMEOUT)),
+        |it| drop(it.fail("GET other", Err(RequestError::Overloaded), TIMEOUT)),
     ];
     for (trouble, is_key_order) in troubles.into_iter().flat_map(|it| [(it, false), (it, true)]) {
         let mut connection = Connection::new(is_key_order);
@@ -281,9 +286,12 @@ fn replies_wait_for_earlier_ones_and_a_dropped_read_is_repeated() {
 fn wait_confirms_nothing_after_an_unknown_outcome() {
     for is_key_order in [false, true] {
         let mut connection = Connection::new(is_key_order);
-        for (result, replicas) in
-            [(Ok(Reply::OK), 2), (Err(Refusal::Overloaded), 2), (unknown(), 0), (Ok(Reply::OK), 2)]
-        {
+        for (result, replicas) in [
+            (Ok(Reply::OK), 2),
+            (Err(RequestError::Overloaded), 2),
+            (unknown(), 0),
+            (Ok(Reply::OK), 2),
+        ] {
             connection.fail("SET k 1", result, Duration::ZERO);
             assert_eq!(connection.pipeline.confirmed_replicas(3), Reply::Integer(replicas));
         }

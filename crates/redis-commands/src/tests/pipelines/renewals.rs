@@ -126,7 +126,7 @@ fn an_attempt_is_repeated_in_its_turn_only_if_it_had_no_effect() {
         (Ok(Reply::Integer(1)), Some(":1")),
         (unknown(), Some("?")),
         (Ok(WITHDRAWN), None),
-        (Err(Refusal::Overloaded), None),
+        (Err(RequestError::Overloaded), None),
     ] {
         let mut connection = Connection::new(false);
         connection.read_ahead(&["DEL other", "PEXPIRE k 5000"]);
@@ -152,7 +152,7 @@ fn queued_commands_are_stale_after_a_pause_or_behind_a_timeout() {
         } else {
             connection.clock.advance(TIMEOUT)
         }
-        let result = if is_pause { Ok(Reply::OK) } else { Err(Refusal::Overloaded) };
+        let result = if is_pause { Ok(Reply::OK) } else { Err(RequestError::Overloaded) };
         connection.pipeline.on_ended(first, result.into());
         connection.replies();
         connection.clock.advance(Duration::from_secs(1));

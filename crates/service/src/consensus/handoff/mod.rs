@@ -21,7 +21,7 @@ use std::thread::{self, ThreadId};
 use futures::{Stream, StreamExt};
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use self::pace::{Counted, InFlight, MAX_WAIT, Pace};
+use self::pace::{BatchPacer, Counted, InFlight, MAX_WAIT};
 
 thread_local! {
     static THREAD: ThreadId = thread::current().id();
@@ -32,7 +32,7 @@ thread_local! {
 pub fn channel<T>() -> (Handoff<T>, Inbox<T>) {
     let state = Queued { items: Vec::new(), wanted: 1, receiver: None, is_closed: false };
     let (home, in_flight) = (THREAD.with(|id| *id), InFlight::default());
-    let pace = Pace::new(in_flight.clone());
+    let pace = BatchPacer::new(in_flight.clone());
     let queue = Arc::new(Queue { home, in_flight, state: Mutex::new(state) });
     (Handoff(queue.clone()), Inbox { queue, pace, timer: None })
 }
@@ -91,10 +91,10 @@ impl<T: Send + 'static> Handoff<T> {
 
 /// The receiving end of a queue: an endless stream of nonempty batches of the items that arrived.
 ///
-/// While many requests of other threads are in flight, it waits for a larger batch: see `Pace`.
+/// While many requests of other threads are in flight, it waits for a larger batch: see `BatchPacer`.
 pub struct Inbox<T> {
     queue: Arc<Queue<T>>,
-    pace: Pace,
+    pace: BatchPacer,
     /// Limits the wait for a larger batch.
     timer: Option<Pin<Box<Sleep>>>,
 }

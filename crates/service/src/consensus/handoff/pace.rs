@@ -51,14 +51,14 @@ impl Drop for Counted {
     }
 }
 
-pub(super) struct Pace {
+pub(super) struct BatchPacer {
     in_flight: InFlight,
     peak: usize,
 }
 
-impl Pace {
-    pub fn new(in_flight: InFlight) -> Pace {
-        Pace { in_flight, peak: 0 }
+impl BatchPacer {
+    pub fn new(in_flight: InFlight) -> BatchPacer {
+        BatchPacer { in_flight, peak: 0 }
     }
 
     /// Records that a batch is taken, and returns how many requests the next batch waits for.
@@ -79,13 +79,13 @@ impl Pace {
 mod tests {
     use super::*;
 
-    fn enter(pace: &Pace, requests: usize) -> Vec<Counted> {
+    fn enter(pace: &BatchPacer, requests: usize) -> Vec<Counted> {
         (0..requests).map(|_| pace.in_flight.enter()).collect()
     }
 
     #[test]
     fn batches_follow_the_load() {
-        let mut pace = Pace::new(InFlight::default());
+        let mut pace = BatchPacer::new(InFlight::default());
         for (requests, size) in [(1, 1), (MIN_IN_FLIGHT - 1, 1), (1000, MAX_SIZE)] {
             let _requests = enter(&pace, requests);
             assert_eq!(pace.next_size(), size);
@@ -97,7 +97,7 @@ mod tests {
 
     #[test]
     fn slow_requests_delay_only_one_batch() {
-        let mut pace = Pace::new(InFlight::default());
+        let mut pace = BatchPacer::new(InFlight::default());
         let slow = enter(&pace, 100);
         assert!(pace.next_size() > 1);
         pace.forget();

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use health::capacity::Account;
+use health::capacity::ResourceAccount;
 use mvcc::{Growth, Written};
 use os::lock;
 
@@ -56,7 +56,7 @@ impl Amount {
     }
 
     /// The amount without the history that is compacted already, or that `fit` will discard.
-    fn lasting_bytes(self, account: &Account) -> u64 {
+    fn lasting_bytes(self, account: &ResourceAccount) -> u64 {
         match account.fits_history {
             true => self.live_bytes,
             false => self.stored_bytes.min(self.live_bytes + account.quota.history_bytes),
@@ -98,7 +98,7 @@ impl Drop for InFlight {
 impl QuotaUsers {
     /// Assumes for ten minutes that these users have lately written, if half of the quota is used.
     /// A member that has just started does not know, and a leak that it had stopped is still trying.
-    pub fn presume(&mut self, account: &Account, names: impl Iterator<Item = String>) {
+    pub fn presume(&mut self, account: &ResourceAccount, names: impl Iterator<Item = String>) {
         let history_bytes = account.quota.history_bytes + account.tombstone_quota_bytes;
         let used_bytes =
             account.quota.live_bytes + if account.fits_history { 0 } else { history_bytes };
@@ -126,7 +126,7 @@ impl QuotaUsers {
     }
 
     /// Follows the use of the quota, and lets the amounts decay. Call it periodically.
-    pub fn tick(&mut self, now: Duration, account: &Account) {
+    pub fn tick(&mut self, now: Duration, account: &ResourceAccount) {
         self.note_use(account);
         if now < self.decayed_at + DECAY_INTERVAL {
             return;
@@ -140,7 +140,7 @@ impl QuotaUsers {
         }
     }
 
-    fn note_use(&mut self, account: &Account) {
+    fn note_use(&mut self, account: &ResourceAccount) {
         if account.scarce_quota_bytes(0).is_none() {
             self.users.values_mut().for_each(|user| user.added_while_scarce = Amount::default());
         }
@@ -153,7 +153,7 @@ impl QuotaUsers {
 
     /// Decides on a write. The caller must create an [`InFlight`] for an admitted one.
     /// Each of the cluster's `members` may have admitted as many writes as this one.
-    pub fn admit(&mut self, account: &Account, members: u64, write: Write) -> Verdict {
+    pub fn admit(&mut self, account: &ResourceAccount, members: u64, write: Write) -> Verdict {
         self.note_use(account);
         if self.must_yield(account, 0, write, write.bytes) {
             // Without this, the decay would let a persistent user take the rest piece by piece.
@@ -183,7 +183,13 @@ impl QuotaUsers {
 
     /// Whether the write must give way, if each write in flight counts `copies` times, and its user
     /// is charged `charge_bytes` for it.
-    fn must_yield(&self, account: &Account, copies: u64, write: Write, charge_bytes: u64) -> bool {
+    fn must_yield(
+        &self,
+        account: &ResourceAccount,
+        copies: u64,
+        write: Write,
+        charge_bytes: u64,
+    ) -> bool {
         let own = self.users.get(write.user).copied().unwrap_or_default();
         // Unless `fit` discards them, the tombstones that will end a leak need room too.
         let tombstone_bytes = if account.fits_history { 0 } else { account.tombstone_quota_bytes };

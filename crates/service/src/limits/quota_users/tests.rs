@@ -5,13 +5,13 @@ const MB: u64 = 1_000_000;
 /// One member with a quota of 100 MB, which applies each admitted write immediately.
 struct Member {
     users: QuotaUsers,
-    account: Account,
+    account: ResourceAccount,
     now: Duration,
 }
 
 impl Member {
     fn new(fits_history: bool) -> Member {
-        let mut account = Account { fits_history, ..Account::default() };
+        let mut account = ResourceAccount { fits_history, ..ResourceAccount::default() };
         account.quota.limit_bytes = Some(100 * MB);
         Member { users: QuotaUsers::default(), account, now: Duration::ZERO }
     }

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
-use kv::Refusal;
+use kv::RequestError;
 use os::lock;
 use raft::ShortcutBug;
 use serde_json::{Value, json};
@@ -199,7 +199,7 @@ impl Budget {
         self: &Arc<Self>,
         bytes: usize,
         deadline: Instant,
-    ) -> Result<Reservation, Refusal> {
+    ) -> Result<Reservation, RequestError> {
         self.reserve_with_pool(bytes, bytes, deadline).await
     }
 
@@ -209,7 +209,7 @@ impl Budget {
         bytes: usize,
         pooled_bytes: usize,
         deadline: Instant,
-    ) -> Result<Reservation, Refusal> {
+    ) -> Result<Reservation, RequestError> {
         let mut reservation = self.reserve_own(bytes, deadline).await?;
         if let Some(pool) = self.pool().filter(|_| pooled_bytes > 0) {
             reservation.pooled = Some(pool.reserve_own(pooled_bytes, deadline).await?.into());
@@ -226,7 +226,7 @@ impl Budget {
         self: &Arc<Self>,
         bytes: usize,
         deadline: Instant,
-    ) -> Result<Reservation, Refusal> {
+    ) -> Result<Reservation, RequestError> {
         let mut reservation = self.nothing();
         if reservation.try_resize_own(bytes) || reservation.try_borrow(bytes) {
             return Ok(reservation);
@@ -316,7 +316,7 @@ impl Budget {
     }
 
     /// Counts a request as rejected because this budget is used up, and returns its error.
-    pub fn reject(&self) -> Refusal {
+    pub fn reject(&self) -> RequestError {
         self.queue.reject()
     }
 
@@ -394,9 +394,9 @@ mod tests {
             waiters.push(Box::pin(budget.reserve(60 * KIB, deadline)));
             assert!(poll!(waiters.last_mut().unwrap()).is_pending());
         }
-        assert_eq!(budget.reserve(KIB, deadline).await.err(), Some(Refusal::Overloaded));
+        assert_eq!(budget.reserve(KIB, deadline).await.err(), Some(RequestError::Overloaded));
         assert!(Instant::now() < deadline);
-        assert_eq!(waiters.pop().unwrap().await.err(), Some(Refusal::Overloaded));
+        assert_eq!(waiters.pop().unwrap().await.err(), Some(RequestError::Overloaded));
         assert!(Instant::now() >= deadline);
         drop(waiters);
         assert_eq!((budget.queue.waiting(), budget.queue.rejected()), (0, 2));

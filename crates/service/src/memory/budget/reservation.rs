@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kv::Refusal;
+use kv::RequestError;
 use tokio::time::Instant;
 
 use super::{Budget, UNIT_BYTES, large_units};
@@ -75,7 +75,7 @@ impl Reservation {
         mut self,
         bytes: usize,
         deadline: Instant,
-    ) -> Result<Self, Refusal> {
+    ) -> Result<Self, RequestError> {
         self.shrink_to(0);
         let is_pooled = self.is_pooled;
         let pooled_bytes = if is_pooled { bytes } else { 0 };

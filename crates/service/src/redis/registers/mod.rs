@@ -11,7 +11,7 @@ use futures::future::LocalBoxFuture;
 use health::capacity::Cost;
 use identity::{FeatureLevel, RestoreMark};
 use kv::v2::Ttl;
-use kv::{Answer, Command, Key, MAX_VALUE_BYTES, Record, Refusal, Submission};
+use kv::{Command, Key, KeyResponse, MAX_VALUE_BYTES, Record, RequestError, Submission};
 use redis_commands::{State, Swap, Write};
 
 use self::translation::Translation;
@@ -47,7 +47,7 @@ pub trait Proposers: Send + Sync {
     fn index_floor(&self) -> u64;
 
     /// Reads from a quorum without a permit, and so learns the feature level and the restore state.
-    fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), Refusal>>;
+    fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), RequestError>>;
 
     /// Runs an operation. It may take effect even if the future is dropped.
     fn run(
@@ -55,7 +55,7 @@ pub trait Proposers: Send + Sync {
         key: Key,
         operation: Operation,
         admission: Admission,
-    ) -> LocalBoxFuture<'_, Result<(Answer, Leases), Refusal>>;
+    ) -> LocalBoxFuture<'_, Result<(KeyResponse, Leases), RequestError>>;
 }
 
 /// The keys of a CASPaxos cluster, as one node serves them.
@@ -81,7 +81,7 @@ impl Registers {
     }
 
     /// A linearizable read.
-    pub async fn read(&self, key: Key) -> Result<State, Refusal> {
+    pub async fn read(&self, key: Key) -> Result<State, RequestError> {
         Ok(self.run(key, Command::Get.into(), 0).await?.1)
     }
 
@@ -91,7 +91,7 @@ impl Registers {
         key: Key,
         expected: Option<u64>,
         write: Write,
-    ) -> Result<Swap, Refusal> {
+    ) -> Result<Swap, RequestError> {
         let bytes = value_bytes(&write)?;
         let accountant = &self.admitter.context.accountant;
         let estimate = match expected {
@@ -124,7 +124,7 @@ impl Registers {
         key: Key,
         size_bytes: usize,
         change: impl Fn(State, u64) -> Option<Write> + Send + Sync + 'static,
-    ) -> Result<(State, State), Refusal> {
+    ) -> Result<(State, State), RequestError> {
         let accountant = &self.admitter.context.accountant;
         let name_bytes = key.as_str().len();
         let mut absent = None;
@@ -168,20 +168,20 @@ impl Registers {
 
     /// Whether this node reaches a quorum and may serve registers. It takes no permit, since
     /// overload says nothing about either.
-    pub async fn probe(&self) -> Result<(), Refusal> {
+    pub async fn probe(&self) -> Result<(), RequestError> {
         self.admitter.check_open()?;
         self.proposers()?.catch_up().await?;
         self.check()
     }
 
     /// Fails if the feature level is too low or a restore is running, as far as this node knows.
-    pub(crate) fn check(&self) -> Result<(), Refusal> {
+    pub(crate) fn check(&self) -> Result<(), RequestError> {
         let (level, mut mark) = self.proposers()?.level_and_mark();
-        level.require(NEEDED_LEVEL).map_err(|too_low| Refusal::Failed(too_low.to_string()))?;
+        level.require(NEEDED_LEVEL).map_err(|too_low| RequestError::Failed(too_low.to_string()))?;
         if self.awaits_restore {
             mark = mark.max(RestoreMark::AWAITED);
         }
-        if mark.admits(None) { Ok(()) } else { Err(Refusal::Failed(mark.rejection().into())) }
+        if mark.admits(None) { Ok(()) } else { Err(RequestError::Failed(mark.rejection().into())) }
     }
 
     /// Returns the states before and after the operation.
@@ -190,10 +190,12 @@ impl Registers {
         key: Key,
         operation: Operation,
         bytes: usize,
-    ) -> Result<(State, State), Refusal> {
+    ) -> Result<(State, State), RequestError> {
         let proposers = self.proposers()?;
         if key.is_reserved() {
-            return Err(Refusal::Failed("keys that start with a NUL byte are reserved".into()));
+            return Err(RequestError::Failed(
+                "keys that start with a NUL byte are reserved".into(),
+            ));
         }
         let admission = match operation {
             Operation::Command(_, it, _) if it.is_refresh() => {
@@ -207,7 +209,8 @@ impl Registers {
             self.check()?;
         }
         let is_read = matches!(&operation, Operation::Command(it, ..) if it.is_read());
-        let (Answer { outcome, .. }, leases) = proposers.run(key, operation, admission).await?;
+        let (KeyResponse { outcome, .. }, leases) =
+            proposers.run(key, operation, admission).await?;
         // Recheck: proposers let reads pass during a restore, and this one may have revealed it.
         if is_read {
             self.check()?;
@@ -224,8 +227,8 @@ impl Registers {
         self.proposers.as_ref().is_some_and(|it| it.level_and_mark().0 >= DEADLINE_LEVEL)
     }
 
-    fn proposers(&self) -> Result<&dyn Proposers, Refusal> {
-        let missing = || Refusal::Failed("this node has no CASPaxos proposer".into());
+    fn proposers(&self) -> Result<&dyn Proposers, RequestError> {
+        let missing = || RequestError::Failed("this node has no CASPaxos proposer".into());
         self.proposers.as_deref().ok_or_else(missing)
     }
 }
@@ -263,10 +266,10 @@ fn cost_between(name_bytes: usize, before: &State, after: &State) -> Cost {
 }
 
 /// The size of the value that a write stores. Fails if that exceeds `MAX_VALUE_BYTES`.
-fn value_bytes(write: &Write) -> Result<usize, Refusal> {
+fn value_bytes(write: &Write) -> Result<usize, RequestError> {
     match write {
         Write::Set(value, _) if value.len() > MAX_VALUE_BYTES => {
-            Err(Refusal::TooLarge(format!("the value is longer than {MAX_VALUE_BYTES} bytes")))
+            Err(RequestError::TooLarge(format!("the value is longer than {MAX_VALUE_BYTES} bytes")))
         }
         Write::Set(value, _) => Ok(value.len()),
         Write::Renew(_) | Write::Delete => Ok(0),

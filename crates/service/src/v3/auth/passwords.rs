@@ -34,7 +34,7 @@ pub(crate) struct Passwords {
     context: Arc<Context>,
     cost: u32,
     threads: Limit,
-    known: Arc<Mutex<Known>>,
+    known: Arc<Mutex<VerificationCache>>,
     digest_key: Key,
     hasher: RandomState,
 }
@@ -42,12 +42,12 @@ pub(crate) struct Passwords {
 /// Cached results, keyed by a digest of hash and password. HTTP clients send their password with
 /// every request, and clients with an old password keep trying it.
 #[derive(Default)]
-struct Known {
+struct VerificationCache {
     right: HashSet<Vec<u8>>,
     wrong: HashSet<Vec<u8>>,
 }
 
-impl Known {
+impl VerificationCache {
     fn is_right(&self, digest: &[u8]) -> Option<bool> {
         let is_right = self.right.contains(digest);
         (is_right || self.wrong.contains(digest)).then_some(is_right)

@@ -30,11 +30,11 @@ type Signature = [u8; 32];
 pub(crate) struct Tokens {
     pub member: ReplicaId,
     ttl: Duration,
-    uses: Mutex<Uses>,
+    uses: Mutex<TokenUses>,
 }
 
 #[derive(Default)]
-struct Uses {
+struct TokenUses {
     last: HashMap<Signature, Instant>,
     pruned: Option<Instant>,
 }

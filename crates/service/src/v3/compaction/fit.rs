@@ -18,9 +18,9 @@ pub(crate) const INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) const QUOTA_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Resets `awaited_bytes` when a write stops waiting for quota. Other waiting writes set it again.
-struct Awaited<'a>(&'a AtomicU64);
+struct QuotaWait<'a>(&'a AtomicU64);
 
-impl Drop for Awaited<'_> {
+impl Drop for QuotaWait<'_> {
     fn drop(&mut self) {
         self.0.store(0, SeqCst);
     }
@@ -96,7 +96,7 @@ impl V3 {
     pub(crate) async fn await_quota(&self, proposal: &Proposal) -> Result<(), Error> {
         let deadline = Instant::now() + QUOTA_TIMEOUT;
         let bytes = proposal.size_bytes() as u64;
-        let awaited = Awaited(&self.member.awaited_bytes);
+        let awaited = QuotaWait(&self.member.awaited_bytes);
         while self.exceeds_quota(proposal) {
             let status = self.status();
             // Each deleted key that a compaction has kept counts as two versions.

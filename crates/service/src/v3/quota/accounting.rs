@@ -1,7 +1,7 @@
 //! Accounts for the memory, disk and quota used by a Raft member's data and commands.
 
 use etcd_proto::Error;
-use health::capacity::{Account, Cost, Role, Shortage, Usage};
+use health::capacity::{Cost, ResourceAccount, Role, Shortage, Usage};
 use mvcc::{Command, Proposal, Status};
 use os::lock;
 
@@ -12,7 +12,7 @@ const MAX_LOOKUPS: usize = 256;
 
 impl V3 {
     /// Records the data's current size in the node's account.
-    pub fn count_data(&self) -> Account {
+    pub fn count_data(&self) -> ResourceAccount {
         let state = self.replica().state();
         let status = self.status();
         let (_, data_bytes) = self.replica().state_sizes();
@@ -60,13 +60,13 @@ impl V3 {
     }
 
     /// An account of the quota alone, which is more current than the node's account.
-    pub(crate) fn quota_account(&self) -> Account {
+    pub(crate) fn quota_account(&self) -> ResourceAccount {
         let status = self.status();
-        Account {
+        ResourceAccount {
             quota: self.quota_usage(status),
             tombstone_quota_bytes: status.tombstone_bytes,
             fits_history: self.fits_history(),
-            ..Account::default()
+            ..ResourceAccount::default()
         }
     }
 }

@@ -15,7 +15,7 @@ use etcd_proto::Error;
 use etcd_proto::watch_request::RequestUnion;
 use foldhash::HashMap;
 use mvcc::Changes;
-use mvcc::watch::{Common, Counts, Delivery, Fetch, Hub, Limits, Page, Response, StreamId};
+use mvcc::watch::{Counts, Delivery, Fetch, Hub, Limits, Page, Response, SharedCounters, StreamId};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -37,7 +37,7 @@ pub(super) type Batch = Result<Vec<Response>, Error>;
 
 /// The state shared by all hubs of a member.
 pub(crate) struct Shared {
-    pub common: Common,
+    pub common: SharedCounters,
     pub pages: Pages,
     pub limits: Limits,
     pub bug: Option<mvcc::Bug>,

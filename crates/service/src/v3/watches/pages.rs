@@ -10,7 +10,7 @@ use etcd_proto::Error;
 use mvcc::over_budget;
 use mvcc::watch::{Fetch, Page};
 use raft::State;
-use storage::Ledger;
+use storage::SharedAccount;
 use tokio::time::Instant;
 
 use crate::clients::{Limit, Transfer};
@@ -34,13 +34,13 @@ fn pooled_bytes(page_bytes: usize, encoding: Encoding) -> usize {
 
 /// Holds a page's memory until its last event has been sent. If others wait for that memory, a
 /// connection that reads its pages slowly is closed.
-struct Unsent {
+struct PageReservation {
     _memory: Reservation,
     transfer: Transfer,
     bytes: usize,
 }
 
-impl Drop for Unsent {
+impl Drop for PageReservation {
     fn drop(&mut self) {
         self.transfer.advance(self.bytes);
     }
@@ -49,7 +49,7 @@ impl Drop for Unsent {
 fn with_memory(mut page: Page, memory: Reservation, encoding: Encoding) -> Page {
     let bytes = page.size_bytes();
     let transfer = Transfer::pinning(pooled_bytes(bytes, encoding));
-    page.attach(Unsent { _memory: memory, transfer, bytes });
+    page.attach(PageReservation { _memory: memory, transfer, bytes });
     page
 }
 
@@ -68,7 +68,7 @@ impl Pages {
         Pages { context, state, small_reads, large_read }
     }
 
-    pub(crate) fn ledger(&self) -> &Ledger {
+    pub(crate) fn ledger(&self) -> &SharedAccount {
         &self.context.accountant.ledger
     }
 

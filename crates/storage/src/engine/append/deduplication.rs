@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::engine::format::record::Change;
 use crate::engine::format::reference::Reference;
-use crate::engine::index::Place;
+use crate::engine::index::RecordLocation;
 
 /// Shorter parts are not worth a reference.
 const MIN_PART_BYTES: usize = 64;
@@ -33,17 +33,17 @@ pub struct Match {
 /// The offered byte strings of one segment with their offsets, oldest first. Each is referenced at
 /// most once, so the live data, with references resolved, is at most twice the segment's size.
 #[derive(Default)]
-pub struct Offers {
+pub struct RecentValues {
     segment: u32,
     parts: VecDeque<(Bytes, u32)>,
     size_bytes: usize,
 }
 
-impl Offers {
+impl RecentValues {
     /// Remembers those `parts` that are slices of the value which was written at `place`.
-    pub fn add(&mut self, change: &Change<'_>, place: Place, parts: &[Bytes]) {
+    pub fn add(&mut self, change: &Change<'_>, place: RecordLocation, parts: &[Bytes]) {
         if place.segment != self.segment {
-            *self = Offers { segment: place.segment, ..Offers::default() };
+            *self = RecentValues { segment: place.segment, ..RecentValues::default() };
         }
         let Change::Put { value, .. } = change else { return };
         for part in parts.iter().filter(|part| part.len() >= MIN_PART_BYTES) {

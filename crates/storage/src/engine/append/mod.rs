@@ -14,7 +14,7 @@ use std::sync::{
 };
 use std::time::{Duration, Instant};
 
-use crate::engine::append::deduplication::{Match, Offers};
+use crate::engine::append::deduplication::{Match, RecentValues};
 use crate::engine::error::Error;
 use crate::engine::file_system::displacement::Displacement;
 use crate::engine::file_system::{Directory, File};
@@ -23,7 +23,7 @@ use crate::engine::format::record::Change;
 use crate::engine::format::segment;
 use crate::engine::format::segment::FrameLink;
 use crate::engine::format::segment_index::{Sizes, Unindexed};
-use crate::engine::index::{Garbage, Index, Place};
+use crate::engine::index::{Garbage, Index, RecordLocation};
 use crate::engine::maintenance::throttle::Throttle;
 use crate::engine::planted::Bug;
 use crate::engine::read::shared_state::{FrameBytes, Readable};
@@ -79,7 +79,7 @@ pub struct Shared {
     /// Whether there was a read since the maintenance thread last checked.
     pub has_readers: AtomicBool,
     /// Recently written bytes that later values may refer to. Lock it before `state`.
-    pub offers: Mutex<Offers>,
+    pub offers: Mutex<RecentValues>,
     /// Called by the worker once the log has failed.
     pub on_failure: OnceLock<Box<dyn Fn(Error) + Send + Sync>>,
     /// Called with the duration of each sync and maintenance step.
@@ -145,7 +145,7 @@ pub struct Frame {
 }
 
 /// The error for an append that exceeds the preallocated space.
-pub struct NoRoom;
+pub struct NoSpace;
 
 impl State {
     /// Appends changes in memory, and returns their frame's sequence number and their places.
@@ -155,7 +155,7 @@ impl State {
         changes: &[Change<'_>],
         matches: &[Match],
         log: (u64, u32),
-    ) -> Result<(u64, Vec<Place>), NoRoom> {
+    ) -> Result<(u64, Vec<RecordLocation>), NoSpace> {
         let (log_id, segment_bytes) = log;
         let size_bytes: usize = changes.iter().map(Change::size_bytes).sum();
         // The end of a frame at `offset` that holds `bytes` plus these changes.
@@ -174,7 +174,7 @@ impl State {
             _ => (self.segment + 1, end(0, 0)),
         };
         if (segment, end as u32) > self.room {
-            return Err(NoRoom);
+            return Err(NoSpace);
         }
         if is_new {
             if segment > self.segment {
@@ -202,7 +202,7 @@ impl State {
                 Some(it) => change.write_referring(&it.reference, bytes, segment, offset),
                 None => change.write(bytes, segment, offset),
             }
-            let place = Place::new(segment, offset, change.size_bytes() as u32);
+            let place = RecordLocation::new(segment, offset, change.size_bytes() as u32);
             frame.size_bytes = bytes.len();
             places.push(place);
         }
@@ -324,9 +324,9 @@ impl Shared {
     pub fn publish_appended(
         &self,
         state: &mut State,
-        (changes, places): (&[Change<'_>], &[Place]),
+        (changes, places): (&[Change<'_>], &[RecordLocation]),
         prepare: fn(&mut Index, &mut Garbage),
-        enter: impl Fn(&mut Index, &Change<'_>, Place, &mut Garbage) -> Option<Range<u32>>,
+        enter: impl Fn(&mut Index, &Change<'_>, RecordLocation, &mut Garbage) -> Option<Range<u32>>,
     ) {
         let mut unindexed = state.unindexed.remove(&state.segment).expect("the segment is active");
         self.publish(state, |index, garbage| {

@@ -26,11 +26,11 @@ impl Displacement {
 
 /// The results of the periodic checks so far.
 #[derive(Default)]
-pub struct Sightings {
+pub struct DirectoryChecks {
     was_missing: bool,
 }
 
-impl Sightings {
+impl DirectoryChecks {
     /// Takes the result of a check, and returns whether the log is displaced, if that is certain.
     /// It takes two checks in a row, because a path is briefly missing while a link is replaced.
     pub fn judge(&mut self, is_in_place: Option<bool>) -> Option<bool> {
@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn one_miss_or_an_error_changes_nothing() {
-        let mut sightings = Sightings::default();
+        let mut sightings = DirectoryChecks::default();
         for (is_in_place, is_displaced) in [
             (Some(false), None),
             (Some(true), Some(false)),

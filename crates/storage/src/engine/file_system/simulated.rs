@@ -11,7 +11,7 @@ use crate::engine::format::frame::{PHYSICAL_SECTOR, SECTOR};
 use crate::engine::planted::Bug;
 
 /// The simulation's source of randomness. It returns a number below its argument.
-pub type Dice<'a> = &'a mut dyn FnMut(usize) -> usize;
+pub type RandomSource<'a> = &'a mut dyn FnMut(usize) -> usize;
 
 /// A directory in memory. Clones share it.
 #[derive(Clone, Default)]
@@ -68,7 +68,7 @@ impl SimulatedDirectory {
 
     /// Cuts the power. Each unsynced sector and name is lost or kept independently. All existing
     /// handles fail from now on. Returns the handle for the next process.
-    pub fn cut_power(&self, dice: Dice<'_>) -> SimulatedDirectory {
+    pub fn cut_power(&self, dice: RandomSource<'_>) -> SimulatedDirectory {
         let mut disk = self.lock();
         disk.run_id += 1;
         (disk.healthy_calls, disk.capacity_bytes) = (None, None);
@@ -94,7 +94,7 @@ impl SimulatedDirectory {
     pub fn cut_power_tearing(
         &self,
         is_affected: impl Fn(&str) -> bool,
-        dice: Dice<'_>,
+        dice: RandomSource<'_>,
     ) -> SimulatedDirectory {
         let disk = self.lock();
         let mut torn = Vec::new();
@@ -202,7 +202,7 @@ impl Content {
         }
     }
 
-    fn cut_power(&mut self, dice: Dice<'_>) {
+    fn cut_power(&mut self, dice: RandomSource<'_>) {
         if self.written.is_empty() && !self.has_forgotten {
             return;
         }

@@ -10,8 +10,8 @@ use kv::packed::Table;
 use crate::engine::file_system::File;
 use crate::engine::format::record;
 use crate::engine::format::record::Change;
-use crate::engine::format::segment::Flaw;
-use crate::engine::index::Place;
+use crate::engine::format::segment::SegmentCorruption;
+use crate::engine::index::RecordLocation;
 
 /// The approximate maximum size of one read. A single record may exceed it.
 const RUN_BYTES: u32 = 128 << 10;
@@ -22,7 +22,7 @@ const UNKNOWN: Range<u32> = u32::MAX..u32::MAX;
 
 /// A record that removes one key or many.
 pub struct Removal {
-    pub place: Place,
+    pub place: RecordLocation,
     /// The segments that may hold earlier puts of the removed key, if they are known.
     pub cancelled: Option<Range<u32>>,
 }
@@ -45,7 +45,7 @@ impl Removals {
         self.0.iter().map(|record| {
             let [offset, bytes, segment, start, end] = record.map(|field| field as u32);
             let cancelled = Some(start..end).filter(|segments| *segments != UNKNOWN);
-            Removal { place: Place::new(segment, offset, bytes), cancelled }
+            Removal { place: RecordLocation::new(segment, offset, bytes), cancelled }
         })
     }
 
@@ -55,7 +55,7 @@ impl Removals {
         &mut self,
         segment: &dyn File,
         mut visit: impl FnMut(&Change<'_>, Removal),
-    ) -> Result<usize, Flaw> {
+    ) -> Result<usize, SegmentCorruption> {
         let Some(start) = self.iter().next().map(|first| first.place.offset) else { return Ok(0) };
         let mut end = start;
         let run = Vec::from_iter(self.iter().take_while(|Removal { place, .. }| {
@@ -69,7 +69,7 @@ impl Removals {
         let read = segment.read_at(&mut bytes, start.into());
         read.map_err(|error| (start, format!("read failed: {error}")))?;
         for removal in run {
-            let Place { segment, offset, bytes: length, .. } = removal.place;
+            let RecordLocation { segment, offset, bytes: length, .. } = removal.place;
             let record = &bytes[(offset - start) as usize..][..length as usize];
             let intact =
                 Change::read(record).filter(|_| record::is_intact(record, segment, offset));

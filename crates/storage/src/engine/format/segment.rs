@@ -7,7 +7,7 @@ use crate::engine::file_system::File;
 use crate::engine::format::frame::{Content, FirstSector, HEADER_BYTES, SECTOR, is_zero};
 use crate::engine::format::record;
 use crate::engine::format::record::Change;
-use crate::engine::index::Place;
+use crate::engine::index::RecordLocation;
 use crate::engine::planted::Bug;
 
 pub fn name(segment: u32) -> String {
@@ -51,7 +51,7 @@ impl Scan {
 }
 
 /// The offset and description of corruption in a segment.
-pub type Flaw = (u32, String);
+pub type SegmentCorruption = (u32, String);
 
 /// The values that a segment's frames must match.
 #[derive(Clone, Copy, Debug)]
@@ -72,8 +72,8 @@ pub fn scan(
     file: &dyn File,
     size_bytes: u32,
     expected: &mut Expected,
-    mut visit: impl FnMut(&Change<'_>, Place),
-) -> Result<Scan, Flaw> {
+    mut visit: impl FnMut(&Change<'_>, RecordLocation),
+) -> Result<Scan, SegmentCorruption> {
     let Expected { log_id, segment, before, bug } = *expected;
     let size_bytes = size_bytes as usize;
     let mut reader = Reader { file, size_bytes, begin: 0, bytes: Vec::new() };
@@ -118,7 +118,7 @@ pub fn scan(
         let body = &frame[HEADER_BYTES..HEADER_BYTES + header.body_bytes as usize];
         let is_known = record::for_each(body, |offset, length, change| {
             let offset = (at + HEADER_BYTES + offset) as u32;
-            visit(&change, Place::new(segment, offset, length as u32));
+            visit(&change, RecordLocation::new(segment, offset, length as u32));
         });
         if !is_known {
             return Err((at as u32, "the frame contains an unknown record format".into()));
@@ -160,7 +160,7 @@ struct Reader<'a> {
 impl Reader<'_> {
     const CHUNK_BYTES: usize = 1 << 20;
 
-    fn get(&mut self, offset: usize, length: usize) -> Result<&[u8], Flaw> {
+    fn get(&mut self, offset: usize, length: usize) -> Result<&[u8], SegmentCorruption> {
         let is_there = offset >= self.begin && offset + length <= self.begin + self.bytes.len();
         if !is_there {
             self.bytes.resize(length.max(Self::CHUNK_BYTES).min(self.size_bytes - offset), 0);
@@ -173,7 +173,7 @@ impl Reader<'_> {
 
     /// Returns the length of the partly written data that starts at `from`, the end of the last
     /// intact frame. Fails if another frame follows.
-    fn used_bytes(&mut self, from: usize, log_id: u64) -> Result<u32, Flaw> {
+    fn used_bytes(&mut self, from: usize, log_id: u64) -> Result<u32, SegmentCorruption> {
         let mut used_bytes = 0;
         let mut at = from;
         while at < self.size_bytes {

@@ -29,8 +29,8 @@ use crate::engine::file_system::{Directory, File};
 use crate::engine::format::frame::{MAX_SEQUENCE, PHYSICAL_SECTOR};
 use crate::engine::format::record::Change;
 use crate::engine::format::removals::{Removal, Removals};
-use crate::engine::format::segment::{Flaw, FrameLink, Scan};
-use crate::engine::index::{Place, Put};
+use crate::engine::format::segment::{FrameLink, Scan, SegmentCorruption};
+use crate::engine::index::{Put, RecordLocation};
 
 const MAGIC: &[u8; 4] = b"GLI1";
 const HEADER_BYTES: usize = 48;
@@ -79,7 +79,12 @@ impl Unindexed {
     }
 
     /// Records the segment's next change, and the segments of the puts that it cancels, if known.
-    pub fn push(&mut self, change: &Change<'_>, place: Place, cancelled: Option<Range<u32>>) {
+    pub fn push(
+        &mut self,
+        change: &Change<'_>,
+        place: RecordLocation,
+        cancelled: Option<Range<u32>>,
+    ) {
         let Change::Put { space, key, .. } = *change else {
             let note_bytes = if cancelled.is_some() { NOTE_BYTES } else { 0 };
             self.delete_bytes += (PLACE_BYTES + change.size_bytes() + note_bytes) as u64;
@@ -130,7 +135,7 @@ pub fn limit_memory(unindexed: &mut BTreeMap<u32, Unindexed>) {
 fn write_record(
     to: &mut Vec<u8>,
     change: &Change<'_>,
-    place: Place,
+    place: RecordLocation,
     cancelled: Option<Range<u32>>,
 ) {
     to.extend_from_slice(&place.offset.to_le_bytes());
@@ -141,7 +146,7 @@ fn write_record(
     }
 }
 
-type Listed<'a> = (Change<'a>, Place, Option<Range<u32>>);
+type Listed<'a> = (Change<'a>, RecordLocation, Option<Range<u32>>);
 
 /// Parses one record that [`write_record`] wrote, if it is complete. Values are empty.
 fn take_record<'a>(bytes: &mut &'a [u8], segment: u32) -> Option<Listed<'a>> {
@@ -150,7 +155,7 @@ fn take_record<'a>(bytes: &mut &'a [u8], segment: u32) -> Option<Listed<'a>> {
     let note = &rest[change.size_bytes()..length];
     let cancelled = (note.len() == NOTE_BYTES).then(|| u32_at(note, 0)..u32_at(note, 4));
     *bytes = &rest[length..];
-    let place = Place::new(segment, u32_at(place, 0), u32_at(place, 4));
+    let place = RecordLocation::new(segment, u32_at(place, 0), u32_at(place, 4));
     Some((change, place, cancelled.filter(|it| it.start <= it.end)))
 }
 
@@ -232,7 +237,11 @@ impl Writer {
     }
 
     /// Adds the next removals, for which it reads about `max_bytes` of their segment.
-    pub fn read_removals(&mut self, segment: &dyn File, max_bytes: usize) -> Result<(), Flaw> {
+    pub fn read_removals(
+        &mut self,
+        segment: &dyn File,
+        max_bytes: usize,
+    ) -> Result<(), SegmentCorruption> {
         self.records.drain(..std::mem::take(&mut self.written));
         let mut read_bytes = 0;
         while read_bytes < max_bytes && self.lacks_removals() {
@@ -245,7 +254,7 @@ impl Writer {
     }
 
     /// Adds the next put, whose value must be empty.
-    pub fn push(&mut self, change: &Change<'_>, place: Place) {
+    pub fn push(&mut self, change: &Change<'_>, place: RecordLocation) {
         self.records.drain(..std::mem::take(&mut self.written));
         write_record(&mut self.records, change, place, None);
     }
@@ -321,7 +330,7 @@ impl Indexed {
 
     /// Visits the records in order, and returns the segment's sizes. After an error, the caller
     /// must discard the records that it was given.
-    pub fn replay(&self, mut visit: impl FnMut(&Change<'_>, Place)) -> io::Result<Sizes> {
+    pub fn replay(&self, mut visit: impl FnMut(&Change<'_>, RecordLocation)) -> io::Result<Sizes> {
         let mut delete_bytes = 0;
         let index_bytes = read_records(&*self.file, &self.header, |(change, place, _)| {
             if !matches!(change, Change::Put { .. }) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::packed_key::PackedKey;
-use super::{Garbage, Index, Place, Places};
+use super::{Garbage, Index, RecordLocation, RecordLocations};
 use crate::engine::format::record::Change;
 use crate::engine::index::key::IndexKey;
 
@@ -15,7 +15,7 @@ pub struct Builder {
     /// The index so far. Its totals of live bytes are computed only in `finish`.
     index: Index,
     /// The changes that are not in the index yet, by space and in log order; `None` removes.
-    pending: BTreeMap<u32, Vec<(IndexKey, Option<Place>)>>,
+    pending: BTreeMap<u32, Vec<(IndexKey, Option<RecordLocation>)>>,
 }
 
 impl Builder {
@@ -27,7 +27,7 @@ impl Builder {
     const MAX_PENDING_KEY_BYTES: usize = 256;
 
     /// Takes the next change of the log.
-    pub fn push(&mut self, change: &Change<'_>, place: Place) {
+    pub fn push(&mut self, change: &Change<'_>, place: RecordLocation) {
         let (space, key, place) = match *change {
             Change::Put { space, key, .. } => (space, key, Some(place)),
             Change::Remove { space, key } => (space, key, None),
@@ -80,7 +80,7 @@ impl Builder {
     /// The index after all changes.
     pub fn finish(mut self) -> Index {
         self.merge_all();
-        for (key_bytes, place) in self.index.spaces.values().flat_map(Places::sizes) {
+        for (key_bytes, place) in self.index.spaces.values().flat_map(RecordLocations::sizes) {
             self.index.key_bytes += key_bytes as u64;
             *self.index.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
         }
@@ -99,11 +99,11 @@ mod tests {
             for offset in 0..50 {
                 builder.push(
                     &Change::Put { space: 1, key: &key, value: b"" },
-                    Place::new(0, offset, 9),
+                    RecordLocation::new(0, offset, 9),
                 );
             }
             assert_eq!(builder.pending.values().flatten().count(), expected_copies);
-            assert!(builder.finish().all().eq([(1, key.into(), Place::new(0, 49, 9))]));
+            assert!(builder.finish().all().eq([(1, key.into(), RecordLocation::new(0, 49, 9))]));
         }
     }
 }

@@ -1,8 +1,8 @@
-//! `Place`, the position of a record in the log.
+//! `RecordLocation`, the position of a record in the log.
 
 /// Where a record is.
 #[derive(Clone, Copy, Debug)]
-pub struct Place {
+pub struct RecordLocation {
     /// The number of the segment.
     pub segment: u32,
     /// The record's offset in the segment, in bytes.
@@ -13,21 +13,22 @@ pub struct Place {
     pub(super) since: u32,
 }
 
-impl Place {
+impl RecordLocation {
     /// Stands for a key that did not exist when a view began. No real record has length 0.
-    pub(super) const ABSENT: Place = Place { segment: 0, offset: 0, bytes: 0, since: 0 };
+    pub(super) const ABSENT: RecordLocation =
+        RecordLocation { segment: 0, offset: 0, bytes: 0, since: 0 };
 
-    pub fn new(segment: u32, offset: u32, bytes: u32) -> Place {
-        Place { segment, offset, bytes, since: 0 }
+    pub fn new(segment: u32, offset: u32, bytes: u32) -> RecordLocation {
+        RecordLocation { segment, offset, bytes, since: 0 }
     }
 
     pub(super) fn is_present(&self) -> bool {
-        *self != Place::ABSENT
+        *self != RecordLocation::ABSENT
     }
 }
 
-impl PartialEq for Place {
-    fn eq(&self, other: &Place) -> bool {
+impl PartialEq for RecordLocation {
+    fn eq(&self, other: &RecordLocation) -> bool {
         (self.segment, self.offset, self.bytes) == (other.segment, other.offset, other.bytes)
     }
 }

@@ -1,4 +1,4 @@
-//! `Places` maps the keys of one space to the positions of their records.
+//! `RecordLocations` maps the keys of one space to the positions of their records.
 //!
 //! A key is [packed](super::packed_key) if it has a suitable shape and no other packed key has the
 //! same first bytes (its *head*). All other keys are stored unpacked (*whole*) in a B-tree. No key
@@ -10,26 +10,26 @@ use std::ops::{Bound, RangeBounds};
 
 use kv::packed::{Interner, Table, tree_entry_bytes};
 
-use super::location::Place;
+use super::location::RecordLocation;
 use super::packed_key::{
     FIELDS, HEAD_FIELDS, Head, PackedKey, Record, SEGMENT, head_of, key_length, key_of, name_id,
     place_of, with_place,
 };
 use crate::engine::index::key::IndexKey;
 
-/// How many keys `Places::finder` steps over before it falls back to a tree search.
+/// How many keys `RecordLocations::finder` steps over before it falls back to a tree search.
 const NEAR_KEYS: usize = 4;
 /// How many keys a full node of a `BTreeMap` has.
 const NODE_KEYS: usize = 11;
 
 pub type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
-pub type Entry<'a> = (Cow<'a, [u8]>, Place);
+pub type Entry<'a> = (Cow<'a, [u8]>, RecordLocation);
 
 /// The index of one space (one map of the store). Dropping it does not release the interned names
 /// that its packed keys refer to: the owner must release `name_ids`.
 #[derive(Default)]
-pub struct Places {
-    whole: BTreeMap<IndexKey, Place>,
+pub struct RecordLocations {
+    whole: BTreeMap<IndexKey, RecordLocation>,
     /// The memory of the unpacked keys: the sum of [`whole_bytes`] over them.
     whole_bytes: usize,
     /// How many unpacked keys are in full B-tree nodes, where they take half the usual memory. A
@@ -40,7 +40,7 @@ pub struct Places {
 
 /// The memory for an unpacked key of this length.
 fn whole_bytes(length: usize) -> usize {
-    tree_entry_bytes::<IndexKey, Place>() + IndexKey::heap_bytes(length)
+    tree_entry_bytes::<IndexKey, RecordLocation>() + IndexKey::heap_bytes(length)
 }
 
 /// Where the search for the keys of a segment continues.
@@ -53,14 +53,14 @@ impl SearchPosition {
     pub const START: SearchPosition = SearchPosition::Packed([0; HEAD_FIELDS]);
 }
 
-impl Places {
+impl RecordLocations {
     pub fn len(&self) -> usize {
         self.whole.len() + self.packed.len()
     }
 
     /// The allocated memory, excluding the interned names.
     pub fn memory_bytes(&self) -> usize {
-        let saved_bytes = self.dense_keys * tree_entry_bytes::<IndexKey, Place>() / 2;
+        let saved_bytes = self.dense_keys * tree_entry_bytes::<IndexKey, RecordLocation>() / 2;
         self.whole_bytes - saved_bytes + self.packed.memory_bytes()
     }
 
@@ -74,16 +74,16 @@ impl Places {
         (self.packed.len(), self.packed.memory_bytes())
     }
 
-    pub fn get(&self, key: &[u8], names: &Interner) -> Option<Place> {
+    pub fn get(&self, key: &[u8], names: &Interner) -> Option<RecordLocation> {
         let record = PackedKey::new(key)
             .and_then(|key| self.packed.get(key.head).filter(|it| key.matches(it, names)));
         record.map(|it| place_of(&it)).or_else(|| self.whole.get(&IndexKey::from(key)).copied())
     }
 
     /// Returns a lookup function, which skips the search if a key closely follows the previous one.
-    pub fn finder(&self, names: &Interner) -> impl FnMut(&[u8]) -> Option<Place> {
+    pub fn finder(&self, names: &Interner) -> impl FnMut(&[u8]) -> Option<RecordLocation> {
         let mut packed = self.packed.finder();
-        let mut following = btree_map::Range::<IndexKey, Place>::default();
+        let mut following = btree_map::Range::<IndexKey, RecordLocation>::default();
         move |key| {
             if let Some(key) = PackedKey::new(key)
                 && let Some(record) = packed.get(key.head)
@@ -91,7 +91,7 @@ impl Places {
             {
                 return Some(place_of(&record));
             }
-            let is_it = |(other, _): &(&IndexKey, &Place)| other[..] == *key;
+            let is_it = |(other, _): &(&IndexKey, &RecordLocation)| other[..] == *key;
             let near = following.by_ref().take(NEAR_KEYS).find(is_it);
             let found = near.or_else(|| {
                 following = self.whole.range(IndexKey::from(key)..);
@@ -106,8 +106,8 @@ impl Places {
         &mut self,
         key: &[u8],
         names: &mut Interner,
-        change: impl Fn(Option<Place>) -> Place,
-    ) -> Option<Place> {
+        change: impl Fn(Option<RecordLocation>) -> RecordLocation,
+    ) -> Option<RecordLocation> {
         if let Some(packed) = PackedKey::new(key).filter(|_| !self.whole.contains_key(key)) {
             let mut is_head_taken = false;
             let old = self.packed.update(packed.head, |old| {
@@ -142,7 +142,11 @@ impl Places {
     }
 
     /// Adds keys that are in order and cannot be packed.
-    pub fn extend_whole(&mut self, entries: impl Iterator<Item = (IndexKey, Place)>, count: usize) {
+    pub fn extend_whole(
+        &mut self,
+        entries: impl Iterator<Item = (IndexKey, RecordLocation)>,
+        count: usize,
+    ) {
         if count > self.whole.len() / 8 {
             let mut entries = BTreeMap::from_iter(entries);
             if entries.is_empty() {
@@ -161,7 +165,7 @@ impl Places {
         }
     }
 
-    pub fn remove(&mut self, key: &[u8], names: &mut Interner) -> Option<Place> {
+    pub fn remove(&mut self, key: &[u8], names: &mut Interner) -> Option<RecordLocation> {
         let record = PackedKey::new(key)
             .and_then(|key| self.packed.remove_if(key.head, |it| key.matches(it, names)));
         let Some(record) = record else {
@@ -174,7 +178,7 @@ impl Places {
     }
 
     /// Removes and returns all keys that are less than `key`.
-    pub fn remove_before(&mut self, key: &[u8], names: &Interner) -> Places {
+    pub fn remove_before(&mut self, key: &[u8], names: &Interner) -> RecordLocations {
         let head = head_of(key);
         let mut packed = self.packed.remove_before(head);
         if let Some(record) = self.packed.remove_if(head, |it| key_of(it, names)[..] < *key) {
@@ -184,7 +188,7 @@ impl Places {
         let whole = std::mem::replace(&mut self.whole, rest);
         let removed_bytes = whole.keys().map(|key| whole_bytes(key.len())).sum();
         self.count_removals(whole.len(), removed_bytes);
-        Places { whole, whole_bytes: removed_bytes, dense_keys: 0, packed }
+        RecordLocations { whole, whole_bytes: removed_bytes, dense_keys: 0, packed }
     }
 
     /// The keys in a range, in order.
@@ -217,7 +221,7 @@ impl Places {
     }
 
     /// The length and the place of each key, in any order.
-    pub fn sizes(&self) -> impl Iterator<Item = (usize, Place)> {
+    pub fn sizes(&self) -> impl Iterator<Item = (usize, RecordLocation)> {
         let packed = self.packed.iter().map(|record| (key_length(&record), place_of(&record)));
         packed.chain(self.whole.iter().map(|(key, place)| (key.len(), *place)))
     }
@@ -234,7 +238,7 @@ impl Places {
         from: SearchPosition,
         budget: usize,
         names: &Interner,
-        mut visit: impl FnMut(&[u8], Place),
+        mut visit: impl FnMut(&[u8], RecordLocation),
     ) -> Option<SearchPosition> {
         let first = match from {
             SearchPosition::Whole(key) => key,
@@ -259,7 +263,7 @@ fn unpack<'a>(record: &Record, names: &Interner) -> Entry<'a> {
     (key_of(record, names).into(), place_of(record))
 }
 
-fn borrow<'a>((key, place): (&'a IndexKey, &Place)) -> Entry<'a> {
+fn borrow<'a>((key, place): (&'a IndexKey, &RecordLocation)) -> Entry<'a> {
     (Cow::Borrowed(key), *place)
 }
 

@@ -21,14 +21,14 @@ use std::sync::Arc;
 use kv::packed::Interner;
 
 pub use self::builder::Builder;
-pub use self::location::Place;
+pub use self::location::RecordLocation;
 pub use self::locations::{Bounds, SearchPosition};
-use self::locations::{Entry, Places, highest, merge};
+use self::locations::{Entry, RecordLocations, highest, merge};
 use crate::engine::format::record::{Change, RECORD_BYTES};
 use crate::engine::index::key::IndexKey;
 
 /// The space and key of a record, and where it is.
-pub type Put = (u32, IndexKey, Place);
+pub type Put = (u32, IndexKey, RecordLocation);
 
 /// The number of a view; later ones have higher numbers.
 pub type ViewId = u64;
@@ -40,7 +40,7 @@ const RELEASED_NAMES: usize = 1024;
 /// The places of all live records.
 #[derive(Default)]
 pub struct Index {
-    spaces: BTreeMap<u32, Places>,
+    spaces: BTreeMap<u32, RecordLocations>,
     /// The user keys (*names*) inside packed keys, stored once for all spaces and views.
     names: Interner,
     /// The size of the live records, by segment.
@@ -48,7 +48,7 @@ pub struct Index {
     /// The total length of all live keys, in bytes.
     key_bytes: u64,
     /// The views that began before the latest commit.
-    views: BTreeMap<ViewId, Before>,
+    views: BTreeMap<ViewId, ViewOverlay>,
     /// The token shared by the views that began after the latest commit. Each view holds a clone.
     current_view: Arc<ViewId>,
 }
@@ -75,8 +75,8 @@ pub struct IndexMemory {
 /// and needs no lock.
 #[derive(Default)]
 pub struct Garbage {
-    places: Vec<Arc<Places>>,
-    views: Vec<Before>,
+    places: Vec<Arc<RecordLocations>>,
+    views: Vec<ViewOverlay>,
 }
 
 /// The sizes and name references of freed entries, which the index has yet to
@@ -96,7 +96,7 @@ impl Garbage {
             *removed.bytes.entry(place.segment).or_default() += u64::from(place.bytes);
             removed.key_bytes += key_bytes as u64;
         }
-        let mut release = |places: Places| {
+        let mut release = |places: RecordLocations| {
             for id in places.name_ids() {
                 removed.names.push(id);
                 if removed.names.len() == RELEASED_NAMES {
@@ -106,7 +106,7 @@ impl Garbage {
         };
         // A dropped space releases its interned names only when no other view refers to it.
         self.places.into_iter().filter_map(Arc::into_inner).for_each(&mut release);
-        for Before { places, dropped, .. } in self.views {
+        for ViewOverlay { places, dropped, .. } in self.views {
             places.into_values().for_each(&mut release);
             dropped.into_values().filter_map(Arc::into_inner).for_each(&mut release);
         }
@@ -117,25 +117,31 @@ impl Garbage {
 }
 
 /// What a view must see instead of the current index: the old state of all that changed since.
-struct Before {
+struct ViewOverlay {
     token: Arc<ViewId>,
     /// The previous position of each changed key, by space; [`Place::ABSENT`] if it is new.
-    places: BTreeMap<u32, Places>,
+    places: BTreeMap<u32, RecordLocations>,
     /// Spaces that were dropped or created, as they were just before that.
-    dropped: BTreeMap<u32, Arc<Places>>,
+    dropped: BTreeMap<u32, Arc<RecordLocations>>,
 }
 
-impl Before {
+impl ViewOverlay {
     fn has_ended(&self) -> bool {
         Arc::strong_count(&self.token) == 1
     }
 
-    fn note(&mut self, space: u32, key: &[u8], before: Option<Place>, names: &mut Interner) {
+    fn note(
+        &mut self,
+        space: u32,
+        key: &[u8],
+        before: Option<RecordLocation>,
+        names: &mut Interner,
+    ) {
         if self.dropped.contains_key(&space) {
             return;
         }
         let places = self.places.entry(space).or_default();
-        places.update(key, names, |noted| noted.or(before).unwrap_or(Place::ABSENT));
+        places.update(key, names, |noted| noted.or(before).unwrap_or(RecordLocation::ABSENT));
     }
 }
 
@@ -147,7 +153,7 @@ impl Index {
             let next = Arc::new(*self.current_view + 1);
             let token = std::mem::replace(&mut self.current_view, next);
             let (places, dropped) = Default::default();
-            self.views.insert(*token, Before { token, places, dropped });
+            self.views.insert(*token, ViewOverlay { token, places, dropped });
         }
     }
 
@@ -156,7 +162,7 @@ impl Index {
     pub fn apply(
         &mut self,
         change: &Change<'_>,
-        place: Place,
+        place: RecordLocation,
         garbage: &mut Garbage,
     ) -> Option<Range<u32>> {
         match *change {
@@ -182,18 +188,23 @@ impl Index {
         }
     }
 
-    fn replace(&mut self, space: u32, key: &[u8], place: Option<Place>) -> Option<Place> {
+    fn replace(
+        &mut self,
+        space: u32,
+        key: &[u8],
+        place: Option<RecordLocation>,
+    ) -> Option<RecordLocation> {
         let places = self.spaces.entry(space).or_insert_with(|| {
             // The space is new. Record it as empty in each open view, so no key needs saving later.
             self.views.values_mut().for_each(|view| _ = view.dropped.entry(space).or_default());
-            Places::default()
+            RecordLocations::default()
         });
         let before = match place {
             Some(place) => {
                 assert!(place.is_present(), "no record is empty");
                 *self.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
                 self.key_bytes += key.len() as u64;
-                places.update(key, &mut self.names, |old| Place {
+                places.update(key, &mut self.names, |old| RecordLocation {
                     since: old.map_or(place.segment, |old| old.since),
                     ..place
                 })
@@ -205,7 +216,7 @@ impl Index {
         before
     }
 
-    fn remove_before(&mut self, space: u32, key: &[u8]) -> Option<Arc<Places>> {
+    fn remove_before(&mut self, space: u32, key: &[u8]) -> Option<Arc<RecordLocations>> {
         const PAGE_KEYS: usize = if cfg!(test) { 3 } else { 256 };
         let removed = self.spaces.get_mut(&space)?.remove_before(key, &self.names);
         // Saving a key for the views may change `names`, so copy the keys first, a page at a time.
@@ -223,7 +234,7 @@ impl Index {
         Some(Arc::new(removed))
     }
 
-    fn drop_space(&mut self, space: u32) -> Option<Arc<Places>> {
+    fn drop_space(&mut self, space: u32) -> Option<Arc<RecordLocations>> {
         let places = Arc::new(self.spaces.remove(&space)?);
         for view in self.views.values_mut() {
             view.dropped.entry(space).or_insert_with(|| places.clone());
@@ -231,7 +242,7 @@ impl Index {
         Some(places)
     }
 
-    fn forget(&mut self, key: &[u8], place: Place) {
+    fn forget(&mut self, key: &[u8], place: RecordLocation) {
         if let Some(bytes) = self.live_bytes.get_mut(&place.segment) {
             *bytes -= u64::from(place.bytes);
             self.key_bytes -= key.len() as u64;
@@ -239,9 +250,12 @@ impl Index {
     }
 
     /// Records that cleaning has copied a key's record to a new place.
-    pub fn relocate(&mut self, change: &Change<'_>, place: Place) {
+    pub fn relocate(&mut self, change: &Change<'_>, place: RecordLocation) {
         let Change::Put { space, key, .. } = *change else { return };
-        let moved = |old: Option<Place>| Place { since: old.map_or(0, |old| old.since), ..place };
+        let moved = |old: Option<RecordLocation>| RecordLocation {
+            since: old.map_or(0, |old| old.since),
+            ..place
+        };
         let before = self.spaces.entry(space).or_default().update(key, &mut self.names, moved);
         let before = before.expect("only records that count are written again");
         *self.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
@@ -259,13 +273,13 @@ impl Index {
 
     /// The size of the records that would delete every key.
     pub fn deletion_bytes(&self) -> u64 {
-        let keys: usize = self.spaces.values().map(Places::len).sum();
+        let keys: usize = self.spaces.values().map(RecordLocations::len).sum();
         self.key_bytes + (keys * RECORD_BYTES) as u64
     }
 
     /// How many keys of the current average length fit in `bytes`.
     pub fn keys_within(&self, bytes: usize) -> usize {
-        let keys: usize = self.spaces.values().map(Places::len).sum();
+        let keys: usize = self.spaces.values().map(RecordLocations::len).sum();
         bytes / (self.key_bytes as usize / keys.max(1)).max(1)
     }
 
@@ -276,28 +290,29 @@ impl Index {
     }
 
     pub fn key_count(&self, space: u32) -> usize {
-        self.spaces.get(&space).map_or(0, Places::len)
+        self.spaces.get(&space).map_or(0, RecordLocations::len)
     }
 
     /// The allocated memory, with the details of one space.
     pub fn memory(&self, space: u32) -> IndexMemory {
         let noted = self.views.values().flat_map(|view| view.places.values());
-        let place_bytes: usize = self.spaces.values().chain(noted).map(Places::memory_bytes).sum();
+        let place_bytes: usize =
+            self.spaces.values().chain(noted).map(RecordLocations::memory_bytes).sum();
         let name_bytes = self.names.memory_bytes();
         let places = self.spaces.get(&space);
-        let (packed_keys, packed_bytes) = places.map_or((0, 0), Places::packed_memory);
+        let (packed_keys, packed_bytes) = places.map_or((0, 0), RecordLocations::packed_memory);
         IndexMemory {
             total_bytes: (place_bytes + name_bytes) as u64,
             name_bytes: name_bytes as u64,
-            space_bytes: places.map_or(0, Places::memory_bytes) as u64,
+            space_bytes: places.map_or(0, RecordLocations::memory_bytes) as u64,
             packed_bytes: packed_bytes as u64,
             packed_keys: packed_keys as u64,
-            mean_name_bytes: places.map_or(0, Places::mean_name_bytes) as u64,
+            mean_name_bytes: places.map_or(0, RecordLocations::mean_name_bytes) as u64,
         }
     }
 
     /// The keys of all spaces in their order, and where their records are.
-    pub fn all(&self) -> impl Iterator<Item = (u32, Cow<'_, [u8]>, Place)> {
+    pub fn all(&self) -> impl Iterator<Item = (u32, Cow<'_, [u8]>, RecordLocation)> {
         self.spaces.iter().flat_map(|(space, places)| {
             places.range(ALL_KEYS, &self.names).map(|(key, place)| (*space, key, place))
         })
@@ -328,12 +343,14 @@ impl Index {
 
     /// Roughly the memory in which the view keeps the old places of keys changed since it began.
     pub fn noted_bytes(&self, view: ViewId) -> usize {
-        self.views.get(&view).map_or(0, |view| view.places.values().map(Places::memory_bytes).sum())
+        self.views
+            .get(&view)
+            .map_or(0, |view| view.places.values().map(RecordLocations::memory_bytes).sum())
     }
 
     /// Whether the index still holds state for views that have ended.
     pub fn has_ended_views(&self) -> bool {
-        self.views.values().any(Before::has_ended)
+        self.views.values().any(ViewOverlay::has_ended)
     }
 
     pub fn remove_ended_views(&mut self, garbage: &mut Garbage) {
@@ -353,10 +370,10 @@ impl Index {
     }
 
     /// Finds the record of `key` as `view` sees it, or in the current state if `view` is `None`.
-    pub fn get(&self, view: Option<ViewId>, space: u32, key: &[u8]) -> Option<Place> {
+    pub fn get(&self, view: Option<ViewId>, space: u32, key: &[u8]) -> Option<RecordLocation> {
         let (now, before) = self.seen_by(view, space);
         let noted = before.and_then(|before| before.get(key, &self.names));
-        noted.or_else(|| now?.get(key, &self.names)).filter(Place::is_present)
+        noted.or_else(|| now?.get(key, &self.names)).filter(RecordLocation::is_present)
     }
 
     /// Like `get` for several keys. It is fastest if the keys ascend and lie close together.
@@ -365,12 +382,12 @@ impl Index {
         view: ViewId,
         space: u32,
         keys: &[&[u8]],
-    ) -> impl Iterator<Item = Option<Place>> {
+    ) -> impl Iterator<Item = Option<RecordLocation>> {
         let (now, before) = self.seen_by(Some(view), space);
         let mut find = now.map(|places| places.finder(&self.names));
         keys.iter().map(move |key| {
             let noted = before.and_then(|before| before.get(key, &self.names));
-            noted.or_else(|| find.as_mut()?(key)).filter(Place::is_present)
+            noted.or_else(|| find.as_mut()?(key)).filter(RecordLocation::is_present)
         })
     }
 
@@ -387,7 +404,7 @@ impl Index {
         bounds: Bounds<'a>,
     ) -> impl Iterator<Item = Entry<'a>> {
         let (now, before) = self.seen_by(view, space);
-        let entries = |places: Option<&'a Places>| {
+        let entries = |places: Option<&'a RecordLocations>| {
             let mut range = places.map(|places| places.range(bounds, &self.names));
             std::iter::from_fn(move || range.as_mut()?.next())
         };
@@ -405,7 +422,11 @@ impl Index {
     }
 
     /// Returns a space's index, and the saved positions that override it for the view.
-    fn seen_by(&self, view: Option<ViewId>, space: u32) -> (Option<&Places>, Option<&Places>) {
+    fn seen_by(
+        &self,
+        view: Option<ViewId>,
+        space: u32,
+    ) -> (Option<&RecordLocations>, Option<&RecordLocations>) {
         let before = view.and_then(|view| self.views.get(&view));
         let dropped = before.and_then(|before| before.dropped.get(&space)).map(|places| &**places);
         (

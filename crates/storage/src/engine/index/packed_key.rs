@@ -7,7 +7,7 @@
 
 use kv::packed::{Interner, read_varints, write_varint};
 
-use super::location::Place;
+use super::location::RecordLocation;
 
 /// A packed index entry: the key's head, its name's ID, its length, its tail, and its position.
 pub type Record = [u64; FIELDS];
@@ -102,7 +102,7 @@ impl<'a> PackedKey<'a> {
     }
 
     /// Builds the record for this key at `place`, and acquires a reference to its name in `names`.
-    pub fn to_record(&self, place: Place, names: &mut Interner) -> Record {
+    pub fn to_record(&self, place: RecordLocation, names: &mut Interner) -> Record {
         let name = if self.name.is_empty() { 0 } else { 1 + u64::from(names.acquire(self.name)) };
         let mut record = [0; FIELDS];
         record[..NAME].copy_from_slice(&self.head);
@@ -138,8 +138,8 @@ pub fn key_of(record: &Record, names: &Interner) -> Vec<u8> {
     key
 }
 
-pub fn place_of(record: &Record) -> Place {
-    Place {
+pub fn place_of(record: &Record) -> RecordLocation {
+    RecordLocation {
         segment: record[SEGMENT] as u32,
         offset: record[OFFSET] as u32,
         bytes: record[SINCE_AND_BYTES] as u32,
@@ -147,7 +147,7 @@ pub fn place_of(record: &Record) -> Place {
     }
 }
 
-pub fn with_place(mut record: Record, place: Place) -> Record {
+pub fn with_place(mut record: Record, place: RecordLocation) -> Record {
     record[SEGMENT] = place.segment.into();
     record[OFFSET] = place.offset.into();
     record[SINCE_AND_BYTES] = u64::from(place.since) << u32::BITS | u64::from(place.bytes);

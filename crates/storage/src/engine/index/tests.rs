@@ -51,7 +51,7 @@ fn changes_that_are_merged_come_to_the_same_as_one_by_one() {
             let keys: Vec<_> = (0..400).map(|_| draw_key(&mut random)).collect();
             for (offset, key) in (0..).zip(&keys[..random.random_range(0..400)]) {
                 let change = draw_change(&mut random, key);
-                let place = Place::new(segment, offset, 10 + offset);
+                let place = RecordLocation::new(segment, offset, 10 + offset);
                 commit(&mut applied, change, place);
                 merged.push(&change, place);
             }
@@ -66,10 +66,10 @@ fn changes_that_are_merged_come_to_the_same_as_one_by_one() {
     }
 }
 
-type Model = BTreeMap<(u32, Vec<u8>), Place>;
+type Model = BTreeMap<(u32, Vec<u8>), RecordLocation>;
 
-/// `Place`'s own comparison leaves `since` out.
-fn exactly((key, place): (impl AsRef<[u8]>, Place)) -> (Vec<u8>, Place, u32) {
+/// `RecordLocation`'s own comparison leaves `since` out.
+fn exactly((key, place): (impl AsRef<[u8]>, RecordLocation)) -> (Vec<u8>, RecordLocation, u32) {
     (key.as_ref().to_vec(), place, place.since)
 }
 
@@ -91,11 +91,11 @@ fn compare(index: &Index, view: Option<ViewId>, model: &Model, random: &mut Smal
     }
 }
 
-fn apply_to_model(model: &mut Model, change: Change<'_>, place: Place) {
+fn apply_to_model(model: &mut Model, change: Change<'_>, place: RecordLocation) {
     match change {
         Change::Put { space, key, .. } => {
             let since = model.get(&(space, key.into())).map_or(place.segment, |old| old.since);
-            model.insert((space, key.into()), Place { since, ..place });
+            model.insert((space, key.into()), RecordLocation { since, ..place });
         }
         Change::Remove { space, key } => drop(model.remove(&(space, key.into()))),
         Change::RemoveBefore { space, key } => {
@@ -105,7 +105,7 @@ fn apply_to_model(model: &mut Model, change: Change<'_>, place: Place) {
     }
 }
 
-fn commit(index: &mut Index, change: Change<'_>, place: Place) {
+fn commit(index: &mut Index, change: Change<'_>, place: RecordLocation) {
     let mut garbage = Garbage::default();
     index.begin_commit(&mut garbage);
     index.apply(&change, place, &mut garbage);
@@ -122,7 +122,7 @@ fn packed_and_whole_keys_behave_like_one_map_in_every_view() {
     for step in 1..8_000 {
         let key = &keys[random.random_range(0..keys.len())];
         let change = draw_change(random, key);
-        let place = Place::new(step / 20, step, 15 + step % 300);
+        let place = RecordLocation::new(step / 20, step, 15 + step % 300);
         commit(&mut index, change, place);
         apply_to_model(&mut model, change, place);
         if step % 40 > 0 {
@@ -141,10 +141,10 @@ fn packed_and_whole_keys_behave_like_one_map_in_every_view() {
         let bytes: u32 = found.iter().map(|put| put.2.bytes).sum();
         assert_eq!(index.live_bytes_in(place.segment - 1), u64::from(bytes));
     }
-    (0..3).for_each(|space| commit(&mut index, Change::Drop { space }, Place::ABSENT));
+    (0..3).for_each(|space| commit(&mut index, Change::Drop { space }, RecordLocation::ABSENT));
     assert!(index.names.count() > 0);
     views.clear();
-    commit(&mut index, Change::Drop { space: 0 }, Place::ABSENT);
+    commit(&mut index, Change::Drop { space: 0 }, RecordLocation::ABSENT);
     assert_eq!((index.names.count(), index.live_bytes(), index.deletion_bytes()), (0, 0, 0));
 }
 
@@ -158,16 +158,16 @@ fn the_versions_of_a_key_share_its_name_in_all_spaces() {
             &[2, revision as u8 % 128, 2, 0, 100],
         );
         let put = Change::Put { space: revision as u32 % 3, key, value: &[] };
-        commit(&mut index, put, Place::new(1, 0, 99));
+        commit(&mut index, put, RecordLocation::new(1, 0, 99));
     }
     assert_eq!(index.names.count(), 2);
 }
 
 #[test]
 fn loaded_keys_count_as_dense_until_changes_have_spread_them() {
-    let (mut names, place) = (Interner::default(), Place::new(1, 0, 99));
+    let (mut names, place) = (Interner::default(), RecordLocation::new(1, 0, 99));
     let key = |number: u32| number.to_be_bytes();
-    let [mut loaded, mut grown] = [Places::default(), Places::default()];
+    let [mut loaded, mut grown] = [RecordLocations::default(), RecordLocations::default()];
     loaded.extend_whole((0..1100).map(|it| (key(it)[..].into(), place)), 1100);
     for number in 0..1100 {
         grown.update(&key(number), &mut names, |_| place);

@@ -1,7 +1,7 @@
 //! Fills a new log without an index, so that a copy of a store takes almost no memory.
 
 use super::Log;
-use crate::engine::append::{Durability, NoRoom};
+use crate::engine::append::{Durability, NoSpace};
 use crate::engine::error::Error;
 use crate::engine::format::record::Change;
 use crate::engine::maintenance::lock;
@@ -28,7 +28,7 @@ impl Loader {
             drop(state);
             match appended {
                 Ok(_) => return self.0.commit(&[], Durability::Later),
-                Err(NoRoom) => lock(maintenance).make_room(true)?,
+                Err(NoSpace) => lock(maintenance).make_room(true)?,
             };
         }
     }

@@ -19,7 +19,7 @@ use std::{fs, io, thread};
 
 use bytes::Bytes;
 
-use crate::engine::append::{Durability, NoRoom, Shared, State, Work};
+use crate::engine::append::{Durability, NoSpace, Shared, State, Work};
 use crate::engine::error::Error;
 use crate::engine::file_system::Directory;
 use crate::engine::file_system::displacement::Displacement;
@@ -35,7 +35,7 @@ use crate::engine::maintenance::{Maintenance, RESERVE_BYTES, create_segment, loc
 use crate::engine::read::shared_state::Readable;
 use crate::engine::read::view::View;
 use crate::engine::recovery;
-use crate::engine::recovery::{Reading, Recovered, TornTail, tail_guard};
+use crate::engine::recovery::{Recovered, RecoveryMode, TornTail, tail_guard};
 
 /// The part of the reserve that deletes must not use: half, plus a margin for deletes in flight.
 const KEPT_BY_DELETES_BYTES: u64 = RESERVE_BYTES / 2 + RESERVE_BYTES / 8;
@@ -68,7 +68,7 @@ impl Log {
         new_id: u64,
     ) -> Result<(Log, Option<TornTail>), Error> {
         assert!(segment_bytes.is_multiple_of(SECTOR as u32), "segments hold whole sectors");
-        let mut found = match recovery::recover(&directory, Reading::Quick)? {
+        let mut found = match recovery::recover(&directory, RecoveryMode::Quick)? {
             Some(found) => found,
             None => create(&directory, segment_bytes, new_id)?,
         };
@@ -218,7 +218,7 @@ impl Log {
             }
             match appended {
                 Ok((sequence, _)) => return Ok(sequence),
-                Err(NoRoom) => {
+                Err(NoSpace) => {
                     self.shared.blocked_writers.fetch_add(1, Ordering::Relaxed);
                     let mut maintenance = lock(&self.maintenance);
                     self.shared.blocked_writers.fetch_sub(1, Ordering::Relaxed);
@@ -454,6 +454,6 @@ fn create(directory: &dyn Directory, segment_bytes: u32, log_id: u64) -> Result<
         directory.sync()
     });
     created.map_err(|error| Error::io(directory.path(manifest::FILE), "creating it", &error))?;
-    let created = recovery::recover(directory, Reading::Quick)?;
+    let created = recovery::recover(directory, RecoveryMode::Quick)?;
     Ok(created.expect("it was created a moment ago"))
 }

@@ -6,14 +6,14 @@
 use std::sync::atomic::Ordering;
 use std::vec::IntoIter;
 
-use super::policy::{Census, Pressure, Segment};
+use super::policy::{CleaningStats, Pressure, Segment};
 use super::stage::{Cleaning, Stage};
 use super::{CHUNK_BYTES, Done, Maintenance, RESERVE_BYTES, Search};
-use crate::engine::append::NoRoom;
-use crate::engine::error::{Damage, Error};
+use crate::engine::append::NoSpace;
+use crate::engine::error::{Corruption, Error};
 use crate::engine::format::frame::{HEADER_BYTES, PHYSICAL_SECTOR};
 use crate::engine::format::record::Change;
-use crate::engine::format::segment::{Expected, Flaw};
+use crate::engine::format::segment::{Expected, SegmentCorruption};
 use crate::engine::format::segment_index::{Unindexed, Writer};
 use crate::engine::format::{segment, segment_index};
 use crate::engine::index::{Garbage, Index, Put};
@@ -36,7 +36,7 @@ const MAX_FOUND_KEY_BYTES: usize = 1 << 20;
 
 impl Maintenance {
     /// Collects the segment sizes and disk space from which the policy decides what to clean.
-    pub(super) fn census(&self) -> Census {
+    pub(super) fn census(&self) -> CleaningStats {
         let (free_bytes, segment_bytes) = (self.free_bytes(), u64::from(self.shared.segment_bytes));
         let wanted_bytes = self.shared.wanted_bytes.load(Ordering::Relaxed);
         let deletes_bytes = self.deletes.values().sum();
@@ -56,7 +56,7 @@ impl Maintenance {
         };
         let sealed = state.segments.range(..state.durable_segment);
         let unused_bytes = free_bytes.saturating_add(state.room_bytes(&self.shared));
-        Census {
+        CleaningStats {
             segment_bytes,
             sealed: sealed.map(|(number, _)| segment(*number)).collect(),
             active: segment(state.durable_segment),
@@ -169,13 +169,13 @@ impl Maintenance {
     }
 
     /// Seals the active segment early, so that it can be cleaned, if the policy asks for that.
-    fn seal_if_due(&mut self, census: Census) -> Result<Done, Error> {
+    fn seal_if_due(&mut self, census: CleaningStats) -> Result<Done, Error> {
         // Count only free disk space: sealing gives up the active segment's preallocated room.
         let Some(available_bytes) = self.free_bytes().checked_sub(RESERVE_BYTES / 4) else {
             return Ok(Done::Nothing);
         };
         let active = census.active.number;
-        let is_due = Census { available_bytes, ..census }.needs_seal();
+        let is_due = CleaningStats { available_bytes, ..census }.needs_seal();
         let mut state = self.shared.lock();
         if !is_due || state.segment != active {
             return Ok(Done::Nothing);
@@ -222,9 +222,9 @@ impl Maintenance {
         writer.read_removals(&*file, CHUNK_BYTES).map_err(|flaw| self.fail_segment(segment, flaw))
     }
 
-    fn fail_segment(&self, segment: u32, (offset, why): Flaw) -> Error {
+    fn fail_segment(&self, segment: u32, (offset, why): SegmentCorruption) -> Error {
         let path = self.shared.directory.path(&segment::name(segment));
-        let damage = Damage { path, offset: offset.into(), sequence: None, why };
+        let damage = Corruption { path, offset: offset.into(), sequence: None, why };
         self.shared.fail(Error::Damaged(damage))
     }
 
@@ -292,7 +292,7 @@ impl Maintenance {
             drop(state);
             match appended {
                 Ok((sequence, _)) => return Ok(sequence),
-                Err(NoRoom) => self.make_room(true)?,
+                Err(NoSpace) => self.make_room(true)?,
             };
         }
     }

@@ -22,7 +22,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use self::policy::{Census, Pressure};
+use self::policy::{CleaningStats, Pressure};
 use self::search::Search;
 use self::stage::Cleaning;
 use crate::engine::append::{Shared, Work};
@@ -68,7 +68,7 @@ pub struct Maintenance {
     manifest_file: Arc<dyn File>,
     indexing: Option<Indexing>,
     cleaning: Option<Cleaning>,
-    spare: Option<Spare>,
+    spare: Option<RecycledFile>,
     /// The sizes of the deletes files, by segment.
     deletes: BTreeMap<u32, u64>,
     /// Whether the last segment cleaned was the oldest. If so, the next one is selected by cost.
@@ -80,7 +80,7 @@ pub struct Maintenance {
 }
 
 /// A removed segment's file, which is being filled with zeros for reuse.
-struct Spare {
+struct RecycledFile {
     file: Arc<dyn File>,
     zeros_end: u32,
 }
@@ -196,7 +196,7 @@ impl Maintenance {
         }
         let missing_bytes = reserved_bytes.saturating_sub(self.free_bytes());
         if missing_bytes > 0 {
-            let census = Census { pressure: Pressure::Full, ..self.census() };
+            let census = CleaningStats { pressure: Pressure::Full, ..self.census() };
             self.shared.frees_enough.store(census.will_free(missing_bytes), Ordering::Release);
         }
         self.shared.is_full.store(missing_bytes > 0, Ordering::Release);
@@ -346,7 +346,7 @@ impl Maintenance {
     }
 
     fn fill_spare(&mut self) -> Result<Done, Error> {
-        let Some(Spare { file, zeros_end }) = &self.spare else { return Ok(Done::Nothing) };
+        let Some(RecycledFile { file, zeros_end }) = &self.spare else { return Ok(Done::Nothing) };
         if *zeros_end == self.shared.segment_bytes {
             return Ok(Done::Nothing);
         }
@@ -358,7 +358,7 @@ impl Maintenance {
             Ok(end)
         });
         match filled {
-            Ok(end) => self.spare = Some(Spare { file: file.clone(), zeros_end: end }),
+            Ok(end) => self.spare = Some(RecycledFile { file: file.clone(), zeros_end: end }),
             // The spare holds no data, and a new file works just as well.
             Err(_) => self.remove_spare()?,
         }

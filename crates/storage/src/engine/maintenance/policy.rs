@@ -41,7 +41,7 @@ pub enum Pressure {
 
 /// The inputs of the cleaning policy.
 #[derive(Clone, Debug)]
-pub struct Census {
+pub struct CleaningStats {
     pub segment_bytes: u64,
     /// The sealed segments, oldest first.
     pub sealed: Vec<Segment>,
@@ -65,7 +65,7 @@ pub struct Census {
     pub has_cleaned_oldest: bool,
 }
 
-impl Census {
+impl CleaningStats {
     /// Picks the segment to clean now, among those whose copies fit on the disk. If garbage or a
     /// lack of space makes cleaning due, it picks the cheapest or the oldest segment. Otherwise it
     /// picks the segment with the least live data among those due for thorough cleaning.
@@ -105,7 +105,7 @@ impl Census {
     /// Whether to seal the active segment early, to get its garbage back.
     pub fn needs_seal(mut self) -> bool {
         self.sealed.push(self.active);
-        let Census { active, .. } = self;
+        let CleaningStats { active, .. } = self;
         let is_needed = self.pressure == Pressure::Full
             && active.garbage_bytes() >= self.min_gain_bytes().max(active.live_bytes / 8);
         // Unless cleaning was requested, require much garbage, or a trickle of writes would have
@@ -221,12 +221,12 @@ impl Census {
 mod tests {
     use super::*;
 
-    fn census(pressure: Pressure, free_bytes: u64) -> Census {
+    fn census(pressure: Pressure, free_bytes: u64) -> CleaningStats {
         let segment = |number, live_bytes| {
             let sizes = Sizes { used_bytes: 1 << 20, delete_bytes: 9_000, ..Sizes::default() };
             Segment { number, live_bytes, sizes }
         };
-        Census {
+        CleaningStats {
             segment_bytes: 1 << 20,
             sealed: vec![segment(1, 500_000), segment(2, 100_000)],
             active: segment(3, 0),
@@ -253,7 +253,7 @@ mod tests {
     #[test]
     fn cleaning_goes_before_writers_while_the_disk_is_running_out() {
         let is_urgent =
-            |pressure| Census { live_bytes: 2 << 20, ..census(pressure, 0) }.is_urgent();
+            |pressure| CleaningStats { live_bytes: 2 << 20, ..census(pressure, 0) }.is_urgent();
         assert!(is_urgent(Pressure::Short) && !is_urgent(Pressure::None));
     }
 }

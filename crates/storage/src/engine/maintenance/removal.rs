@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 
 use super::stage::DeletesFile;
-use super::{CHUNK_BYTES, Maintenance, SPARE, Spare, TEMPORARY, failed};
+use super::{CHUNK_BYTES, Maintenance, RecycledFile, SPARE, TEMPORARY, failed};
 use crate::engine::error::Error;
 use crate::engine::format::segment_index::Unindexed;
 use crate::engine::format::{deletes, segment, segment_index};
@@ -93,7 +93,7 @@ impl Maintenance {
         // No new reader can get the file. Reuse it only if no existing reader holds it.
         if self.spare.is_none() && Arc::strong_count(&file) == 1 {
             directory.rename(&name, SPARE).map_err(|error| failed(&name, error))?;
-            self.spare = Some(Spare { file, zeros_end: 0 });
+            self.spare = Some(RecycledFile { file, zeros_end: 0 });
             return Ok(());
         }
         directory.remove(&name).map_err(|error| failed(&name, error))

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use crate::engine::append::Shared;
-use crate::engine::error::{Damage, Error};
+use crate::engine::error::{Corruption, Error};
 use crate::engine::format::segment;
 use crate::engine::format::segment::Expected;
 use crate::engine::maintenance::{Maintenance, lock};
@@ -47,7 +47,7 @@ fn scrub_segment(log: &Shared, segment: u32, pace: &dyn Fn(u64)) -> Result<(), E
         // Report an error only if the segment still exists: cleaning may have removed it.
         Err((offset, why)) if log.lock().segments.contains_key(&segment) => {
             let path = log.directory.path(&name);
-            Err(Error::Damaged(Damage { path, offset: offset.into(), sequence: None, why }))
+            Err(Error::Damaged(Corruption { path, offset: offset.into(), sequence: None, why }))
         }
         _ => Ok(()),
     }

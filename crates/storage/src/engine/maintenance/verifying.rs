@@ -1,7 +1,7 @@
 //! The steps of a [scrub](crate::engine::maintenance::scrub) that check the deletes files and the manifest.
 
 use super::Maintenance;
-use crate::engine::error::{Damage, Error};
+use crate::engine::error::{Corruption, Error};
 use crate::engine::format::manifest::Manifest;
 use crate::engine::format::{deletes, manifest};
 
@@ -15,7 +15,7 @@ impl Maintenance {
         read.map(|_| Some((number, bytes))).ok_or_else(|| {
             let why = "the file is unreadable or its checksum does not match".into();
             let path = directory.path(&deletes::name(number));
-            Error::Damaged(Damage { path, offset: 0, sequence: None, why })
+            Error::Damaged(Corruption { path, offset: 0, sequence: None, why })
         })
     }
 
@@ -28,7 +28,7 @@ impl Maintenance {
             directory.open(manifest::FILE).map_err(|error| (0, format!("open failed: {error}")));
         file.and_then(|file| Manifest::read(&*file)).map(drop).map_err(|(offset, why)| {
             let path = directory.path(manifest::FILE);
-            Error::Damaged(Damage { path, offset, sequence: None, why })
+            Error::Damaged(Corruption { path, offset, sequence: None, why })
         })
     }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::engine::append::{Shared, State};
 use crate::engine::error::Error;
-use crate::engine::file_system::displacement::Sightings;
+use crate::engine::file_system::displacement::DirectoryChecks;
 use crate::engine::maintenance::{Done, Maintenance, lock};
 
 /// How often the manifest records the durable end of the log, and how often the thread checks that
@@ -28,7 +28,7 @@ impl Worker {
         let is_ending = Arc::new(AtomicBool::new(false));
         let ends = is_ending.clone();
         let run = move || {
-            let (mut marked, mut sightings) = (Instant::now(), Sightings::default());
+            let (mut marked, mut sightings) = (Instant::now(), DirectoryChecks::default());
             while !ends.load(Ordering::Acquire) {
                 // Let blocked writers take the lock first. It is unfair, so they could starve.
                 while shared.blocked_writers.load(Ordering::Relaxed) > 0 {

@@ -11,7 +11,7 @@ use crate::engine::append::{Pair, Shared};
 use crate::engine::error::Error;
 use crate::engine::file_system::nonblocking;
 use crate::engine::format::record::RECORD_BYTES;
-use crate::engine::index::{Bounds, Place, ViewId};
+use crate::engine::index::{Bounds, RecordLocation, ViewId};
 use crate::engine::read::segment_reader::{FIRST_READ_BYTES, SegmentReader};
 use crate::engine::read::shared_state::{Readable, Source};
 
@@ -101,7 +101,10 @@ impl Shared {
     }
 
     /// Reads the values at `places`. The caller must ensure that their segments are not removed.
-    pub fn read(&self, places: impl Iterator<Item = Place>) -> Result<Vec<Vec<u8>>, Error> {
+    pub fn read(
+        &self,
+        places: impl Iterator<Item = RecordLocation>,
+    ) -> Result<Vec<Vec<u8>>, Error> {
         let puts = Vec::from_iter(places.zip(0..));
         let mut values = vec![Vec::new(); puts.len()];
         self.values(self.readable(), puts, &mut Vec::new(), |number, value| {
@@ -111,7 +114,7 @@ impl Shared {
     }
 
     /// Releases `readable`, the lock under which `place` was found, and then reads the value.
-    fn value(&self, readable: Guard<'_>, place: Place) -> Result<Vec<u8>, Error> {
+    fn value(&self, readable: Guard<'_>, place: RecordLocation) -> Result<Vec<u8>, Error> {
         let source = readable.source(place);
         drop(readable);
         self.reader(&source, &|| ()).value(place).map_err(|error| self.fail_read(error))
@@ -121,7 +124,7 @@ impl Shared {
     fn values(
         &self,
         readable: Guard<'_>,
-        mut puts: Vec<(Place, usize)>,
+        mut puts: Vec<(RecordLocation, usize)>,
         buffer: &mut Vec<u8>,
         mut take: impl FnMut(usize, Cow<'_, [u8]>),
     ) -> Result<(), Error> {

@@ -2,12 +2,12 @@
 
 use std::borrow::Cow;
 
-use crate::engine::error::{Damage, Error};
+use crate::engine::error::{Corruption, Error};
 use crate::engine::file_system::Directory;
 use crate::engine::format::record::Stored;
 use crate::engine::format::reference::Reference;
 use crate::engine::format::{record, segment};
-use crate::engine::index::Place;
+use crate::engine::index::RecordLocation;
 use crate::engine::planted::Bug;
 use crate::engine::read::shared_state::Source;
 
@@ -28,7 +28,7 @@ pub struct SegmentReader<'a> {
 
 impl SegmentReader<'_> {
     /// The value of a put.
-    pub fn value(&self, place: Place) -> Result<Vec<u8>, Error> {
+    pub fn value(&self, place: RecordLocation) -> Result<Vec<u8>, Error> {
         // `place.bytes` may exceed the stored length, but the writer checked that a read of that
         // size stays within the file.
         let first_bytes = place.bytes.min(FIRST_READ_BYTES);
@@ -50,7 +50,7 @@ impl SegmentReader<'_> {
     /// Neighbors are read together, so `puts` must be sorted by offset.
     pub fn values(
         &self,
-        mut puts: &[(Place, usize)],
+        mut puts: &[(RecordLocation, usize)],
         buffer: &mut Vec<u8>,
         take: &mut impl FnMut(usize, Cow<'_, [u8]>),
     ) -> Result<(), Error> {
@@ -73,13 +73,13 @@ impl SegmentReader<'_> {
     }
 
     /// The stored length of the record that begins with these bytes.
-    fn length(&self, place: Place, bytes: &[u8]) -> Result<usize, Error> {
+    fn length(&self, place: RecordLocation, bytes: &[u8]) -> Result<usize, Error> {
         let length = record::length(bytes).filter(|length| *length <= place.bytes as usize);
         length.ok_or_else(|| self.mismatch(place))
     }
 
     /// Verifies a complete record and returns its value, borrowed from `bytes` if it is inline.
-    fn parse<'b>(&self, place: Place, bytes: &'b [u8]) -> Result<Cow<'b, [u8]>, Error> {
+    fn parse<'b>(&self, place: RecordLocation, bytes: &'b [u8]) -> Result<Cow<'b, [u8]>, Error> {
         let is_intact = record::is_intact(bytes, place.segment, place.offset);
         match Stored::read(bytes).filter(|_| is_intact) {
             Some(Stored::Inline(value)) => Ok(value.into()),
@@ -88,7 +88,7 @@ impl SegmentReader<'_> {
         }
     }
 
-    fn resolve(&self, place: Place, reference: &Reference) -> Result<Vec<u8>, Error> {
+    fn resolve(&self, place: RecordLocation, reference: &Reference) -> Result<Vec<u8>, Error> {
         if reference.target.end > place.offset {
             return Err(self.damaged(place, place.offset, "invalid reference".into()));
         }
@@ -102,23 +102,23 @@ impl SegmentReader<'_> {
         Ok(reference.resolve(target))
     }
 
-    fn read(&self, place: Place, buffer: &mut [u8], offset: u32) -> Result<(), Error> {
+    fn read(&self, place: RecordLocation, buffer: &mut [u8], offset: u32) -> Result<(), Error> {
         let failed = |why| self.damaged(place, offset, format!("reading a record failed: {why}"));
         self.source.read_at(buffer, offset, self.on_miss).map_err(failed)
     }
 
-    fn mismatch(&self, place: Place) -> Error {
+    fn mismatch(&self, place: RecordLocation) -> Error {
         self.damaged(place, place.offset, "record checksum mismatch".into())
     }
 
-    fn damaged(&self, place: Place, offset: u32, why: String) -> Error {
+    fn damaged(&self, place: RecordLocation, offset: u32, why: String) -> Error {
         let path = self.directory.path(&segment::name(place.segment));
-        Error::Damaged(Damage { path, offset: offset.into(), sequence: None, why })
+        Error::Damaged(Corruption { path, offset: offset.into(), sequence: None, why })
     }
 }
 
 /// Returns how many of the first `puts` can share one read (0 if the first is large), and its size.
-fn run(puts: &[(Place, usize)]) -> (usize, usize) {
+fn run(puts: &[(RecordLocation, usize)]) -> (usize, usize) {
     let start = puts[0].0.offset;
     let (mut count, mut end) = (0, start);
     for (place, _) in puts {

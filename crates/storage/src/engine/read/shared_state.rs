@@ -10,7 +10,7 @@ use std::io;
 use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use crate::engine::file_system::{File, nonblocking};
-use crate::engine::index::{Index, Place};
+use crate::engine::index::{Index, RecordLocation};
 
 pub struct Readable {
     pub index: Index,
@@ -22,7 +22,7 @@ pub struct Readable {
 impl Readable {
     /// Returns a readable source for the segment's bytes, up to and including the record at
     /// `place`.
-    pub fn source(&self, place: Place) -> Source {
+    pub fn source(&self, place: RecordLocation) -> Source {
         let frames = self.unwritten.iter().filter(|frame| frame.segment == place.segment);
         let unwritten = frames.filter(|frame| frame.offset <= place.offset).cloned().collect();
         Source { file: self.files[&place.segment].clone(), unwritten }
@@ -70,7 +70,7 @@ impl Source {
     }
 
     /// Starts reading a record ahead.
-    pub fn prefetch(&self, place: Place) {
+    pub fn prefetch(&self, place: RecordLocation) {
         self.file.prefetch(place.offset.into(), place.bytes.into());
     }
 

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::engine::error::{Damage, Error};
+use crate::engine::error::{Corruption, Error};
 use crate::engine::file_system::{Directory, File};
 use crate::engine::format::manifest::Manifest;
 use crate::engine::format::segment::{Expected, FrameLink, Scan};
@@ -75,7 +75,7 @@ pub struct TornTail {
 
 /// Whether recovery relies on index files.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Reading {
+pub enum RecoveryMode {
     /// Uses a sealed segment's index file if there is one. The records' checksums are then verified
     /// when the records are read.
     Quick,
@@ -86,11 +86,14 @@ pub enum Reading {
 /// Reads the manifest, lists the leftover files, replays the segments, and checks that no frame
 /// that the manifest records as durable is missing. Returns `None` if the directory has no log, or
 /// only one whose creation was interrupted.
-pub fn recover(directory: &dyn Directory, reading: Reading) -> Result<Option<Recovered>, Error> {
+pub fn recover(
+    directory: &dyn Directory,
+    reading: RecoveryMode,
+) -> Result<Option<Recovered>, Error> {
     let failed = |error| Error::io(directory.path(""), "reading the directory", &error);
     let names = directory.names().map_err(failed)?;
     let damaged = |name: &str, offset: u64, sequence, why| {
-        Error::Damaged(Damage { path: directory.path(name), offset, sequence, why })
+        Error::Damaged(Corruption { path: directory.path(name), offset, sequence, why })
     };
     let found = match directory.open(manifest::FILE) {
         Ok(file) => Manifest::read(&*file).map(|manifest| (file, manifest)),
@@ -199,7 +202,11 @@ impl Recovered {
         })
     }
 
-    fn read_segments(&mut self, directory: &dyn Directory, reading: Reading) -> Result<(), Error> {
+    fn read_segments(
+        &mut self,
+        directory: &dyn Directory,
+        reading: RecoveryMode,
+    ) -> Result<(), Error> {
         let Manifest { log_id, segment_bytes, .. } = self.manifest;
         // The frame before the oldest segment is unknown, unless that is the log's first segment.
         let mut before = (self.manifest.first == 1).then(FrameLink::default);
@@ -215,7 +222,7 @@ impl Recovered {
             let sequence = before.map(|link| link.sequence + 1);
             let damaged = |offset: u32, why| {
                 let (path, offset) = (directory.path(&name), offset.into());
-                Error::Damaged(Damage { path, offset, sequence, why })
+                Error::Damaged(Corruption { path, offset, sequence, why })
             };
             let failed = |error| damaged(0, format!("read failed: {error}"));
             let file = directory.open(&name).map_err(failed)?;
@@ -225,9 +232,9 @@ impl Recovered {
                 return Err(damaged(size_bytes.min(segment_bytes.into()) as u32, why));
             }
             let indexed = match reading {
-                Reading::Quick => segment_index::read(directory, log_id, number)
+                RecoveryMode::Quick => segment_index::read(directory, log_id, number)
                     .filter(|indexed| indexed.fits(segment_bytes)),
-                Reading::Full => None,
+                RecoveryMode::Full => None,
             };
             let (scan, sizes) = match &indexed {
                 Some(indexed) => {
@@ -250,7 +257,7 @@ impl Recovered {
                 if let Some(end) = end {
                     let why = format!("frames are missing before {}", segment::name(number));
                     let (path, offset) = (directory.path(&segment::name(end)), 0);
-                    return Err(Error::Damaged(Damage { path, offset, sequence, why }));
+                    return Err(Error::Damaged(Corruption { path, offset, sequence, why }));
                 }
                 self.last = number;
             }
@@ -270,7 +277,7 @@ impl Recovered {
             let why = "the next segment should contain frames but is empty".into();
             let (path, offset) = (directory.path(&segment::name(self.last)), last.scan.end.into());
             let sequence = Some(self.link.sequence + 1);
-            return Err(Error::Damaged(Damage { path, offset, sequence, why }));
+            return Err(Error::Damaged(Corruption { path, offset, sequence, why }));
         }
         Ok(())
     }
@@ -299,7 +306,7 @@ impl Recovered {
         };
         let path = directory.path(&deletes::name(number));
         let sequence = before.map(|link| link.sequence + 1);
-        Err(Error::Damaged(Damage { path, offset: 0, sequence, why: why.into() }))
+        Err(Error::Damaged(Corruption { path, offset: 0, sequence, why: why.into() }))
     }
 
     fn scan_segment(
@@ -321,7 +328,7 @@ impl Recovered {
                 why += "; earlier frames in this file are intact";
             }
             let sequence = expected.before.map(|link| link.sequence + 1);
-            Error::Damaged(Damage { path, offset: offset.into(), sequence, why })
+            Error::Damaged(Corruption { path, offset: offset.into(), sequence, why })
         })?;
         Ok((unindexed.scan, unindexed.sizes()))
     }

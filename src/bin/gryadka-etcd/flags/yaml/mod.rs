@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use self::tree::Node;
-use crate::flags::raw_settings::Given;
+use crate::flags::raw_settings::RawSettings;
 use crate::flags::table::Setting;
 use crate::flags::values::Kind;
 
@@ -31,9 +31,9 @@ const ADMISSION: [&str; 13] = [
 ];
 
 /// Parses the settings in a file.
-pub fn read(text: &str) -> Result<Given, String> {
+pub fn read(text: &str) -> Result<RawSettings, String> {
     let entries = match tree::parse(text.trim_start_matches('\u{feff}'))? {
-        Node::Null => return Ok(Given::default()),
+        Node::Null => return Ok(RawSettings::default()),
         Node::Map(entries) => entries,
         Node::Scalar(_) | Node::List(_) => return Err("expected lines of KEY: VALUE".into()),
     };
@@ -51,9 +51,9 @@ pub fn read(text: &str) -> Result<Given, String> {
 
 /// Returns a warning for a top-level key in `ADMISSION`. etcd ignores such a key and gryadka 0.3.0
 /// honoured it, so they admit different clients unless the TLS section sets the same value.
-fn hazard(key: &str, node: &Node, in_sections: &Given) -> Option<String> {
+fn hazard(key: &str, node: &Node, in_sections: &RawSettings) -> Option<String> {
     let name = Setting::find(key).map(|it| it.name).filter(|name| ADMISSION.contains(name))?;
-    let mut at_top = Given::default();
+    let mut at_top = RawSettings::default();
     let is_same = set(&mut at_top, name, key, node).is_ok()
         && at_top.value_if_on(name) == in_sections.value_if_on(name);
     let section = SECTIONS[usize::from(name.starts_with("peer-"))];
@@ -67,8 +67,8 @@ fn hazard(key: &str, node: &Node, in_sections: &Given) -> Option<String> {
 
 fn read_entries<'a>(
     entries: impl IntoIterator<Item = &'a (String, &'a Node)>,
-) -> Result<Given, String> {
-    let mut given = Given::default();
+) -> Result<RawSettings, String> {
+    let mut given = RawSettings::default();
     for (key, node) in entries {
         match (key.as_str(), node) {
             (key, Node::Map(section)) if SECTIONS.contains(&key) => {
@@ -97,7 +97,10 @@ fn read_entries<'a>(
 
 /// Reads the `discovery-config` section, including the endpoints that etcd 3.6 nests below
 /// `client`. If those were overlooked, each member would start alone.
-fn read_discovery(given: &mut Given, section: &BTreeMap<Rc<str>, Node>) -> Result<(), String> {
+fn read_discovery(
+    given: &mut RawSettings,
+    section: &BTreeMap<Rc<str>, Node>,
+) -> Result<(), String> {
     section.iter().try_for_each(|(key, node)| match (&**key, node) {
         ("client", Node::Map(client)) => read_discovery(given, client),
         _ => {
@@ -108,7 +111,12 @@ fn read_discovery(given: &mut Given, section: &BTreeMap<Rc<str>, Node>) -> Resul
 }
 
 /// Reads a key of a TLS section. An unknown key is an error, as it may be a misspelled restriction.
-fn read_security(given: &mut Given, section: &str, key: &str, node: &Node) -> Result<(), String> {
+fn read_security(
+    given: &mut RawSettings,
+    section: &str,
+    key: &str,
+    node: &Node,
+) -> Result<(), String> {
     let is_peer = section.starts_with("peer");
     let side = if is_peer { "peer" } else { "client" };
     let name = match key.strip_prefix("peer-").filter(|_| is_peer).unwrap_or(key) {
@@ -135,7 +143,7 @@ fn read_security(given: &mut Given, section: &str, key: &str, node: &Node) -> Re
     set(given, &name, &source, node)
 }
 
-fn set(given: &mut Given, name: &str, source: &str, node: &Node) -> Result<(), String> {
+fn set(given: &mut RawSettings, name: &str, source: &str, node: &Node) -> Result<(), String> {
     let setting = Setting::find(name).filter(|setting| setting.name != "config-file");
     let scalar = |node: &Node| match node {
         Node::Scalar(text) => Ok(text.to_string()),

@@ -14,7 +14,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
-use kv::Refusal;
+use kv::RequestError;
 use rand::Rng;
 use redis_commands::{Reply, WITHDRAWN};
 
@@ -99,7 +99,7 @@ impl Clients {
     pub fn check_order(
         &mut self,
         sent: &Sent,
-        result: &Result<Reply, Refusal>,
+        result: &Result<Reply, RequestError>,
         ended_at: u64,
     ) -> Result<bool, String> {
         let Some(reply) = result.as_ref().ok().filter(|it| **it != WITHDRAWN) else {
@@ -125,7 +125,7 @@ impl Clients {
     pub fn on_result(
         &mut self,
         sent: &Sent,
-        result: &Result<Reply, Refusal>,
+        result: &Result<Reply, RequestError>,
         ended_at: u64,
         now: u64,
     ) -> Result<(), String> {
@@ -144,7 +144,7 @@ impl Clients {
         let reply = match result {
             Ok(reply) if *reply != WITHDRAWN => reply,
             Ok(_) => return Ok(()),
-            Err(Refusal::Failed(_)) => return Ok(()),
+            Err(RequestError::Failed(_)) => return Ok(()),
             Err(_) => {
                 state.model.on_unknown(sent.operation);
                 state.must_expire &= sent.operation != Operation::Delete;

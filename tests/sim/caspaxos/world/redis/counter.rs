@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use kv::{Key, Refusal};
+use kv::{Key, RequestError};
 use rand::Rng;
 use rand::rngs::SmallRng;
 use redis_commands::{Reply, Request, State, Verdict, WITHDRAWN};
@@ -93,7 +93,7 @@ pub async fn step(
         let result = delivery.await.expect("it has a result").ended.result;
         let counter = &mut *counter.borrow_mut();
         match result.expect("no reply is dropped") {
-            Err(Refusal::Unknown(_)) => {}
+            Err(RequestError::Unknown(_)) => {}
             Ok(reply) if ![WITHDRAWN, Reply::NullArray].contains(&reply) => {
                 counter.replies += 1;
                 least = counter.check(&reply, is_increment, least)?;

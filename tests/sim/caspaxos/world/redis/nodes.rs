@@ -14,7 +14,7 @@ use caspaxos::{CommandId, Event, Failure, Leases};
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use identity::{FeatureLevel, RestoreMark};
-use kv::{Answer, Command, Key, Outcome, Refusal};
+use kv::{Command, Key, KeyResponse, Outcome, RequestError};
 use redis_commands::{Action, Request, ScriptCache, Session, pipeline};
 use service::limits::admission::Admission;
 use service::redis::RedisQueues;
@@ -54,7 +54,7 @@ struct Submitted {
     key: Key,
     operation: Operation,
     admission: Admission,
-    answer: oneshot::Sender<Result<(Answer, Leases), Refusal>>,
+    answer: oneshot::Sender<Result<(KeyResponse, Leases), RequestError>>,
 }
 
 /// What a node's tasks and its proposer tell each other.
@@ -81,7 +81,7 @@ impl Proposers for Mailbox {
     }
 
     /// The other clients of the world keep a proposer's configuration current.
-    fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), Refusal>> {
+    fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), RequestError>> {
         Box::pin(async { Ok(()) })
     }
 
@@ -90,7 +90,7 @@ impl Proposers for Mailbox {
         key: Key,
         operation: Operation,
         admission: Admission,
-    ) -> LocalBoxFuture<'_, Result<(Answer, Leases), Refusal>> {
+    ) -> LocalBoxFuture<'_, Result<(KeyResponse, Leases), RequestError>> {
         let (answer, result) = oneshot::channel();
         self.submitted.lock().unwrap().push(Submitted { key, operation, admission, answer });
         Box::pin(async { result.await.expect("every command is answered") })
@@ -242,10 +242,10 @@ impl World {
         let _ = answer.send(match result {
             Ok(outcome) => {
                 let index = outcome.after.modified_index;
-                Ok((Answer { index, outcome, position: None }, nodes.latest_leases))
+                Ok((KeyResponse { index, outcome, position: None }, nodes.latest_leases))
             }
-            Err(Failure::Unknown) => Err(Refusal::Unknown(String::new())),
-            Err(failure) => Err(Refusal::Failed(failure.to_string())),
+            Err(Failure::Unknown) => Err(RequestError::Unknown(String::new())),
+            Err(failure) => Err(RequestError::Failed(failure.to_string())),
         });
         self.run_redis_node(node)
     }

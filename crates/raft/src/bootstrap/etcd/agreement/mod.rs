@@ -1,6 +1,6 @@
 //! How a majority of the initial members agrees on a new cluster. No I/O and no clock.
 //!
-//! They choose one [`Charter`] by single-decree Paxos. Each member publishes its durable
+//! They choose one [`BootstrapRecord`] by single-decree Paxos. Each member publishes its durable
 //! [`Candidate`], reads the other members' candidates, and takes one [`Step`] at a time. A reading
 //! may be outdated, like a delayed message. The charter's "founders" are the initial voters.
 //!
@@ -20,11 +20,11 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use identity::{ClusterId, Founding, Nonce, ReplicaId};
+use identity::{ClusterId, ClusterIdBuilder, Nonce, ReplicaId};
 use os::address::HttpUrl;
 use serde::{Deserialize, Serialize};
 
-use crate::bootstrap::etcd::cluster_match::Roster;
+use crate::bootstrap::etcd::cluster_match::MemberList;
 use crate::bootstrap::etcd::origin::{Data, Origin};
 
 /// A round, and the member that leads it.
@@ -32,7 +32,7 @@ pub type Ballot = (u64, ReplicaId);
 
 /// The initial state of a new cluster, on which its initial members agree.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Charter {
+pub struct BootstrapRecord {
     pub cluster: ClusterId,
     /// The members and the data that the cluster starts with.
     pub origin: Origin,
@@ -48,7 +48,7 @@ pub struct Candidate {
     pub nonce: Nonce,
     pub origin: Origin,
     pub promise: Ballot,
-    pub accepted: Option<(Ballot, Charter)>,
+    pub accepted: Option<(Ballot, BootstrapRecord)>,
 }
 
 /// The status that a peer URL reports.
@@ -61,9 +61,9 @@ pub enum PeerStatus {
     Running {
         cluster: Option<ClusterId>,
         nonces: BTreeMap<ReplicaId, Nonce>,
-        charter: Option<Box<Charter>>,
+        charter: Option<Box<BootstrapRecord>>,
         /// The members of the peer's cluster.
-        roster: Roster,
+        roster: MemberList,
     },
     /// etcd, or something unknown.
     Foreign,
@@ -77,14 +77,14 @@ pub type Statuses = BTreeMap<HttpUrl, PeerStatus>;
 pub enum Step {
     Wait(String),
     Promise(Ballot),
-    Accept(Ballot, Charter),
+    Accept(Ballot, BootstrapRecord),
     /// This charter has been chosen.
-    Enter(Charter),
+    Enter(BootstrapRecord),
     Exit(String),
 }
 
 /// Which voters a member needs for a new cluster.
-pub(crate) enum Needs {
+pub(crate) enum RequiredVoters {
     Majority,
     /// All voters are needed at first. Once the member has waited long enough, a majority suffices.
     AllForNow,
@@ -100,7 +100,7 @@ impl Candidate {
     /// Returns the first step that applies: enter a chosen charter, wait or exit under rule 4, let
     /// the members with data go first, or accept the newest proposal. Failing those, the voter with
     /// the most complete log leads, and the others promise the highest ballot.
-    pub(crate) fn next(&self, heard: &Statuses, needs: &Needs) -> Step {
+    pub(crate) fn next(&self, heard: &Statuses, needs: &RequiredVoters) -> Step {
         if let Some(charter) = self.chosen(heard) {
             return match charter.urls.contains_key(&self.id) {
                 true => Step::Enter(charter.clone()),
@@ -129,7 +129,7 @@ impl Candidate {
         let voters = peers.iter().filter(|it| it.origin.voters.contains(&it.id));
         // Under `Needs::All`, promise only once all voters are present. A leader that would settle
         // for fewer voters must then wait too, because it cannot propose without promises.
-        let may_follow = !matches!(needs, Needs::All(_)) || self.absent(&peers).is_empty();
+        let may_follow = !matches!(needs, RequiredVoters::All(_)) || self.absent(&peers).is_empty();
         match voters.max_by_key(|it| (it.origin.position(), it.id)) {
             Some(best) if best.id == self.id => self.lead(&peers, highest, heard, needs),
             _ if highest > self.promise && may_follow => Step::Promise(highest),
@@ -149,7 +149,7 @@ impl Candidate {
     }
 
     /// The charter of a cluster that has this candidate as its only member.
-    pub fn alone(&self) -> Charter {
+    pub fn alone(&self) -> BootstrapRecord {
         let mut origin = self.origin.clone();
         origin.members.retain(|id, _| *id == self.id);
         (origin.voters, origin.committed_voters) = ([self.id].into(), [self.id].into());
@@ -157,9 +157,9 @@ impl Candidate {
     }
 
     /// Finds a charter that a running cluster uses or a quorum accepted, if this member may enter.
-    fn chosen<'a>(&'a self, heard: &'a Statuses) -> Option<&'a Charter> {
+    fn chosen<'a>(&'a self, heard: &'a Statuses) -> Option<&'a BootstrapRecord> {
         let all = || candidates(heard).map(|(_, it)| it).chain([self]);
-        let has_quorum = |accepted: &&(Ballot, Charter)| {
+        let has_quorum = |accepted: &&(Ballot, BootstrapRecord)| {
             let acceptors = all().filter(|it| it.accepted.as_ref() == Some(*accepted));
             accepted.1.origin.is_quorum(&acceptors.map(|it| it.id).collect())
         };
@@ -170,7 +170,7 @@ impl Candidate {
             }
             _ => None,
         });
-        let knows_another = |charter: &Charter| {
+        let knows_another = |charter: &BootstrapRecord| {
             heard.values().any(|it| {
                 matches!(it, PeerStatus::Running { cluster, nonces, .. }
                     if *cluster == Some(charter.cluster) && self.is_replaced_in(nonces))
@@ -195,7 +195,7 @@ impl Candidate {
     }
 
     /// Whether this member can enter the charter's cluster without losing an acknowledged write.
-    fn fits(&self, charter: &Charter) -> bool {
+    fn fits(&self, charter: &BootstrapRecord) -> bool {
         let is_included = |own: &Data| {
             charter.origin.data.as_ref().is_some_and(|data| {
                 own.difference(data).is_none() && own.commit_index <= data.last.1
@@ -270,7 +270,13 @@ impl Candidate {
     /// The next step of the voter with the most complete log. `peers` includes that voter. Once
     /// enough voters are present, it starts a ballot of its own. Once enough have promised that
     /// ballot, it proposes the latest charter that one of them has accepted, or else a new one.
-    fn lead(&self, peers: &[&Candidate], highest: Ballot, heard: &Statuses, needs: &Needs) -> Step {
+    fn lead(
+        &self,
+        peers: &[&Candidate],
+        highest: Ballot,
+        heard: &Statuses,
+        needs: &RequiredVoters,
+    ) -> Step {
         let (last, commit) = (self.origin.position().1, |it: &Data| it.commit_index);
         if let Some(ahead) =
             peers.iter().find(|it| it.origin.data.as_ref().map(commit) > Some(last))
@@ -283,7 +289,7 @@ impl Candidate {
         let is_enough = |some: &[&Candidate], expected: usize| {
             let ids = BTreeSet::from_iter(some.iter().map(|it| it.id));
             self.origin.is_quorum(&ids)
-                && (matches!(needs, Needs::Majority) || ids.len() == expected)
+                && (matches!(needs, RequiredVoters::Majority) || ids.len() == expected)
         };
         if self.promise != highest || highest.1 != self.id {
             return match is_enough(&voters, all.len()) {
@@ -301,10 +307,10 @@ impl Candidate {
         Step::Accept(highest, earlier.map_or_else(|| self.draft(&voters, heard), |it| it.1.clone()))
     }
 
-    fn draft(&self, voters: &[&Candidate], heard: &Statuses) -> Charter {
+    fn draft(&self, voters: &[&Candidate], heard: &Statuses) -> BootstrapRecord {
         let voters = voters.iter().filter(|it| self.origin.voters.contains(&it.id));
         let founders = BTreeMap::from_iter(voters.map(|it| (it.id, it.nonce)));
-        let mut founding = Founding::new(self.id);
+        let mut founding = ClusterIdBuilder::new(self.id);
         founders.values().for_each(|nonce| founding.add(*nonce));
         // Pick each member's URL that responds. Failing that, assume this member's network, and
         // pick the URL at the same position in the list as this member's own.
@@ -316,24 +322,28 @@ impl Candidate {
         let staying =
             self.origin.members.iter().filter(|(id, _)| !self.origin.removed.contains(id));
         let urls = staying.filter_map(url).collect();
-        Charter { cluster: founding.id(), origin: self.origin.clone(), urls, founders }
+        BootstrapRecord { cluster: founding.id(), origin: self.origin.clone(), urls, founders }
     }
 
     fn absent(&self, peers: &[&Candidate]) -> BTreeSet<ReplicaId> {
         &self.origin.all_voters() - &peers.iter().map(|it| it.id).collect()
     }
 
-    fn missing(&self, peers: &[&Candidate], needs: &Needs) -> String {
+    fn missing(&self, peers: &[&Candidate], needs: &RequiredVoters) -> String {
         let describe =
             |id| Some(format!("member {id:x} at {}", self.origin.members.get(&id)?.first()?));
         let absent = Vec::from_iter(self.absent(peers).into_iter().filter_map(describe)).join(", ");
         let is_majority = self.origin.is_quorum(&peers.iter().map(|it| it.id).collect());
         match needs {
             _ if absent.is_empty() => "agreeing with the other members".into(),
-            Needs::All(why) => format!("waiting for all members; not ready: {absent}; {why}"),
+            RequiredVoters::All(why) => {
+                format!("waiting for all members; not ready: {absent}; {why}")
+            }
             _ if !is_majority => format!("waiting for a majority; not ready: {absent}"),
-            Needs::AllForNow => format!("a majority is ready, and waits a while for {absent}"),
-            Needs::Majority => format!(
+            RequiredVoters::AllForNow => {
+                format!("a majority is ready, and waits a while for {absent}")
+            }
+            RequiredVoters::Majority => format!(
                 "waiting for the members that are ready to agree; their logs say whether they \
                  need {absent}"
             ),

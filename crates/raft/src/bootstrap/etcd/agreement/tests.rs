@@ -38,13 +38,13 @@ fn shown(candidate: &Candidate) -> PeerStatus {
     PeerStatus::Candidate(candidate.clone().into())
 }
 
-fn running(charter: &Charter) -> PeerStatus {
+fn running(charter: &BootstrapRecord) -> PeerStatus {
     let (cluster, nonces) = (Some(charter.cluster), charter.founders.clone());
     PeerStatus::Running {
         cluster,
         nonces,
         charter: Some(charter.clone().into()),
-        roster: Roster::default(),
+        roster: MemberList::default(),
     }
 }
 
@@ -79,7 +79,10 @@ impl World {
             }
         }
         let me = &mut self.members[at];
-        match me.next(&heard, if has_waited { &Needs::Majority } else { &Needs::AllForNow }) {
+        match me.next(
+            &heard,
+            if has_waited { &RequiredVoters::Majority } else { &RequiredVoters::AllForNow },
+        ) {
             Step::Wait(_) => return,
             step @ (Step::Promise(_) | Step::Accept(..)) => me.take(step),
             Step::Enter(charter) => {
@@ -98,7 +101,7 @@ impl World {
         }
     }
 
-    fn charter(&self, at: usize) -> Option<&Charter> {
+    fn charter(&self, at: usize) -> Option<&BootstrapRecord> {
         if let Some(Step::Enter(charter)) = &self.ends[at] { Some(charter) } else { None }
     }
 
@@ -210,24 +213,27 @@ fn no_cluster_is_founded_beside_etcd_or_an_earlier_cluster() {
     let emptied = |id| Candidate { nonce: Nonce(id + 10), ..empty(id, 3) };
     for third in [PeerStatus::Foreign, PeerStatus::Converting, earlier.clone()] {
         let heard = [(url(1), shown(&emptied(1))), (url(3), third)].into();
-        assert!(matches!(emptied(2).next(&heard, &Needs::Majority), Step::Wait(_)), "{heard:?}");
+        assert!(
+            matches!(emptied(2).next(&heard, &RequiredVoters::Majority), Step::Wait(_)),
+            "{heard:?}"
+        );
     }
     let heard = [(url(1), earlier.clone()), (url(3), earlier)].into();
     assert!(
-        matches!(emptied(2).next(&heard, &Needs::Majority), Step::Exit(why) if why.contains("is gone"))
+        matches!(emptied(2).next(&heard, &RequiredVoters::Majority), Step::Exit(why) if why.contains("is gone"))
     );
 }
 
 #[test]
 fn a_member_names_what_it_waits_for() {
-    let all = || Needs::All("the reason".into());
+    let all = || RequiredVoters::All("the reason".into());
     for (peers, needs, expected) in [
-        (&[][..], Needs::AllForNow, "waiting for a majority; not ready: member 2 at"),
-        (&[], Needs::Majority, "waiting for a majority; not ready: member 2 at"),
+        (&[][..], RequiredVoters::AllForNow, "waiting for a majority; not ready: member 2 at"),
+        (&[], RequiredVoters::Majority, "waiting for a majority; not ready: member 2 at"),
         (&[], all(), "waiting for all members; not ready: member 2 at"),
         (&[2], all(), "waiting for all members; not ready: member 3 at http://m3:1; the reason"),
-        (&[2], Needs::AllForNow, "a majority is ready, and waits a while for member 3 at"),
-        (&[2], Needs::Majority, "waiting for the members that are ready to agree"),
+        (&[2], RequiredVoters::AllForNow, "a majority is ready, and waits a while for member 3 at"),
+        (&[2], RequiredVoters::Majority, "waiting for the members that are ready to agree"),
         (&[2, 3], all(), "agreeing with the other members"),
     ] {
         let heard = peers.iter().map(|id| (url(*id), shown(&empty(*id, 3)))).collect();

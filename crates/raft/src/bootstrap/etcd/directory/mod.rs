@@ -17,7 +17,7 @@ use identity::ReplicaId;
 use os::address::HttpUrl;
 use serde::{Deserialize, Serialize};
 
-use crate::bootstrap::etcd::agreement::{Candidate, Charter};
+use crate::bootstrap::etcd::agreement::{BootstrapRecord, Candidate};
 
 /// Where this server keeps its data within etcd's data directory.
 pub const OWN_DIRECTORY: &str = "member/gryadka";
@@ -37,7 +37,7 @@ pub struct Identity {
 pub struct Record {
     pub candidate: Candidate,
     /// The charter, once it is known to be chosen.
-    pub charter: Option<Charter>,
+    pub charter: Option<BootstrapRecord>,
     /// Where this member, while it had no data, has seen members of an existing cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub member_urls: Vec<HttpUrl>,
