@@ -12,6 +12,7 @@ pub mod kernel;
 mod mutex;
 mod task;
 pub mod terminal;
+pub mod text;
 mod throttle;
 
 pub use mutex::lock;
