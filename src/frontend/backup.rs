@@ -62,7 +62,9 @@ impl Local {
         let has_data = state.cluster_id.get().is_some()
             && replica.state().members().url(replica.metrics().id).is_some();
         match &caught_up {
-            _ if state.is_restoring() => return Err(failed(identity::reasons::RESTORING).into()),
+            _ if state.is_restoring() => {
+                return Err(RequestError::Blocked("a restore is unfinished".into()).into());
+            }
             _ if !has_data => return Err(failed("this member has no data of a cluster yet").into()),
             Err(error) if !accepts_stale => return Err(failed(error).into()),
             Err(error) => log::warn!("saving a snapshot that may lack the latest writes: {error}"),

@@ -68,32 +68,36 @@ pub enum ApiError {
 }
 
 impl ApiError {
+    /// The HTTP status and the [outcome](Self::outcome).
+    fn classify(&self) -> (StatusCode, Option<&'static str>) {
+        use RequestError::{
+            Blocked, Failed, Full, IdReused, Overloaded, Stopped, Stopping, Superseded, TooLarge,
+            Unknown,
+        };
+        let failed = Some("failed");
+        match self {
+            Self::Malformed(_) | Self::TooFragmented { .. } => (StatusCode::BAD_REQUEST, None),
+            Self::Forbidden(_) => (StatusCode::FORBIDDEN, None),
+            Self::Unauthorized(_) => (StatusCode::UNAUTHORIZED, None),
+            Self::Misdirected(_) => (StatusCode::MISDIRECTED_REQUEST, None),
+            Self::MediaType(_) => (StatusCode::UNSUPPORTED_MEDIA_TYPE, None),
+            Self::NotFound(_) => (StatusCode::NOT_FOUND, None),
+            Self::Conflict(_) => (StatusCode::CONFLICT, None),
+            Self::MethodNotAllowed(_) => (StatusCode::METHOD_NOT_ALLOWED, None),
+            Self::TooLarge(_) | Self::Refused(TooLarge(_)) => (StatusCode::PAYLOAD_TOO_LARGE, None),
+            Self::TooSlow(_) => (StatusCode::REQUEST_TIMEOUT, None),
+            Self::Refused(IdReused | Superseded) => (StatusCode::UNPROCESSABLE_ENTITY, None),
+            Self::Refused(Overloaded) => (StatusCode::TOO_MANY_REQUESTS, failed),
+            Self::Refused(Failed(_) | Blocked(_) | Stopped(_) | Stopping)
+            | Self::TooManyConnections(_) => (StatusCode::SERVICE_UNAVAILABLE, failed),
+            Self::Refused(Full(_)) => (StatusCode::INSUFFICIENT_STORAGE, failed),
+            Self::Refused(Unknown(_)) => (StatusCode::GATEWAY_TIMEOUT, Some("unknown")),
+        }
+    }
+
     /// `unknown` if the command may have run, `failed` if not, or `None` for a client error.
     pub(crate) fn outcome(&self) -> Option<&'static str> {
-        match self {
-            ApiError::Refused(RequestError::Unknown(_)) => Some("unknown"),
-            ApiError::Refused(
-                RequestError::Failed(_)
-                | RequestError::Stopping
-                | RequestError::Overloaded
-                | RequestError::Full(_),
-            )
-            | ApiError::TooManyConnections(_) => Some("failed"),
-            ApiError::Refused(
-                RequestError::TooLarge(_) | RequestError::IdReused | RequestError::Superseded,
-            )
-            | ApiError::Malformed(_)
-            | ApiError::Forbidden(_)
-            | ApiError::Unauthorized(_)
-            | ApiError::Misdirected(_)
-            | ApiError::MediaType(_)
-            | ApiError::NotFound(_)
-            | ApiError::Conflict(_)
-            | ApiError::MethodNotAllowed(_)
-            | ApiError::TooLarge(_)
-            | ApiError::TooFragmented { .. }
-            | ApiError::TooSlow(_) => None,
-        }
+        self.classify().1
     }
 
     /// The start of a response: status and headers.
@@ -173,30 +177,7 @@ impl From<BadRequestId> for ApiError {
 
 impl ResponseError for ApiError {
     fn status_code(&self) -> StatusCode {
-        match self {
-            ApiError::Malformed(_) | ApiError::TooFragmented { .. } => StatusCode::BAD_REQUEST,
-            ApiError::Forbidden(_) => StatusCode::FORBIDDEN,
-            ApiError::Unauthorized(_) => StatusCode::UNAUTHORIZED,
-            ApiError::Misdirected(_) => StatusCode::MISDIRECTED_REQUEST,
-            ApiError::MediaType(_) => StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            ApiError::NotFound(_) => StatusCode::NOT_FOUND,
-            ApiError::Conflict(_) => StatusCode::CONFLICT,
-            ApiError::MethodNotAllowed(_) => StatusCode::METHOD_NOT_ALLOWED,
-            ApiError::TooLarge(_) | ApiError::Refused(RequestError::TooLarge(_)) => {
-                StatusCode::PAYLOAD_TOO_LARGE
-            }
-            ApiError::TooSlow(_) => StatusCode::REQUEST_TIMEOUT,
-            ApiError::Refused(RequestError::Overloaded) => StatusCode::TOO_MANY_REQUESTS,
-            ApiError::TooManyConnections(_)
-            | ApiError::Refused(RequestError::Failed(_) | RequestError::Stopping) => {
-                StatusCode::SERVICE_UNAVAILABLE
-            }
-            ApiError::Refused(RequestError::Unknown(_)) => StatusCode::GATEWAY_TIMEOUT,
-            ApiError::Refused(RequestError::Full(_)) => StatusCode::INSUFFICIENT_STORAGE,
-            ApiError::Refused(RequestError::IdReused | RequestError::Superseded) => {
-                StatusCode::UNPROCESSABLE_ENTITY
-            }
-        }
+        self.classify().0
     }
 
     fn error_response(&self) -> HttpResponse {

@@ -116,7 +116,7 @@ impl ClientState {
     pub(crate) async fn check_not_restoring(&self) -> Result<(), RequestError> {
         match self.is_restoring() {
             true => {
-                self.check_mark(Box::pin(self.restore_mark()).await?).map_err(RequestError::Failed)
+                self.check_mark(Box::pin(self.restore_mark()).await?).map_err(RequestError::Blocked)
             }
             false => Ok(()),
         }
@@ -125,7 +125,7 @@ impl ClientState {
     /// Fails if a restore is running. Call this after a request completes, because a lagging node
     /// may have learned of the restore only while serving the request.
     pub(crate) fn check_no_restore_began(&self, is_read: bool) -> Result<(), RequestError> {
-        let refusal = if is_read { RequestError::Failed } else { RequestError::Unknown };
+        let refusal = if is_read { RequestError::Blocked } else { RequestError::Unknown };
         self.check_mark(self.service.restore_mark()).map_err(refusal)
     }
 

@@ -15,6 +15,8 @@ pub(super) fn explain(refusal: &RequestError) -> (Outcome, Reply) {
             (Outcome::Unknown, "UNKNOWN the command may or may not take effect:")
         }
         RequestError::Failed(_)
+        | RequestError::Blocked(_)
+        | RequestError::Stopped(_)
         | RequestError::Stopping
         | RequestError::Overloaded
         | RequestError::Full(_) => (Outcome::Failed, "TRYAGAIN"),

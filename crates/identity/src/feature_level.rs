@@ -22,9 +22,8 @@ pub struct FeatureLevel(u8);
 /// A feature needs a higher level than the cluster has.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "{start}{needed} and the cluster is at level {current}; upgrade all nodes, \
-     then run `gryadkactl upgrade finish`",
-    start = crate::reasons::NEEDS_LEVEL
+    "this needs feature level {needed} and the cluster is at level {current}; upgrade all nodes, \
+     then run `gryadkactl upgrade finish`"
 )]
 pub struct LevelTooLow {
     /// The level of the feature.

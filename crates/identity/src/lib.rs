@@ -9,7 +9,6 @@ mod cluster;
 mod feature_level;
 pub mod generation;
 mod raise;
-pub mod reasons;
 mod restore;
 pub mod start;
 

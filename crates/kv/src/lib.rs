@@ -11,6 +11,7 @@ mod apply;
 mod apply_once;
 mod cache;
 mod command;
+mod error;
 pub mod floor;
 mod key;
 pub mod packed;
@@ -25,13 +26,12 @@ pub use apply::{Outcome, Verdict, apply};
 pub use apply_once::{Applied, apply_once};
 pub use cache::{ByteSize, Cache};
 pub use command::{Command, Compare, VersionedJson};
+pub use error::{RequestError, SILENT};
 pub use key::{BadKey, Key};
 pub use record::Record;
 pub use request::{BadRequestId, RequestId, Submission};
 pub use request_table::RequestTable;
-pub use response::{
-    BadConsistency, Consistency, KeyListing, KeyResponse, LogPosition, RequestError, SILENT, Scope,
-};
+pub use response::{BadConsistency, Consistency, KeyListing, KeyResponse, LogPosition, Scope};
 
 /// The longest value that a client may store, in bytes. Checking it when a request arrives is
 /// enough, because no command stores a longer value than the request contains.

@@ -1,15 +1,10 @@
-//! The responses that clients get: an outcome with its index, or an error.
+//! The responses that clients get: an outcome or a listing, with its index.
 
-use std::fmt::Display;
 use std::str::FromStr;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ByteSize, Key, Outcome, Record, Verdict};
-
-/// A peer that has not responded for this long is reported as unresponsive.
-pub const SILENT: Duration = Duration::from_millis(500);
+use super::{ByteSize, Key, Outcome, Record, RequestError, Verdict};
 
 /// The position of an entry in a replicated log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -48,61 +43,6 @@ impl KeyListing {
     /// The size of a key in a listing: the bytes of its name and value, plus 64.
     pub fn entry_bytes(key: &Key, record: &Record) -> usize {
         64 + key.as_str().len() + record.size_bytes()
-    }
-}
-
-/// Why a client gets no outcome.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
-pub enum RequestError {
-    /// The request had no effect and never will.
-    #[error("{0}")]
-    Failed(String),
-    /// The request may have taken effect, or may do so later.
-    #[error("{0}")]
-    Unknown(String),
-    /// The node is shutting down. The request had no effect.
-    #[error("the node is stopping; use another one")]
-    Stopping,
-    /// Too many requests are in flight. The request had no effect.
-    #[error("too many requests are in flight; try again later")]
-    Overloaded,
-    /// The response would be too large.
-    #[error("{0}")]
-    TooLarge(String),
-    /// The request ID was already used for a different request.
-    #[error(
-        "this Idempotency-Key was already used for a different request on this key; use a new one"
-    )]
-    IdReused,
-    /// The same client has made a later request, so this request's outcome is no longer stored.
-    #[error(
-        "this client has since made a request with a higher number on this key, so the outcome of \
-         this one is no longer stored; use increasing numbers in Idempotency-Key"
-    )]
-    Superseded,
-    /// There is no space for the change. The request had no effect.
-    #[error("{0}; nothing was changed")]
-    Full(String),
-}
-
-impl RequestError {
-    /// Appends the unresponsive peers, which are the usual cause, to a `Failed` or `Unknown`
-    /// message. `kind` is their role, such as "acceptor".
-    pub fn naming_silent<Id: Display>(
-        self,
-        kind: &str,
-        silent: impl IntoIterator<Item = (Id, Duration)>,
-    ) -> RequestError {
-        let silent = silent.into_iter().filter(|(_, time)| *time >= SILENT);
-        let named = silent.map(|(id, time)| {
-            format!("; {kind} {id} has not answered for {:.1} s", time.as_secs_f64())
-        });
-        let named: String = named.collect();
-        match self {
-            RequestError::Failed(why) => RequestError::Failed(why + &named),
-            RequestError::Unknown(why) => RequestError::Unknown(why + &named),
-            other => other,
-        }
     }
 }
 

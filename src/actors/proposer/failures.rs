@@ -27,7 +27,7 @@ impl Proposer {
             }
             // Blame an unfinished restore only if a quorum responds, so as not to hide an outage.
             (Failure::Failed, None) if !mark.admits(None) && self.hears_quorum(MAX_SILENCE) => {
-                RequestError::Failed(mark.rejection().into())
+                RequestError::Blocked(mark.rejection().into())
             }
             (Failure::Failed, None) => self.explain_no_quorum(&failure, RequestError::Failed),
             (Failure::Unknown, _) => self.explain_no_quorum(&failure, RequestError::Unknown),

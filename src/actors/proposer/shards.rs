@@ -21,7 +21,7 @@ use super::Proposer;
 use super::commands::ClientCommand;
 use super::messages::{OpenInbox, Overdue, Published, Remaining, SubmitTimed, TimeLeases};
 
-pub(crate) const STOPPED: &str = identity::reasons::STOPPED_BEFORE_END;
+pub(crate) const STOPPED: &str = "the node stopped before the request finished";
 
 /// While expiry lags by more than this, the response to a write that adds a TTL is delayed.
 const TOLERATED_LAG_MS: u64 = 1000;
@@ -67,7 +67,7 @@ impl<'a> Shards<'a> {
         admission: Option<&Admission>,
     ) -> Result<(KeyResponse, Leases), RequestError> {
         let is_read = matches!(&operation, Operation::Command(it, ..) if it.is_read());
-        let stopped = if is_read { RequestError::Failed } else { RequestError::Unknown };
+        let stopped = if is_read { RequestError::Stopped } else { RequestError::Unknown };
         let mut timeout = admission.map_or(context().timeout(), |admission| admission.timeout);
         let permit = admission.map(|admission| admission.permit.clone());
         let (answer, result) = oneshot::channel();
@@ -123,7 +123,7 @@ impl<'a> Shards<'a> {
     {
         let (answer, result) = oneshot::channel();
         self.proposers[0].do_send(message(answer));
-        result.await.map_err(|_| RequestError::Failed(STOPPED.into()))
+        result.await.map_err(|_| RequestError::Stopped(STOPPED.into()))
     }
 
     pub async fn remaining(self, key: &Key, lease: Option<Lease>) -> Option<Ttl> {

@@ -72,7 +72,7 @@ pub async fn batch(request: HttpRequest, payload: web::Payload, state: State) ->
     // error: the protocol repeats it where it orders the writes.
     let mark = state.restore_mark().await?;
     if options.run != mark {
-        return Err(ApiError::Conflict(identity::reasons::RESTORE_ENDED.into()));
+        return Err(ApiError::Conflict(RestoreMark::ENDED.into()));
     }
     let has_alarm = state.service.v3().is_some_and(|v3| !v3.alarms().is_empty());
     if has_alarm && work.v3.is_some() && mark.admits(None) {

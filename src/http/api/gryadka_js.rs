@@ -112,9 +112,12 @@ pub async fn change(request: HttpRequest, payload: web::Payload, state: State) -
     match answered {
         Ok(response) => Ok(response),
         // Gryadka JS responds with 400 to the next three errors. Clients tell them apart by `code`.
-        Err(RequestError::Failed(why) | RequestError::Full(why)) => {
-            Ok(refuse(StatusCode::BAD_REQUEST, "PrepareError", why))
-        }
+        Err(
+            RequestError::Failed(why)
+            | RequestError::Blocked(why)
+            | RequestError::Stopped(why)
+            | RequestError::Full(why),
+        ) => Ok(refuse(StatusCode::BAD_REQUEST, "PrepareError", why)),
         Err(RequestError::Unknown(why)) => Ok(refuse(StatusCode::BAD_REQUEST, "CommitError", why)),
         Err(refusal @ RequestError::Overloaded) => {
             Ok(refuse(StatusCode::BAD_REQUEST, "ConcurrentRequestError", refusal))

@@ -170,7 +170,7 @@ async fn requests_fail_below_level_3_and_during_a_restore() {
         ];
         for error in errors {
             assert!(
-                matches!(&error, Some(RequestError::Failed(it)) if it.contains(why)),
+                matches!(&error, Some(RequestError::Blocked(it)) if it.contains(why)),
                 "{error:?}"
             );
         }

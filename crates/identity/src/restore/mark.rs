@@ -22,6 +22,8 @@ impl RestoreMark {
     /// The mark of a cluster that blocks clients until its first restore (`--await-restore`). It is
     /// below the mark of every restore, so requesting it again afterwards has no effect.
     pub const AWAITED: RestoreMark = RestoreMark(1);
+    /// The error message for a batch of a restore that is no longer the current one.
+    pub const ENDED: &str = "this restore has ended, or another has begun";
 
     pub(crate) fn of(count: u32, backup: Option<NonZeroU32>) -> RestoreMark {
         RestoreMark(u64::from(count) << 32 | u64::from(backup.map_or(0, NonZeroU32::get)))
@@ -41,9 +43,15 @@ impl RestoreMark {
     /// The error message for a write that this restore state rejects.
     pub fn rejection(self) -> &'static str {
         match self.unfinished() {
-            Some(_) if self == Self::AWAITED => crate::reasons::RESTORE_AWAITED,
-            Some(_) => crate::reasons::RESTORE_UNFINISHED,
-            None => crate::reasons::RESTORE_ENDED,
+            Some(_) if self == Self::AWAITED => {
+                "a restore is awaited (--await-restore); run `gryadkactl restore`, or `gryadkactl \
+                 abort-restore` to serve without one"
+            }
+            Some(_) => {
+                "a restore is unfinished; if it was interrupted, run `gryadkactl restore` again \
+                 with the same file, or `gryadkactl abort-restore`"
+            }
+            None => Self::ENDED,
         }
     }
 

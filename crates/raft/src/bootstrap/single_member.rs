@@ -8,7 +8,6 @@
 
 use std::collections::BTreeSet;
 
-use identity::reasons::WRONGLY_ALONE;
 use identity::{ReplicaId, RestoreMark};
 use kv::RequestError;
 use os::lock;
@@ -16,6 +15,12 @@ use os::lock;
 use crate::replica::Replica;
 use crate::serving::displacement::is_token_key;
 use crate::state_machine::command::Command;
+
+/// Why such a member rejects writes, and what the operator can do.
+pub const WRONGLY_ALONE: &str = "this member began as a cluster of one, but its settings now list \
+    other members, so it takes no writes. To keep its data, list only this member, or add the \
+    others (`etcdctl member add`) and start them on empty directories. To join their cluster \
+    instead, stop it and move its data directory away";
 
 struct Facts<'a> {
     own: ReplicaId,
@@ -64,7 +69,7 @@ impl Replica {
             !command.is_admitted(RestoreMark::AWAITED) && !is_token_key(command)
         };
         match self.is_wrongly_alone() && commands.iter().any(changes_data) {
-            true => Err(RequestError::Failed(WRONGLY_ALONE.into())),
+            true => Err(RequestError::Blocked(WRONGLY_ALONE.into())),
             false => Ok(()),
         }
     }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use identity::generation::Generation;
-use identity::{ClusterId, Nonce, Raise};
+use identity::{ClusterId, FeatureLevel, Nonce, Raise, RestoreMark};
 use kv::v2::Indexed;
 use kv::{Command, Key, LogPosition, RequestError};
 use serde::de::DeserializeOwned;
@@ -209,6 +209,23 @@ fn every_record_and_message_has_the_bytes_of_earlier_releases() {
         assert_eq!(found, expected);
     }
     assert_eq!(lines.0.lines().count(), golden.lines().count());
+}
+
+#[test]
+fn an_error_keeps_its_cause_between_peers_and_has_the_bytes_of_earlier_releases() {
+    let too_low = FeatureLevel::BASE.require(FeatureLevel::NEWEST).unwrap_err().to_string();
+    let restores = [0, 1, 2].map(|mark| RestoreMark::from(mark).rejection());
+    let blocked = restores.into_iter().chain([&too_low, WRONGLY_ALONE]);
+    let others = [
+        RequestError::displaced(),
+        RequestError::Stopped("the replica has stopped".into()),
+        RequestError::Failed("no quorum; a restore is unfinished".into()),
+    ];
+    for error in blocked.map(|why| RequestError::Blocked(why.into())).chain(others) {
+        let bytes = postcard::to_stdvec(&error).unwrap();
+        assert_eq!(bytes, postcard::to_stdvec(&(0_u8, error.to_string())).unwrap());
+        assert_eq!(postcard::from_bytes(&bytes), Ok(error));
+    }
 }
 
 #[test]

@@ -245,7 +245,7 @@ impl Replica {
         self.hear(members);
         let mut known = self.note_known(vec![(from, generation)]).await?;
         known.insert(self.settings.id, self.generation());
-        let members = self.newest_members().await.ok_or(identity::reasons::REPLICA_STOPPED)?;
+        let members = self.newest_members().await.ok_or("the replica has stopped")?;
         Ok(Reply::Announced { known, members })
     }
 

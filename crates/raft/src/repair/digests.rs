@@ -34,7 +34,7 @@ impl Replica {
     ) -> LocalBoxFuture<'_, Result<u64, RequestError>> {
         Box::pin(async move {
             let level = self.state.feature_level().require(REPAIR_LEVEL);
-            level.map_err(|too_low| RequestError::Failed(too_low.to_string()))?;
+            level.map_err(|too_low| RequestError::Blocked(too_low.to_string()))?;
             let call = |timeout_ms| Call::Execute {
                 command: Command::Repair(RepairCall::Compare),
                 timeout_ms,

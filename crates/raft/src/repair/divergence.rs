@@ -69,7 +69,7 @@ impl Replica {
         };
         self.check_identity(at_url, &roster, &reports)?;
         if self.peers.has_ended() {
-            return Err(identity::reasons::REPLICA_STOPPED.into());
+            return Err("the replica has stopped".into());
         }
         // Both conditions are planted bugs, which only the simulator turns on.
         if ShortcutBug::IgnoresForks.is_planted() || self.is_let_in_anyway() {

@@ -118,7 +118,7 @@ impl Replica {
             self.state.applied(self.confirm_leadership().await?.index).await;
         }
         if let Err(too_low) = self.state.feature_level().require(REPAIR_LEVEL) {
-            return failed(too_low.to_string());
+            return Ok(Err(RequestError::Blocked(too_low.to_string())));
         }
         if let RepairCall::Confirm(id) | RepairCall::Admit { id, .. } = call {
             let members = self.state.members();

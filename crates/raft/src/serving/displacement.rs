@@ -34,10 +34,6 @@ pub(crate) fn is_token_key(command: &Command) -> bool {
     )
 }
 
-pub(crate) fn displaced_refusal() -> RequestError {
-    RequestError::Failed(identity::reasons::DIRECTORY_GONE.into())
-}
-
 impl Replica {
     pub(crate) fn is_displaced(&self) -> bool {
         self.state.disk().is_displaced()
@@ -52,7 +48,7 @@ impl Replica {
     /// leads or is about to, the sender tries again there.
     pub(crate) fn reject_while_displaced(&self) -> Written {
         match self.leader() == Some(self.settings.id) && !self.has_successor_with_room() {
-            true => Ok(Err(displaced_refusal())),
+            true => Ok(Err(RequestError::displaced())),
             false => Err(NotLeader(None)),
         }
     }

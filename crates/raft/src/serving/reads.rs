@@ -48,9 +48,7 @@ impl Replica {
                     why = refusal.to_string();
                     self.pause(deadline).await;
                 }
-                Ok(Err(_)) => {
-                    return Err(RequestError::Failed(identity::reasons::REPLICA_STOPPED.into()));
-                }
+                Ok(Err(_)) => return Err(RequestError::Stopped("the replica has stopped".into())),
                 Err(_) => {}
             }
         }

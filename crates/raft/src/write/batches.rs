@@ -15,7 +15,6 @@ use super::entries;
 use super::forwarding::{APPLY_TIMEOUT, Attempt, Executed, NotAppended};
 use super::leader::PAUSE;
 use crate::replica::Replica;
-use crate::serving::displacement::displaced_refusal;
 use crate::state_machine::command::{Command, Output};
 
 /// A batch is never split across entries, so it is small compared to an entry's limits.
@@ -97,7 +96,7 @@ impl Replica {
             // A displaced replica would never apply the commands, which renewals do not wait for.
             let are_renewals = commands.iter().all(Command::is_renewal);
             if self.is_displaced_for(&commands) && !are_renewals {
-                return vec![Err(displaced_refusal()); commands.len()];
+                return vec![Err(RequestError::displaced()); commands.len()];
             }
             let results = self.commit_all(&commands, deadline, is_withdrawn).await;
             if !are_renewals {

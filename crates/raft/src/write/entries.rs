@@ -44,7 +44,7 @@ impl WaitingWrite {
 /// Passes an output through, or returns an error if a running restore blocked the command.
 pub fn admitted(output: Indexed<Output>) -> Result<Indexed<Output>, RequestError> {
     match output.value {
-        Output::NotAdmitted(mark) => Err(RequestError::Failed(mark.rejection().into())),
+        Output::NotAdmitted(mark) => Err(RequestError::Blocked(mark.rejection().into())),
         _ => Ok(output),
     }
 }

@@ -54,7 +54,7 @@ impl Replica {
             });
             confirmed.await.unwrap_or(Err(NotLeader(None)))?;
             if self.state.feature_level() < level {
-                return Ok(Err(RequestError::Failed(too_low.to_string())));
+                return Ok(Err(RequestError::Blocked(too_low.to_string())));
             }
         }
         let _share = match self.share_for(&command, deadline).await {
@@ -71,7 +71,7 @@ impl Replica {
         let unchecked = (self.state.feature_level() < LEVEL_3).then(|| command.clone());
         let hold = || unchecked.as_ref().and_then(|command| self.check_hold(command).err());
         if let Some(why) = hold() {
-            return Ok(Err(RequestError::Failed(why)));
+            return Ok(Err(RequestError::Blocked(why)));
         }
         match self.enqueue(queue, vec![command], vec![id], deadline).await.remove(0) {
             Ok(Ok(output)) => hold().map_or(Ok(Ok(output)), |why| unknown(&why)),

@@ -33,7 +33,7 @@ impl Replica {
             }
             let mark = self.state.restore_mark();
             if !mark.admits(Some(run)) {
-                return Err(RequestError::Failed(mark.rejection().into()));
+                return Err(RequestError::Blocked(mark.rejection().into()));
             }
             let command = match batch {
                 RestoreBatch::Nodes(writes) => Command::Load(writes),

@@ -37,10 +37,6 @@ pub struct Turn {
     is_deletion: AtomicBool,
 }
 
-pub(super) fn is_unknown(refusal: &RequestError) -> bool {
-    matches!(refusal, RequestError::Unknown(_) | RequestError::Superseded)
-}
-
 impl WriteOrder {
     pub fn append(self: &Arc<Self>, number: u64, key: &Key, is_deletion: bool) -> Arc<Turn> {
         if !is_deletion {
@@ -51,7 +47,7 @@ impl WriteOrder {
     }
 
     pub fn note_outcome(&self, number: u64, refusal: Option<&RequestError>) {
-        if refusal.is_some_and(is_unknown) {
+        if refusal.is_some_and(RequestError::may_take_effect) {
             self.latest_unknown.fetch_max(number, SeqCst);
         }
     }

@@ -17,7 +17,6 @@ use kv::Key;
 
 use super::group::Group;
 use super::node::{Ended, Node};
-use super::order::is_unknown;
 use crate::{Request, WITHDRAWN};
 
 /// The memory of a queued group besides its words. It also covers the reply of a renewal.
@@ -181,7 +180,7 @@ impl<Tag> Queue<Tag> {
         let queued = &mut self.groups[(number - self.first) as usize];
         queued.progress = match &ended.result {
             Some(Ok(reply)) if *reply == WITHDRAWN => Progress::Waiting,
-            Some(Err(refusal)) if !is_unknown(refusal) => Progress::Waiting,
+            Some(Err(refusal)) if !refusal.may_take_effect() => Progress::Waiting,
             _ => Progress::Passed(Passed { ended, took }),
         };
         if let Progress::Passed(_) = queued.progress {

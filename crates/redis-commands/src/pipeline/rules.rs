@@ -27,7 +27,7 @@ use std::time::Duration;
 use kv::RequestError;
 
 use super::node::Node;
-use super::order::{Turn, WriteOrder, is_unknown};
+use super::order::{Turn, WriteOrder};
 use crate::execution::origin::{Origin, Sender};
 use crate::{Bug, Effect, Reply, Request, Verdict, WITHDRAWN};
 
@@ -258,7 +258,7 @@ impl Rules {
         result: &Result<Reply, RequestError>,
         now: Duration,
     ) {
-        if result.as_ref().is_err_and(is_unknown) {
+        if result.as_ref().is_err_and(RequestError::may_take_effect) {
             let learning_time = self.shared.node.clock.timeout_for(0) / LEARNING_FRACTION;
             self.learning = Some((number, now + learning_time));
         }

@@ -8,7 +8,6 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use futures::FutureExt;
-use identity::reasons::STOPPED_BEFORE_RESPONSE as STOPPED;
 use identity::{Raise, RestoreMark};
 use kv::v2::Indexed;
 use kv::{Key, KeyResponse, RequestError, Submission};
@@ -24,6 +23,8 @@ use crate::consensus::handoff::{self, Handoff, Inbox};
 use crate::limits::admission::Admission;
 use crate::limits::permit::Permit;
 use crate::node::context::Context;
+
+const STOPPED: &str = "the node stopped before it had a response";
 
 /// A handle to the replica actor, for any thread.
 #[derive(Clone)]
@@ -137,7 +138,7 @@ impl Request {
     ) -> (Request, impl Future<Output = Result<KeyResponse, RequestError>>) {
         let explain = |refusal| name_silent(replica, refusal);
         if submission.is_read() {
-            let (client, caught_up) = Client::new(permit, RequestError::Failed);
+            let (client, caught_up) = Client::new(permit, RequestError::Stopped);
             let read = caught_up.map(move |result| {
                 let ((), _permit) = result.map_err(explain)?;
                 replica.state().get(&key)
@@ -204,7 +205,7 @@ impl RaftLoop {
         timeout: Duration,
         permit: Permit,
     ) -> Result<Permit, RequestError> {
-        let (client, caught_up) = Client::new(permit, RequestError::Failed);
+        let (client, caught_up) = Client::new(permit, RequestError::Stopped);
         self.reads.send(Request::CatchUp(timeout, client));
         Ok(self.reads.wait(caught_up).await?.1)
     }

@@ -77,7 +77,7 @@ impl Accountant {
             return Ok(());
         }
         if self.ledger.is_displaced() {
-            return Err(RequestError::Failed(identity::reasons::DIRECTORY_GONE.into()));
+            return Err(RequestError::displaced());
         }
         let account = self.account();
         let bytes = account.lasting_bytes(cost);

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use actix::{Message, Recipient};
 use config::EtcdOptions;
-use identity::reasons::STOPPED_BEFORE_ANSWER as STOPPED;
 use identity::{FeatureLevel, Raise};
 use kv::{
     Command, Consistency, Key, KeyListing, KeyResponse, MAX_LISTING_BYTES, RequestError, Scope,
@@ -35,6 +34,8 @@ use crate::v2::keyspace::Keyspace;
 use crate::v2::raft_keyspace::ReplicaKeyspace;
 use crate::v2::subscription::Subscriptions;
 use crate::v3::V3;
+
+const STOPPED: &str = "the node stopped before it had an answer";
 
 /// A command for the protocol actor, with its reply channel and its admission permit.
 /// If its client disconnects, a write may still take effect but is not retried.
@@ -450,7 +451,7 @@ impl Service {
         };
         match result {
             Ok(result) => result?.unless_refused(),
-            Err(_) if is_read => Err(RequestError::Failed(STOPPED.into())),
+            Err(_) if is_read => Err(RequestError::Stopped(STOPPED.into())),
             Err(_) => Err(RequestError::Unknown(STOPPED.into())),
         }
     }
@@ -463,9 +464,9 @@ impl Service {
     ) -> Result<KeyListing, RequestError> {
         let (answer, result) = oneshot::channel();
         let timeout = self.context().timeout();
-        let actor = self.list.as_ref().ok_or_else(|| RequestError::Failed(STOPPED.into()))?;
+        let actor = self.list.as_ref().ok_or_else(|| RequestError::Stopped(STOPPED.into()))?;
         actor.do_send(List { prefix, scope, timeout, answer, permit });
-        result.await.unwrap_or_else(|_| Err(RequestError::Failed(STOPPED.into())))
+        result.await.unwrap_or_else(|_| Err(RequestError::Stopped(STOPPED.into())))
     }
 
     fn local_for(&self, consistency: Consistency) -> Option<&Arc<dyn LocalView>> {

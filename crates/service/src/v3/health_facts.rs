@@ -4,7 +4,6 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use etcd_proto::AlarmType;
 use health::{Facts, Quota};
-use identity::reasons::WRONGLY_ALONE;
 
 use super::V3;
 
@@ -25,7 +24,7 @@ impl V3 {
         };
         Facts {
             read_error: read_error.map(Into::into),
-            alone: replica.is_wrongly_alone().then(|| WRONGLY_ALONE.into()),
+            alone: replica.is_wrongly_alone().then(|| raft::WRONGLY_ALONE.into()),
             has_corrupt_alarm: is_active(AlarmType::Corrupt),
             has_nospace_alarm: is_active(AlarmType::Nospace),
             quota: self.quota_bytes().map(|limit_bytes| Quota {

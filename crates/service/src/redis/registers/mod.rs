@@ -177,11 +177,13 @@ impl Registers {
     /// Fails if the feature level is too low or a restore is running, as far as this node knows.
     pub(crate) fn check(&self) -> Result<(), RequestError> {
         let (level, mut mark) = self.proposers()?.level_and_mark();
-        level.require(NEEDED_LEVEL).map_err(|too_low| RequestError::Failed(too_low.to_string()))?;
+        level
+            .require(NEEDED_LEVEL)
+            .map_err(|too_low| RequestError::Blocked(too_low.to_string()))?;
         if self.awaits_restore {
             mark = mark.max(RestoreMark::AWAITED);
         }
-        if mark.admits(None) { Ok(()) } else { Err(RequestError::Failed(mark.rejection().into())) }
+        if mark.admits(None) { Ok(()) } else { Err(RequestError::Blocked(mark.rejection().into())) }
     }
 
     /// Returns the states before and after the operation.
