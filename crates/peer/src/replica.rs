@@ -171,7 +171,7 @@ impl ReplicaLinks {
             let used = |number| self.links.get(&(to, lane, number)).map(|it| it.last_used);
             return usize::from(used(1) < used(0));
         }
-        if !matches!(call, Call::Execute { command, .. } if command.is_renewal()) {
+        if !call.is_renewal() {
             return 0;
         }
         let open = |number: &usize| {

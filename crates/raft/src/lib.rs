@@ -21,19 +21,23 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | [`types`](Types), [`message`] | log entries, responses, and the messages between replicas |
-//! | `envelope` | the extensible format in which new kinds of message go between replicas |
+//! | [`types`](Types) | log entries and their responses |
+//! | [`message`] | the messages between replicas, and the bytes of commands and requests |
 //! | `format` | the bytes of openraft's types, on disk and between replicas |
 //! | `consensus` | the only handle on the running openraft instance |
 //! | `storage` | the Raft log, its compaction, snapshots, and the order in which writes become durable |
-//! | `machine` | the state machine: applies entries by the rules of [`tree`] and [`mvcc`], and serves reads |
-//! | `transport` | replication to followers: batching, pipelining, snapshot streaming, reachability |
-//! | `membership` | bootstrap, membership changes, detection of stale stores |
+//! | `state_machine` | applies entries by the rules of [`kv::tree`] and [`mvcc`], and serves reads |
+//! | `replica` | the handle, its settings and its start |
+//! | `serving` | client requests, read indices, and the validation of peer messages |
+//! | `write` | a write's way into the log: batching, forwarding, admission |
+//! | `replication` | a follower's side: appending entries, installing snapshots, catching up |
+//! | `transport` | the leader's side: pipelining, snapshot streaming, reachability |
+//! | `leadership` | failover, stepping down, priorities and transfers |
+//! | `expiry` | the expiry of TTLs and leases |
+//! | `bootstrap` | how members without data find or form their cluster |
+//! | `membership` | membership changes, detection of stale stores |
 //! | `repair` | detection of forked stores, and how a member that has lost data returns |
-//! | `failover` | replacing a dead leader without waiting for the election timeout |
-//! | `placement` | priorities, slow disks and transfers of leadership |
-//! | `serving` | client requests, forwarding, read indices, validation of peer messages, TTL and lease expiry |
-//! | `support` | the deterministic runtime, the TTL clock and feature levels |
+//! | `support` | the deterministic runtime and the TTL clock |
 //! | `planted` | deliberate bugs that the simulator must find |
 //!
 //! Each file begins with a description of its job. Files never import each other in a cycle.
@@ -137,8 +141,8 @@ pub use membership::admission::{Admission, MAX_LEARNERS, MemberRequest};
 pub use membership::generations::{KnownGenerations, ReplicaGenerations};
 pub use message::envelope::Envelope;
 pub use message::{
-    Announcement, AppendResponse, Call, ChangeError, Changed, Identity, Lane, MemberChange,
-    Message, Reply, SnapshotChunk, SnapshotReply, VoteRequest,
+    Announcement, AppendResponse, Call, ChangeError, Changed, Identity, Lane, LeadershipCall,
+    MemberChange, Message, PeerRequest, Reply, SnapshotChunk, SnapshotReply, VoteRequest,
 };
 pub use mvcc::Reader as V3Reader;
 #[cfg(feature = "planted-bugs")]
@@ -157,10 +161,7 @@ pub use serving::clients::to_event;
 pub use serving::peer_calls::to_answer;
 pub use serving::v3::to_v3_output;
 pub use state_machine::adapter::StateMachine;
-pub use state_machine::command::{
-    ClientWrite, Command as MachineCommand, LeadershipCall, Observer, Output as MachineOutput,
-    RestoreBatch, UnsignedWrite,
-};
+pub use state_machine::command::{LogCommand, Observer, Output as MachineOutput, RestoreBatch};
 pub use state_machine::hash::StateHash;
 pub use state_machine::rows::TREE_LEVEL;
 pub use state_machine::state::{Applied, Members, State};

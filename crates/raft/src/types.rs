@@ -14,7 +14,7 @@ use super::support::runtime::Runtime;
 use crate::feature_levels::LEARNER_LEVEL;
 use crate::membership::admission::Admission;
 use crate::repair::reports::Position;
-use crate::state_machine::command::{Command, Output};
+use crate::state_machine::command::{LogCommand, Output};
 use crate::state_machine::rows::TREE_LEVEL;
 
 openraft::declare_raft_types!(
@@ -143,30 +143,18 @@ pub enum Request {
     Raise(Raise),
     /// Commands of any state machine, in order.
     #[display("{} commands", _0.len())]
-    Execute(Vec<Command>),
+    Execute(Vec<LogCommand>),
 }
 
 impl Request {
     /// Wraps commands in the `Request` variant that needs the lowest feature level.
-    pub(crate) fn of(commands: Vec<Command>) -> Self {
-        if !commands.iter().all(|command| matches!(command, Command::Submit(..))) {
+    pub(crate) fn of(commands: Vec<LogCommand>) -> Self {
+        if !commands.iter().all(|command| matches!(command, LogCommand::Submit(..))) {
             return Request::Execute(commands);
         }
         let submissions = commands.into_iter().filter_map(|command| match command {
-            Command::Submit(key, submission) => Some((key, submission)),
-            Command::Write(_)
-            | Command::ImplicitWrite(_)
-            | Command::CountDown(_)
-            | Command::V3(_)
-            | Command::Load(_)
-            | Command::Restore(..)
-            | Command::Members(_)
-            | Command::Repair(_)
-            | Command::Tracked(..)
-            | Command::Receipts(_)
-            | Command::Leadership(_)
-            | Command::Envelope(_)
-            | Command::Authenticated(_) => None,
+            LogCommand::Submit(key, submission) => Some((key, submission)),
+            _ => None,
         });
         Request::Submit(submissions.collect())
     }
@@ -187,7 +175,7 @@ pub fn level_of(entry: &Entry) -> FeatureLevel {
         Request::Submit(_) | Request::Publish(_) => FeatureLevel::BASE,
         Request::Raise(raise) => raise.level(),
         Request::Execute(commands) => {
-            commands.iter().map(Command::feature_level).fold(TREE_LEVEL, Ord::max)
+            commands.iter().map(LogCommand::feature_level).fold(TREE_LEVEL, Ord::max)
         }
     }
 }

@@ -271,11 +271,8 @@ async fn serve(
 
 /// Waits until there is memory for the lease renewals among the calls. Members take turns.
 async fn await_turn_of_renewals(from: ReplicaId, calls: &[Message]) -> Option<Grant> {
-    let renews = |it: &&Message| match &it.call {
-        raft::Call::Execute { command, .. } => command.is_renewal(),
-        _ => false,
-    };
-    let count = Some(calls.iter().filter(renews).count()).filter(|count| *count > 0)?;
+    let count =
+        Some(calls.iter().filter(|it| it.call.is_renewal()).count()).filter(|count| *count > 0)?;
     let holder = Holder { client: from, connection: from };
     context().forwarded_renewals.take_for(holder, count).await.ok()
 }

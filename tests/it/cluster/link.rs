@@ -131,7 +131,7 @@ async fn thousands_of_renewals_are_forwarded_at_once_past_commands_that_hang() {
     let forward = |call| peers.call(2, &url, Lane::Forward, message(call), 6 * LONG);
     let commands = join_all((0..1024).map(|_| forward(Call::ReadIndex)));
     let renew = mvcc::Proposal::new(&mvcc::Command::Renew(1)).unwrap();
-    let renew = Call::Execute { command: raft::MachineCommand::V3(renew), timeout_ms: 1000 };
+    let renew = Call::Execute { request: raft::LogCommand::V3(renew).into(), timeout_ms: 1000 };
     let renewals = join_all((0..RENEWALS).map(|_| forward(renew.clone())));
     tokio::select! {
         biased;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::{join, join_all};
 use kv::{Command, Key, Record, RequestError};
-use raft::{MachineCommand, ReplicaId, to_answer};
+use raft::{LogCommand, ReplicaId, to_answer};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
@@ -32,7 +32,7 @@ async fn increment(
     let replica = life.replica.get().expect("it has started").clone();
     let (keys, (answer, answered)) = (keys.to_vec(), oneshot::channel());
     life.spawn(async move {
-        let add = |key: &Key| MachineCommand::Submit(key.clone(), Command::Add(1).into());
+        let add = |key: &Key| LogCommand::Submit(key.clone(), Command::Add(1).into());
         let results =
             replica
                 .execute_all(keys.iter().map(add).collect(), Instant::now() + TIMEOUT, &|_| false);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kv::v2::{Event, Failure, Operation, Write};
 use kv::{Compare, RequestId};
-use raft::{MachineCommand, ReplicaId, ShortcutBug};
+use raft::{LogCommand, ReplicaId, ShortcutBug};
 use rand::Rng;
 use rand::seq::IteratorRandom;
 use seeds::pick;
@@ -141,10 +141,7 @@ async fn send(world: &World, mut write: Write) -> Option<Event> {
         {
             let wants_implicit = world.random().random_bool(world.parameters.implicit);
             let is_implicit = wants_implicit
-                && matches!(
-                    replica.implicit_write(write.clone()),
-                    MachineCommand::ImplicitWrite(_)
-                );
+                && matches!(replica.implicit_write(write.clone()), LogCommand::ImplicitWrite(_));
             world.count(|counts| counts.implicit_writes += u64::from(is_implicit));
             let api = life.api.get()?.clone();
             let service = if wants_implicit { api.implicit_service } else { api.service };

@@ -361,7 +361,7 @@ fn name(call: &Call) -> String {
         Call::Identify => "identify".into(),
         Call::Join(_) => "join".into(),
         Call::Raise { raise, .. } => format!("raise {raise}"),
-        Call::Execute { command, .. } => format!("execute {command:?}"),
+        Call::Execute { request, .. } => format!("execute {request:?}"),
         Call::Hello => "hello".into(),
         Call::Probe => "probe".into(),
         Call::Announce(announcement) => format!("announce {:?}", announcement.generation),

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use kv::Key;
 use linearizability::{CheckError, History, check};
-use raft::{Bug, Call, ClientWrite, MachineCommand, Message, ReplicaId, Reply, Vote};
+use raft::{Bug, Call, LogCommand, Message, PeerRequest, ReplicaId, Reply, Vote};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -426,11 +426,13 @@ impl World {
                     let accepted = has_all.then(|| (to, Instant::now()));
                     self.network.accepted_transfers.borrow_mut().extend(accepted);
                 }
-                Call::Execute { command: MachineCommand::CountDown(_), .. } => {
-                    self.count(|counts| counts.forwarded_expiries += 1);
-                }
-                Call::Execute { command: MachineCommand::Tracked(_, write), .. } => {
-                    let has_login = matches!(**write, ClientWrite::Authenticated(_));
+                Call::Execute {
+                    request: PeerRequest::Write { command, id, is_authenticated },
+                    ..
+                } => {
+                    let is_expiry = matches!(command, LogCommand::CountDown(_));
+                    self.count(|counts| counts.forwarded_expiries += u64::from(is_expiry));
+                    let has_login = id.is_some() && *is_authenticated;
                     self.count(|counts| counts.forwarded_logins += u64::from(has_login));
                 }
                 _ => {}

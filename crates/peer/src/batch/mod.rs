@@ -126,7 +126,7 @@ impl BatchCalls {
         let has_id = |message: &raft::Message| {
             matches!(
                 message.call,
-                raft::Call::Execute { command: raft::MachineCommand::Tracked(..), .. }
+                raft::Call::Execute { request: raft::PeerRequest::Write { id: Some(_), .. }, .. }
             )
         };
         matches!(self, BatchCalls::Replica { calls, .. } if calls.iter().any(has_id))

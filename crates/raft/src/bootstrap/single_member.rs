@@ -14,7 +14,7 @@ use os::lock;
 
 use crate::replica::Replica;
 use crate::serving::displacement::is_token_key;
-use crate::state_machine::command::Command;
+use crate::state_machine::command::LogCommand;
 
 /// Why such a member rejects writes, and what the operator can do.
 pub const WRONGLY_ALONE: &str = "this member began as a cluster of one, but its settings now list \
@@ -64,8 +64,8 @@ impl Replica {
 
     /// Fails if the member is wrongly alone and a command would change data. Those are the same commands
     /// that a cluster rejects while it waits for a restore, except for the first login's.
-    pub(crate) fn check_not_alone(&self, commands: &[Command]) -> Result<(), RequestError> {
-        let changes_data = |command: &Command| {
+    pub(crate) fn check_not_alone(&self, commands: &[LogCommand]) -> Result<(), RequestError> {
+        let changes_data = |command: &LogCommand| {
             !command.is_admitted(RestoreMark::AWAITED) && !is_token_key(command)
         };
         match self.is_wrongly_alone() && commands.iter().any(changes_data) {

@@ -9,7 +9,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use crate::replica::Replica;
-use crate::state_machine::command::Command;
+use crate::state_machine::command::LogCommand;
 
 /// How long a follower leaves an overdue TTL to the leader.
 const FOLLOWER_DELAY: Duration = Duration::from_millis(400);
@@ -56,7 +56,8 @@ impl Replica {
         }
         let deadline = Instant::now() + TIMEOUT;
         let first = due.first().map(|countdown| countdown.index);
-        let proposals = due.into_iter().map(|due| self.execute(Command::CountDown(due), deadline));
+        let proposals =
+            due.into_iter().map(|due| self.execute(LogCommand::CountDown(due), deadline));
         if join_all(proposals).await.iter().any(Result::is_err) {
             sleep(MAX_PAUSE).await;
             return false;

@@ -11,7 +11,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{Format, Formatted};
-use crate::message::Probed;
+use crate::message::{PeerResponse, Probed};
+use crate::state_machine::receipts::WriteId;
 use crate::storage::snapshot::SnapshotHeader;
 use crate::types::TransferError;
 use crate::*;
@@ -74,7 +75,7 @@ fn publication() -> Publication {
 }
 
 fn add_stored(lines: &mut Lines) {
-    let submit = MachineCommand::Submit(key(), Command::Delete.into());
+    let submit = LogCommand::Submit(key(), Command::Delete.into());
     let payloads = [
         ("blank", Payload::Blank),
         ("membership", Payload::Membership(membership())),
@@ -119,7 +120,7 @@ fn add_calls(lines: &mut Lines) {
     let generation = Generation { count: 5, tag: 6 };
     let timeout_ms = 2500;
     let change = |change| Call::Change { change, timeout_ms };
-    let execute = |command| Call::Execute { command, timeout_ms };
+    let execute = |request| Call::Execute { request, timeout_ms };
     let calls = [
         ("heartbeat", append(None, Vec::new())),
         ("append", append(Some(log_id(7)), entries.into())),
@@ -140,10 +141,10 @@ fn add_calls(lines: &mut Lines) {
         ("probe", Call::Probe),
         ("announce", Call::Announce(Announcement { generation, members: stored_membership() })),
         ("raise", Call::Raise { raise: Raise::IndexFloor(7), timeout_ms }),
-        ("promote", execute(MachineCommand::Members(MemberRequest::Promote { id: 4 }))),
-        ("repair", execute(MachineCommand::Repair(RepairCall::Confirm(2)))),
-        ("priority", execute(MachineCommand::Leadership(LeadershipCall::Priority(9)))),
-        ("pin", execute(MachineCommand::Leadership(LeadershipCall::Pin(5)))),
+        ("promote", execute(PeerRequest::Members(MemberRequest::Promote { id: 4 }))),
+        ("repair", execute(PeerRequest::Repair(RepairCall::Confirm(2)))),
+        ("priority", execute(PeerRequest::Leadership(LeadershipCall::Priority(9)))),
+        ("pin", execute(PeerRequest::Leadership(LeadershipCall::Pin(5)))),
     ];
     for (name, call) in calls {
         lines.add(&format!("call/{name}"), Message { cluster: ClusterId::new(7), call });
@@ -209,6 +210,65 @@ fn every_record_and_message_has_the_bytes_of_earlier_releases() {
         assert_eq!(found, expected);
     }
     assert_eq!(lines.0.lines().count(), golden.lines().count());
+}
+
+/// Checks the bytes of a request, and that it is a log command exactly if `is_stored`.
+fn assert_encodes(request: PeerRequest, bytes: &[u8], is_stored: bool) {
+    let sent = postcard::to_stdvec(&Call::Execute { request: request.clone(), timeout_ms: 0 });
+    let sent = sent.unwrap();
+    assert_eq!(sent, [&[15], bytes, &[0]].concat(), "{request:?}");
+    let received = postcard::from_bytes(&sent);
+    assert!(matches!(received, Ok(Call::Execute { request: it, .. }) if it == request));
+    let stored = postcard::from_bytes::<LogCommand>(bytes).map(|it| postcard::to_stdvec(&it));
+    assert_eq!(stored.ok(), is_stored.then(|| Ok(bytes.to_vec())), "{request:?}");
+}
+
+#[test]
+fn a_write_keeps_the_numbers_of_earlier_releases_with_and_without_an_id_and_a_login() {
+    let write = kv::v2::Write::new("k", kv::v2::Operation::Set, "v".into());
+    let proposal = mvcc::Proposal::new(&mvcc::Command::Renew(1)).unwrap();
+    let submit = LogCommand::Submit(key(), Command::Delete.into());
+    let load = LogCommand::Load(vec![write.clone()]);
+    let restore = LogCommand::Restore(RestoreMark::AWAITED, RestoreBatch::Nodes(Vec::new()));
+    let (explicit, implicit) = (LogCommand::Write(write.clone()), LogCommand::ImplicitWrite(write));
+    let id = Some(WriteId { sender: 1, number: 2, term: 3 });
+    for (command, id, is_authenticated, numbers) in [
+        (&submit, None, false, &[0][..]),
+        (&explicit, None, false, &[1]),
+        (&LogCommand::V3(proposal.clone()), None, false, &[3]),
+        (&load, None, false, &[4]),
+        (&restore, None, false, &[5]),
+        (&submit, None, true, &[7, 0]),
+        (&implicit, None, true, &[7, 2]),
+        (&implicit, None, false, &[8]),
+        (&explicit, id, false, &[10, 1, 2, 3, 0, 1]),
+        (&implicit, id, true, &[10, 1, 2, 3, 1, 2]),
+        (&LogCommand::V3(proposal), id, false, &[10, 1, 2, 3, 2]),
+        (&LogCommand::Receipts(Default::default()), None, false, &[11]),
+    ] {
+        let bytes = [numbers, &postcard::to_stdvec(command).unwrap()[1..]].concat();
+        let request = PeerRequest::Write { command: command.clone(), id, is_authenticated };
+        assert_encodes(request, &bytes, numbers.len() == 1);
+    }
+}
+
+#[test]
+fn other_requests_keep_their_bytes_and_only_a_repair_is_a_log_command() {
+    assert_encodes(PeerRequest::Repair(RepairCall::Confirm(2)), &[9, 1, 2], true);
+    assert_encodes(PeerRequest::Members(MemberRequest::Promote { id: 4 }), &[6, 1, 4], false);
+    assert_encodes(PeerRequest::Priority(9), &[13, 2, 0, 9], false);
+    assert_encodes(PeerRequest::Pin(5), &[13, 2, 1, 5], false);
+    assert_encodes(PeerRequest::RestartCountdowns, &[13, 1, 5], false);
+    assert_eq!(postcard::to_stdvec(&Envelope::seal(&PeerResponse::Recorded)).unwrap(), [1, 0]);
+}
+
+#[test]
+fn an_envelope_that_cannot_be_opened_survives_its_batch() {
+    for content in [vec![6], vec![99, 1, 2], vec![0, 9, 1], Vec::new(), vec![0; (256 << 10) + 1]] {
+        let sealed = postcard::to_stdvec(&content).unwrap();
+        let request = PeerRequest::Unknown(postcard::from_bytes(&sealed).unwrap());
+        assert_encodes(request, &[&[13], &sealed[..]].concat(), false);
+    }
 }
 
 #[test]

@@ -15,11 +15,10 @@ use tokio::task::spawn_local;
 use tokio::time::timeout;
 
 use crate::feature_levels::LEVEL_6;
-use crate::message::envelope::{PeerRequest, PeerResponse};
-use crate::message::{Call, Lane};
+use crate::message::{Call, Lane, PeerRequest, PeerResponse};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
-use crate::state_machine::command::Command;
+use crate::state_machine::command::LogCommand;
 use crate::transport::reachability::is_quorum;
 
 impl Replica {
@@ -63,8 +62,9 @@ impl Replica {
     }
 
     /// Whether forwarded commands may be appended. A TTL expiry needs [`Replica::may_expire`].
-    pub(crate) async fn may_append_forwarded(&self, commands: &[Command]) -> bool {
-        let is_expiry = |it: &Command| matches!(it, Command::CountDown(it) if it.remaining_ms == 0);
+    pub(crate) async fn may_append_forwarded(&self, commands: &[LogCommand]) -> bool {
+        let is_expiry =
+            |it: &LogCommand| matches!(it, LogCommand::CountDown(it) if it.remaining_ms == 0);
         !commands.iter().any(is_expiry)
             || ShortcutBug::TrustsForwardedExpiries.is_planted()
             || Box::pin(self.may_expire()).await
@@ -91,7 +91,7 @@ impl Replica {
         let (peers, url) = (self.peers.clone(), self.consensus.url_of(id));
         let timeout = 3 * self.settings.election.1;
         // This uses the `Members` lane, so that heartbeats do not wait behind the request.
-        async move { peers.request(id, &url?, Lane::Members, &request, timeout).await.ok() }
+        async move { peers.request(id, &url?, Lane::Members, request, timeout).await.ok() }
     }
 
     pub(crate) async fn can_call(&self, id: ReplicaId) -> bool {

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::leadership::placement::handover::STEP_TIMEOUT;
 use crate::leadership::placement::policy::{Advice, Policy};
 use crate::replica::Replica;
-use crate::state_machine::command::Command;
+use crate::state_machine::command::LogCommand;
 use crate::state_machine::receipts::Receipts;
 
 /// How often a leader appends an empty entry to measure a preferred voter whose disk is slow or
@@ -68,7 +68,7 @@ impl Replica {
                 None => policy.reset(),
                 Some(Advice::Measure) if now - measured_at >= interval => {
                     measured_at = now;
-                    let nothing = Command::Receipts(Receipts::default());
+                    let nothing = LogCommand::Receipts(Receipts::default());
                     let _ = self.write(nothing, None, now + STEP_TIMEOUT).await;
                 }
                 Some(Advice::Stay | Advice::Measure) => {}

@@ -3,8 +3,10 @@
 //! that store, by which an outdated copy is detected. Section numbers (§) refer to the Raft paper,
 //! unless they name the dissertation.
 
+mod encoding;
 pub(crate) mod envelope;
 mod raft_rpcs;
+mod request;
 
 use std::collections::BTreeMap;
 
@@ -15,6 +17,7 @@ use kv::v2::Indexed;
 use kv::{Key, KeyResponse, LogPosition, RequestError, Submission};
 use postcard::ser_flavors::Flavor;
 pub use raft_rpcs::{AppendResponse, VoteRequest};
+pub use request::{LeadershipCall, PeerRequest, PeerResponse};
 use serde::{Deserialize, Serialize};
 
 use super::membership::generations::KnownGenerations;
@@ -23,7 +26,7 @@ use super::types::{
     TransferRequest, Vote, VoteResponse,
 };
 use crate::format::{self, Formatted};
-use crate::state_machine::command::{Command, Output};
+use crate::state_machine::command::Output;
 
 /// A request from one replica to another.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -85,10 +88,11 @@ pub enum Call {
         /// How long the client still waits, in milliseconds.
         timeout_ms: u32,
     },
-    /// For the leader: runs a command of a state machine.
+    /// Any other request.
     Execute {
         /// A forwarded write, or a request to the receiver such as a step of a repair.
-        command: Command,
+        #[serde(with = "encoding")]
+        request: PeerRequest,
         /// How long the client still waits, in milliseconds.
         timeout_ms: u32,
     },
@@ -259,7 +263,7 @@ pub enum Reply {
         #[serde(with = "format")]
         members: StoredMembership,
     },
-    /// The outcome of the command in a [`Call::Execute`].
+    /// The outcome of the request in a [`Call::Execute`].
     Executed(Result<Box<Indexed<Output>>, RequestError>),
 }
 
@@ -350,12 +354,18 @@ impl Call {
         size_bytes(self)
     }
 
+    /// Whether it forwards the renewal of a lease or a TTL.
+    pub fn is_renewal(&self) -> bool {
+        matches!(self, Call::Execute { request: PeerRequest::Write { command, .. }, .. }
+            if command.is_renewal())
+    }
+
     /// Whether the call involves no vote or acknowledgement, so that a replica may send and serve
     /// it before it participates.
     pub(crate) fn is_preliminary(&self) -> bool {
         use Call::{Announce, Hello, Identify, Join, Probe};
         matches!(self, Identify | Join(_) | Hello | Probe | Announce(_))
-            || matches!(self, Call::Execute { command: Command::Repair(_), .. })
+            || matches!(self, Call::Execute { request: PeerRequest::Repair(_), .. })
     }
 }
 

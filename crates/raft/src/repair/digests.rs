@@ -13,10 +13,9 @@ use super::cause::Cause;
 use super::condition::Event;
 use super::reports::{Comparison, RepairCall, SelfRepair, comparison};
 use crate::feature_levels::REPAIR_LEVEL;
-use crate::message::{Call, Lane, Reply};
+use crate::message::{Call, Lane, PeerRequest, Reply};
 use crate::replica::Replica;
 use crate::serving::peer_calls::unexpected;
-use crate::state_machine::command::Command;
 use crate::storage::snapshot::Blocking;
 
 /// The shortest and the longest pause between requests for the other members' digests.
@@ -36,7 +35,7 @@ impl Replica {
             let level = self.state.feature_level().require(REPAIR_LEVEL);
             level.map_err(|too_low| RequestError::Blocked(too_low.to_string()))?;
             let call = |timeout_ms| Call::Execute {
-                command: Command::Repair(RepairCall::Compare),
+                request: PeerRequest::Repair(RepairCall::Compare),
                 timeout_ms,
             };
             match self.at_leader(deadline, Lane::Members, call).await? {

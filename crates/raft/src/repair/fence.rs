@@ -20,10 +20,10 @@ use super::reports::{
     DistrustReason, KnownMembership, Position, RepairCall, RepairReply, Report, Reports,
     Resumption, SKIPPED_GENERATIONS, SelfRepair, resumption, would_overwrite,
 };
-use crate::message::{Call, Lane, Reply, VoteRequest};
+use crate::message::{Call, Lane, PeerRequest, Reply, VoteRequest};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
-use crate::state_machine::command::{Command, Output};
+use crate::state_machine::command::Output;
 use crate::storage::job::Job;
 use crate::storage::log::ClusterRecord;
 use crate::storage::store::write_doubt;
@@ -365,7 +365,7 @@ fn choose_helper<'r>(
 }
 
 fn call_of(call: RepairCall, timeout: Duration) -> Call {
-    Call::Execute { command: Command::Repair(call), timeout_ms: timeout.as_millis() as u32 }
+    Call::Execute { request: PeerRequest::Repair(call), timeout_ms: timeout.as_millis() as u32 }
 }
 
 fn reply_of(reply: Reply) -> Result<(RepairReply, Option<LogPosition>), String> {

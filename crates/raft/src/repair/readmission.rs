@@ -12,10 +12,10 @@ use tokio::time::{Instant, timeout_at};
 use super::permits::Denial;
 use super::reports::{KnownMembership, RepairCall, RepairReply, Report};
 use crate::feature_levels::REPAIR_LEVEL;
-use crate::message::{Call, Lane, NotLeader, Reply};
+use crate::message::{Call, Lane, NotLeader, PeerRequest, Reply};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
-use crate::state_machine::command::{Command, Output};
+use crate::state_machine::command::{LogCommand, Output};
 use crate::types::{Entry, Payload, Request, Response, position_of};
 
 type Served = Result<(RepairReply, Option<LogPosition>), RequestError>;
@@ -87,8 +87,8 @@ impl Replica {
             RepairCall::Confirm(id) | RepairCall::Admit { id, .. }
                 if id == from && !self.counts_old_vote() =>
             {
-                let command = Command::Repair(call);
-                let call = |timeout_ms| Call::Execute { command: command.clone(), timeout_ms };
+                let request = PeerRequest::Repair(call);
+                let call = |timeout_ms| Call::Execute { request: request.clone(), timeout_ms };
                 let reply = self.at_leader(deadline, Lane::Members, call).await;
                 return Ok(reply.unwrap_or_else(|refusal| Reply::Executed(Err(refusal))));
             }
@@ -144,7 +144,7 @@ impl Replica {
                 )));
             }
         }
-        let request = Request::Execute(vec![Command::Repair(call)]);
+        let request = Request::Execute(vec![LogCommand::Repair(call)]);
         let _in_flight = self.placement.handover.admit_entry_by(deadline).await?;
         Ok(self.consensus.propose(request, deadline).await?.map(|written| {
             let is_done =
@@ -200,7 +200,7 @@ impl Replica {
 
     fn admits_another_store(&self, entry: &Entry) -> bool {
         let Payload::Normal(Request::Execute(commands)) = &entry.payload else { return false };
-        matches!(commands[..], [Command::Repair(RepairCall::Admit { id, replaces, nonce })]
+        matches!(commands[..], [LogCommand::Repair(RepairCall::Admit { id, replaces, nonce })]
             if id == self.settings.id && replaces != Some(nonce) && replaces == Some(lock(&self.log).nonce))
     }
 }

@@ -18,10 +18,10 @@ use tokio::time::{Instant, timeout_at};
 use super::peer_calls::{to_answer, unexpected};
 use crate::feature_levels::LEVEL_3;
 use crate::membership::admission::{Admission, MemberRequest};
-use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, Reply};
+use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, PeerRequest, Reply};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
-use crate::state_machine::command::{Command, Output};
+use crate::state_machine::command::{LogCommand, Output};
 
 impl Replica {
     /// Runs a read or write of one key. Fails if that does not complete by the deadline.
@@ -36,7 +36,7 @@ impl Replica {
                 self.catch_up(deadline).await?;
                 return self.state.get(&key);
             }
-            self.execute(Command::Submit(key, submission), deadline).await.and_then(to_answer)
+            self.execute(LogCommand::Submit(key, submission), deadline).await.and_then(to_answer)
         })
     }
 
@@ -47,17 +47,17 @@ impl Replica {
         write: Write,
         deadline: Instant,
     ) -> LocalBoxFuture<'_, Result<Indexed<Event>, Failure>> {
-        Box::pin(async move { to_event(self.execute(Command::Write(write), deadline).await?) })
+        Box::pin(async move { to_event(self.execute(LogCommand::Write(write), deadline).await?) })
     }
 
     /// Builds the command for a v2 write that stores no parent directories, if the cluster can.
-    pub fn implicit_write(&self, write: Write) -> Command {
+    pub fn implicit_write(&self, write: Write) -> LogCommand {
         static WARNING: Once = Once::new();
         if let Err(too_low) = self.state.feature_level().require(LEVEL_3) {
             WARNING.call_once(|| log::warn!("implicit directories are not in effect: {too_low}"));
-            return Command::Write(write);
+            return LogCommand::Write(write);
         }
-        Command::ImplicitWrite(write)
+        LogCommand::ImplicitWrite(write)
     }
 
     /// Changes the members, if it can be done before the deadline.
@@ -77,8 +77,8 @@ impl Replica {
         request: MemberRequest,
         deadline: Instant,
     ) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
-        let command = Command::Members(request);
-        let call = move |timeout_ms| Call::Execute { command: command.clone(), timeout_ms };
+        let request = PeerRequest::Members(request);
+        let call = move |timeout_ms| Call::Execute { request: request.clone(), timeout_ms };
         Box::pin(self.change_at_leader(call, deadline).map_ok(drop))
     }
 

@@ -8,9 +8,9 @@ use kv::RequestError;
 use tokio::time::Instant;
 
 use super::peer_calls::to_answer;
-use crate::message::{Call, Message, Reply};
+use crate::message::{Call, Message, PeerRequest, Reply};
 use crate::replica::Replica;
-use crate::state_machine::command::Command;
+use crate::state_machine::command::LogCommand;
 use crate::state_machine::receipts::WriteId;
 use crate::write::batches::CommandBatch;
 use crate::write::entries::Written;
@@ -36,13 +36,15 @@ impl Replica {
                     replies[at] = Some(refusal);
                     continue;
                 }
-                let (command, timeout_ms, is_submit) = match call {
+                let is_submit = matches!(call, Call::Submit { .. });
+                let (command, id, is_authenticated, timeout_ms) = match call {
                     Call::Submit { key, submission, timeout_ms } => {
-                        (Command::Submit(key, submission), timeout_ms, true)
+                        (LogCommand::Submit(key, submission), None, false, timeout_ms)
                     }
-                    Call::Execute { command, timeout_ms } if !command.is_peer_message() => {
-                        (command, timeout_ms, false)
-                    }
+                    Call::Execute {
+                        request: PeerRequest::Write { command, id, is_authenticated },
+                        timeout_ms,
+                    } => (command, id, is_authenticated, timeout_ms),
                     call => {
                         let reply = Box::pin(self.answer(from, call));
                         others.push(async move { (at, reply.await.unwrap_or_else(|it| it)) });
@@ -51,9 +53,10 @@ impl Replica {
                 };
                 admitted = Some(cluster);
                 let timeout = Duration::from_millis(timeout_ms.into());
-                let (command, id) = command.split_id();
-                match self.accept_forwarded(command) {
-                    Ok(it) => CommandBatch::add(&mut batches, it, timeout, (at, is_submit, id)),
+                match self.check_forwarded(&command, is_authenticated) {
+                    Ok(()) => {
+                        CommandBatch::add(&mut batches, command, timeout, (at, is_submit, id))
+                    }
                     Err(refusal) => replies[at] = Some(to_reply(Ok(Err(refusal)), is_submit)),
                 }
             }

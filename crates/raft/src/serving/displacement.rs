@@ -10,7 +10,7 @@ use storage::DISPLACED;
 
 use crate::message::{Call, NotLeader};
 use crate::replica::Replica;
-use crate::state_machine::command::Command;
+use crate::state_machine::command::LogCommand;
 use crate::types::Payload;
 use crate::write::entries::Written;
 
@@ -26,8 +26,8 @@ pub(crate) fn is_served_while_displaced(call: &Call) -> bool {
 
 /// Whether a command only offers the key for login tokens. The cluster's first login writes it, and
 /// that login may be the one for a backup. If the key is lost, clients just log in again.
-pub(crate) fn is_token_key(command: &Command) -> bool {
-    let Command::V3(proposal) = command else { return false };
+pub(crate) fn is_token_key(command: &LogCommand) -> bool {
+    let LogCommand::V3(proposal) = command else { return false };
     matches!(
         proposal.command(),
         Ok(mvcc::Command::Auth(AuthCommand { change: Some(AuthChange::OfferTokenKey(_)) }))
@@ -40,7 +40,7 @@ impl Replica {
     }
 
     /// Whether this replica must reject these commands because it is displaced.
-    pub(crate) fn is_displaced_for(&self, commands: &[Command]) -> bool {
+    pub(crate) fn is_displaced_for(&self, commands: &[LogCommand]) -> bool {
         self.is_displaced() && !commands.iter().all(is_token_key)
     }
 

@@ -13,10 +13,10 @@ use tokio::time::{Instant, sleep};
 use super::displacement::is_served_while_displaced;
 use crate::feature_levels::LEVEL_3;
 use crate::leadership::placement::preferences::FollowerReport;
-use crate::message::envelope::{Envelope, PeerRequest, PeerResponse};
-use crate::message::{Announcement, Call, Lane, Reply};
+use crate::message::envelope::{Envelope, UnknownMessage};
+use crate::message::{Announcement, Call, Lane, LeadershipCall, PeerRequest, PeerResponse, Reply};
 use crate::replica::Replica;
-use crate::state_machine::command::{Command, Output};
+use crate::state_machine::command::Output;
 use crate::transport::peers::RpcError;
 use crate::transport::reachability::Contact;
 use crate::types::{Publication, Published};
@@ -64,24 +64,10 @@ impl Replica {
                 self.thrifty.note_reader(Instant::now(), from);
                 Reply::ReadIndex(self.read_index_for(from).await?)
             }
-            Call::Execute { command: Command::Members(request), timeout_ms } => {
-                let changed = Box::pin(self.serve_member_request(&request, deadline(timeout_ms)));
-                Reply::Changed(changed.await?)
+            Call::Execute { request, timeout_ms } => {
+                self.serve_request(from, request, deadline(timeout_ms)).await?
             }
-            Call::Execute { command: Command::Repair(call), timeout_ms } => {
-                Box::pin(self.serve_repair(from, call, deadline(timeout_ms))).await?
-            }
-            Call::Execute { command: Command::Leadership(call), .. } => {
-                self.serve_request(from, call.into(), Instant::now()).await?;
-                Reply::Noted
-            }
-            Call::Execute { command: Command::Envelope(request), timeout_ms } => {
-                let request = request.open().map_err(refused)?;
-                let response = self.serve_request(from, request, deadline(timeout_ms)).await?;
-                let output = Output::Envelope(Envelope::seal(&response));
-                Reply::Executed(Ok(Box::new(Indexed::new(output, 0, None))))
-            }
-            Call::Submit { .. } | Call::Execute { .. } => unreachable!("commands go in batches"),
+            Call::Submit { .. } => unreachable!("commands go in batches"),
             Call::Change { change, timeout_ms } => {
                 Reply::Changed(self.change_members(&change, deadline(timeout_ms)).await?)
             }
@@ -110,31 +96,50 @@ impl Replica {
         })
     }
 
-    /// Serves a request that a member has sent in an envelope.
+    /// Serves a request other than a forwarded write.
     async fn serve_request(
         &self,
         from: ReplicaId,
         request: PeerRequest,
         deadline: Instant,
-    ) -> Result<PeerResponse, Reply> {
+    ) -> Result<Reply, Reply> {
+        let respond = |response: PeerResponse| {
+            let output = Output::Envelope(Envelope::seal(&response));
+            Reply::Executed(Ok(Box::new(Indexed::new(output, 0, None))))
+        };
         match request {
-            PeerRequest::Priority(priority) => {
+            PeerRequest::Priority(priority)
+            | PeerRequest::Leadership(LeadershipCall::Priority(priority)) => {
                 self.placement.note_standing(from, FollowerReport { priority, unreached: 0 });
             }
             PeerRequest::Standing { priority, unreached } => {
                 self.placement.note_standing(from, FollowerReport { priority, unreached });
             }
-            PeerRequest::Pin(term) => self.placement.pin(term),
-            PeerRequest::Revoke(last) => {
-                let revoked = Box::pin(self.revoke_writes(last, deadline)).await;
-                return revoked.map(PeerResponse::Revoked).map_err(refused);
-            }
-            PeerRequest::CallBack => {
-                return Ok(PeerResponse::CalledBack(self.can_call(from).await));
+            PeerRequest::Pin(term) | PeerRequest::Leadership(LeadershipCall::Pin(term)) => {
+                self.placement.pin(term);
             }
             PeerRequest::RestartCountdowns => self.state.restart_countdowns(),
+            PeerRequest::Revoke(last) => {
+                let index = Box::pin(self.revoke_writes(last, deadline)).await.map_err(refused)?;
+                return Ok(respond(PeerResponse::Revoked(index)));
+            }
+            PeerRequest::CallBack => {
+                return Ok(respond(PeerResponse::CalledBack(self.can_call(from).await)));
+            }
+            PeerRequest::Members(request) => {
+                let changed = Box::pin(self.serve_member_request(&request, deadline));
+                return Ok(Reply::Changed(changed.await?));
+            }
+            PeerRequest::Repair(call) => {
+                return Ok(Box::pin(self.serve_repair(from, call, deadline)).await?);
+            }
+            PeerRequest::Unknown(_) => return Err(refused(UnknownMessage)),
+            PeerRequest::Write { .. } => unreachable!("commands go in batches"),
         }
-        Ok(PeerResponse::Recorded)
+        Ok(match request {
+            PeerRequest::Leadership(_) => Reply::Noted,
+            _ => respond(PeerResponse::Recorded),
+        })
     }
 
     /// Stops delaying entries to a follower that has forwarded a write, since it waits to apply it.
@@ -254,7 +259,7 @@ pub fn unexpected(reply: &impl std::fmt::Debug) -> RequestError {
     RequestError::Unknown(format!("unexpected response from the leader: {reply:?}"))
 }
 
-/// Converts the output of a [`Command::Submit`] into the client's response.
+/// Converts the output of a command on one key into the client's response.
 pub fn to_answer(output: Indexed<Output>) -> Result<KeyResponse, RequestError> {
     let Indexed { value, index, position, .. } = output;
     match value {

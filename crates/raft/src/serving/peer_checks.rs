@@ -4,11 +4,10 @@
 use identity::{ClusterId, ReplicaId};
 use os::lock;
 
-use crate::message::{Announcement, Call, Reply, SnapshotChunk};
+use crate::message::{Announcement, Call, PeerRequest, Reply, SnapshotChunk};
 use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::repair::reports::{DistrustReason, RepairCall};
 use crate::replica::Replica;
-use crate::state_machine::command::Command;
 use crate::transport::network::other_cluster;
 use crate::types::{Entry, LogId, Payload, Publication, Request, Vote, elapsed_since, position_of};
 use crate::write::raise::MAX_INDEX_FLOOR;
@@ -107,7 +106,7 @@ impl Replica {
             }),
             // No membership check: this replica's log may predate the addition of the sender.
             Call::Execute {
-                command: Command::Repair(RepairCall::Report | RepairCall::Retired),
+                request: PeerRequest::Repair(RepairCall::Report | RepairCall::Retired),
                 ..
             } => Ok(()),
             // A member forwards a join to the leader, so a publication may name another replica.

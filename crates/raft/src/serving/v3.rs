@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::peer_calls::unexpected;
 use crate::replica::Replica;
-use crate::state_machine::command::{Command, Output};
+use crate::state_machine::command::{LogCommand, Output};
 use crate::storage::job::Job;
 use crate::transport::reachability::is_quorum;
 use crate::types::elapsed_since;
@@ -40,7 +40,9 @@ impl Replica {
         proposal: Proposal,
         deadline: Instant,
     ) -> LocalBoxFuture<'_, Executed> {
-        Box::pin(async move { to_v3_output(self.execute(Command::V3(proposal), deadline).await?) })
+        Box::pin(
+            async move { to_v3_output(self.execute(LogCommand::V3(proposal), deadline).await?) },
+        )
     }
 
     /// On a leader, the time since a quorum acknowledged it. On a follower, the time since it heard

@@ -10,7 +10,7 @@ use kv::v2::{Error, Failure, Indexed, Operation, Write};
 use kv::{Key, Submission};
 use storage::StoreError;
 
-use super::command::{Command, Output, RestoreBatch};
+use super::command::{LogCommand, Output, RestoreBatch};
 use super::resident::CachedRows;
 use super::rows::RESTORE_MARK;
 use super::state::{State, Summary, position};
@@ -142,7 +142,7 @@ impl<'a> Application<'a> {
             }
             // During a restore, use `execute_all`, which can report these writes as rejected.
             Payload::Normal(Request::Submit(commands)) if !self.summary.restore.admits(None) => {
-                let commands = commands.into_iter().map(|(key, it)| Command::Submit(key, it));
+                let commands = commands.into_iter().map(|(key, it)| LogCommand::Submit(key, it));
                 self.execute_all(&commands.collect::<Vec<_>>(), awaited)
             }
             Payload::Normal(Request::Submit(commands)) => {
@@ -160,7 +160,7 @@ impl<'a> Application<'a> {
 
     fn execute_all(
         &mut self,
-        commands: &[Command],
+        commands: &[LogCommand],
         awaited: Awaited<'_>,
     ) -> Result<Response, StoreError> {
         let each = || commands.iter().enumerate().map(|(at, it)| (it, awaited.includes(at)));
@@ -178,40 +178,36 @@ impl<'a> Application<'a> {
 
     /// Whether a command may take effect, given that a restore may be blocking clients. Always true
     /// below feature level 3, to match the releases that lack this check.
-    fn admits(&self, command: &Command) -> bool {
+    fn admits(&self, command: &LogCommand) -> bool {
         self.summary.level < LEVEL_3
             || command.is_admitted(self.summary.restore)
-            || skips_restore_check(self.bug, matches!(command, Command::Restore(..)))
+            || skips_restore_check(self.bug, matches!(command, LogCommand::Restore(..)))
     }
 
-    fn execute(&mut self, command: &Command, is_awaited: bool) -> Result<Output, StoreError> {
+    fn execute(&mut self, command: &LogCommand, is_awaited: bool) -> Result<Output, StoreError> {
         let rows = &mut self.rows;
         match command {
-            Command::Submit(key, submission) => {
+            LogCommand::Submit(key, submission) => {
                 kv::tree::submit(rows, key, submission, is_awaited).map(Output::Submitted)
             }
-            Command::Write(write) => kv::tree::write(rows, write, is_awaited).map(Output::Written),
-            Command::ImplicitWrite(write) => {
+            LogCommand::Write(write) => {
+                kv::tree::write(rows, write, is_awaited).map(Output::Written)
+            }
+            LogCommand::ImplicitWrite(write) => {
                 kv::tree::write_with(rows, write, kv::tree::Parents::Implicit, is_awaited)
                     .map(Output::Written)
             }
-            Command::CountDown(countdown) => {
+            LogCommand::CountDown(countdown) => {
                 kv::tree::count_down(rows, countdown).map(|()| Output::CountedDown)
             }
-            Command::V3(proposal) | Command::Restore(_, RestoreBatch::V3(proposal)) => {
+            LogCommand::V3(proposal) | LogCommand::Restore(_, RestoreBatch::V3(proposal)) => {
                 self.v3.apply(proposal).map(Output::V3).map_err(broken)
             }
-            Command::Load(writes) | Command::Restore(_, RestoreBatch::Nodes(writes)) => {
+            LogCommand::Load(writes) | LogCommand::Restore(_, RestoreBatch::Nodes(writes)) => {
                 self.load(writes).map(Output::Loaded)
             }
-            Command::Repair(call) => Ok(Output::Repair(RepairReply::Applied(self.repair(call)))),
-            Command::Receipts(_) => Ok(Output::Nothing),
-            // No leader appends these commands.
-            Command::Members(_)
-            | Command::Authenticated(_)
-            | Command::Tracked(..)
-            | Command::Leadership(_)
-            | Command::Envelope(_) => Ok(Output::V3(Err(mvcc::Error::NotLeader))),
+            LogCommand::Repair(call) => Ok(Output::Repair(RepairReply::Applied(self.repair(call)))),
+            LogCommand::Receipts(_) => Ok(Output::Nothing),
         }
     }
 
@@ -239,12 +235,12 @@ impl<'a> Application<'a> {
     }
 
     /// Starts reading the record that a command needs from the disk.
-    fn prefetch(&self, command: &Command, is_awaited: bool) {
+    fn prefetch(&self, command: &LogCommand, is_awaited: bool) {
         match command {
-            Command::Submit(key, submission) => {
+            LogCommand::Submit(key, submission) => {
                 self.prefetch_submission(key, submission, is_awaited)
             }
-            Command::Write(write) | Command::ImplicitWrite(write) => {
+            LogCommand::Write(write) | LogCommand::ImplicitWrite(write) => {
                 let is_blind = write.operation == Operation::Set && write.request_id.is_none();
                 if (is_awaited || !is_blind)
                     && let Ok(key) = Key::try_from(write.name.as_str())
@@ -252,11 +248,12 @@ impl<'a> Application<'a> {
                     self.rows.prefetch(&key);
                 }
             }
-            Command::CountDown(due) if due.remaining_ms == 0 => self.rows.prefetch(&due.key),
-            Command::CountDown(_) | Command::V3(_) | Command::Load(_) | Command::Restore(..) => {}
-            Command::Members(_) | Command::Authenticated(_) | Command::Repair(_) => {}
-            Command::Tracked(..) | Command::Receipts(_) | Command::Leadership(_) => {}
-            Command::Envelope(_) => {}
+            LogCommand::CountDown(due) if due.remaining_ms == 0 => self.rows.prefetch(&due.key),
+            LogCommand::CountDown(_)
+            | LogCommand::V3(_)
+            | LogCommand::Load(_)
+            | LogCommand::Restore(..) => {}
+            LogCommand::Repair(_) | LogCommand::Receipts(_) => {}
         }
     }
 
@@ -331,7 +328,7 @@ mod tests {
         }
 
         /// Whether a command is passed to its state machine.
-        fn admits(&mut self, command: &super::Command) -> bool {
+        fn admits(&mut self, command: &super::LogCommand) -> bool {
             match self.respond(Request::of(vec![command.clone()])) {
                 Response::Executed(outputs) => !matches!(outputs[0].0, Output::NotAdmitted(_)),
                 _ => true,
@@ -354,7 +351,7 @@ mod tests {
 
     #[test]
     fn a_hold_rejects_every_kind_of_write_from_its_feature_level_on() {
-        use super::Command::{CountDown, Load, Submit, V3, Write as WriteNode};
+        use super::LogCommand::{CountDown, Load, Submit, V3, Write as WriteNode};
         let (key, set) = named("k", "", Command::Set("v".into()));
         let write = Write::new("k", Operation::Set, "v".into());
         // Only the `tree` crate can construct a `Countdown`, so decode one.
@@ -393,7 +390,7 @@ mod tests {
             replica.respond(Request::Raise(Raise::FeatureLevel(LEVEL_3)));
             for mark in [after, run, ends[0].target(), ends[1].target()] {
                 replica.respond(Request::Raise(Raise::Restore(mark)));
-                let command = super::Command::Restore(run, batch.clone());
+                let command = super::LogCommand::Restore(run, batch.clone());
                 assert_eq!(replica.admits(&command), mark == run, "{command:?} at {mark:?}");
             }
         }

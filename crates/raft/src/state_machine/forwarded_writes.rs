@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use kv::v2::Indexed;
 
-use super::command::{Command, Output};
+use super::command::{LogCommand, Output};
 use super::receipts::WriteId;
 use crate::planted::ShortcutBug;
 use crate::types::{Entry, Payload, Request};
@@ -68,7 +68,7 @@ impl ForwardedWrites {
         let Payload::Normal(Request::Execute(commands)) = &entry.payload else {
             return Vec::new();
         };
-        let Some(Command::Receipts(receipts)) = commands.last() else { return Vec::new() };
+        let Some(LogCommand::Receipts(receipts)) = commands.last() else { return Vec::new() };
         let is_own = |sender| sender == self.sender || ShortcutBug::ClaimsOthersWrites.is_planted();
         receipts.of(is_own, commands.len()).collect()
     }

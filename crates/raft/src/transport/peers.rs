@@ -9,9 +9,8 @@ use futures::future::{BoxFuture, join_all};
 use identity::{ClusterId, OwnCluster, ReplicaId};
 use tokio::sync::watch;
 
-use crate::message::envelope::{Envelope, PeerRequest, PeerResponse};
-use crate::message::{Call, Lane, Message, Reply};
-use crate::state_machine::command::{Command, Output};
+use crate::message::{Call, Lane, Message, PeerRequest, PeerResponse, Reply};
+use crate::state_machine::command::Output;
 
 /// Why a call has no reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -147,17 +146,16 @@ impl OwnPeers {
         Box::pin(async move { unless_removed(reply.await?, &ended) })
     }
 
-    /// Sends a request in an [envelope](crate::message::envelope). The caller has checked the feature level.
+    /// Sends a request that travels in an envelope. The caller has checked the feature level.
     pub(crate) async fn request(
         &self,
         to: ReplicaId,
         url: &str,
         lane: Lane,
-        request: &PeerRequest,
+        request: PeerRequest,
         timeout: Duration,
     ) -> Result<PeerResponse, RpcError> {
-        let command = Command::Envelope(Envelope::seal(request));
-        let call = Call::Execute { command, timeout_ms: timeout.as_millis() as u32 };
+        let call = Call::Execute { request, timeout_ms: timeout.as_millis() as u32 };
         match self.call(to, url, lane, call, timeout).await? {
             Reply::Executed(Ok(ref output)) if let Output::Envelope(response) = &output.value => {
                 response.open().map_err(|error| RpcError::MaybeDelivered(error.to_string()))

@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
-use crate::state_machine::command::Command;
+use crate::state_machine::command::LogCommand;
 use crate::types::{AppendRequest, Entry, Payload, Request};
 
 /// The total bytes that TTL refreshes in flight may write to a full disk. A larger one runs alone.
@@ -31,15 +31,17 @@ const OVERHEAD_BYTES: u64 = 256;
 const TABLE_BYTES: usize = 2 * RequestTable::MAX_REQUESTS * RequestTable::MAX_VALUE_BYTES;
 
 /// The disk and memory cost of a command. Under Raft, deleting a raw or v2 key leaves no history.
-fn cost_of(command: &Command) -> Cost {
+fn cost_of(command: &LogCommand) -> Cost {
     match command {
-        Command::Submit(_, submission) => Cost::of(submission.command.cost(0).effect),
-        Command::Write(write) | Command::ImplicitWrite(write) => Cost::of(write.cost().effect),
-        Command::CountDown(due) if due.kind == Kind::Directory => Cost::of(Effect::FreesMany),
-        Command::CountDown(_) | Command::Receipts(_) => Cost::of(Effect::Frees),
-        Command::V3(proposal) if proposal.may_grow() => proposal.cost(),
-        Command::V3(_) if ShortcutBug::DeletesAreFree.is_planted() => Cost::of(Effect::Frees),
-        Command::V3(proposal) => {
+        LogCommand::Submit(_, submission) => Cost::of(submission.command.cost(0).effect),
+        LogCommand::Write(write) | LogCommand::ImplicitWrite(write) => {
+            Cost::of(write.cost().effect)
+        }
+        LogCommand::CountDown(due) if due.kind == Kind::Directory => Cost::of(Effect::FreesMany),
+        LogCommand::CountDown(_) | LogCommand::Receipts(_) => Cost::of(Effect::Frees),
+        LogCommand::V3(proposal) if proposal.may_grow() => proposal.cost(),
+        LogCommand::V3(_) if ShortcutBug::DeletesAreFree.is_planted() => Cost::of(Effect::Frees),
+        LogCommand::V3(proposal) => {
             proposal.command().map_or(proposal.cost(), |command| command.cost(&mut |_| None))
         }
         _ => Cost::of(Effect::Adds),
@@ -56,7 +58,7 @@ fn costs_of(entries: &[Entry], unblocks: impl Fn(&mvcc::Proposal) -> bool) -> Ve
             }
             Payload::Normal(Request::Execute(commands)) => {
                 costs.extend(commands.iter().map(|command| match command {
-                    Command::V3(proposal) if !has_unblocked && unblocks(proposal) => {
+                    LogCommand::V3(proposal) if !has_unblocked && unblocks(proposal) => {
                         has_unblocked = true;
                         Cost::of(Effect::Unblocks)
                     }
@@ -128,7 +130,7 @@ impl Replica {
     /// that a rejection still reaches its client.
     pub(crate) async fn share_for(
         &self,
-        command: &Command,
+        command: &LogCommand,
         deadline: Instant,
     ) -> Result<Share<'_>, RequestError> {
         let mut waits_until = None;
@@ -155,17 +157,17 @@ impl Replica {
 
     async fn try_share_for(
         &self,
-        command: &Command,
+        command: &LogCommand,
         deadline: Instant,
     ) -> Result<Share<'_>, RequestError> {
         let Some((room, shortage)) = self.shortage_as_leader() else {
             return Ok(Share { _permit: None });
         };
         let cost = match command {
-            Command::Submit(_, submission) if submission.is_read() => {
+            LogCommand::Submit(_, submission) if submission.is_read() => {
                 return Ok(Share { _permit: None });
             }
-            Command::V3(proposal) if self.unblocks_compaction(proposal) => {
+            LogCommand::V3(proposal) if self.unblocks_compaction(proposal) => {
                 Cost::of(Effect::Unblocks)
             }
             _ => cost_of(command),
@@ -201,13 +203,13 @@ impl Replica {
     /// Takes the disk space that an admitted command needs, if the reserve has that.
     async fn share_of_reserve(
         &self,
-        command: &Command,
+        command: &LogCommand,
         cost: Cost,
         deadline: Instant,
     ) -> Option<Share<'_>> {
         let (disk, mut permit) = (self.state.disk(), None);
         let more_bytes = match (cost.effect, command) {
-            (Effect::Rewrites, Command::Write(write) | Command::ImplicitWrite(write)) => {
+            (Effect::Rewrites, LogCommand::Write(write) | LogCommand::ImplicitWrite(write)) => {
                 let bytes = self.refresh_bytes(write);
                 let turn = self.refresh_bytes.acquire_many(bytes.min(REFRESH_BYTES.into()) as u32);
                 permit = Some(timeout_at(deadline, turn).await.ok()?.ok()?);
@@ -241,7 +243,7 @@ impl Replica {
 
     /// Whether a command belongs in the leader's queue for renewals. A TTL refresh rewrites the
     /// key's value, so refreshing a large value would delay the other renewals.
-    pub(crate) fn is_small_renewal(&self, command: &Command) -> bool {
+    pub(crate) fn is_small_renewal(&self, command: &LogCommand) -> bool {
         let is_large = |write| self.refreshed_bytes(write) > Write::MAX_RENEWAL_BYTES as u64;
         command.is_renewal() && !command.as_write().is_some_and(is_large)
     }

@@ -15,7 +15,7 @@ use super::entries;
 use super::forwarding::{APPLY_TIMEOUT, Attempt, Executed, NotAppended};
 use super::leader::PAUSE;
 use crate::replica::Replica;
-use crate::state_machine::command::{Command, Output};
+use crate::state_machine::command::{LogCommand, Output};
 
 /// A batch is never split across entries, so it is small compared to an entry's limits.
 const MAX_COMMANDS: usize = 64;
@@ -31,7 +31,7 @@ const WITHDRAWN: &str = "the client had gone, or this member was paused, before 
 /// Commands for [`Replica::execute_all`], each with the caller's own data.
 pub struct CommandBatch<T> {
     /// The commands to run together, in order of arrival.
-    pub commands: Vec<Command>,
+    pub commands: Vec<LogCommand>,
     /// The caller's data, one for each command.
     pub tags: Vec<T>,
     /// The shortest of their timeouts.
@@ -43,7 +43,7 @@ pub struct CommandBatch<T> {
 
 impl<T> CommandBatch<T> {
     /// Adds a command to the last batch if it fits there, and otherwise to a new one.
-    pub fn add(batches: &mut Vec<Self>, command: Command, timeout: Duration, tag: T) {
+    pub fn add(batches: &mut Vec<Self>, command: LogCommand, timeout: Duration, tag: T) {
         let bytes = may_share(&command).then(|| command.size_bytes());
         if let Some(batch) = batches.last_mut()
             && let Some(total) = batch.bytes.zip(bytes).map(|(held, more)| held + more)
@@ -64,22 +64,19 @@ impl<T> CommandBatch<T> {
     }
 }
 
-fn is_countdown(command: &Command) -> bool {
-    matches!(command, Command::CountDown(_))
+fn is_countdown(command: &LogCommand) -> bool {
+    matches!(command, LogCommand::CountDown(_))
 }
 
 /// Whether a command may share a batch. Renewals have their own queue, commands that rewrite a
-/// stored value their own limit, and oversized commands and membership changes their own entries.
-fn may_share(command: &Command) -> bool {
-    !command.is_renewal()
-        && !command.rewrites_value()
-        && !command.is_oversized()
-        && !matches!(command, Command::Members(_))
+/// stored value their own limit, and oversized commands their own entries.
+fn may_share(command: &LogCommand) -> bool {
+    !command.is_renewal() && !command.rewrites_value() && !command.is_oversized()
 }
 
 impl Replica {
     /// Runs one command.
-    pub(crate) async fn execute(&self, command: Command, deadline: Instant) -> Executed {
+    pub(crate) async fn execute(&self, command: LogCommand, deadline: Instant) -> Executed {
         self.execute_all(vec![command], deadline, &|_| false).await.remove(0)
     }
 
@@ -88,13 +85,13 @@ impl Replica {
     /// gone. That command is not sent again, since a late delete could free someone else's lock.
     pub fn execute_all<'a>(
         &'a self,
-        commands: Vec<Command>,
+        commands: Vec<LogCommand>,
         deadline: Instant,
         is_withdrawn: &'a dyn Fn(usize) -> bool,
     ) -> LocalBoxFuture<'a, Vec<Executed>> {
         Box::pin(async move {
             // A displaced replica would never apply the commands, which renewals do not wait for.
-            let are_renewals = commands.iter().all(Command::is_renewal);
+            let are_renewals = commands.iter().all(LogCommand::is_renewal);
             if self.is_displaced_for(&commands) && !are_renewals {
                 return vec![Err(RequestError::displaced()); commands.len()];
             }
@@ -112,7 +109,7 @@ impl Replica {
     /// outcome.
     async fn commit_all(
         &self,
-        commands: &[Command],
+        commands: &[LogCommand],
         deadline: Instant,
         is_withdrawn: &dyn Fn(usize) -> bool,
     ) -> Vec<Executed> {
@@ -133,7 +130,7 @@ impl Replica {
         let mut is_in_doubt = false;
         while let Some(rejected) = attempts.iter().find_map(|attempt| attempt.as_ref().err()) {
             is_in_doubt |= attempts.iter().any(|it| it.as_ref().is_err_and(|it| it.is_in_doubt));
-            let is_keep_alive = commands.iter().all(Command::is_keep_alive);
+            let is_keep_alive = commands.iter().all(LogCommand::is_keep_alive);
             let pause = if is_keep_alive { KEEP_ALIVE_PAUSE } else { PAUSE };
             leader = self.next_leader(leader, rejected.hint, pause, deadline).await;
             for (position, attempt) in attempts.iter_mut().enumerate() {
@@ -162,21 +159,19 @@ impl Replica {
     async fn attempt(
         &self,
         leader: Option<ReplicaId>,
-        commands: Vec<Command>,
+        commands: Vec<LogCommand>,
         is_authenticated: bool,
         deadline: Instant,
     ) -> Vec<Attempt> {
         if let Some(leader) = leader.filter(|id| *id != self.settings.id) {
-            let mark = |it: Command| if is_authenticated { it.authenticated() } else { it };
-            let marked = commands.into_iter().map(mark).collect();
-            return Box::pin(self.forward_all(leader, marked, deadline)).await;
+            return Box::pin(self.forward_all(leader, commands, is_authenticated, deadline)).await;
         }
         let written = match !is_authenticated && self.state.is_auth_enabled() {
             false => self.write_all(commands, Vec::new(), deadline).await,
             // Authentication was enabled while they waited.
             true => {
-                let write = async |command| match self.accept_forwarded(command) {
-                    Ok(command) => self.write(command, None, deadline).await,
+                let write = async |command| match self.check_forwarded(&command, false) {
+                    Ok(()) => self.write(command, None, deadline).await,
                     Err(refusal) => Ok(Err(refusal)),
                 };
                 join_all(commands.into_iter().map(write)).await
@@ -186,7 +181,12 @@ impl Replica {
     }
 
     /// Waits until this replica has applied the revisions of v3 results. A timeout is not an error.
-    async fn await_revisions(&self, commands: &[Command], results: &[Executed], deadline: Instant) {
+    async fn await_revisions(
+        &self,
+        commands: &[LogCommand],
+        results: &[Executed],
+        deadline: Instant,
+    ) {
         let revisions = results.iter().flatten().filter_map(|executed| match &executed.value {
             Output::V3(Ok(output)) => Some((output.revision, executed.position?.index)),
             _ => None,
@@ -203,8 +203,8 @@ impl Replica {
     /// Returns whether this follower, which is out of space, appends the entry at `index` in time.
     /// That entry holds the last of `commands`. Such a follower rejects new data while a quorum has
     /// room, and accepts a delete only if it has all earlier entries.
-    async fn takes_entry(&self, commands: &[Command], index: u64, deadline: Instant) -> bool {
-        let may_grow = commands.iter().any(|it| matches!(it, Command::V3(it) if it.may_grow()));
+    async fn takes_entry(&self, commands: &[LogCommand], index: u64, deadline: Instant) -> bool {
+        let may_grow = commands.iter().any(|it| matches!(it, LogCommand::V3(it) if it.may_grow()));
         let is_rejected = may_grow && self.full_quorum().is_none();
         let max_wait = if is_rejected { Duration::ZERO } else { APPLY_TIMEOUT };
         let mut appended = self.appended.subscribe();
@@ -212,19 +212,25 @@ impl Replica {
         timeout_at(deadline.min(Instant::now() + max_wait), arrival).await.is_ok()
     }
 
-    /// Checks a forwarded command, and returns the command to append for it.
-    pub(crate) fn accept_forwarded(&self, command: Command) -> Result<Command, RequestError> {
+    /// Checks a forwarded command. `is_authenticated` says that its sender has checked a login.
+    pub(crate) fn check_forwarded(
+        &self,
+        command: &LogCommand,
+        is_authenticated: bool,
+    ) -> Result<(), RequestError> {
         match command {
-            Command::Authenticated(write) => Ok(Command::from(*write)),
-            Command::Receipts(_) => {
+            LogCommand::Receipts(_) => {
                 Err(RequestError::Failed("only a leader writes receipts".into()))
             }
             // The sender lags and thinks that authentication is off, so it checked no login.
-            _ if command.is_unsigned_write() && self.state.is_auth_enabled() => {
+            _ if !is_authenticated
+                && command.is_unsigned_write()
+                && self.state.is_auth_enabled() =>
+            {
                 let why = "authentication has been enabled; send the request again, with a login";
                 Err(RequestError::Failed(why.into()))
             }
-            _ => Ok(command),
+            _ => Ok(()),
         }
     }
 }
@@ -235,13 +241,13 @@ mod tests {
 
     use super::*;
 
-    fn set(bytes: usize) -> Command {
+    fn set(bytes: usize) -> LogCommand {
         let set = kv::Command::Set(vec![0; bytes].into());
-        Command::Submit(Key::try_from("k").unwrap(), set.into())
+        LogCommand::Submit(Key::try_from("k").unwrap(), set.into())
     }
 
     /// The size and timeout of each batch, for commands with timeouts in milliseconds.
-    fn batches(commands: impl IntoIterator<Item = (Command, u64)>) -> Vec<(usize, u128)> {
+    fn batches(commands: impl IntoIterator<Item = (LogCommand, u64)>) -> Vec<(usize, u128)> {
         let mut batches = Vec::new();
         for (command, timeout) in commands {
             CommandBatch::add(&mut batches, command, Duration::from_millis(timeout), ());
@@ -253,7 +259,7 @@ mod tests {
     fn a_batch_is_bounded_and_renewals_stay_alone() {
         assert_eq!(batches(vec![(set(1), 9); MAX_COMMANDS + 1]), [(MAX_COMMANDS, 9), (1, 9)]);
         assert_eq!(batches(vec![(set(MAX_BYTES / 3 + 1), 9); 3]), [(2, 9), (1, 9)]);
-        let renew = Command::V3(mvcc::Proposal::new(&mvcc::Command::Renew(1)).unwrap());
+        let renew = LogCommand::V3(mvcc::Proposal::new(&mvcc::Command::Renew(1)).unwrap());
         assert_eq!(batches([(set(1), 9), (renew, 9), (set(1), 9)]), [(1, 9); 3]);
     }
 

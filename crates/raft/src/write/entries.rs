@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::gathering::Gatherer;
 use super::revocations::Revocations;
 use crate::message::NotLeader;
-use crate::state_machine::command::{Command, Output};
+use crate::state_machine::command::{LogCommand, Output};
 use crate::state_machine::receipts::WriteId;
 use crate::storage::log::CHUNK_BYTES;
 
@@ -25,7 +25,7 @@ pub type Written = Result<Result<Indexed<Output>, RequestError>, NotLeader>;
 /// Commands that wait for an entry together.
 pub struct WaitingWrite {
     /// The commands of one batch, which all go into the same entry.
-    pub commands: Vec<Command>,
+    pub commands: Vec<LogCommand>,
     /// The write ID of each command. The list is empty unless a follower forwarded the commands.
     pub ids: Vec<Option<WriteId>>,
     /// When their clients stop waiting.
@@ -130,7 +130,7 @@ async fn next_group(
     let mut group = Vec::with_capacity(MAX_COMMANDS.min(1 + queue.len()));
     let (mut count, mut bytes, mut rewrites, mut keep_alives, mut is_full) = (0, 0, 0, 0, false);
     while let Some(waiting) = next {
-        let is_oversized = waiting.commands.iter().any(Command::is_oversized);
+        let is_oversized = waiting.commands.iter().any(LogCommand::is_oversized);
         if is_oversized && !group.is_empty() {
             (*held, is_full) = (Some(waiting), true);
             break;
@@ -171,13 +171,13 @@ mod tests {
     fn send(queue: &mpsc::UnboundedSender<WaitingWrite>) -> oneshot::Receiver<Vec<Written>> {
         send_command(
             queue,
-            Command::Submit(Key::try_from("k").unwrap(), kv::Command::Add(1).into()),
+            LogCommand::Submit(Key::try_from("k").unwrap(), kv::Command::Add(1).into()),
         )
     }
 
     fn send_command(
         queue: &mpsc::UnboundedSender<WaitingWrite>,
-        command: Command,
+        command: LogCommand,
     ) -> oneshot::Receiver<Vec<Written>> {
         let (written, result) = oneshot::channel();
         queue
@@ -216,7 +216,7 @@ mod tests {
         let (sender, mut queue) = mpsc::unbounded_channel();
         let mut refresh = Write::new("k", Operation::Update, "".into());
         refresh.refresh = true;
-        let send = |_| send_command(&sender, Command::Write(refresh.clone()));
+        let send = |_| send_command(&sender, LogCommand::Write(refresh.clone()));
         let _results: Vec<_> = (0..100).map(send).collect();
         assert_eq!(
             next_group(&mut queue, &mut None, &mut Gatherer::default(), || None)
@@ -234,7 +234,9 @@ mod tests {
         let holder = kv::Compare { value: Some("holder".into()), index: None };
         let mut refresh = Write::new("k", Operation::CompareAndSwap(holder), "".into());
         refresh.refresh = true;
-        for (command, count) in [(Command::V3(keep_alive), 4096), (Command::Write(refresh), 256)] {
+        for (command, count) in
+            [(LogCommand::V3(keep_alive), 4096), (LogCommand::Write(refresh), 256)]
+        {
             let (sender, mut queue) = mpsc::unbounded_channel();
             let _results =
                 Vec::from_iter((0..5000).map(|_| send_command(&sender, command.clone())));
@@ -255,7 +257,7 @@ mod tests {
         let compare = vec![etcd_proto::Compare { key: "k".into(), ..Default::default() }; 129];
         let txn = mvcc::Command::Txn(etcd_proto::TxnRequest { compare, ..Default::default() });
         let long = mvcc::Proposal::within(&txn, mvcc::RequestLimits::HIGHEST).unwrap();
-        let long = || send_command(&sender, Command::V3(long.clone()));
+        let long = || send_command(&sender, LogCommand::V3(long.clone()));
         let _results = [send(&sender), send(&sender), long(), long(), send(&sender)];
         let (mut held, mut gatherer) = (None, Gatherer::default());
         for count in [2, 1, 1, 1] {

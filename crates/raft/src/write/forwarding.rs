@@ -12,11 +12,11 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::entries::admitted;
 use crate::feature_levels::LEVEL_5;
-use crate::message::{Call, Lane, Reply};
+use crate::message::{Call, Lane, PeerRequest, Reply};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::serving::peer_calls::{NO_LEADER, unexpected};
-use crate::state_machine::command::{Command, Output};
+use crate::state_machine::command::{LogCommand, Output};
 use crate::state_machine::forwarded_writes::WriteOutcome;
 use crate::state_machine::receipts::WriteId;
 use crate::state_machine::state::State;
@@ -81,7 +81,8 @@ impl Replica {
     pub(super) async fn forward_all(
         &self,
         leader: ReplicaId,
-        commands: Vec<Command>,
+        commands: Vec<LogCommand>,
+        is_authenticated: bool,
         deadline: Instant,
     ) -> Vec<Attempt> {
         let count = commands.len();
@@ -90,9 +91,9 @@ impl Replica {
             return vec![Err(NotAppended::because(None, why)); count];
         };
         // A keep-alive need not be applied here first, because only linearizable reads see it.
-        let is_visible = !commands.iter().all(Command::is_keep_alive);
+        let is_visible = !commands.iter().all(LogCommand::is_keep_alive);
         let needs_ids =
-            self.state.feature_level() >= LEVEL_5 && commands.iter().all(Command::needs_id);
+            self.state.feature_level() >= LEVEL_5 && commands.iter().all(LogCommand::needs_id);
         let ids = match needs_ids {
             false => None,
             true => match self.term_of((leader, &url), deadline).await {
@@ -101,14 +102,20 @@ impl Replica {
             },
         };
         let timeout = deadline.saturating_duration_since(Instant::now());
+        let timeout_ms = timeout.as_millis() as u32;
         let calls = commands.into_iter().zip(0..).map(|(command, offset)| {
-            let command = match &ids {
-                Some(WriteIds { first, .. }) => {
-                    command.with_id(WriteId { number: first.number + offset, ..*first })
+            let id =
+                ids.as_ref().map(|it| WriteId { number: it.first.number + offset, ..it.first });
+            let is_authenticated = is_authenticated && command.is_unsigned_write();
+            match command {
+                LogCommand::Submit(key, submission) if id.is_none() && !is_authenticated => {
+                    Call::Submit { key, submission, timeout_ms }
                 }
-                None => command,
-            };
-            to_call(command, timeout.as_millis() as u32)
+                command => {
+                    let request = PeerRequest::Write { command, id, is_authenticated };
+                    Call::Execute { request, timeout_ms }
+                }
+            }
         });
         let replies = self.peers.forward_all((leader, &url), calls.collect(), timeout);
         let replies = match &ids {
@@ -215,13 +222,6 @@ impl Replica {
 
 fn is_unknown(attempt: &Attempt) -> bool {
     matches!(attempt, Ok(Err(RequestError::Unknown(_))))
-}
-
-fn to_call(command: Command, timeout_ms: u32) -> Call {
-    match command {
-        Command::Submit(key, submission) => Call::Submit { key, submission, timeout_ms },
-        command => Call::Execute { command, timeout_ms },
-    }
 }
 
 fn to_attempt(reply: Result<Reply, RpcError>) -> Attempt {

@@ -22,7 +22,7 @@ use crate::consensus::Committed;
 use crate::feature_levels::{LEVEL_3, LEVEL_5};
 use crate::message::NotLeader;
 use crate::replica::Replica;
-use crate::state_machine::command::{Command, Output};
+use crate::state_machine::command::{LogCommand, Output};
 use crate::state_machine::receipts::{Receipts, WriteId};
 use crate::transport::reachability::{DISTANT, is_quorum};
 use crate::types::{Request, Response};
@@ -40,7 +40,7 @@ impl Replica {
     /// Appends a command on the leader, and waits until it is applied. A forwarded one has an `id`.
     pub(crate) async fn write(
         &self,
-        command: Command,
+        command: LogCommand,
         id: Option<WriteId>,
         deadline: Instant,
     ) -> Written {
@@ -83,13 +83,13 @@ impl Replica {
     /// timer and one channel. There are as many `ids` as commands, or none.
     pub(crate) async fn write_all(
         &self,
-        commands: Vec<Command>,
+        commands: Vec<LogCommand>,
         ids: Vec<Option<WriteId>>,
         deadline: Instant,
     ) -> Vec<Written> {
         let level = self.state.feature_level();
         let is_plain =
-            |command: &Command| command.feature_level() <= level && !command.is_renewal();
+            |command: &LogCommand| command.feature_level() <= level && !command.is_renewal();
         if level >= LEVEL_3 && commands.iter().all(is_plain) && self.shortage_as_leader().is_none()
         {
             return self.enqueue(WriteQueue::Commands, commands, ids, deadline).await;
@@ -101,7 +101,7 @@ impl Replica {
     async fn enqueue(
         &self,
         queue: WriteQueue,
-        commands: Vec<Command>,
+        commands: Vec<LogCommand>,
         ids: Vec<Option<WriteId>>,
         deadline: Instant,
     ) -> Vec<Written> {
@@ -222,7 +222,7 @@ impl Replica {
         };
         let writers = Vec::from_iter(group.into_iter().map(split));
         let term = term.filter(|_| !receipts.is_empty());
-        commands.extend(term.map(|_| Command::Receipts(receipts)));
+        commands.extend(term.map(|_| LogCommand::Receipts(receipts)));
         let request = Request::of(commands);
         let proposed = match term {
             Some(term) => self.consensus.propose_in(term, request, deadline).await,

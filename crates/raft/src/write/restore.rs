@@ -13,11 +13,11 @@ use tokio::time::Instant;
 
 use crate::feature_levels::LEVEL_3;
 use crate::replica::Replica;
-use crate::state_machine::command::{Command, Output, RestoreBatch};
+use crate::state_machine::command::{LogCommand, Output, RestoreBatch};
 
 impl Replica {
     /// Applies a batch of the restore `run`, unless that has finished or been superseded. The
-    /// output is the same as for [`Command::Load`] or [`Command::V3`].
+    /// output is the same as for [`LogCommand::Load`] or [`LogCommand::V3`].
     pub fn restore(
         &self,
         run: RestoreMark,
@@ -29,15 +29,15 @@ impl Replica {
                 self.catch_up(deadline).await?;
             }
             if self.state.feature_level() >= LEVEL_3 {
-                return self.execute(Command::Restore(run, batch), deadline).await;
+                return self.execute(LogCommand::Restore(run, batch), deadline).await;
             }
             let mark = self.state.restore_mark();
             if !mark.admits(Some(run)) {
                 return Err(RequestError::Blocked(mark.rejection().into()));
             }
             let command = match batch {
-                RestoreBatch::Nodes(writes) => Command::Load(writes),
-                RestoreBatch::V3(proposal) => Command::V3(proposal),
+                RestoreBatch::Nodes(writes) => LogCommand::Load(writes),
+                RestoreBatch::V3(proposal) => LogCommand::V3(proposal),
             };
             self.execute(command, deadline).await
         })
@@ -45,7 +45,7 @@ impl Replica {
 
     /// Fails if a restore blocks this command. Below [`LEVEL_3`], the leader calls this before the
     /// append and after applying. Unlike the member that received the command, it cannot lag.
-    pub(crate) fn check_hold(&self, command: &Command) -> Result<(), String> {
+    pub(crate) fn check_hold(&self, command: &LogCommand) -> Result<(), String> {
         let mark = self.state.restore_mark();
         match command.is_admitted(mark) || command.is_unmarked_batch() {
             true => Ok(()),

@@ -8,17 +8,17 @@ use super::entries::WaitingWrite;
 use super::queues::Timed;
 use crate::feature_levels::LEVEL_6;
 use crate::replica::Replica;
-use crate::state_machine::command::Command;
+use crate::state_machine::command::LogCommand;
 
 /// The minimum time between timestamps. So a revision's recorded time may be early by this much.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 impl Replica {
     /// The timestamp command to put before `group`, the commands of one entry, if one is due.
-    pub(super) fn time_for(&self, group: &[WaitingWrite]) -> Option<(Command, Timed)> {
+    pub(super) fn time_for(&self, group: &[WaitingWrite]) -> Option<(LogCommand, Timed)> {
         let now = Timed(self.term(), Instant::now());
         let is_recent = |last: Timed| last.0 == now.0 && now.1 < last.1 + INTERVAL;
-        let is_due = group.iter().flat_map(|it| &it.commands).any(Command::may_add_revision)
+        let is_due = group.iter().flat_map(|it| &it.commands).any(LogCommand::may_add_revision)
             && self.state.feature_level() >= LEVEL_6
             && !self.queues.last_time().is_some_and(is_recent);
         is_due.then(|| {
@@ -26,7 +26,7 @@ impl Replica {
             let time_ms =
                 time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis();
             let time = mvcc::Command::Time(time_ms as i64);
-            (Command::V3(mvcc::Proposal::new(&time).expect("every time is valid")), now)
+            (LogCommand::V3(mvcc::Proposal::new(&time).expect("every time is valid")), now)
         })
     }
 }

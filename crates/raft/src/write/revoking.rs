@@ -10,10 +10,9 @@ use identity::ReplicaId;
 use tokio::time::{Instant, timeout_at};
 
 use crate::feature_levels::LEVEL_6;
-use crate::message::Lane;
-use crate::message::envelope::{PeerRequest, PeerResponse};
+use crate::message::{Lane, PeerRequest, PeerResponse};
 use crate::replica::Replica;
-use crate::state_machine::command::Command;
+use crate::state_machine::command::LogCommand;
 use crate::state_machine::receipts::{Receipts, WriteId};
 use crate::types::Request;
 
@@ -31,7 +30,7 @@ impl Replica {
         }
         let drained = timeout_at(deadline, self.placement.handover.await_entries_in_flight()).await;
         drained.map_err(|_| "earlier entries are not committed yet")?;
-        let nothing = Request::of(vec![Command::Receipts(Receipts::default())]);
+        let nothing = Request::of(vec![LogCommand::Receipts(Receipts::default())]);
         let admitted = self.placement.handover.admit_entry_by(deadline).await;
         let _in_flight = admitted.map_err(|_| "new entries are being delayed")?;
         match self.consensus.propose_in(last.term, nothing, deadline).await {
@@ -56,7 +55,8 @@ impl Replica {
             && let Some(url) = self.consensus.url_of(leader)
         {
             let timeout = self.settings.election.1;
-            let response = self.peers.request(leader, &url, Lane::Forward, &request, timeout).await;
+            let response =
+                self.peers.request(leader, &url, Lane::Forward, request.clone(), timeout).await;
             if let Ok(PeerResponse::Revoked(index)) = response {
                 self.state.applied(index).await;
                 return self.state.forwarded_writes().note_revoked(first);

@@ -12,7 +12,7 @@ use identity::{Raise, RestoreMark};
 use kv::v2::Indexed;
 use kv::{Key, KeyResponse, RequestError, Submission};
 use raft::{
-    ChangeError, CommandBatch, MachineCommand, MachineOutput, MemberRequest, Replica, ReplicaId,
+    ChangeError, CommandBatch, LogCommand, MachineOutput, MemberRequest, Replica, ReplicaId,
     RestoreBatch, to_answer,
 };
 use tokio::sync::oneshot;
@@ -37,7 +37,7 @@ pub struct RaftLoop {
 
 /// A request to the replica actor, which receives them in batches.
 pub enum Request {
-    Execute(MachineCommand, Duration, Client<Indexed<MachineOutput>>),
+    Execute(LogCommand, Duration, Client<Indexed<MachineOutput>>),
     CatchUp(Duration, Client<()>),
     /// A task and its deadline. This queue does not limit tasks, so their senders must.
     Task(Box<Task>, Instant),
@@ -147,7 +147,7 @@ impl Request {
         }
         let (client, executed) = Client::new(permit, RequestError::Unknown);
         let written = executed.map(move |result| to_answer(result.map_err(explain)?.0));
-        let command = MachineCommand::Submit(key, submission);
+        let command = LogCommand::Submit(key, submission);
         (Request::Execute(command, timeout, client), written.right_future())
     }
 }
@@ -190,7 +190,7 @@ impl RaftLoop {
     /// Runs a command. The command is sent immediately, even if the future is never polled.
     pub(crate) fn execute(
         &self,
-        command: MachineCommand,
+        command: LogCommand,
         timeout: Duration,
         permit: Permit,
     ) -> impl Future<Output = Result<(Indexed<MachineOutput>, Permit), RequestError>> + use<> {

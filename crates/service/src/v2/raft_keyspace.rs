@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use identity::RestoreMark;
 use kv::v2::{Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write};
 use kv::{Consistency, Key, RequestError};
-use raft::{MachineCommand, MachineOutput, Observer, RestoreBatch, Store, TREE_LEVEL, to_event};
+use raft::{LogCommand, MachineOutput, Observer, RestoreBatch, Store, TREE_LEVEL, to_event};
 use tokio::sync::Notify;
 
 use crate::consensus::failed_proposals::FAILED_PROPOSALS;
@@ -150,7 +150,7 @@ impl Keyspace for ReplicaKeyspace {
         let replica = self.raft.replica();
         let command = match self.implicit_directories {
             true => replica.implicit_write(write),
-            false => MachineCommand::Write(write),
+            false => LogCommand::Write(write),
         };
         let executed = self.raft.execute(command, admission.timeout, admission.permit);
         Box::pin(async move {

@@ -26,7 +26,7 @@ use etcd_proto::times::TimeMark;
 use etcd_proto::{Code, Error, ResponseHeader};
 use identity::{ClusterId, OwnCluster};
 use mvcc::{Bug, Command, Output, Proposal, Reader, RequestLimits, Status};
-use raft::{MachineCommand, OVERSIZE_LEVEL, Replica, ReplicaId, to_v3_output};
+use raft::{LogCommand, OVERSIZE_LEVEL, Replica, ReplicaId, to_v3_output};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -319,8 +319,7 @@ impl V3 {
             permit.hold(write);
         }
         let timeout = timeout + TIME_PER_KEY * self.status().keys.min(MAX_TIMED_KEYS) as u32;
-        let executed =
-            self.member.raft.execute(MachineCommand::V3(proposal), timeout, permit).await;
+        let executed = self.member.raft.execute(LogCommand::V3(proposal), timeout, permit).await;
         let explain = |refusal| explain(self.replica(), refusal);
         let (executed, permit) = executed.map_err(explain)?;
         let output = to_v3_output(executed).map_err(explain)??;

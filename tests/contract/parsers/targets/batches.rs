@@ -10,7 +10,7 @@ use peer::{
     Batch, BatchCalls, BatchReplies, MAX_BATCH_CALLS, WIRE_VERSION, decode, decode_batch, encode,
     encode_replies,
 };
-use raft::{AppendRequest, Entry, LogId, MachineCommand, Payload, Vote, VoteRequest};
+use raft::{AppendRequest, Entry, LogCommand, LogId, Payload, Vote, VoteRequest};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Target;
@@ -57,11 +57,9 @@ fn run(input: &[u8]) -> bool {
 fn check_v3_commands(calls: &BatchCalls) {
     let BatchCalls::Replica { calls, .. } = calls else { return };
     for message in calls {
-        let raft::Call::Execute { command, .. } = &message.call else { continue };
-        let proposal = match command {
-            MachineCommand::V3(proposal) => proposal,
-            MachineCommand::Tracked(_, write) if let raft::ClientWrite::V3(it) = &**write => it,
-            _ => continue,
+        let raft::Call::Execute { request, .. } = &message.call else { continue };
+        let raft::PeerRequest::Write { command: LogCommand::V3(proposal), .. } = request else {
+            continue;
         };
         if let Ok(command) = proposal.command() {
             assert_eq!(Proposal::new(&command).unwrap().command().unwrap(), command);
@@ -73,8 +71,8 @@ fn v3_transaction() -> BatchCalls {
     let put = PutRequest { key: "key".into(), value: "value".into(), ..Default::default() };
     let success = vec![RequestOp { request: Some(request_op::Request::RequestPut(put)) }];
     let txn = mvcc::Command::Txn(TxnRequest { success, ..Default::default() });
-    let command = MachineCommand::V3(Proposal::new(&txn).unwrap());
-    let call = raft::Call::Execute { command, timeout_ms: 2500 };
+    let command = LogCommand::V3(Proposal::new(&txn).unwrap());
+    let call = raft::Call::Execute { request: command.into(), timeout_ms: 2500 };
     BatchCalls::Replica {
         from: 1,
         to: 2,

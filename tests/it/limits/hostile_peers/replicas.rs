@@ -89,7 +89,10 @@ fn calls(from: u64, to: u64, term: u64, index: u64) -> Vec<Call> {
                 let mut write =
                     kv::v2::Write::new(key().as_str(), kv::v2::Operation::Delete, "".into());
                 write.recursive = true;
-                Call::Execute { command: raft::MachineCommand::Write(write), timeout_ms: u32::MAX }
+                Call::Execute {
+                    request: raft::LogCommand::Write(write).into(),
+                    timeout_ms: u32::MAX,
+                }
             }
             Call::Execute { .. } => Call::Publish(publication.clone()),
             Call::Publish(_) => Call::Identify,

@@ -12,7 +12,7 @@ use etcd_proto::event::EventType;
 use etcd_proto::request_op::Request;
 use etcd_proto::{Compare, Event, KeyValue, PutRequest, TxnRequest};
 use mvcc::{Command, CountDown};
-use raft::{Entry, MachineCommand, Payload, State};
+use raft::{Entry, LogCommand, Payload, State};
 use tokio::time::Instant;
 
 use super::access::Access;
@@ -88,7 +88,7 @@ impl Model {
         }
         if let Payload::Normal(raft::Request::Execute(commands)) = &entry.payload {
             for command in commands.iter() {
-                if let MachineCommand::V3(proposal) = command {
+                if let LogCommand::V3(proposal) = command {
                     let command = proposal.command().expect("clients send valid commands");
                     match self.access.admits(proposal, &command) {
                         true => self.execute(command)?,

@@ -18,11 +18,9 @@ use super::policy::{Advice, DEFAULT_PRIORITY, Policy, Reason, Voter, Voters};
 use super::preferences::{FollowerReport, Preferences};
 use crate::consensus::Consensus;
 use crate::feature_levels::{LEVEL_5, LEVEL_6};
-use crate::message::envelope::PeerRequest;
-use crate::message::{Call, Lane, Reply};
+use crate::message::{Call, Lane, LeadershipCall, PeerRequest, Reply};
 use crate::planted::ShortcutBug;
 use crate::replica::settings::Settings;
-use crate::state_machine::command::{Command, LeadershipCall};
 use crate::state_machine::state::State;
 use crate::storage::log::SharedLog;
 use crate::transport::network::Network;
@@ -243,9 +241,9 @@ impl Placement {
         async move {
             let Some(url) = url else { return };
             if level >= LEVEL_6 {
-                let _ = peers.request(to, &url, Lane::Control, &request, STEP_TIMEOUT).await;
+                let _ = peers.request(to, &url, Lane::Control, request, STEP_TIMEOUT).await;
             } else if level >= LEVEL_5 {
-                let call = Call::Execute { command: Command::Leadership(call), timeout_ms: 0 };
+                let call = Call::Execute { request: PeerRequest::Leadership(call), timeout_ms: 0 };
                 let _ = peers.call(to, &url, Lane::Control, call, STEP_TIMEOUT).await;
             }
         }

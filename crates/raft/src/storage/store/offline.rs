@@ -10,7 +10,7 @@ use mvcc::{Error, Rows};
 use storage::StoreError;
 
 use super::Store;
-use crate::state_machine::command::{Command, RestoreBatch};
+use crate::state_machine::command::{LogCommand, RestoreBatch};
 use crate::state_machine::state::Members;
 use crate::state_machine::v3_rows::{Current, SnapshotView, broken};
 use crate::types::{LogId, Payload, Request};
@@ -57,10 +57,10 @@ impl Store {
                 Payload::Normal(Request::Execute(commands)) => {
                     for command in commands {
                         match command {
-                            Command::V3(it) | Command::Restore(_, RestoreBatch::V3(it)) => {
+                            LogCommand::V3(it) | LogCommand::Restore(_, RestoreBatch::V3(it)) => {
                                 failure = failure.take().or_else(|| batch.apply(&it).err());
                             }
-                            Command::Receipts(_) | Command::Repair(_) => {}
+                            LogCommand::Receipts(_) | LogCommand::Repair(_) => {}
                             _ => has_other_keys = true,
                         }
                     }

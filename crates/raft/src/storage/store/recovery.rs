@@ -9,7 +9,7 @@ use storage::{Durability, StoreError, Writes};
 use super::records::fact;
 use super::{Store, put_fact};
 use crate::format::Formatted;
-use crate::state_machine::command::Command;
+use crate::state_machine::command::LogCommand;
 use crate::storage::log::{CHUNK_BYTES, ClusterRecord};
 use crate::types::{Entry, LogId, Membership, Payload, Request};
 
@@ -49,7 +49,7 @@ impl Store {
         let skip = revision_floor.map(|floor| {
             let commands = [mvcc::Command::Floor(floor), mvcc::Command::Skip(1)];
             let proposals = commands.iter().filter_map(|it| mvcc::Proposal::new(it).ok());
-            Payload::Normal(Request::Execute(proposals.map(Command::V3).collect()))
+            Payload::Normal(Request::Execute(proposals.map(LogCommand::V3).collect()))
         });
         let mut writes = Writes::default();
         for (index, payload) in
@@ -84,7 +84,7 @@ impl Store {
         self.for_each_unapplied(|entry| match entry.payload {
             Payload::Normal(Request::Submit(commands)) => highest += commands.len() as u64,
             Payload::Normal(Request::Execute(commands)) => {
-                highest += commands.iter().map(Command::max_changes).sum::<u64>()
+                highest += commands.iter().map(LogCommand::max_changes).sum::<u64>()
             }
             Payload::Normal(Request::Raise(raise)) => highest = highest.max(raise.index_floor()),
             Payload::Normal(Request::Publish(_)) | Payload::Membership(_) | Payload::Blank => {}

@@ -101,7 +101,7 @@ fn large_values_are_written_once_from_feature_level_2_on() {
 
 #[test]
 fn unapplied_receipts_and_comparisons_are_no_keys() {
-    use crate::MachineCommand::{Receipts, Repair, Submit};
+    use crate::LogCommand::{Receipts, Repair, Submit};
     let set = Submit(Key::try_from("k").unwrap(), Command::Set("v".into()).into());
     for (command, is_key) in [
         (Receipts(Default::default()), false),

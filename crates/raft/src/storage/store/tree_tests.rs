@@ -13,7 +13,7 @@ use storage::SimulatedDirectory;
 use tokio::time::advance;
 
 use super::*;
-use crate::state_machine::command::Command;
+use crate::state_machine::command::LogCommand;
 use crate::state_machine::transaction::Transaction;
 use crate::types::{Payload, Request};
 
@@ -40,16 +40,20 @@ fn request(operation: Operation, name: &str, options: &str) -> Write {
     write
 }
 
-fn write(operation: Operation, name: &str, options: &str) -> Command {
-    Command::Write(request(operation, name, options))
+fn write(operation: Operation, name: &str, options: &str) -> LogCommand {
+    LogCommand::Write(request(operation, name, options))
 }
 
-fn raw_put(name: &str) -> Command {
-    Command::Submit(key(name), kv::Command::Set("raw".into()).into())
+fn raw_put(name: &str) -> LogCommand {
+    LogCommand::Submit(key(name), kv::Command::Set("raw".into()).into())
 }
 
 /// Applies commands in entries of `per_entry`, as one job.
-fn try_apply(store: &mut Store, commands: &[Command], per_entry: usize) -> Result<(), StoreError> {
+fn try_apply(
+    store: &mut Store,
+    commands: &[LogCommand],
+    per_entry: usize,
+) -> Result<(), StoreError> {
     let first = store.state.summary().applied.index().map_or(0, |index| index + 1);
     let entries = commands.chunks(per_entry).zip(first..).map(|(commands, index)| {
         let payload = Payload::Normal(Request::of(commands.into()));
@@ -59,7 +63,7 @@ fn try_apply(store: &mut Store, commands: &[Command], per_entry: usize) -> Resul
     store.disk.commit(Writes::default(), Durability::Now)
 }
 
-fn apply(store: &mut Store, commands: &[Command]) {
+fn apply(store: &mut Store, commands: &[LogCommand]) {
     commands.chunks(256).for_each(|entry| try_apply(store, entry, 256).unwrap());
 }
 
@@ -68,12 +72,12 @@ fn ask(store: &mut Store, write: &Write) -> Result<Event, Failure> {
     let mut resident = CachedRows::load(&store.disk, 0).unwrap();
     let mut rows = Transaction::new(&store.state, &store.state.summary(), &mut resident, None);
     let result = kv::tree::write(&mut rows, write, true).unwrap();
-    apply(store, &[Command::Write(write.clone())]);
+    apply(store, &[LogCommand::Write(write.clone())]);
     result
 }
 
-fn due(store: &Store) -> Vec<Command> {
-    store.state.due_countdowns(usize::MAX).into_iter().map(Command::CountDown).collect()
+fn due(store: &Store) -> Vec<LogCommand> {
+    store.state.due_countdowns(usize::MAX).into_iter().map(LogCommand::CountDown).collect()
 }
 
 fn names(store: &Store, recursive: bool) -> String {
@@ -135,7 +139,7 @@ fn retries_get_their_first_result_even_after_a_recursive_delete() {
     let other_ttl = request(Update, "d/k", "refresh ttl=8 id=b");
     assert_eq!(ask(&mut store, &other_ttl), Err(RequestError::IdReused.into()));
     let as_command = Submission::new(writes[0].command(), writes[0].request_id.clone());
-    apply(&mut store, &[Command::Submit(key("d/k"), as_command)]);
+    apply(&mut store, &[LogCommand::Submit(key("d/k"), as_command)]);
     assert_eq!(store.state.summary().applied.changes, 5);
 }
 
@@ -187,7 +191,7 @@ fn the_rows_do_not_depend_on_batching_or_restarts() {
             _ => write(operation.clone(), name, option),
         }
     };
-    let commands: Vec<Command> = (0..3_000).map(draw).collect();
+    let commands: Vec<LogCommand> = (0..3_000).map(draw).collect();
     let [mut batched, mut restarted, mut single] = [(); 3].map(|()| open(&Default::default()));
     for commands in commands.chunks(60) {
         try_apply(&mut batched, commands, 20).unwrap();

@@ -20,8 +20,7 @@ pub(super) fn open(files: &SimulatedDirectory) -> Store {
 
 pub(super) fn apply(store: &mut Store, commands: &[Command]) {
     for commands in commands.chunks(100) {
-        let commands =
-            commands.iter().map(|it| crate::MachineCommand::V3(Proposal::new(it).unwrap()));
+        let commands = commands.iter().map(|it| crate::LogCommand::V3(Proposal::new(it).unwrap()));
         let payload = Payload::Normal(Request::of(commands.collect()));
         let index = store.state.summary().applied.index().map_or(0, |index| index + 1);
         store

@@ -19,7 +19,7 @@ use etcd_proto::{
     Compare, DeleteRangeRequest, Error, KeyValue, RangeRequest, RequestOp, TxnRequest,
 };
 use mvcc::{Bug, Command, Proposal};
-use raft::{MachineCommand, to_v3_output};
+use raft::{LogCommand, to_v3_output};
 use tokio::time::sleep;
 
 use super::contenders::Registration;
@@ -147,7 +147,7 @@ impl Contender {
     /// skips admission, so that it also works under overload and while the member stops.
     async fn delete(&self, mod_revision: i64, version: i64) -> Result<bool, Error> {
         let delete = Proposal::new(&delete_if(&self.registration.key, mod_revision, version))?;
-        let command = MachineCommand::V3(self.v3.signed(&delete));
+        let command = LogCommand::V3(self.v3.signed(&delete));
         let permit = self.v3.member.admitter.exempt();
         let executed = self.v3.raft().execute(command, ATTEMPT_TIMEOUT, permit).await;
         let output = executed.and_then(|(output, _)| to_v3_output(output));
