@@ -16,7 +16,6 @@ use service::clients::RequestSummary;
 
 use super::call::Requests;
 use super::method::{Access, Method, Shape};
-use super::transport::deadline;
 use crate::frontend::{ClientState, Metrics};
 
 const LABELS: [&str; 4] = ["grpc_type", "grpc_service", "grpc_method", "grpc_code"];
@@ -200,8 +199,7 @@ impl Drop for Measurement {
 /// Maps an error to the `outcome` label that the metrics of the HTTP APIs also use.
 fn outcome(error: &Error) -> &'static str {
     match (error, error.code()) {
-        (Error::Timeout | Error::Stopped, _) => "unknown",
-        (_, Code::DeadlineExceeded) if *error == deadline::exceeded() => "unknown",
+        (Error::Timeout | Error::Stopped | Error::DeadlineExceeded, _) => "unknown",
         (Error::NoSpace, _) | (_, Code::Unavailable | Code::Internal | Code::DataLoss) => "failed",
         (_, Code::NotFound | Code::FailedPrecondition | Code::OutOfRange) => "precondition",
         _ => "refused",

@@ -273,7 +273,7 @@ fn check_redis(deployment: &Deployment, configuration: &Configuration) -> Result
         let Ok(Location::Redis { address, is_transient }) = address.0.parse() else { continue };
         match RedisStore::new(address, &deployment.cluster, acceptor, is_transient).check() {
             Ok(()) => {}
-            Err(error @ RedisError::Unreachable { .. }) if !error.needs_migration() => {
+            Err(error @ RedisError::Unreachable { .. }) => {
                 log::warn!("acceptor {acceptor} is unreachable and will be tried again: {error}");
             }
             Err(error) => {

@@ -1,5 +1,7 @@
 //! The errors of operator commands, and their exit codes.
 
+use std::io;
+
 use client::OperatorError;
 use config::ConfigError;
 use kv::floor::WrongClock;
@@ -22,13 +24,26 @@ pub enum ControlError {
     /// A temporary failure. The same command may succeed later.
     #[error("{0}")]
     NotNow(String),
+    /// A local file cannot be written for lack of space. The same command may succeed later.
+    #[error("{0}")]
+    DiskFull(String),
 }
 
 impl ControlError {
+    /// The error for a local file that cannot be written. `describe` words the message.
+    pub(crate) fn of_write(error: io::Error, describe: impl Fn(io::Error) -> String) -> Self {
+        match error.kind() {
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
+                ControlError::DiskFull(describe(error))
+            }
+            _ => ControlError::NotNow(describe(error)),
+        }
+    }
+
     /// The process exit code for this error.
     pub fn exit_status(&self) -> i32 {
         match self {
-            ControlError::NotNow(_) => 1,
+            ControlError::NotNow(_) | ControlError::DiskFull(_) => 1,
             ControlError::File(_) | ControlError::Arguments(_) => 2,
             ControlError::Refused(_) => 3,
         }

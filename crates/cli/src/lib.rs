@@ -47,7 +47,7 @@ pub use archive::recorder::{ArchiveHealth, Retention};
 pub use archive::verify_archive;
 pub use backup::{EtcdSource, back_up_listed, verify as verify_backup};
 pub use cluster::certificates::reload_certificates;
-pub use cluster::login_errors::explain as explain_login;
+pub use cluster::login_errors::{explain as explain_login, lacked_login};
 pub use cluster::{ClusterHandle, Timeouts, check_release};
 pub use error::ControlError;
 pub use import_gryadka_js::Import;

@@ -1,6 +1,6 @@
 //! etcd's errors. Clients match them by text, so codes and texts are part of the wire contract.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A gRPC status code; `code as i32` is its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -54,6 +54,7 @@ macro_rules! errors {
     ($($(#[$doc:meta])* $name:ident = $code:ident, $text:literal;)*) => {
         /// Why a v3 request failed. Errors travel between nodes: add variants at the end.
         #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+        #[serde(remote = "Self")]
         #[non_exhaustive]
         pub enum Error {
             /// An error for which etcd has no fixed text.
@@ -191,4 +192,31 @@ errors! {
     TooManyScans = InvalidArgument,
         "etcdserver: too many operations in txn request; it may compare or delete 128 ranges, or \
          as many as a raised --max-txn-ops";
+    /// A read exceeds its memory budget, or the largest message that gRPC clients accept.
+    ResponseTooLarge = ResourceExhausted,
+        "the response is too large; use a limit or a smaller range";
+    /// The deadline that the client sent has passed; the outcome is unknown.
+    DeadlineExceeded = DeadlineExceeded, "context deadline exceeded";
+}
+
+// The inherent `serialize` and `deserialize` are the derived ones.
+impl Serialize for Error {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            // Release 0.9.0 lacks these variants, and would reject the whole batch.
+            Self::ResponseTooLarge | Self::DeadlineExceeded => {
+                Self::serialize(&Self::Other(self.code(), self.to_string()), serializer)
+            }
+            other => Self::serialize(other, serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Error {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(match Self::deserialize(deserializer)? {
+            Self::Other(code, message) => Self::new(code, message),
+            named => named,
+        })
+    }
 }

@@ -52,7 +52,6 @@ pub use planted::{Bug, is_planted};
 pub use read::cursor::RangeCursor;
 pub use read::export::Export;
 pub use read::history::History;
-pub use read::query::over_budget;
 pub use read::reader::Reader;
 pub use read::recent::{RecentCursor, RecentQuery, RevisionSummary};
 pub use read::timeline::{Record, Timeline};

@@ -133,9 +133,7 @@ impl DiscoveryClient {
         let exchange = async {
             let first: Result<Reply, CallError> = attempt().await;
             let failure = match &first {
-                Ok((StatusCode::BAD_REQUEST, body)) => {
-                    &CallError::from(String::from_utf8_lossy(body).into_owned())
-                }
+                Ok((StatusCode::BAD_REQUEST, body)) => &CallError::rejected(String::new(), body),
                 Ok(_) => return first,
                 Err(why) => why,
             };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use etcd_proto::{Code, Error};
+use etcd_proto::Error;
 use futures::future::LocalBoxFuture;
 use service::v3::decoding::malformed;
 use tokio::time::{Instant, timeout_at};
@@ -26,7 +26,9 @@ impl Deadline {
     /// Runs `work` until the deadline. Then it drops `work`, as a client's cancellation would.
     pub async fn limit<T>(self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         match self.0 {
-            Some(deadline) => timeout_at(deadline, work).await.unwrap_or_else(|_| Err(exceeded())),
+            Some(deadline) => {
+                timeout_at(deadline, work).await.unwrap_or(Err(Error::DeadlineExceeded))
+            }
             None => work.await,
         }
     }
@@ -35,14 +37,9 @@ impl Deadline {
     pub fn or(self, interrupt: LocalBoxFuture<'static, Error>) -> LocalBoxFuture<'static, Error> {
         let Some(deadline) = self.0 else { return interrupt };
         Box::pin(
-            async move { timeout_at(deadline, interrupt).await.unwrap_or_else(|_| exceeded()) },
+            async move { timeout_at(deadline, interrupt).await.unwrap_or(Error::DeadlineExceeded) },
         )
     }
-}
-
-/// Returns the error for a missed deadline. A write that ends with it may still take effect.
-pub fn exceeded() -> Error {
-    Error::new(Code::DeadlineExceeded, "context deadline exceeded")
 }
 
 fn parse(value: &[u8]) -> Option<Duration> {

@@ -27,6 +27,12 @@ pub enum RedisError {
         /// A description of the failure, such as a timeout or a wrong password.
         why: String,
     },
+    /// The server is unusable until its data of release 900dea8 is migrated.
+    #[error("{server}: {NEEDS_MIGRATION}")]
+    NeedsMigration {
+        /// The address of the server.
+        server: String,
+    },
     /// The server may lose acknowledged writes. It is rejected until an operator changes its
     /// settings, or declares the acceptor transient.
     #[error("{server} is unsafe: {why}; to fix it: {remedy}")]
@@ -54,10 +60,16 @@ pub enum RedisError {
     },
 }
 
+const NEEDS_MIGRATION: &str = "it holds data of the first release (900dea8); stop all nodes and \
+    run `gryadka-migrate --cluster-id ID DEPLOYMENT.json` (docs/history/migrate.md)";
+
 impl From<RedisError> for StoreError {
     fn from(error: RedisError) -> Self {
         match error {
             RedisError::Unreachable { server, why } => StoreError::Unreachable { server, why },
+            RedisError::NeedsMigration { server } => {
+                StoreError::Unreachable { server, why: NEEDS_MIGRATION.into() }
+            }
             RedisError::Unsafe { ref server, .. } | RedisError::Original { ref server, .. } => {
                 StoreError::Unreachable { server: server.clone(), why: error.to_string() }
             }

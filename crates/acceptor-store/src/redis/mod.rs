@@ -45,17 +45,6 @@ const FAREWELL_BYTES: u64 = 1024;
 const LEAST_PAUSE: Duration = Duration::from_millis(100);
 const GREATEST_PAUSE: Duration = Duration::from_secs(2);
 
-/// The reason given for a server that has not been migrated.
-const NEEDS_MIGRATION: &str = "it holds data of the first release (900dea8); stop all nodes and \
-    run `gryadka-migrate --cluster-id ID DEPLOYMENT.json` (docs/history/migrate.md)";
-
-impl RedisError {
-    /// Whether the server is unusable until its data of release 900dea8 is migrated.
-    pub fn needs_migration(&self) -> bool {
-        matches!(self, RedisError::Unreachable { why, .. } if why == NEEDS_MIGRATION)
-    }
-}
-
 /// An acceptor's store in a Redis server. Every call blocks.
 pub struct RedisStore {
     address: RedisAddress,
@@ -124,7 +113,7 @@ impl RedisStore {
         Ok(())
     }
 
-    /// Fails when the server is unreachable or [needs migration](RedisError::needs_migration).
+    /// Fails when the server is unreachable or [needs migration](RedisError::NeedsMigration).
     /// Unlike [`RedisStore::check`], it writes nothing.
     pub fn check_format(&self) -> Result<(), RedisError> {
         let _signals = BlockedSignals::new();
@@ -144,7 +133,7 @@ impl RedisStore {
         let [cluster, epoch, enrolled]: [Option<String>; 3] =
             read.query(connection).map_err(|error| unreachable(&self.address, reason(&error)))?;
         if cluster.is_none() && epoch.is_some() && enrolled.is_none_or(|flag| flag == "1") {
-            return Err(unreachable(&self.address, NEEDS_MIGRATION.into()));
+            return Err(RedisError::NeedsMigration { server: name(&self.address) });
         }
         Ok(())
     }

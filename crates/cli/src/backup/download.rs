@@ -42,8 +42,10 @@ async fn save(node: &Operator, path: &Path) -> Result<Result<u64, OperatorError>
         return Ok(Err(error));
     }
     // A truncated response may look complete, so the file is verified.
-    let saved = backup.finish_in_background().await;
-    Ok(saved.map_err(|it| node.silent(it)))
+    match backup.finish_in_background().await {
+        Err(full @ ControlError::DiskFull(_)) => Err(full),
+        saved => Ok(saved.map_err(|it| node.silent(it))),
+    }
 }
 
 /// Swaps the two error layers, so that only a node's error causes failover to the next node.

@@ -28,8 +28,9 @@ pub fn to_backup(snapshot: &File, cluster_id: &str) -> io::Result<File> {
     let is_protected = database.provenance()?.is_some_and(|it| it.protected);
     let (mut writer, heading) =
         Writer::begin("etcd", cluster_id.into(), "etcd", None, format, is_protected);
-    let spooled =
-        |error: io::Error| io::Error::other(format!("writing to $TMPDIR failed: {error}"));
+    let spooled = |error: io::Error| {
+        io::Error::new(error.kind(), format!("writing to $TMPDIR failed: {error}"))
+    };
     let mut file = zstd::Encoder::new(tempfile::tempfile().map_err(spooled)?, COMPRESSION)?;
     file.write_all(&heading).map_err(spooled)?;
     let mut write = |part: Vec<Entry>| file.write_all(&writer.entries(part)).map_err(spooled);
@@ -58,7 +59,7 @@ pub fn to_backup(snapshot: &File, cluster_id: &str) -> io::Result<File> {
 pub async fn save(client: &Client, cluster_id: u64, path: &Path) -> Result<(), ControlError> {
     let failed =
         |status: Status| ControlError::NotNow(format!("its snapshot: {}", status.message()));
-    let unspooled = |error| ControlError::NotNow(explain(error));
+    let unspooled = |error| ControlError::of_write(error, explain);
     let parts = client.stream_at("/etcdserverpb.Maintenance/Snapshot", SnapshotRequest {});
     let (mut parts, mut snapshot) =
         (parts.await.map_err(failed)?, tempfile::tempfile().map_err(unspooled)?);

@@ -9,5 +9,5 @@ use crate::ControlError;
 pub const COMPRESSION: i32 = 1;
 
 pub fn unwritten(path: &Path) -> impl Fn(io::Error) -> ControlError {
-    move |error| ControlError::NotNow(format!("{}: {error}", path.display()))
+    move |error| ControlError::of_write(error, |error| format!("{}: {error}", path.display()))
 }

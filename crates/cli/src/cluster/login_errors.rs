@@ -2,9 +2,18 @@
 //!
 //! Permission errors stay as they are, because the node already names the missing permission.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use client::v3::{Code, Status};
 use client::{ClientError, ErrorKind, OperatorError, Security};
 use etcd_proto::Error;
+
+static LACKED_LOGIN: AtomicBool = AtomicBool::new(false);
+
+/// Whether a node has asked this process for a login, and it had none to send.
+pub fn lacked_login() -> bool {
+    LACKED_LOGIN.load(Ordering::Relaxed)
+}
 
 /// Whether the credentials are missing or insufficient, which no retry changes.
 pub fn is_denied(error: &OperatorError) -> bool {
@@ -44,7 +53,9 @@ pub fn explain_call(url: &str, status: &Status) -> String {
 fn describe(url: &str, reason: &str) -> String {
     // Keep only the first sentence. The rest names a header to send, which this tool sets itself.
     let reason = reason.split(". ").next().unwrap_or_default();
-    match Security::sends_token_to(url) {
+    let has_login = Security::sends_token_to(url);
+    LACKED_LOGIN.fetch_or(!has_login, Ordering::Relaxed);
+    match has_login {
         true => format!("the login is wrong ({reason}); check the name and password, or the token"),
         false => format!(
             "a login is needed ({reason}); set GRYADKA_TOKEN to a token or to NAME:PASSWORD"

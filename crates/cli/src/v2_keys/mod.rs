@@ -57,7 +57,9 @@ impl From<crate::ControlError> for KeyError {
     /// Use this only if the command has changed nothing, because `Failed` says so to the user.
     fn from(error: crate::ControlError) -> Self {
         match error {
-            crate::ControlError::NotNow(why) => KeyError::Failed(why),
+            crate::ControlError::NotNow(why) | crate::ControlError::DiskFull(why) => {
+                KeyError::Failed(why)
+            }
             other => KeyError::Arguments(other.to_string()),
         }
     }

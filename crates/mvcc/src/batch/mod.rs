@@ -18,7 +18,7 @@ use crate::command::Lease;
 use crate::machine::Machine;
 use crate::machine::changes::Changes;
 use crate::machine::controls::Controls;
-use crate::read::query::{Query, over_budget};
+use crate::read::query::Query;
 use crate::rows::{Meta, Position, RowWrite, Rows, write_lease};
 
 /// The most bytes of watch events that a batch builds. Beyond it, watchers must read the history.
@@ -145,7 +145,7 @@ impl<'a, R: Rows> Batch<'a, R> {
         let has_previous = self.changes.has_previous
             && self.rows.committed.without_waiting(&mut || found = Some(event(&mut query, true)));
         match found.filter(|_| has_previous).unwrap_or_else(|| event(&mut query, false)) {
-            Err(error) if error == over_budget() => return Ok(()),
+            Err(Error::ResponseTooLarge) => return Ok(()),
             event => events.push(event?),
         }
         self.event_bytes = MAX_EVENT_BYTES - query.budget_bytes;

@@ -15,7 +15,7 @@ use crate::command::validation::require;
 use crate::index::versions::Versions;
 use crate::index::{CHUNK_KEYS, Key, SharedIndex, work};
 use crate::key_range::{KeyRange, Span};
-use crate::read::query::{ITEM_BYTES, over_budget};
+use crate::read::query::ITEM_BYTES;
 use crate::read::reader::Reader;
 use crate::rows::{Change, HistoryRow, Position, Version, history};
 
@@ -88,7 +88,7 @@ impl Reader {
                 return Ok(page.found);
             }
             scan.visit_chunk(|key, versions| heads.add(key, versions, start));
-            require(heads.bytes <= query.budget_bytes, over_budget())?;
+            require(heads.bytes <= query.budget_bytes, Error::ResponseTooLarge)?;
             if scan.is_done() {
                 let found = heads.merge(query.index, new_page())?;
                 return Ok(Found { was_costly: page.found.was_costly, ..found });
@@ -142,7 +142,7 @@ impl Collector {
             found.revisions.end = version.position.revision + 1;
         }
         found.changes.push((key, version));
-        require(found.bytes <= self.budget_bytes, over_budget())
+        require(found.bytes <= self.budget_bytes, Error::ResponseTooLarge)
     }
 
     /// Scans rows until it has passed `TURN_BYTES` of rows that do not match. Returns whether the

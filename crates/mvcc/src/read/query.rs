@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use etcd_proto::event::EventType;
 use etcd_proto::range_request::SortTarget;
-use etcd_proto::{Code, Error, Event, KeyValue, RangeRequest, RangeResponse};
+use etcd_proto::{Error, Event, KeyValue, RangeRequest, RangeResponse};
 
 use crate::command::validation::require;
 use crate::index::counts::Tally;
@@ -20,11 +20,6 @@ pub const MAX_BUDGET_BYTES: usize = i32::MAX as usize;
 pub const SCAN_BYTES: usize = 16;
 /// The budget charged for a result, in addition to its key and value.
 pub const ITEM_BYTES: usize = 192;
-
-/// The error of a read that exceeds its [budget](crate::Reader::set_budget).
-pub fn over_budget() -> Error {
-    Error::new(Code::ResourceExhausted, "the response is too large; use a limit or a smaller range")
-}
 
 /// Rejects a revision outside `compacted..=current`.
 pub fn check_revision(revision: i64, compacted: i64, current: i64) -> Result<(), Error> {
@@ -49,7 +44,7 @@ pub struct Query<'a> {
 
 impl Query<'_> {
     pub(crate) fn charge(&mut self, bytes: usize) -> Result<(), Error> {
-        self.budget_bytes = self.budget_bytes.checked_sub(bytes).ok_or_else(over_budget)?;
+        self.budget_bytes = self.budget_bytes.checked_sub(bytes).ok_or(Error::ResponseTooLarge)?;
         Ok(())
     }
 
@@ -187,7 +182,7 @@ impl Query<'_> {
             self.charge(bytes)?;
             self.charge_work(scanned.unwrap_or(0) * SCAN_BYTES)?;
             if value_bytes > self.budget_bytes {
-                return Err(over_budget());
+                return Err(Error::ResponseTooLarge);
             }
         }
         count += scan.rest().map_or(Ok(0), |rest| self.count(rest, before))?;
@@ -245,7 +240,7 @@ impl Query<'_> {
                 order.keep_first(&mut found, wanted, self.rows)?;
                 held_bytes = found.iter().map(size).sum();
             }
-            require(held_bytes <= self.budget_bytes, over_budget())?;
+            require(held_bytes <= self.budget_bytes, Error::ResponseTooLarge)?;
         }
         order.keep_first(&mut found, wanted, self.rows)?;
         if order.descends {

@@ -24,7 +24,7 @@ impl Reader {
         Reader { moment, rows: Box::new(rows), budget_bytes: MAX_BUDGET_BYTES, spare_work_bytes: 0 }
     }
 
-    /// Makes each read fail with [`over_budget`](crate::over_budget) rather than handle more than
+    /// Makes each read fail with [`Error::ResponseTooLarge`] rather than handle more than
     /// about this many bytes. The default and maximum is 2 GiB.
     pub fn set_budget(&mut self, bytes: usize) {
         self.budget_bytes = bytes.min(MAX_BUDGET_BYTES);
@@ -35,7 +35,7 @@ impl Reader {
         self.spare_work_bytes = MAX_BUDGET_BYTES;
     }
 
-    /// Fails with `over_budget` if `bytes` exceeds the budget.
+    /// Fails with `ResponseTooLarge` if `bytes` exceeds the budget.
     pub fn check_budget(&self, bytes: usize) -> Result<(), Error> {
         self.query().charge(bytes)
     }

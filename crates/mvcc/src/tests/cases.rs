@@ -4,7 +4,7 @@ use etcd_proto::request_op::Request::{RequestDeleteRange, RequestPut, RequestRan
 use etcd_proto::{Compare, KeyValue};
 
 use super::*;
-use crate::{CountDown, Import, KeyRange, Lease, MAX_REQUEST_BYTES, RequestLimits, over_budget};
+use crate::{CountDown, Import, KeyRange, Lease, MAX_REQUEST_BYTES, RequestLimits};
 
 #[test]
 fn rejections_follow_etcd_and_change_nothing() {
@@ -90,7 +90,7 @@ fn repeated_ranges_cannot_multiply_a_response_without_bound() {
     let reader = store.reader();
     let read = |count| reader.txn(&txn(vec![RequestRange(all(0)); count]));
     assert_eq!(read(30).unwrap().responses.len(), 30);
-    assert_eq!(read(33).err(), Some(over_budget()));
+    assert_eq!(read(33).err(), Some(Error::ResponseTooLarge));
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn a_large_deletion_is_one_row_and_its_values_are_reclaimed() {
     assert_eq!((changes.unwrap().events, store.rows.len()), (None, 12));
     assert!(held.delete_response(&request, &output).is_err(), "it precedes the deletion");
     held.set_budget(1 << 20);
-    assert_eq!(held.range(&all(0)), Err(over_budget()));
+    assert_eq!(held.range(&all(0)), Err(Error::ResponseTooLarge));
 
     store.run(Command::Compact(output.revision)).unwrap();
     store.reclaim(usize::MAX);

@@ -195,7 +195,7 @@ fn a_read_that_exceeds_its_budget_stops_early() {
         ));
         let mut reader = store.reader();
         reader.set_budget(35_000);
-        let visited = work::of(|| assert_eq!(reader.range(&all(0)), Err(crate::over_budget())));
+        let visited = work::of(|| assert_eq!(reader.range(&all(0)), Err(Error::ResponseTooLarge)));
         assert_eq!(visited, 4);
     });
 }

@@ -383,10 +383,11 @@ impl PeerClient {
     fn note_rejection(&self, response: &Response) -> Failure {
         let status = response.status;
         let start: String = String::from_utf8_lossy(&response.body).chars().take(300).collect();
-        let why = CallError::from(match start.trim_end() {
+        let text = match start.trim_end() {
             ETCD_NOT_FOUND if status == StatusCode::NOT_FOUND => IS_ETCD.into(),
             start => format!("{status}: {start}"),
-        });
+        };
+        let why = CallError::rejected(text, &response.body);
         let other = response.header(WRONG_NODE_HEADER).map(|_| responder::of_rejection(&start));
         let is_misdirected = other.is_some();
         // Keep the connections if the node is just slow: new ones would only add to its load.

@@ -6,17 +6,29 @@ use awc::error::{ConnectError, SendRequestError};
 use client::ErrorKind;
 use tokio_rustls::rustls;
 
+/// How a TLS listener's response to plain HTTP begins. Existing releases give no other sign of TLS.
+const SPEAKS_TLS: &[u8] = b"This listener speaks TLS";
+
 #[derive(Debug, thiserror::Error)]
 #[error("{text}")]
 pub struct CallError {
     pub text: String,
     /// The cause, if TLS failed.
     pub tls: Option<Box<rustls::Error>>,
+    /// Whether a TLS listener has rejected the request for being plain HTTP.
+    pub needs_tls: bool,
+}
+
+impl CallError {
+    /// The error for a response with an error status and this body.
+    pub fn rejected(text: String, body: &[u8]) -> Self {
+        CallError { needs_tls: body.starts_with(SPEAKS_TLS), ..text.into() }
+    }
 }
 
 impl From<String> for CallError {
     fn from(text: String) -> Self {
-        CallError { text, tls: None }
+        CallError { text, tls: None, needs_tls: false }
     }
 }
 
@@ -29,14 +41,17 @@ impl From<ConnectError> for CallError {
             ConnectError::Io(error) => error.to_string(),
             error => return ErrorKind::from(SendRequestError::Connect(error)).to_string().into(),
         };
-        CallError { text: ErrorKind::Connect(why).to_string(), tls }
+        CallError { tls, ..ErrorKind::Connect(why).to_string().into() }
     }
 }
 
 /// Converts an I/O error on a connection that was already open.
 impl From<io::Error> for CallError {
     fn from(error: io::Error) -> Self {
-        CallError { text: ErrorKind::Closed(error.to_string()).to_string(), tls: tls_cause(&error) }
+        CallError {
+            tls: tls_cause(&error),
+            ..ErrorKind::Closed(error.to_string()).to_string().into()
+        }
     }
 }
 

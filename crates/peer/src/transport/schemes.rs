@@ -15,9 +15,6 @@ use tokio_rustls::rustls::{Error, InvalidMessage};
 
 use super::error::CallError;
 
-/// Text in a TLS listener's response to plain HTTP. Existing releases give no other sign of TLS.
-const SPEAKS_TLS: &str = "This listener speaks TLS";
-
 static PREFERS_TLS: AtomicBool = AtomicBool::new(false);
 static SPOKE_TLS: Mutex<BTreeMap<String, bool>> = Mutex::new(BTreeMap::new());
 
@@ -37,7 +34,7 @@ pub(crate) fn choose(url: &str) -> String {
 
 /// Learns the peer's scheme from a failed call. Returns whether to retry with the other scheme.
 pub(crate) fn learn(url: &str, failure: &CallError) -> bool {
-    let speaks_tls = failure.text.contains(SPEAKS_TLS);
+    let speaks_tls = failure.needs_tls;
     let speaks_http =
         failure.tls.as_deref() == Some(&Error::InvalidMessage(InvalidMessage::InvalidContentType));
     let is_other =

@@ -289,6 +289,17 @@ fn an_error_keeps_its_cause_between_peers_and_has_the_bytes_of_earlier_releases(
 }
 
 #[test]
+fn a_v3_error_that_earlier_releases_lack_travels_as_its_code_and_text() {
+    use mvcc::Error::{DeadlineExceeded, Other, ResponseTooLarge, TooManyScans};
+    for error in [ResponseTooLarge, DeadlineExceeded] {
+        let bytes = postcard::to_stdvec(&error).unwrap();
+        assert_eq!(bytes, postcard::to_stdvec(&Other(error.code(), error.to_string())).unwrap());
+        assert_eq!(postcard::from_bytes(&bytes), Ok(error));
+    }
+    assert_eq!(postcard::to_stdvec(&TooManyScans).unwrap().len(), 1);
+}
+
+#[test]
 fn a_membership_whose_voter_is_not_a_member_does_not_decode() {
     let voters = vec![BTreeSet::from([1_u64])];
     let bytes = postcard::to_stdvec(&(voters, BTreeMap::<u64, Member>::new())).unwrap();

@@ -92,7 +92,7 @@ impl<'a> ReadSteps<'a> {
     /// Prepares another attempt. Returns the error for a read that can get no higher limit.
     pub async fn advance(&mut self, deadline: Instant) -> Result<(), Error> {
         if self.limit_bytes >= MAX_RESPONSE_BYTES {
-            return Err(mvcc::over_budget());
+            return Err(Error::ResponseTooLarge);
         }
         if self.limit_bytes == self.wanted_bytes {
             let stride_bytes = self.share.limit_bytes().min(self.memory.pool.limit_bytes()) / 8;

@@ -3,15 +3,16 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use client::Operator;
 use client::v3::prefix_range;
+use client::{Operator, OperatorError};
 use config::Role;
+use etcd_proto::Error;
 use serde_json::{Value, json};
 
 use super::attempts::Result;
 use super::kubernetes::items;
 use super::members::call;
-use super::release::{Release, User, rejects_login, requires_login};
+use super::release::{Release, TIMEOUT, User, rejects_login, requires_login};
 
 const ROLE_PREFIX: &str = "helm:";
 
@@ -36,7 +37,7 @@ pub async fn apply(release: &Release, url: &str) -> Result {
     for role in items(&call(&root, "auth/role/list", json!({})).await?["roles"]) {
         let name = role.as_str().and_then(|role| role.strip_prefix(ROLE_PREFIX));
         if let Some(name) = name.filter(|name| users.iter().all(|user| user.name != *name)) {
-            unless("not found", call(&root, "auth/user/delete", json!({ "name": name })).await)?;
+            ensure(&root, "auth/user/delete", json!({ "name": name }), Error::UserNotFound).await?;
             call(&root, "auth/role/delete", json!({ "role": role })).await?;
         }
     }
@@ -46,9 +47,16 @@ pub async fn apply(release: &Release, url: &str) -> Result {
     Ok(())
 }
 
-/// Ignores an error whose text contains `sign`. Such an error means that the change is in effect.
-fn unless(sign: &str, result: Result<Value>) -> Result {
-    result.map(drop).or_else(|why| if why.contains(sign) { Ok(()) } else { Err(why) })
+/// Calls a v3 method. The error `done` is a success, because it means that the change is in effect.
+async fn ensure(root: &Operator, method: &str, request: Value, done: Error) -> Result {
+    match root.post(&format!("/v3/{method}"), &request, 4 * TIMEOUT).await {
+        Err(OperatorError::Refused { message, .. })
+            if Error::new(done.code(), &message) == done =>
+        {
+            Ok(())
+        }
+        response => response.map(drop).map_err(|error| format!("{method}: {error}")),
+    }
 }
 
 /// Sets a user's password from the Secret, and creates the user if needed. If the password is
@@ -56,7 +64,7 @@ fn unless(sign: &str, result: Result<Value>) -> Result {
 async fn set_password(release: &Release, url: &str, root: &Operator, name: &str) -> Result {
     let password = release.password(name)?;
     let user = json!({ "name": name, "password": password });
-    unless("already exists", call(root, "auth/user/add", user.clone()).await)?;
+    ensure(root, "auth/user/add", user.clone(), Error::UserExists).await?;
     // Keep a password that was set with a byte order mark or CR, because its clients send those.
     let verbatim = release.verbatim_password(name);
     if verbatim != password && call(root, "auth/status", json!({})).await?["enabled"] == true {
@@ -69,7 +77,7 @@ async fn set_password(release: &Release, url: &str, root: &Operator, name: &str)
 }
 
 async fn grant(root: &Operator, user: &str, role: &str) -> Result {
-    unless("already exists", call(root, "auth/role/add", json!({ "name": role })).await)?;
+    ensure(root, "auth/role/add", json!({ "name": role }), Error::RoleExists).await?;
     call(root, "auth/user/grant", json!({ "user": user, "role": role })).await.map(drop)
 }
 

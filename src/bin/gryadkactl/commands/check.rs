@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use acceptor_store::RedisStore;
+use acceptor_store::{RedisError, RedisStore};
 use cli::say;
 use config::{
     AcceptorLocation, ConfigError, ConfigFile, Deployment, EXIT_BAD_CONFIG, RedisAddress,
@@ -74,7 +74,9 @@ fn old_data(node: &Deployment, asked: &mut BTreeSet<(String, RedisAddress)>) -> 
         let id = &acceptor.id;
         match RedisStore::new(storage.clone(), &node.cluster, id, *is_transient).check_format() {
             Ok(()) => {}
-            Err(error) if error.needs_migration() => found.push(format!("acceptor {id}: {error}")),
+            Err(error @ RedisError::NeedsMigration { .. }) => {
+                found.push(format!("acceptor {id}: {error}"))
+            }
             // Files are often checked before their servers exist.
             Err(error) => eprintln!("warning: the data of acceptor {id} was not checked: {error}"),
         }

@@ -94,6 +94,7 @@ impl Settings {
 
     /// Warns if the password is withheld from a URL without TLS. With `--debug`, prints each URL.
     pub fn report(&self, urls: Vec<&str>) {
+        hints::note_urls(&urls);
         // Warn, because etcdctl would send the password, and its users would not expect a 401.
         if let Some(url) =
             urls.iter().find(|url| self.has_password && !Security::may_send_token_to(url))

@@ -8,7 +8,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use os::terminal::warn;
-use rustix::io::Errno;
 use tempfile::{NamedTempFile, TempPath};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -68,10 +67,9 @@ impl Follower<'_> {
         }
     }
 
-    /// Turns a full disk into `Stop::Disk`. It matches the message, as `ControlError` has no code.
+    /// Turns a full disk into `Stop::Disk`.
     fn stop_for(&self, error: ControlError) -> Stop {
-        let why = error.to_string();
-        if ![Errno::NOSPC, Errno::DQUOT].iter().any(|full| why.contains(&full.to_string())) {
+        if !matches!(error, ControlError::DiskFull(_)) {
             return error.into();
         }
         self.stuck.set(self.stuck.get().or(Some(Instant::now())));

@@ -13,7 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use acceptor_store::RedisStore;
+use acceptor_store::{RedisError, RedisStore};
 use caspaxos::{AcceptorId, Age, Ballot, CollectedKeys, Epoch, Membership, TombstoneFloor};
 use redis::{Connection, Pipeline, cmd, pipe};
 
@@ -84,7 +84,7 @@ impl Server {
     fn migrate(&mut self, id: &AcceptorId, cluster: &KnownCluster) -> Result<String> {
         let fields = self.watch()?;
         match self.store.check_format() {
-            Err(error) if error.needs_migration() => {}
+            Err(RedisError::NeedsMigration { .. }) => {}
             Err(error) => return Err(error.into()),
             Ok(()) => {
                 let Some(stored) = fields.get("cluster") else {

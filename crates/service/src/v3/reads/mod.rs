@@ -9,7 +9,7 @@ mod range_parts;
 use std::sync::Arc;
 
 use etcd_proto::Error;
-use mvcc::{Reader, over_budget};
+use mvcc::Reader;
 use tokio::time::Instant;
 
 use super::{INLINE_BYTES, V3, v3_error};
@@ -35,7 +35,7 @@ impl V3 {
             reader.set_budget(limit_bytes);
             match storage::without_waiting(|| read(self, &reader)) {
                 None => break,
-                Some(Err(error)) if error == over_budget() => {}
+                Some(Err(Error::ResponseTooLarge)) => {}
                 Some(result) => return result.map(|value| Reserved { value, memory }),
             }
         }
@@ -71,7 +71,7 @@ impl V3 {
                 read(&v3, &reader).map(|value| Reserved { value, memory })
             });
             match task.await.map_err(|_| Error::Stopped)? {
-                Err(error) if error == over_budget() => {
+                Err(Error::ResponseTooLarge) => {
                     steps.advance(deadline).await?;
                 }
                 result => return result,

@@ -7,7 +7,6 @@
 use std::sync::Arc;
 
 use etcd_proto::Error;
-use mvcc::over_budget;
 use mvcc::watch::{Fetch, Page};
 use raft::State;
 use storage::SharedAccount;
@@ -75,7 +74,7 @@ impl Pages {
     /// Reads a page. Cancel-safe: a read that has begun keeps its concurrency slot until it ends.
     pub async fn read(&self, fetch: Fetch, encoding: Encoding) -> Result<Page, Error> {
         match self.read_small(&fetch, encoding).await {
-            Err(error) if error == over_budget() => self.read_large(fetch, encoding).await,
+            Err(Error::ResponseTooLarge) => self.read_large(fetch, encoding).await,
             result => result,
         }
     }
@@ -113,7 +112,7 @@ impl Pages {
                 self.run(fetch.clone(), steps.limit_bytes, (turn, memory)).await?;
             drop(turn);
             match result {
-                Err(error) if error == over_budget() => drop(memory),
+                Err(Error::ResponseTooLarge) => drop(memory),
                 result => {
                     let page = result?;
                     let bytes = pooled_bytes(page.size_bytes(), encoding);
