@@ -11,9 +11,7 @@ use caspaxos::{
     AcceptorId, Age, Call, Configuration, Epoch, Fence, Membership, MembershipRequest, Request,
 };
 use identity::ClusterId;
-use raft::bootstrap::cluster_match::{Evidence, Match, PeerReport};
-use raft::bootstrap::etcd::cluster_match as etcd;
-use raft::bootstrap::etcd::cluster_match::{InitialCluster, MemberList};
+use raft::bootstrap::cluster_match::{Evidence, InitialCluster, Match, MemberList, PeerReport};
 
 /// The ID and the host of each member. The empty member is 1, at host 1.
 type Members = &'static [(u64, u64)];
@@ -43,7 +41,7 @@ fn urls(members: Members) -> BTreeMap<u64, String> {
 }
 
 fn retired(ids: impl IntoIterator<Item = u64>) -> PeerReport {
-    PeerReport::Retired { cluster: ClusterId::new(1).unwrap(), ids: ids.into_iter().collect() }
+    PeerReport::Retired(ids.into_iter().collect())
 }
 
 impl Case {
@@ -51,18 +49,17 @@ impl Case {
         urls(self.founders).into_keys().filter(|id| !urls(self.members).contains_key(id))
     }
 
-    fn raft_match(&self, testimonies: Vec<PeerReport>) -> Match {
+    fn raft_match(&self, reports: Vec<PeerReport>) -> Match {
         let given = &urls(self.flags);
         let has_same_initial_ids = urls(self.founders).keys().eq(given.keys());
         let announced = &urls(self.members);
-        Evidence { own: 1, given, announced, has_same_initial_ids, testimonies }.classify()
+        Evidence { own: 1, given, announced, has_same_initial_ids, reports }.classify()
     }
 
     fn raft_joins(&self) -> bool {
         let shares_flags = self.founders == self.flags;
-        let testimony =
-            if shares_flags { PeerReport::SharesFlags } else { retired(self.removed()) };
-        self.raft_match(vec![testimony]) == Match::Own
+        let report = if shares_flags { PeerReport::SharesFlags } else { retired(self.removed()) };
+        self.raft_match(vec![report]) == Match::Own
     }
 
     fn etcd_joins(&self) -> bool {
@@ -79,7 +76,7 @@ impl Case {
             members: urls(self.members).into_iter().map(member).collect(),
             removed: self.removed().map(hashed).collect(),
         };
-        flags.classify(&parsed(self.members[1].1), &roster) == etcd::Match::Own
+        flags.classify(&parsed(self.members[1].1), &roster) == Match::Own
     }
 
     /// Whether the acceptor declines to bootstrap just after a call.
@@ -128,12 +125,11 @@ fn each_rule_judges_the_same_clusters() {
 #[test]
 fn raft_trusts_a_caller_only_with_a_members_testimony() {
     let case = Case { flags: THREE, founders: ELSEWHERE, members: ALL_NEW, is_own: true };
-    let foreign = Match::Foreign(ClusterId::new(1).unwrap());
-    for (testimonies, expected) in [
-        (vec![], Match::Unknown),
-        (vec![retired([])], foreign),
+    for (reports, expected) in [
+        (vec![], Match::Uncertain),
+        (vec![retired([])], Match::Foreign),
         (vec![retired([2]), retired([2, 3])], Match::Own),
     ] {
-        assert_eq!(case.raft_match(testimonies), expected);
+        assert_eq!(case.raft_match(reports), expected);
     }
 }

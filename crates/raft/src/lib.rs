@@ -131,7 +131,6 @@ mod transport;
 mod types;
 mod write;
 
-pub use bootstrap::cluster_match;
 pub use bootstrap::single_member::WRONGLY_ALONE;
 pub use expiry::leases::LeaseTimers;
 pub use feature_levels::{AUTH_LEVEL, LEARNER_LEVEL, LEVEL_6, OVERSIZE_LEVEL};

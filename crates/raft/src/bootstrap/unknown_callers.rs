@@ -36,13 +36,16 @@ impl Replica {
             given,
             announced: &announced,
             has_same_initial_ids: identities.any(|it| it.founders.keys().eq(given.keys())),
-            testimonies: Vec::new(),
+            reports: Vec::new(),
         };
+        let mut reporter = None;
         for (id, identity) in answers.iter().filter(|(id, _)| !is_given(id)) {
             if evidence.classify() != Match::Own
                 && let Some((identity, url)) = identity.as_ref().zip(asked.get(id))
+                && let Some(report) = self.caller_report(*id, url, identity).await
             {
-                evidence.testimonies.extend(self.testimony_of(*id, url, identity).await);
+                evidence.reports.push(report);
+                reporter = identity.cluster;
             }
         }
         let verdict = evidence.classify();
@@ -51,7 +54,7 @@ impl Replica {
         }
         answers.retain(|(id, _)| given.contains_key(id));
         answers.iter_mut().filter(|(id, _)| !is_given(id)).for_each(|(_, it)| *it = None);
-        if let Match::Foreign(cluster) = verdict {
+        if let (Match::Foreign, Some(cluster)) = (verdict, reporter) {
             log::warn!(
                 "replica {me}: cluster {cluster}, with the members {announced:?}, calls this \
                  replica's URL, but has none of the peers in its flags, so it is ignored; to join \
@@ -61,7 +64,12 @@ impl Replica {
         }
     }
 
-    async fn testimony_of(&self, id: ReplicaId, url: &str, other: &Identity) -> Option<PeerReport> {
+    async fn caller_report(
+        &self,
+        id: ReplicaId,
+        url: &str,
+        other: &Identity,
+    ) -> Option<PeerReport> {
         let cluster = other.cluster?;
         if FeatureLevel::supported().any(|level| self.founding(level) == other.started_with)
             || self.founding_level(cluster, &other.founders).is_some()
@@ -69,7 +77,7 @@ impl Replica {
             return Some(PeerReport::SharesFlags);
         }
         match self.ask(cluster, (id, url), RepairCall::Retired, self.election_timeout()).await {
-            Ok((RepairReply::Retired(ids), _)) => Some(PeerReport::Retired { cluster, ids }),
+            Ok((RepairReply::Retired(ids), _)) => Some(PeerReport::Retired(ids)),
             Ok(_) | Err(_) => None,
         }
     }

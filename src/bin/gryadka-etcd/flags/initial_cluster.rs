@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use identity::ReplicaId;
 use os::address::HttpUrl;
-use raft::bootstrap::etcd::cluster_match::InitialCluster;
+use raft::bootstrap::cluster_match::InitialCluster;
 use sha1::{Digest, Sha1};
 
 use crate::flags::addresses::peer_url;

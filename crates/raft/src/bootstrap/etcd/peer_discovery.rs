@@ -12,15 +12,15 @@ use identity::start::{Flags, Peers, Responses, Start, choose};
 use identity::{ClusterId, Nonce, ReplicaId};
 use os::address::HttpUrl;
 
+use crate::bootstrap::cluster_match::{InitialCluster, Match, MemberList};
 use crate::bootstrap::etcd::agreement::{Candidate, PeerStatus, RequiredVoters, Statuses, Step};
-use crate::bootstrap::etcd::cluster_match::{InitialCluster, Match, MemberList};
 
 /// How long a majority waits for a member that is still converting etcd's files. A member that is
 /// left out needs a snapshot later.
 const CONVERSION_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long an empty member with self-repair looks for itself in a running cluster before it exits.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
-/// A member joins a [`Match::NameOnly`] cluster once its listed peers are unreachable this long.
+/// A member joins a [`Match::Uncertain`] cluster once its listed peers are unreachable this long.
 const PEERS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Limits the number of URLs that other members can make this member poll.
 pub const MAX_URLS: usize = 300;
@@ -64,7 +64,7 @@ pub struct PeerDiscovery {
     met_peer_at: Duration,
     /// Whether a peer in the flags has made a promise, so a new cluster may count on this member.
     is_bootstrapping: bool,
-    /// The latest cluster that is a [`Match::NameOnly`].
+    /// The latest cluster that is a [`Match::Uncertain`].
     name_match: Option<ClusterId>,
     /// The URLs that callers have announced.
     announced: BTreeMap<ReplicaId, HttpUrl>,
@@ -195,8 +195,8 @@ impl PeerDiscovery {
                 return Some(*cluster).filter(|it| self.foreign.values().any(|known| known == it));
             }
             Match::Own => self.own = Some(*cluster),
-            Match::NameOnly if is_deserted => self.own = Some(*cluster),
-            Match::NameOnly => self.name_match = Some(*cluster),
+            Match::Uncertain if is_deserted => self.own = Some(*cluster),
+            Match::Uncertain => self.name_match = Some(*cluster),
             Match::Foreign => {}
         }
         self.foreign.retain(|_, foreign| Some(*foreign) != self.own);

@@ -24,7 +24,7 @@ use identity::{ClusterId, ClusterIdBuilder, Nonce, ReplicaId};
 use os::address::HttpUrl;
 use serde::{Deserialize, Serialize};
 
-use crate::bootstrap::etcd::cluster_match::MemberList;
+use crate::bootstrap::cluster_match::MemberList;
 use crate::bootstrap::etcd::origin::{Data, Origin};
 
 /// A round, and the member that leads it.
