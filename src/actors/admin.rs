@@ -51,8 +51,7 @@ pub struct Inquire {
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Describe {
-    /// Receives the status as a JSON object.
-    pub answer: oneshot::Sender<serde_json::Value>,
+    pub answer: oneshot::Sender<health::status::ProposerStatus>,
 }
 
 /// Asks a proposer what keeps it from writing.

@@ -3,8 +3,8 @@
 //! | actor | from clients | from other nodes | from operators |
 //! |---|---|---|---|
 //! | [`Acceptor`] | | `ServeAcceptor` | |
-//! | [`Proposer`] | [`Submit`], [`List`], and those in `proposer/messages.rs` | `Replies` | those in `admin.rs` |
-//! | [`Replica`] | `Request::Execute`, `Request::CatchUp`, `Renew`, [`List`] | `ServeReplica` | [`ChangeMembers`], `Request::Task` |
+//! | [`Proposer`] | `Submit`, `List`, and the others in `proposer/messages.rs` | `Replies` | those in `admin.rs` |
+//! | [`Replica`] | `Request::Execute`, `Request::CatchUp`, `Renew` | `ServeReplica` | `Request::Task` |
 //! | the load generator, in `load.rs` | | | |
 //!
 //! ```text
@@ -18,7 +18,7 @@
 //! An acceptor has its own thread, which blocks on its disk or on Redis. If the proposer is
 //! sharded, each shard except the first has its own event loop and links.
 //!
-//! Clients' messages come from the [`requests`] crate. It admits a bounded number of commands, and
+//! Clients' messages come from the [`service`] crate. It admits a bounded number of commands, and
 //! each has at most one round in flight, so every mailbox downstream is bounded too. Links
 //! and acceptors bound their own queues.
 
@@ -39,7 +39,4 @@ pub(crate) use proposer::rival_calls::overhear;
 pub use proposer::{LinkTo, Preempted, Proposer};
 pub use replica::Replica;
 pub use replica::storage::start_replica_storage;
-pub use service::{
-    ChangeMembers, List, LocalView, MemberView, Permit, Service, Submit, V3, shard_of, v3_error,
-};
 pub(crate) use store_problems::StoreProblems;

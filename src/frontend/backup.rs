@@ -16,14 +16,13 @@ use identity::{ClusterId, FeatureLevel};
 use kv::RequestError;
 use os::spawn_background;
 use raft::{LogId, Member, Members, Replica, State, V3Reader};
-use service::LocalView;
+use service::RaftBackend;
 use service::clients::Grant;
 use service::node::context::context;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use crate::actors;
 use crate::frontend::{ApiError, ClientState, Configurations, Protocol};
 use crate::operations::AcceptorAdmin;
 
@@ -210,7 +209,9 @@ pub(crate) async fn stream(
 async fn write(state: &ClientState, writer: Writer, lines: Lines) -> Result<(), String> {
     match &state.configuration {
         Configurations::Acceptors { acceptors, .. } => of_acceptors(acceptors, writer, lines).await,
-        Configurations::Fixed(_) => of_replica(state, writer, lines).await,
+        Configurations::Fixed(_) => {
+            of_replica(state.service.raft().ok_or("this node has no replica")?, writer, lines).await
+        }
     }
 }
 
@@ -234,18 +235,18 @@ async fn of_acceptors(
     }
 }
 
-async fn of_replica(state: &ClientState, writer: Writer, lines: Lines) -> Result<(), String> {
-    let stored = state.service.v3().map(|v3| v3.replica().state().clone());
-    let export = move |view: &dyn LocalView| Export { writer, lines }.run(view, stored);
-    let exported = state.service.export(export).await.expect("it has a replica");
-    exported.map(drop).map_err(|why| why.to_string())
+async fn of_replica(raft: &RaftBackend, writer: Writer, lines: Lines) -> Result<(), String> {
+    let exported = async {
+        raft.catch_up().await?;
+        raft.scan(|state| Export { writer, lines }.run(&state)).await
+    };
+    exported.await.map_err(|why| why.to_string())
 }
 
 async fn of_local(replica: Replica, writer: Writer, lines: Lines) -> Result<(), String> {
-    let stored = Some(replica.state().clone());
-    let export = move || Export { writer, lines }.run(&actors::Replica(replica), stored);
+    let export = move || Export { writer, lines }.run(replica.state());
     let exported = spawn_blocking(export).await.map_err(|why| why.to_string())?;
-    exported.map(drop).map_err(|why| why.to_string())
+    exported.map_err(|why| why.to_string())
 }
 
 /// Writes a replica's backup lines, on a thread that may block.
@@ -255,8 +256,7 @@ struct Export {
 }
 
 impl Export {
-    /// Writes all lines, and returns the Raft log index that they reflect. v3 keys need `stored`.
-    fn run(mut self, view: &dyn LocalView, stored: Option<State>) -> Result<u64, RequestError> {
+    fn run(mut self, state: &State) -> Result<(), RequestError> {
         let is_extended = self.writer.format() >= Format::Extended;
         let mut sent = Ok(());
         let mut take = |nodes| {
@@ -264,16 +264,13 @@ impl Export {
                 self.writer.nodes(nodes).map_err(failed).and_then(|it| send(&mut self.lines, it));
             sent.is_ok()
         };
-        let (log_index, v3) = match stored {
-            Some(state) => state.export_with_v3(&mut take).map(|(index, v3)| (index, Some(v3)))?,
-            None => (view.export_nodes(&mut take)?, None),
-        };
+        let (log_index, reader) = state.export_with_v3(&mut take)?;
         sent?;
         // The plain format omits v3 data, of which there was none when this backup began.
-        if let Some(reader) = v3.filter(|_| is_extended) {
+        if is_extended {
             self.v3(&reader)?;
         }
-        send(&mut self.lines, self.writer.end(Some(log_index))).map(|()| log_index)
+        send(&mut self.lines, self.writer.end(Some(log_index)))
     }
 
     fn v3(&mut self, reader: &V3Reader) -> Result<(), RequestError> {

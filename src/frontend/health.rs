@@ -63,7 +63,8 @@ impl ClientState {
         }
         let unlisted =
             || RequestError::Failed("the members do not show this node's client URL yet".into());
-        self.service.is_shown().then_some(()).ok_or_else(unlisted)
+        let is_listed = self.service.raft().is_none_or(|raft| raft.replica().is_published());
+        is_listed.then_some(()).ok_or_else(unlisted)
     }
 
     /// Fails while this node's acceptor or replica is not ready to count towards quorums.

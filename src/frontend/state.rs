@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 
 use config::{ChaosNode, EtcdOptions};
+use health::status::ReplicaStatus;
 use identity::{FeatureLevel, OwnCluster, ReplicaId, RestoreMark};
 use kv::{Consistency, RequestError};
 use net::chaos::Chaos;
 use net::tls::Caller;
 use os::address::HttpUrl;
 use serde::Serialize;
-use service::Service;
+use service::{MemberView, RaftBackend, Service};
 use storage::Disk;
 
 use super::{ApiError, Metrics};
-use crate::operations::{AcceptorAdmin, CollectorView, Upgrader};
+use crate::operations::{AcceptorAdmin, CollectorView, Upgrader, replica_status};
 
 /// The node state available to the client APIs.
 #[derive(Clone)]
@@ -48,6 +49,15 @@ impl ClientState {
     /// The free space of the store's file system, if that has a size.
     pub(crate) fn free_bytes(&self) -> Option<u64> {
         Some(self.disk.as_ref()?.log().free_bytes()).filter(|bytes| *bytes < u64::MAX)
+    }
+
+    /// The members of a Raft cluster, or `None` on CASPaxos.
+    pub(crate) fn members(&self) -> Option<Vec<MemberView>> {
+        self.service.raft().map(RaftBackend::members)
+    }
+
+    pub(crate) fn replica_status(&self) -> Option<ReplicaStatus> {
+        Some(replica_status(self.service.raft()?.replica(), self.service.context()))
     }
 
     /// How this node serves etcd's API.
@@ -168,8 +178,9 @@ pub enum Configurations {
 }
 
 /// The consensus protocol that a node runs.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, derive_more::Display)]
 #[serde(rename_all = "lowercase")]
+#[display(rename_all = "lowercase")]
 pub enum Protocol {
     /// CASPaxos, which replicates each key as a separate register and has no leader.
     Caspaxos,

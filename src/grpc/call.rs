@@ -10,6 +10,7 @@ use config::{Role, Users};
 use etcd_proto::request_op::Request;
 use etcd_proto::{Code, Error, ResponseHeader, TxnRequest};
 use futures::stream::LocalBoxStream;
+use service::RaftBackend;
 use service::V3;
 use service::v3::v3_error;
 
@@ -32,7 +33,7 @@ pub enum Requests {
 /// The state shared by all calls on one thread of a Raft node.
 pub struct Node {
     pub state: ClientState,
-    pub v3: V3,
+    pub raft: RaftBackend,
     /// `None` if the node does not authenticate its clients.
     pub users: Option<Rc<RefCell<Users>>>,
 }
@@ -51,6 +52,10 @@ pub struct Call {
 impl Call {
     pub fn v3(&self) -> &V3 {
         &self.v3
+    }
+
+    pub fn raft(&self) -> &RaftBackend {
+        &self.node.raft
     }
 
     pub fn state(&self) -> &ClientState {

@@ -59,11 +59,13 @@ impl Api {
     pub fn server(&self, users: Option<Rc<RefCell<Users>>>) -> Rc<Server> {
         // Each thread gets a child token, because connections poll it often and that takes a lock.
         let (mut endpoints, stopping) = (Vec::new(), self.stopping.child_token());
-        if let Some((v3, interrupts)) = self.state.service.v3().zip(self.interrupts.as_ref()) {
+        if let Some((raft, interrupts)) =
+            self.state.service.raft().cloned().zip(self.interrupts.as_ref())
+        {
             if let Some(users) = &users {
                 interrupts.follow_users(users.clone(), stopping.clone());
             }
-            let node = Rc::new(Node { state: self.state.clone(), v3, users });
+            let node = Rc::new(Node { state: self.state.clone(), raft, users });
             let endpoint = |method| Endpoint::new(method, node.clone(), interrupts.clone());
             endpoints.extend(methods::all().into_iter().map(endpoint));
         }
@@ -159,7 +161,8 @@ pub(super) struct Endpoint {
 impl Endpoint {
     fn new(method: Method, node: Rc<Node>, interrupts: Interrupts) -> Rc<Endpoint> {
         let metrics = MethodMetrics::new(&method, &node.state);
-        let anonymous = Rc::new(node.v3.acting_for(Login::new(method.requirement, None, None)));
+        let anonymous =
+            Rc::new(node.raft.v3.acting_for(Login::new(method.requirement, None, None)));
         let awaits_joining =
             Cell::new(node.state.etcd().is_etcd && !method.path.contains(".Maintenance/"));
         let is_audited = methods::always_changes(&method);
@@ -175,14 +178,14 @@ impl Endpoint {
     }
 
     pub(crate) fn request_limits(&self) -> mvcc::RequestLimits {
-        self.node.v3.request_limits()
+        self.node.raft.v3.request_limits()
     }
 
     /// Fails until a restarted member has caught up with a leader. Until then it listens only for
     /// operators, and other clients should use another member. Keep the error text: it is the only
     /// one after which etcd's client retries even a write.
     async fn require_joined(&self) -> Result<(), Error> {
-        let replica = self.node.v3.replica();
+        let replica = self.node.raft.v3.replica();
         if !replica.has_caught_up() {
             sleep(JOIN_WAIT).await;
         }
@@ -266,7 +269,7 @@ impl Endpoint {
         if self.awaits_joining.get() && matches!(format, Format::Protobuf) {
             Box::pin(self.require_joined()).await?;
         }
-        let hears_leader = || self.node.v3.replica().hears_leader();
+        let hears_leader = || self.node.raft.v3.replica().hears_leader();
         if requires_leader && !hears_leader() {
             Box::pin(self.interrupts.outlast_election(&self.method, hears_leader)).await;
         }
@@ -293,7 +296,7 @@ impl Endpoint {
                 let login = Login::new(self.method.requirement, credentials, common_name);
                 let is_protobuf = format == Format::Protobuf;
                 let encoding = if is_protobuf { Encoding::Protobuf } else { Encoding::Json };
-                Rc::new(self.node.v3.acting_for(login).with_encoding(encoding))
+                Rc::new(self.node.raft.v3.acting_for(login).with_encoding(encoding))
             }
         };
         let call = Call { node: self.node.clone(), grant, v3, format };
@@ -318,7 +321,7 @@ impl Endpoint {
     /// while a restore blocks clients, because the restore saves the deleted keys through a watch.
     /// The new watch reveals no more than a watch that was already open.
     fn watches_emptied_store(&self) -> bool {
-        let status = self.node.v3.status();
+        let status = self.node.raft.v3.status();
         let has_history = status.revision > status.compacted.max(1);
         self.method.path == "/etcdserverpb.Watch/Watch" && status.keys == 0 && has_history
     }

@@ -21,7 +21,9 @@ use peer::{
     AcceptorDestination, AcceptorLink, AcceptorRoute, InquiryClient, PeerClient, ServeAcceptor,
 };
 use rand::seq::IndexedRandom;
+use service::Backend;
 use service::Service;
+use service::limits::admission::Admitter;
 use service::node::clocks;
 use service::node::context::context;
 use storage::{DataDirectory, OpenError};
@@ -163,18 +165,16 @@ pub fn start_proposer(
     }
     let view = ProposerView::new(cluster, configuration, links.problems.clone());
     let (shards, arbiters) = start_shards(proposer, nearest, &links, &view, keeper)?;
-    let submit = shards.iter().map(|shard| shard.clone().recipient()).collect();
-    let service = Service::new(submit, shards[0].clone().recipient());
+    let admitter = Admitter::new(context());
     let proposers = shards.iter().map(|shard| shard.clone().recipient()).collect();
     let cluster_id = view.cluster().clone();
     let peers = deployment.peers.values().map(|url| (&Location::Peer(url.clone())).into());
     let deployed = peers.chain(initial_addresses).collect();
-    let acceptors = AcceptorAdmin::new(proposer.id, shards, view, service.clone(), deployed)
+    let acceptors = AcceptorAdmin::new(proposer.id, shards, view, admitter.clone(), deployed)
         .with_initial(links.founding);
     let own_acceptor = links.own.as_ref().map(|(id, _)| id.clone());
     let keyspace = ProposerKeyspace::start(acceptors.clone(), own_acceptor);
-    let handoffs = keyspace.open_inboxes();
-    let service = service.with_proposers(Arc::new(keyspace), handoffs);
+    let service = Service::new(Backend::Caspaxos(Arc::new(keyspace)), admitter);
     ask_peers(deployment, &acceptors, chaos);
     let collector = CollectorView::default();
     spawn_background(

@@ -20,9 +20,11 @@ use raft::{
 };
 use serde_json::json;
 use service::consensus::raft_loop::RaftLoop;
+use service::limits::admission::Admitter;
 use service::node::context::context;
 use service::v2::raft_keyspace::{Feed, ReplicaKeyspace};
 use service::v3::{FeedSettings, V3Feed};
+use service::{Backend, RaftBackend};
 use service::{Service, V3};
 use storage::{ReplicaIdentity, claim};
 
@@ -132,7 +134,6 @@ pub async fn start_replica(
     if let Some(disk) = disk.opened() {
         spawn_background(track_learner(replica.clone(), id, disk));
     }
-    let view = actors::Replica(replica.clone());
     let mailbox = actix::Context::new();
     let address = mailbox.address();
     let (raft, requests) = RaftLoop::new(replica.clone());
@@ -144,12 +145,11 @@ pub async fn start_replica(
         feed,
         implicit_directories: actor.settings.implicit_directories,
     };
-    let service = Service::for_replica(raft.clone(), address.clone().recipient())
-        .with_replica(Arc::new(view.clone()), address.clone().recipient());
-    let (v3, renewals) =
-        V3::new(raft, cluster.clone(), v3_feed, etcd.clone(), service.admitter.clone());
-    let service = service.with_raft(Arc::new(keyspace), v3);
-    view.run(mailbox, requests, renewals);
+    let admitter = Admitter::new(context());
+    let (v3, renewals) = V3::new(raft, cluster.clone(), v3_feed, etcd.clone(), admitter.clone());
+    let backend = RaftBackend::new(keyspace, v3, admitter.clone());
+    let service = Service::new(Backend::Raft(backend), admitter);
+    actors::Replica(replica.clone()).run(mailbox, requests, renewals);
     let clients = ClientState {
         service,
         node: deployment.node.clone(),

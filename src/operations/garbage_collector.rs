@@ -19,9 +19,9 @@ use caspaxos::{
 };
 use config::CollectionSettings;
 use futures::stream::{FuturesUnordered, StreamExt};
+use health::status::CollectorStatus;
 use kv::Key;
 use rand::Rng;
-use serde::Serialize;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
@@ -37,25 +37,6 @@ const BATCHES_WHEN_LATE: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// A sweep is abandoned after this many pages in a row have failed.
 const PAGE_TRIES: u32 = 8;
-
-/// A collector's progress since its node started.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct CollectorStatus {
-    /// Keys whose registers are removed from all acceptors.
-    pub collected: u64,
-    /// Keys that could not be removed and were left for a later collection.
-    pub left: u64,
-    /// The number of batches that have finished.
-    pub collections: u64,
-    /// The highest number of deleted keys on any responding acceptor.
-    pub backlog: u64,
-    /// How long the oldest tombstone may have waited for removal, in seconds. It is near 0 while
-    /// another node collects.
-    pub oldest_seconds: u64,
-    /// The reason why collection is blocked, if it is.
-    pub waits_for: Option<String>,
-}
 
 /// A collector's status, readable from any thread.
 #[derive(Clone, Default)]

@@ -5,9 +5,10 @@
 //! |---|---|
 //! | `acceptor_admin`, `location` | inspects, rescans, repairs and changes the acceptors |
 //! | `keyspace` | CASPaxos's keys, with the listings and deletions that span many of them |
-//! | `collector` | garbage-collects the tombstones of deleted keys on the acceptors |
-//! | `replica_view`, `standby`, `election_timeout` | a replica's local reads, status and lag |
-//! | `health_checks` | scrubs of the store, and comparisons of Raft states |
+//! | `garbage_collector` | garbage-collects the tombstones of deleted keys on the acceptors |
+//! | `replica_status`, `standby`, `election_timeout` | a replica's status and lag |
+//! | `scrub` | scrubs of the store, and comparisons of Raft states |
+//! | `chaos` | injects faults into all nodes |
 //! | `upgrade` | raises the feature level and the index floor |
 
 mod acceptor_admin;
@@ -16,14 +17,15 @@ mod election_timeout;
 mod garbage_collector;
 mod keyspace;
 mod location;
-mod replica_view;
+mod replica_status;
 pub(crate) mod scrub;
 mod standby;
 mod upgrade;
 
 pub use acceptor_admin::{AcceptorAdmin, RescanError, WipeError};
 pub use garbage_collector::{Collector, CollectorView};
-pub(crate) use keyspace::ProposerKeyspace;
+pub use keyspace::ProposerKeyspace;
 pub use location::Location;
+pub(crate) use replica_status::replica_status;
 pub(crate) use standby::track_learner;
 pub(crate) use upgrade::Upgrader;

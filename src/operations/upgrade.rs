@@ -7,6 +7,7 @@ use identity::{FeatureLevel, Raise};
 use kv::{Command, Key, RequestError};
 use peer::{Batch, BatchCalls, PeerClient};
 use raft::ChangeError;
+use service::RaftBackend;
 use service::Service;
 
 use super::acceptor_admin::AcceptorAdmin;
@@ -34,7 +35,11 @@ impl Upgrader<'_> {
     pub fn known_level(&self) -> FeatureLevel {
         match self.acceptors {
             Some(acceptors) => acceptors.configuration().feature_level(),
-            None => self.service.replica_level(),
+            None => self
+                .service
+                .raft()
+                .map(|it| it.replica().state().feature_level())
+                .unwrap_or_default(),
         }
     }
 
@@ -48,15 +53,18 @@ impl Upgrader<'_> {
         let absent = Key::try_from("\0absent").expect("a constant");
         let Some(acceptors) = self.acceptors else {
             let index = self.service.submit(absent.clone(), Command::Get).await?.index;
-            let Some(level) = self.service.level_due() else { return Ok(index) };
+            let due =
+                self.service.raft().and_then(|raft| Some((raft, raft.replica().level_due()?)));
+            let Some((raft, level)) = due else { return Ok(index) };
             // A new cluster serves reads before its initial level is committed, so commit it now.
-            let raised = self.service.raise(Raise::FeatureLevel(level)).await;
+            let raised = raft.raise(Raise::FeatureLevel(level)).await;
             raised.map_err(|error| {
                 RequestError::Failed(format!("the cluster is starting: {error}"))
             })?;
             return Ok(self.service.submit(absent, Command::Get).await?.index);
         };
-        let collected = acceptors.service().submit(absent, Command::Get).await?.index;
+        let timeout = self.service.context().timeout();
+        let collected = acceptors.submit(absent, Command::Get, timeout).await?.index;
         Ok(collected.max(acceptors.configuration().index_floor()))
     }
 
@@ -83,7 +91,11 @@ impl Upgrader<'_> {
             Raise::FeatureLevel(level) if level > current => self.check_members(level).await?,
             _ => self.require(raise.level()).await?,
         }
-        let Some(acceptors) = self.acceptors else { return self.service.raise(raise).await };
+        if let Some(raft) = self.service.raft() {
+            return raft.raise(raise).await;
+        }
+        let acceptors =
+            self.acceptors.ok_or(RequestError::Failed("this node has no replica".into()))?;
         let Some(step) = acceptors.configuration().step_to_raise(raise) else { return Ok(()) };
         match acceptors.reconfigure(step).await {
             // Call all acceptors, so that any that missed the step record the new feature level.
@@ -126,7 +138,8 @@ impl Upgrader<'_> {
     fn peers(&self) -> Vec<Peer> {
         let Some(acceptors) = self.acceptors else {
             // Skip a sole member: it is this node, whose certificate may not let it call itself.
-            let members = self.service.members().filter(|members| members.len() > 1);
+            let members =
+                self.service.raft().map(RaftBackend::members).filter(|members| members.len() > 1);
             let members = members.into_iter().flatten();
             let peers = members.map(|member| Peer {
                 name: format!("member {}", member.id),

@@ -6,6 +6,8 @@ mod cluster_match;
 mod environment;
 mod exhaustive;
 mod hosts;
+#[path = "../it/support/plain_proposers.rs"]
+mod plain_proposers;
 mod raft;
 mod scripts;
 mod timing;

@@ -10,11 +10,10 @@
 //! | `v3` | etcd v3's decoding, keys, watches, leases, locks, logins and compaction |
 //! | `redis` | the queues of Redis requests, and the CASPaxos commands that they become |
 //! | `consensus` | passes requests to the consensus loop |
-//! | `limits` | client identity, admission control and memory budgets |
+//! | `clients` | who the clients are, their fair shares, and the audit log |
+//! | `limits` | admission control, and the account of memory, disk and quota |
+//! | `memory` | the memory budgets of requests, responses and events in transit |
 //! | `node` | the `Context`, and what a node knows about itself and its peers |
-//!
-//! Other crates import these modules from the crate's root, such as `handoff` for
-//! `consensus::handoff`.
 
 pub mod clients;
 pub mod consensus;
@@ -26,8 +25,7 @@ pub mod service;
 pub mod v2;
 pub mod v3;
 
-pub use consensus::local_view::{LocalView, MemberView};
 pub use limits::permit::Permit;
 pub use node::warning::RepeatedWarning;
-pub use service::{ChangeMembers, List, Service, Submit, shard_of};
+pub use service::{Backend, MemberView, RaftBackend, Service};
 pub use v3::{V3, v3_error};

@@ -5,10 +5,11 @@ use caspaxos::{
     AcceptorId, Collected, CommandId, Configuration, Epoch, Event, Fence, ReconfigurationError,
     Reply, StaleStore, Unidentified,
 };
-use health::status::{AcceptorLink, ProposerStatus};
+use health::status::{
+    AcceptorLink, CachedPromises, ProposerCounts, ProposerQueues, ProposerStatus,
+};
 use identity::ClusterId;
 use peer::CallId;
-use serde_json::json;
 use service::RepeatedWarning;
 
 use super::sweeps::Raised;
@@ -240,28 +241,33 @@ impl Handler<Describe> for Proposer {
             (id.to_string(), shown)
         });
         let load = self.core.load();
-        let counts = load.counts;
+        let caspaxos::Counts { phases, reads, accepts, one_round_accepts, conflicts, given_up } =
+            load.counts;
         let status = ProposerStatus {
-            cluster_id: json!(self.core.cluster()),
+            cluster_id: self.core.cluster().map(|id| id.to_string()),
             unidentified: self.unidentified.as_ref().map(|(why, _)| self.explain_unidentified(why)),
             ballot: self.core.last_ballot().to_string(),
-            age: json!(self.core.age()),
-            cached_promises: json!({ "keys": load.cached, "bytes": load.cached_bytes }),
-            queues: json!({ "keys": load.keys, "commands": load.commands, "backingOff": load.backing_off }),
+            age: self.core.age().0,
+            cached_promises: CachedPromises { keys: load.cached, bytes: load.cached_bytes },
+            queues: ProposerQueues {
+                keys: load.keys,
+                commands: load.commands,
+                backing_off: load.backing_off,
+            },
             round_trip_ms: load.round_trip.as_secs_f64() * 1000.0,
             acceptors: acceptors.collect(),
-            counts: json!({
-                "phases": counts.phases,
-                "reads": counts.reads,
-                "accepts": counts.accepts,
-                "oneRoundAccepts": counts.one_round_accepts,
-                "conflicts": counts.conflicts,
-                "givenUp": counts.given_up,
-            }),
-            ..ProposerStatus::default()
+            counts: ProposerCounts {
+                phases,
+                reads,
+                accepts,
+                one_round_accepts,
+                conflicts,
+                given_up,
+            },
+            shards: Vec::new(),
         };
         // Ignore the error if the caller has gone.
-        let _ = answer.send(json!(status));
+        let _ = answer.send(status);
     }
 }
 

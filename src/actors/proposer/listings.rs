@@ -6,10 +6,10 @@ use actix::{Context, Handler};
 use caspaxos::{AcceptorId, Call, Listing, ListingError, Observed, Reply};
 use kv::{KeyListing, RequestError, Scope};
 use peer::CallId;
+use service::Permit;
 use service::node::context::context;
-use service::{List, Permit};
 
-use super::messages::{ListNodes, ListingClient};
+use super::messages::{List, ListNodes, ListingClient};
 use super::{ListingInFlight, Proposer};
 
 /// The delay before restarting a listing to which too few acceptors have responded.

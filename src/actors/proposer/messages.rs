@@ -7,7 +7,7 @@ use std::time::Duration;
 use actix::Message;
 use caspaxos::{Countdown, Lease, Leases, ObserverSettings};
 use kv::v2::{Failure, Indexed, Node, Ttl, Watch};
-use kv::{Key, KeyListing, KeyResponse, RequestError};
+use kv::{Key, KeyListing, KeyResponse, RequestError, Scope};
 use peer::CountdownPage;
 use service::Permit;
 use service::consensus::handoff::Inbox;
@@ -16,10 +16,11 @@ use service::redis::registers::Operation;
 use service::v2::subscription::Sink;
 use tokio::sync::oneshot;
 
-/// A command that may set a TTL, and whose client wants to know the key's TTL.
+/// A client's operation on one key. If its client disconnects, a write may still take effect but is
+/// not retried.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct SubmitTimed {
+pub(crate) struct Submit {
     pub key: Key,
     pub(crate) operation: Operation,
     pub timeout: Duration,
@@ -35,7 +36,23 @@ pub(crate) struct SubmitTimed {
 /// Makes a proposer take commands from this inbox.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct OpenInbox<T: Send + 'static>(pub Inbox<T>);
+pub(crate) struct OpenInbox(pub Inbox<Submit>);
+
+/// Asks a proposer to list keys.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) struct List {
+    /// The prefix of the keys to list.
+    pub prefix: String,
+    /// Whether to return every record, or only check that one exists.
+    pub scope: Scope,
+    /// How long the listing may go without progress before it fails.
+    pub timeout: Duration,
+    /// Receives the listed records, or the reason why the listing failed.
+    pub answer: oneshot::Sender<Result<KeyListing, RequestError>>,
+    /// Counts the listing against the limit on work in flight, until it has a response.
+    pub permit: Permit,
+}
 
 /// The expiry state that the first shard, which times all TTLs, shares with other threads.
 #[derive(Default)]

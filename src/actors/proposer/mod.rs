@@ -45,13 +45,8 @@ use super::admin::{ConfigurationKeeper, Follow, MAX_TRANSFER_TIME, ProposerView}
 /// counter by which a store that was restored from an older copy is detected.
 const MARK_EVERY: Duration = Duration::from_secs(1);
 
-enum Responder {
-    Plain(oneshot::Sender<Result<KeyResponse, RequestError>>),
-    Timed(oneshot::Sender<Result<(KeyResponse, Leases), RequestError>>),
-}
-
 struct Client {
-    answer: Responder,
+    answer: oneshot::Sender<Result<(KeyResponse, Leases), RequestError>>,
     /// Held until the command is answered.
     _permit: Option<Permit>,
     /// For a write: its key and when it arrived. It is withdrawn if its client disconnects or the
@@ -296,10 +291,9 @@ impl Proposer {
 
     fn respond(&mut self, id: CommandId, result: Result<Outcome, Failure>) {
         let (result, leases) = (self.answer(result), self.core.take_leases(id));
-        match self.clients.remove(&id).map(|client| client.answer) {
-            Some(Responder::Plain(to)) => drop(to.send(result)),
-            Some(Responder::Timed(to)) => drop(to.send(result.map(|it| (it, leases)))),
-            None => {}
+        if let Some(client) = self.clients.remove(&id) {
+            // The client may have gone.
+            let _ = client.answer.send(result.map(|it| (it, leases)));
         }
     }
 

@@ -1,10 +1,10 @@
 //! Notifies a node's proposers of the calls that other nodes make to its acceptor, so that they
 //! learn early when a rival's ballot has preempted theirs.
 
+use super::shards::shard_of;
 use actix::{Addr, Context, Handler, Message};
 use caspaxos::{Ballot, Call, RegisterRequest, Request};
 use kv::Key;
-use service::shard_of;
 
 use super::Proposer;
 

@@ -1,6 +1,7 @@
 //! The client's side of a command on one key: it builds the command, hands it to the key's
 //! proposer and turns the outcome into a node or an event. All of it runs on the caller's thread.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -14,12 +15,10 @@ use service::consensus::handoff::Handoff;
 use service::limits::admission::Admission;
 use service::node::context::context;
 use service::redis::registers::Operation;
-use service::shard_of;
 use tokio::sync::oneshot;
 
 use super::Proposer;
-use super::commands::ClientCommand;
-use super::messages::{OpenInbox, Overdue, Published, Remaining, SubmitTimed, TimeLeases};
+use super::messages::{OpenInbox, Overdue, Published, Remaining, Submit, TimeLeases};
 
 pub(crate) const STOPPED: &str = "the node stopped before the request finished";
 
@@ -35,7 +34,7 @@ const MAX_DELAY_MS: u64 = 100;
 pub(crate) struct Shards<'a> {
     pub proposers: &'a [Addr<Proposer>],
     /// One batching queue to each proposer. If this is empty, commands go to their mailboxes.
-    pub handoffs: &'a [Handoff<SubmitTimed>],
+    pub handoffs: &'a [Handoff<Submit>],
     /// The first shard's expiry state; `None` unless the commands come from clients.
     pub(crate) published: Option<&'a Published>,
 }
@@ -46,8 +45,13 @@ impl<'a> Shards<'a> {
         Shards { proposers, handoffs: &[], published: None }
     }
 
+    /// Only the first shard, whose state the node's `ProposerView` shows.
+    pub(crate) fn first(self) -> Self {
+        Shards { proposers: &self.proposers[..1], ..self }
+    }
+
     /// Opens a new batching queue to each proposer.
-    pub(crate) fn open_inboxes<C: ClientCommand>(self) -> Vec<Handoff<C>> {
+    pub(crate) fn open_inboxes(self) -> Vec<Handoff<Submit>> {
         handoff::attach();
         let open = |proposer: &Addr<Proposer>| {
             let (handoff, inbox) = handoff::channel();
@@ -66,21 +70,22 @@ impl<'a> Shards<'a> {
         operation: Operation,
         admission: Option<&Admission>,
     ) -> Result<(KeyResponse, Leases), RequestError> {
-        let is_read = matches!(&operation, Operation::Command(it, ..) if it.is_read());
-        let stopped = if is_read { RequestError::Stopped } else { RequestError::Unknown };
+        let stopped =
+            if operation.is_read() { RequestError::Stopped } else { RequestError::Unknown };
         let mut timeout = admission.map_or(context().timeout(), |admission| admission.timeout);
         let permit = admission.map(|admission| admission.permit.clone());
         let (answer, result) = oneshot::channel();
         let shard = shard_of(&key, self.proposers.len());
-        let untimed = (shard > 0).then(|| key.clone());
+        let is_untimed = shard > 0 && !matches!(operation, Operation::Plain(_));
+        let untimed = is_untimed.then(|| key.clone());
         let mut overdue = Vec::new();
-        if shard > 0 && self.published.is_some_and(|it| it.expires_soon.load(Ordering::Relaxed)) {
+        if is_untimed && self.published.is_some_and(|it| it.expires_soon.load(Ordering::Relaxed)) {
             let asked = Box::pin(self.ask_first(|answer| Overdue { key: key.clone(), answer }));
             let began = tokio::time::Instant::now();
             overdue = asked.await?;
             timeout = timeout.saturating_sub(began.elapsed());
         }
-        let command = SubmitTimed { key, operation, timeout, answer, permit, overdue };
+        let command = Submit { key, operation, timeout, answer, permit, overdue };
         let result = match self.handoffs.get(shard) {
             Some(handoff) => {
                 handoff.send(command);
@@ -173,4 +178,14 @@ impl<'a> Shards<'a> {
 pub(crate) fn key_of(write: &Write) -> Result<Key, Error> {
     let key = Key::try_from(write.name.as_str());
     key.map_err(|why| Error::new(ErrorCode::InvalidField, why.to_string(), 0))
+}
+
+/// Returns the index of the shard that serves `key`, out of `shards`.
+pub(crate) fn shard_of(key: &Key, shards: usize) -> usize {
+    if shards == 1 {
+        return 0;
+    }
+    let mut hasher = DefaultHasher::new();
+    key.hash(&mut hasher);
+    (hasher.finish() % shards as u64) as usize
 }

@@ -9,12 +9,12 @@ use std::time::Duration;
 use actix::{Actor, AsyncContext, Context, Handler, ResponseFuture, StreamHandler, WrapFuture};
 use peer::ServeReplica;
 use raft::Reply;
+use service::Service;
 use service::consensus::handoff::Inbox;
-use service::consensus::raft_loop::{Request, name_silent};
+use service::consensus::raft_loop::Request;
 use service::consensus::{handoff, raft_loop};
 use service::node::context::context;
 use service::v3::Renew;
-use service::{ChangeMembers, List, Service};
 use tokio::time::Instant;
 
 /// The actor that passes requests to a node's Raft replica.
@@ -65,40 +65,6 @@ impl StreamHandler<Vec<Request>> for Replica {
 impl StreamHandler<Vec<Renew>> for Replica {
     fn handle(&mut self, renewals: Vec<Renew>, _: &mut Context<Self>) {
         renewals.into_iter().for_each(|renew| _ = actix::spawn(renew.run()));
-    }
-}
-
-impl Handler<List> for Replica {
-    type Result = ();
-
-    fn handle(&mut self, message: List, _: &mut Context<Self>) {
-        let replica = self.0.clone();
-        actix::spawn(async move {
-            let List { prefix, scope, timeout, answer, permit } = message;
-            if let Err(refusal) = replica.catch_up(deadline(timeout)).await {
-                let _ = answer.send(Err(name_silent(&replica, refusal)));
-                return;
-            }
-            let state = replica.state().clone();
-            // A listing may read a lot of data, so keep it off the event loop.
-            tokio::task::spawn_blocking(move || {
-                let _ = answer.send(state.list(&prefix, scope));
-                drop(permit);
-            });
-        });
-    }
-}
-
-impl Handler<ChangeMembers> for Replica {
-    type Result = ();
-
-    fn handle(&mut self, message: ChangeMembers, _: &mut Context<Self>) {
-        let replica = self.0.clone();
-        actix::spawn(async move {
-            let ChangeMembers { change, timeout, answer, permit } = message;
-            let _ = answer.send(replica.change(change, deadline(timeout)).await);
-            drop(permit);
-        });
     }
 }
 

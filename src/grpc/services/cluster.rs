@@ -32,7 +32,7 @@ pub async fn list(call: Call, request: MemberListRequest) -> Result<MemberListRe
 pub async fn add(call: Call, request: MemberAddRequest) -> Result<MemberAddResponse> {
     let urls = checked_urls(&request.peer_ur_ls)?;
     let peer_url = urls[0].clone();
-    let may_add = call.state().service.may_add_member();
+    let may_add = (call.raft().before_adding)();
     may_add.map_err(|why| Error::new(Code::FailedPrecondition, why))?;
     let admission = if request.is_learner { Admission::Learner } else { Admission::Voter };
     let check = |members: &Members| {
@@ -127,7 +127,7 @@ pub async fn promote(
 }
 
 async fn change(call: &Call, change: MemberChange) -> Result<(), ChangeError> {
-    call.state().service.change_members(change).await.expect("v3 runs on Raft").map(drop)
+    call.raft().change_members(change).await.map(drop)
 }
 
 /// Submits a membership change, which runs to its end even if the client disconnects.

@@ -132,7 +132,7 @@ pub async fn nodes(state: State) -> HttpResponse {
         }
     });
     let mut each: Vec<Value> = join_all(each).await;
-    let members = state.service.members().unwrap_or_default().into_iter();
+    let members = state.members().unwrap_or_default().into_iter();
     each.extend(members.filter(|it| it.name.is_empty()).map(|it| {
         json!({ "node": format!("{:x}", it.id), "url": it.peer_url, "error": "added, but not started" })
     }));

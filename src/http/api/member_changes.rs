@@ -23,7 +23,7 @@ struct Addresses {
 
 /// Handles every request below `/v2/members`, except reads of the member list and the leader.
 pub async fn change(request: HttpRequest, payload: web::Payload, state: State) -> HttpResponse {
-    if !state.service.can_change_members() {
+    if state.service.raft().is_none() {
         let cause = "a CASPaxos cluster changes its members with `gryadkactl acceptors`";
         let error = EtcdError::Unsupported { allowed: "GET, HEAD", cause };
         return ResponseBuilder::new(&state.cluster_id).error(&error);
@@ -53,7 +53,7 @@ async fn handle(request: &HttpRequest, payload: web::Payload, state: &ClientStat
         (_, None) => return Err(ApiError::MethodNotAllowed("GET, HEAD, POST")),
         (_, Some(_)) => return Err(ApiError::MethodNotAllowed("PUT, DELETE")),
     };
-    state.service.change_members(change).await.ok_or_else(not_here)??;
+    state.service.raft().ok_or_else(not_here)?.change_members(change).await?;
     Ok(with_cluster(HttpResponse::NoContent(), &state.cluster_id).finish())
 }
 
@@ -66,12 +66,12 @@ async fn add(state: &ClientState, peer_url: String) -> ApiResult {
 pub async fn add_member(state: &ClientState, peer_url: String) -> ApiResult<MemberView> {
     // Make a linearizable read, so that this node knows every earlier member.
     state.upgrader().index().await?;
-    let members = state.service.members().unwrap_or_default();
-    let retired = state.service.replica_status().unwrap_or_default().retired;
+    let members = state.members().unwrap_or_default();
+    let retired = state.replica_status().unwrap_or_default().retired;
     let used: Vec<ReplicaId> = members.iter().map(|member| member.id).chain(retired).collect();
     let id = state.new_member_id(|id| used.contains(&id));
     let change = MemberChange::Add { id, peer_url: peer_url.clone() };
-    let changed = state.service.change_members(change).await.ok_or_else(not_here)??;
+    let changed = state.service.raft().ok_or_else(not_here)?.change_members(change).await?;
     let (name, is_voter) = (String::new(), changed == Changed::Done);
     Ok(MemberView { id, name, peer_url, client_url: None, is_voter, is_leader: false })
 }

@@ -78,8 +78,7 @@ pub async fn remove(
 }
 
 async fn change(change: MemberChange, id: ReplicaId, state: &ClientState) -> ApiResult {
-    let Some(result) = state.service.change_members(change).await else { return Err(not_here()) };
-    Ok(match result? {
+    Ok(match state.service.raft().ok_or_else(not_here)?.change_members(change).await? {
         Changed::Done => HttpResponse::NoContent().finish(),
         Changed::Learner { why } => {
             HttpResponse::Accepted().json(json!({ "id": id, "state": "learner", "reason": why }))
@@ -99,7 +98,7 @@ fn member_id(name: &str) -> ApiResult<ReplicaId> {
 
 /// `GET /v2/members`: the Raft members or, on CASPaxos, the nodes that serve clients.
 pub async fn all(state: State) -> HttpResponse {
-    let members = match state.service.members() {
+    let members = match state.members() {
         Some(members) => members.into_iter().map(Member::from).collect(),
         None => client_urls(&state).into_iter().map(proposer).collect(),
     };
@@ -115,7 +114,7 @@ fn proposer((name, url): (String, String)) -> Member {
 /// `GET /v2/members/leader`: the Raft leader. It fails during an election, and on CASPaxos.
 pub async fn leader(request: HttpRequest, state: State) -> HttpResponse {
     let leader = check_read(&request).and_then(|()| {
-        let members = state.service.members().ok_or_else(leaderless)?;
+        let members = state.members().ok_or_else(leaderless)?;
         let leader = members.into_iter().find(|member| member.is_leader);
         // The same message as etcd's.
         Ok(leader.ok_or_else(|| RequestError::Failed("During election".into()))?)
@@ -135,7 +134,7 @@ pub async fn machines(request: HttpRequest, state: State) -> HttpResponse {
 
 /// The nodes' client URLs, by node name.
 pub fn client_urls(state: &ClientState) -> BTreeMap<String, String> {
-    match state.service.members() {
+    match state.members() {
         Some(members) => {
             let urls = members.into_iter().map(|member| Some((member.name, member.client_url?)));
             urls.flatten().collect()

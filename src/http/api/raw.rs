@@ -28,7 +28,7 @@ const DIFFERENT: &str = "the key has a different value or ETag";
 pub async fn key(request: HttpRequest, payload: web::Payload, state: State) -> ApiResult {
     let path = request.uri().path();
     let name = body::decode_path(path.strip_prefix('/').unwrap_or(path))?;
-    let can_change_members = state.service.can_change_members();
+    let can_change_members = state.service.raft().is_some();
     match *request.method() {
         Method::GET | Method::HEAD if name.is_empty() => Err(ApiError::NotFound(GUIDE.into())),
         Method::GET | Method::HEAD => {

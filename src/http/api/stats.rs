@@ -36,7 +36,7 @@ pub async fn leader(request: HttpRequest, state: State) -> HttpResponse {
         return HttpResponse::Forbidden().json(json!({ "message": "not current leader" }));
     }
     let stats = replica.map(|replica| {
-        let members = state.service.members().into_iter().flatten();
+        let members = state.members().into_iter().flatten();
         let followers = members.filter(|member| replica.id != Some(member.id)).map(|member| {
             let round_trip_ms =
                 replica.contacts.get(&member.id.to_string()).map(|it| it.round_trip_ms);
@@ -59,7 +59,7 @@ pub async fn store(request: HttpRequest, state: State) -> HttpResponse {
 
 fn replica(request: &HttpRequest, state: &ClientState) -> ApiResult<ReplicaStatus> {
     check_read(request)?;
-    state.service.replica_status().ok_or_else(leaderless)
+    state.replica_status().ok_or_else(leaderless)
 }
 
 fn hexadecimal(id: Option<u64>) -> String {

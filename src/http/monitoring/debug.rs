@@ -6,10 +6,11 @@ use std::time::Duration;
 use actix_web::{HttpResponse, web};
 use etcd_proto::AlarmType;
 use health::status::{
-    Alarms, Capacity, DiskStatus, NodeStatus, Progress, Redundancy, Repair, ReplicaStatus,
+    Alarms, Capacity, DiskStatus, MemberIndices, NodeStatus, Progress, Redundancy, Repair,
     V3Status, read,
 };
-use kv::{Consistency, KeyListing};
+use kv::{Consistency, KeyListing, RequestError};
+use raft::StateHash;
 use serde_json::{Map, Value, json};
 use service::V3;
 use service::node::context::context;
@@ -101,20 +102,20 @@ async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStat
     let mut all = NodeStatus {
         node: state.node.clone(),
         cluster: state.cluster.clone(),
-        protocol: json!(state.protocol),
+        protocol: state.protocol.to_string(),
         release: env!("CARGO_PKG_VERSION").into(),
         uptime_seconds: Some(state.metrics.age().as_secs()),
         processor_seconds: processor_time().as_secs_f64(),
         killed: state.chaos.is_cut(),
         chaos_in_force: state.chaos.is_in_force(),
         restoring: state.is_restoring(),
-        under_way: state.service.under_way(),
+        in_flight: state.service.in_flight(),
         address_problems: net::dns::problems(),
         clock_lead_ms: context().clocks.leads(state.etcd().is_etcd),
         memory: context().memory().describe(),
         disk: describe_disk(state),
         memory_use: context().accountant.describe(),
-        room: describe_room(state),
+        capacity: describe_capacity(state),
         redundancy,
         repair: scrub::describe(state.service.v3().as_ref()),
         v3: state.service.v3().map(|v3| describe_v3(&v3, state)),
@@ -122,9 +123,9 @@ async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStat
     };
     all.health = Some(state.observe_health(all.redundancy.as_ref()).await);
     if let Ok(Some((matrix, _))) = state.chaos.matrix() {
-        all.other.insert("conn_mat".into(), json!(matrix.drop));
-        all.other.insert("delay_mat".into(), json!(matrix.delay));
-        all.other.insert("matrixVersion".into(), matrix.version.into());
+        all.drop_matrix = Some(json!(matrix.drop));
+        all.delay_matrix = Some(json!(matrix.delay));
+        all.matrix_version = Some(matrix.version);
     }
     match &state.configuration {
         Configurations::Acceptors { acceptors, collector } => {
@@ -134,8 +135,8 @@ async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStat
             let former = acceptors.former_hosts();
             all.address_problems.retain(|it| !it.split(' ').any(|word| former.contains(word)));
             all.configuration = configuration::describe(acceptors);
-            all.other.insert("collector".into(), json!(collector.status()));
-            all.proposer = read(&acceptors.describe().await.unwrap_or_default());
+            all.collector = Some(collector.status());
+            all.proposer = acceptors.describe().await.unwrap_or_default();
         }
         Configurations::Fixed(configuration) => {
             all.configuration = configuration.clone();
@@ -150,7 +151,7 @@ async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStat
     all
 }
 
-fn describe_room(state: &ClientState) -> Capacity {
+fn describe_capacity(state: &ClientState) -> Capacity {
     let in_quota = |v3: V3| Some(v3.quota_bytes()?.saturating_sub(v3.status().size_bytes));
     Capacity {
         memory_bytes: context().accountant.account().memory_room_bytes(),
@@ -175,16 +176,6 @@ fn describe_v3(v3: &V3, state: &ClientState) -> V3Status {
     let status = v3.status();
     let (allocated_bytes, size_bytes) = v3.reported_sizes();
     let is_active = |kind| v3.alarms().iter().any(|it| it.alarm() == kind);
-    let other = json!({
-        "allocatedBytes": allocated_bytes,
-        "isLearner": v3.replica().state().members().is_learner(v3.header(0).member_id),
-        "authRevision": v3.auth().revision(),
-        "versions": status.versions,
-        "expiredLeases": status.expired_leases,
-        "puts": status.puts,
-        "deletes": status.deletes,
-        "txns": status.txns,
-    });
     V3Status {
         revision: Some(status.revision),
         compacted_revision: Some(status.compacted.max(0)),
@@ -200,7 +191,14 @@ fn describe_v3(v3: &V3, state: &ClientState) -> V3Status {
             nospace: is_active(AlarmType::Nospace),
             corrupt: is_active(AlarmType::Corrupt),
         },
-        other: read(&other),
+        allocated_bytes,
+        is_learner: v3.replica().state().members().is_learner(v3.header(0).member_id),
+        auth_revision: v3.auth().revision(),
+        versions: status.versions,
+        expired_leases: status.expired_leases,
+        puts: status.puts,
+        deletes: status.deletes,
+        txns: status.txns,
     }
 }
 
@@ -213,39 +211,44 @@ fn processor_time() -> Duration {
 /// Adds the replica's status. A leader also reports `matchIndex` and `nextIndex`, named as in the
 /// Raft paper. Other replicas do not know those, and name the leader instead.
 fn add_replica(all: &mut NodeStatus, state: &ClientState) {
-    let members = state.service.members().unwrap_or_default();
+    let members = state.members().unwrap_or_default();
     let named = members.iter().filter(|it| !it.name.is_empty());
     all.member_names = Some(named.map(|it| (it.id.to_string(), it.name.clone())).collect());
-    let Some(body) = state.service.state() else { return };
-    let replica: ReplicaStatus = read(&body);
+    let Some(replica) = state.replica_status() else { return };
     let leader = members.into_iter().find(|it| it.is_leader).map(|it| it.name);
     let indices = |index: fn(&Progress) -> Option<u64>| match &leader {
         _ if replica.leader == replica.id => {
-            Value::from_iter(replica.replication.iter().flatten().map(|(id, it)| (id, index(it))))
+            let members = replica.replication.iter().flatten();
+            MemberIndices::Known(members.map(|(id, it)| (id.clone(), index(it))).collect())
         }
-        Some(name) => format!("{name} leads: ask its admin listener").into(),
-        None => "no leader is known here; ask again, or another node".into(),
+        Some(name) => MemberIndices::Unknown(format!("{name} leads: ask its admin listener")),
+        None => {
+            MemberIndices::Unknown("no leader is known here; ask again, or another node".into())
+        }
     };
-    all.other.insert("matchIndex".into(), indices(|it| it.match_index));
-    all.other.insert("nextIndex".into(), indices(|it| Some(it.next_index)));
+    all.match_index = Some(indices(|it| it.match_index));
+    all.next_index = Some(indices(|it| Some(it.next_index)));
     all.leader_name = Some(leader);
-    // A third-party `LocalView` may return any JSON, which is passed through unchanged.
-    match json!(replica) == body {
-        true => all.replica = replica,
-        false => all.other.append(&mut read(&body)),
-    }
+    all.replica = replica;
 }
 
 /// `GET /raft`: the state of the replica.
 pub async fn replica(state: State) -> ApiResult {
-    let shown = state.service.state().ok_or(ApiError::NotFound(NO_REPLICA.into()))?;
-    Ok(HttpResponse::Ok().json(shown))
+    let shown = state.replica_status().ok_or(ApiError::NotFound(NO_REPLICA.into()))?;
+    Ok(HttpResponse::Ok().json(json!(shown)))
 }
 
 /// `GET /raft/hash`: a hash of the replica's keys.
 pub async fn replica_hash(state: State) -> ApiResult {
-    let hash = state.service.hash().await.ok_or(ApiError::NotFound(NO_REPLICA.into()))?;
-    Ok(HttpResponse::Ok().json(hash?))
+    let raft = state.service.raft().ok_or(ApiError::NotFound(NO_REPLICA.into()))?;
+    let hash = raft.scan(|state| state.hash().map_err(|it| RequestError::Failed(it.to_string())));
+    let StateHash { applied, keys, hash } = hash.await?;
+    Ok(HttpResponse::Ok().json(json!({
+        "appliedIndex": applied.index(),
+        "changes": applied.changes,
+        "keys": keys,
+        "hash": format!("{hash:016x}"),
+    })))
 }
 
 #[cfg(test)]

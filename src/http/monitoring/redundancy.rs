@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use caspaxos::AcceptorStatus;
 use futures::future::join_all;
-use health::status::{AcceptorLink, Member, ProposerStatus, Redundancy, ReplicaStatus, read};
+use health::status::{AcceptorLink, Member, Redundancy, ReplicaStatus};
 use identity::ClusterId;
 use kv::SILENT;
 use service::node::context::context;
@@ -24,7 +24,7 @@ const UNREACHABLE: &str = "unreachable";
 pub async fn measure(state: &ClientState) -> Option<Redundancy> {
     match state.acceptors() {
         Some(acceptors) => of_acceptors(acceptors, state.cluster_id.get()).await,
-        None => of_replicas(&state.service.replica_status()?),
+        None => of_replicas(&state.replica_status()?),
     }
 }
 
@@ -35,7 +35,7 @@ async fn of_acceptors(admin: &AcceptorAdmin, cluster: Option<ClusterId>) -> Opti
         (id.to_string(), timeout(limit, admin.status(id.clone(), None)).await.ok().flatten())
     });
     let statuses = join_all(probes).await;
-    let proposer: ProposerStatus = read(&admin.describe().await?);
+    let proposer = admin.describe().await?;
     let full = admin.obstacles().await?.full_acceptors;
     let members = statuses.into_iter().map(|(id, status)| {
         let link = proposer.acceptors.get(&id).cloned().unwrap_or_default();
@@ -149,7 +149,8 @@ mod tests {
             (json!([[2, 3]]), None),
         ] {
             replica["voterSets"] = sets;
-            let found = of_replicas(&read(&replica)).and_then(|found| found.fault_tolerance);
+            let found = of_replicas(&health::status::read(&replica))
+                .and_then(|found| found.fault_tolerance);
             assert_eq!(found, expected, "{}", replica["voterSets"]);
         }
     }

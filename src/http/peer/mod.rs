@@ -13,6 +13,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use crate::actors::proposer::shards::shard_of;
 use actix::Recipient;
 use actix_web::http::StatusCode;
 use actix_web::http::header::HeaderName;
@@ -32,7 +33,6 @@ use raft::{Message, ReplicaId};
 use service::clients::{Grant, Holder};
 use service::node::clocks;
 use service::node::context::context;
-use service::shard_of;
 use storage::Disk;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::task::spawn_local;

@@ -15,7 +15,8 @@ use config::{Deployment, TlsFiles, Users};
 use net::tls::{Files, Purpose, Tls};
 use prometheus::{IntGauge, register_int_gauge};
 use raft::Replica;
-use service::Service;
+use service::{Backend, Service};
+use std::sync::Arc;
 use tokio::signal::unix::Signal;
 use users::SharedUsers;
 
@@ -200,7 +201,9 @@ impl Security {
         if replica.has_other_members().await {
             check().map_err(unusable)?;
         }
-        service.check_before_adding_members(check);
+        if let Backend::Raft(raft) = &mut service.backend {
+            raft.before_adding = Arc::new(check);
+        }
         Ok(())
     }
 

@@ -24,10 +24,12 @@ use caspaxos::{
     RegisterRequest, Reply, Request, UnsafeConfiguration,
 };
 use futures::stream::{FuturesUnordered, StreamExt, TryStreamExt};
-use kv::{Command, Key, Record, RequestError};
+use health::status::ProposerStatus;
+use kv::{Command, Key, KeyResponse, Record, RequestError, Submission};
 use serde::Serialize;
-use service::Service;
+use service::limits::admission::Admitter;
 use service::node::context::context;
+use service::redis::registers::Operation;
 use tokio::sync::oneshot;
 
 use super::Location;
@@ -44,7 +46,7 @@ pub struct AcceptorAdmin {
     /// The proposer's shards. The first one executes administrative requests.
     shards: Vec<Addr<Proposer>>,
     view: Arc<ProposerView>,
-    service: Service,
+    admitter: Arc<Admitter>,
     /// Every address in the deployment file, of peers and of acceptors, for `known_addresses`.
     deployed: Arc<[AcceptorAddress]>,
     /// The address of each initial acceptor in the deployment file. It overrides the address that
@@ -124,22 +126,20 @@ impl AcceptorAdmin {
     const PAGE_BYTES: u32 = 64 << 10;
 
     /// Creates a handle on a node's proposer shards, of which there must be at least one. `view`
-    /// belongs to the first shard, and `service` covers all of them. `proposer` and `deployed` are
-    /// the proposer ID and the addresses in the deployment file.
+    /// belongs to the first shard. `proposer` and `deployed` are the proposer ID
+    /// and the addresses in the deployment file.
     pub fn new(
         proposer: ProposerId,
         shards: Vec<Addr<Proposer>>,
         view: Arc<ProposerView>,
-        service: Service,
+        admitter: Arc<Admitter>,
         deployed: Vec<AcceptorAddress>,
     ) -> Self {
-        // Use only the first shard, so that rescans read under the configuration that `view` shows.
-        let service = service.through(shards[0].clone().recipient());
         AcceptorAdmin {
             proposer,
             shards,
             view,
-            service,
+            admitter,
             deployed: deployed.into(),
             initial: Arc::default(),
             rewrites: false,
@@ -157,11 +157,6 @@ impl AcceptorAdmin {
     /// Where an acceptor is. The deployment file overrides the configuration.
     pub(crate) fn location(&self, now: &Configuration, id: &AcceptorId) -> Option<Location> {
         self.deployed_address(id).or(now.addresses.get(id))?.0.parse().ok()
-    }
-
-    /// Returns a service that uses only the first shard, whose state `configuration` reports.
-    pub(super) fn service(&self) -> &Service {
-        &self.service
     }
 
     /// The proposer's ID.
@@ -327,10 +322,22 @@ impl AcceptorAdmin {
         Ok(Rescanned { rescanned, config_version, after })
     }
 
+    /// Runs a command on the first shard, so under the configuration that this handle shows.
+    pub(super) async fn submit(
+        &self,
+        key: Key,
+        command: impl Into<Submission>,
+        timeout: Duration,
+    ) -> Result<KeyResponse, RequestError> {
+        let submission = command.into();
+        let admission = self.admitter.admit_within(submission.size_bytes(), timeout).await?;
+        let operation = Operation::Plain(submission);
+        Ok(self.shards().first().submit(key, operation, Some(&admission)).await?.0)
+    }
+
     async fn read_all(&self, keys: Vec<Key>) -> Result<Vec<(Key, Record)>, RescanError> {
         let reads = keys.into_iter().map(async |key| {
-            let submit =
-                |command| self.service.submit_within(key.clone(), command, Self::KEY_TIMEOUT);
+            let submit = |command| self.submit(key.clone(), command, Self::KEY_TIMEOUT);
             // Fall back to a read if the rewrite fails, as during a restore. A read is enough for
             // safety.
             if self.rewrites
@@ -376,9 +383,9 @@ impl AcceptorAdmin {
         Ok((keys, end))
     }
 
-    /// Describes the first shard's state as JSON. If there are several shards, `shards` lists all
+    /// Describes the first shard's state. If there are several shards, `shards` lists all
     /// of them. Returns `None` if the proposer has stopped.
-    pub async fn describe(&self) -> Option<serde_json::Value> {
+    pub async fn describe(&self) -> Option<ProposerStatus> {
         let mut each = Vec::new();
         for shard in &self.shards {
             let (answer, description) = oneshot::channel();
@@ -387,7 +394,7 @@ impl AcceptorAdmin {
         }
         let mut shown = each[0].clone();
         if each.len() > 1 {
-            shown["shards"] = each.into();
+            shown.shards = each;
         }
         Some(shown)
     }

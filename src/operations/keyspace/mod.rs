@@ -16,8 +16,9 @@ use kv::v2::{
     Action, Error, ErrorCode, Event, Failure, Indexed, Listing, Node, Operation, Page, PageRequest,
     Watch, Write,
 };
-use kv::{Command, Consistency, Key, KeyResponse, RequestError, Verdict};
+use kv::{Command, Consistency, Key, KeyListing, KeyResponse, RequestError, Scope, Verdict};
 use os::spawn_background;
+use service::clients;
 use service::consensus::handoff::Handoff;
 use service::limits::admission::Admission;
 use service::node::context::context;
@@ -25,10 +26,9 @@ use service::redis::registers;
 use service::redis::registers::Proposers;
 use service::v2::keyspace::{Keyspace, Reply, TtlCounts};
 use service::v2::subscription::Sink;
-use service::{Submit, clients};
 
 use crate::actors::proposer::messages::{
-    ListNodes, Published, StartObserving, StartWatch, SubmitTimed,
+    List, ListNodes, Published, StartObserving, StartWatch, Submit,
 };
 use crate::actors::proposer::shards::{STOPPED, Shards, key_of};
 use crate::operations::acceptor_admin::AcceptorAdmin;
@@ -39,9 +39,9 @@ const CONCURRENT_LOADS: usize = 512;
 
 /// The keys of a CASPaxos cluster, through the proposers of this node.
 #[derive(Clone)]
-pub(crate) struct ProposerKeyspace {
+pub struct ProposerKeyspace {
     acceptors: AcceptorAdmin,
-    handoffs: Arc<[Handoff<SubmitTimed>]>,
+    handoffs: Arc<[Handoff<Submit>]>,
     published: Arc<Published>,
 }
 
@@ -58,11 +58,6 @@ impl ProposerKeyspace {
         shards[0].do_send(StartObserving { settings, own_acceptor, published: published.clone() });
         let handoffs = acceptors.shards().open_inboxes().into();
         ProposerKeyspace { acceptors, handoffs, published }
-    }
-
-    /// Returns a queue into each proposer shard, for commands that are submitted to it directly.
-    pub fn open_inboxes(&self) -> Vec<Handoff<Submit>> {
-        self.shards().open_inboxes()
     }
 
     fn shards(&self) -> Shards<'_> {
@@ -227,6 +222,17 @@ impl Keyspace for ProposerKeyspace {
         })
     }
 
+    fn list_records(
+        &self,
+        prefix: String,
+        scope: Scope,
+        _: Consistency,
+        Admission { timeout, permit, .. }: Admission,
+    ) -> LocalBoxFuture<'_, Result<KeyListing, RequestError>> {
+        let list = move |answer| List { prefix, scope, timeout, answer, permit };
+        Box::pin(async move { self.shards().ask_first(list).await? })
+    }
+
     fn page(&self, request: PageRequest, _: Consistency, admission: Admission) -> Reply<'_, Page> {
         Box::pin(async move {
             let _admission = admission;
@@ -265,8 +271,7 @@ impl Proposers for ProposerKeyspace {
         Box::pin(async {
             let absent = Key::try_from("\0absent").expect("a constant");
             // Read through the first shard, because only that one updates the shared state.
-            let first = Shards { proposers: &self.shards().proposers[..1], ..self.shards() };
-            first.submit(absent, Command::Get.into(), None).await.map(drop)
+            self.shards().first().submit(absent, Command::Get.into(), None).await.map(drop)
         })
     }
 

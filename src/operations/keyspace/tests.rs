@@ -5,6 +5,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::actors::proposer::shards::shard_of;
 use actix::Arbiter;
 use caspaxos::{AcceptorId, Configuration, Epoch, MemoryAcceptor, Settings};
 use futures::poll;
@@ -16,8 +17,10 @@ use peer::{AcceptorDestination, AcceptorRoute};
 use redis_commands::Lifetime::{Keep, Millis, Permanent};
 use redis_commands::Write::{Delete, Renew, Set};
 use redis_commands::{Action, Reply, Request, Session, State, Swap};
+use service::limits::admission::Admitter;
+use service::node::context::context;
 use service::redis::RedisQueues;
-use service::{Service, shard_of};
+use service::{Backend, Service};
 use tokio::time::timeout;
 
 use crate::actors::{Acceptor, LinkTo, Proposer, ProposerView};
@@ -55,12 +58,10 @@ fn start(level: u8) -> (Service, AcceptorAdmin) {
         });
         Proposer::start_on(&Arbiter::current(), name, view, None, link_to, Settings::default())
     });
-    let submit = shards.iter().map(|shard| shard.clone().recipient()).collect();
-    let service = Service::new(submit, shards[0].clone().recipient());
-    let admin = AcceptorAdmin::new(name, shards.into(), views[0].clone(), service.clone(), vec![]);
+    let admitter = Admitter::new(context());
+    let admin = AcceptorAdmin::new(name, shards.into(), views[0].clone(), admitter.clone(), vec![]);
     let keyspace = ProposerKeyspace::start(admin.clone(), Some("a1".into()));
-    let handoffs = keyspace.open_inboxes();
-    (service.with_proposers(Arc::new(keyspace), handoffs), admin)
+    (Service::new(Backend::Caspaxos(Arc::new(keyspace)), admitter), admin)
 }
 
 fn key_of_shard(shard: usize) -> Key {

@@ -10,5 +10,6 @@ pub mod redis;
 mod redis_pipelines;
 mod replica_api;
 mod replica_tree;
+mod scripted;
 mod slow_listing;
 mod v3_store;

@@ -5,10 +5,14 @@ use std::time::{Duration, Instant};
 use acceptor_store::{AcceptorStore, StoreError};
 use actix::Arbiter;
 use caspaxos::{AcceptorId, Call, Configuration, Epoch, MemoryAcceptor, Reply, Request, Settings};
-use gryadka::actors::{Acceptor, LinkTo, Proposer, ProposerView, Service};
+use gryadka::actors::{Acceptor, LinkTo, Proposer, ProposerView};
+use gryadka::operations::{AcceptorAdmin, ProposerKeyspace};
 use kv::{Command, Consistency, Key, RequestError};
 use net::chaos::Chaos;
 use peer::{AcceptorDestination, AcceptorRoute};
+use service::limits::admission::Admitter;
+use service::node::context::context;
+use service::{Backend, Service};
 
 /// A store that takes its time for each page.
 struct SlowStore {
@@ -43,8 +47,14 @@ fn service(per_page: Duration) -> Service {
     let configuration = Configuration::uniform(Epoch(1), &[id], 1, 1);
     let view = ProposerView::new(None, configuration, Default::default());
     let (arbiter, id) = (Arbiter::current(), "p1".parse().unwrap());
-    let proposer = Proposer::start_on(&arbiter, id, view, None, link_to, Settings::default());
-    Service::new(vec![proposer.clone().recipient()], proposer.recipient())
+    let proposer =
+        Proposer::start_on(&arbiter, id, view.clone(), None, link_to, Settings::default());
+    let admitter = Admitter::new(context());
+    let admin = AcceptorAdmin::new(id, vec![proposer], view, admitter.clone(), Vec::new());
+    Service::new(
+        Backend::Caspaxos(std::sync::Arc::new(ProposerKeyspace::start(admin, None))),
+        admitter,
+    )
 }
 
 async fn list(service: &Service) -> Result<usize, RequestError> {

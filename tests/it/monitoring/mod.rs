@@ -94,10 +94,10 @@ fn a_prometheus_reads_all_that_the_board_shows() {
         let output = promtool.args(["check", "metrics"]).stdin(input).output().unwrap();
         assert!(output.status.success(), "{output:?}");
     }
-    // A figure whose place is misspelt is never shown.
+    // Every metric in the table has a sample on some node.
     let full = crate::limits::full_memory::flooded_node();
-    let table = include_str!("../../../src/http/monitoring/metrics.rs");
-    let table = table.split_once("const FIGURES").unwrap().1.split('"');
+    let table = include_str!("../../../src/http/monitoring/metrics/table.rs");
+    let table = table.split('"');
     for name in table.filter(|it| it.starts_with("gryadka_") || it.starts_with("etcd_")) {
         wait_until(&format!("a node shows {name}"), || {
             let mut urls = clusters.iter().chain([&full]).flat_map(Cluster::urls);

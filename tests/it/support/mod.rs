@@ -13,6 +13,7 @@ pub mod fake;
 pub mod hosts;
 mod http;
 pub mod load;
+pub mod plain_proposers;
 pub mod recorded;
 pub mod redis_server;
 mod requirements;

@@ -14,6 +14,7 @@ use service::limits::admission::Admitter;
 use service::node::context::Context;
 use service::v2::raft_keyspace::{Feed, ReplicaKeyspace};
 use service::v3::{FeedSettings, V3Feed};
+use service::{Backend, RaftBackend};
 use service::{Service, V3};
 use tokio::task::spawn_local;
 
@@ -28,11 +29,28 @@ pub struct Api {
     pub service: Service,
     /// The same, except that its v2 writes leave their parents implicit.
     pub implicit_service: Service,
-    v3: Option<V3>,
+    v3: V3,
+    /// Whether the seed uses v3, or has a liveness phase.
+    has_leases: bool,
 }
 
-/// Observes a store with small, random limits.
-pub fn attach_v3(world: &World, admitter: &Admitter, store: &mut Store, clock: Clock) -> V3Feed {
+/// Observes a store. If the seed has leases, the limits are small and random.
+pub fn attach_v3(
+    world: &World,
+    admitter: &Admitter,
+    store: &mut Store,
+    clock: Clock,
+    has_leases: bool,
+) -> V3Feed {
+    let settings = match has_leases {
+        true => random_settings(world),
+        false => FeedSettings::new(&EtcdOptions::default()),
+    };
+    let settings = FeedSettings { lease_clock: clock, ..settings };
+    V3Feed::attach(admitter.context.clone(), store, Arc::default(), settings)
+}
+
+fn random_settings(world: &World) -> FeedSettings {
     let random = &mut *world.random();
     let mut settings = FeedSettings::new(&EtcdOptions::default());
     settings.watch_limits.recent_bytes = *pick(random, &[300, 2_000, 1 << 20]);
@@ -41,9 +59,8 @@ pub fn attach_v3(world: &World, admitter: &Admitter, store: &mut Store, clock: C
     settings.progress_interval = Duration::from_millis(150);
     // Safety must not depend on the grace period.
     settings.lease_grace = Duration::from_millis(*pick(random, &[0, 500, 500]));
-    settings.lease_clock = clock;
     settings.bug = world.bug.and_then(Bug::v3);
-    V3Feed::attach(admitter.context.clone(), store, Arc::default(), settings)
+    settings
 }
 
 impl Api {
@@ -53,7 +70,7 @@ impl Api {
         cluster: OwnCluster,
         admitter: Arc<Admitter>,
         v2_feed: Feed,
-        feed: Option<V3Feed>,
+        (feed, has_leases): (V3Feed, bool),
         options: EtcdOptions,
     ) -> Api {
         let (raft, inboxes) = RaftLoop::new(replica.clone());
@@ -62,15 +79,14 @@ impl Api {
             let context = admitter.context.clone();
             spawn_local(inbox.map(move |turn| raft_loop::serve(&replica, &context, turn)).count());
         }
-        let v3 = feed.map(|feed| {
-            spawn_local(feed.leases.timers.clone().expire(replica.clone()));
-            let (v3, renewals) =
-                V3::new(raft.clone(), cluster, feed, options.into(), admitter.clone());
+        let timers = feed.leases.timers.clone();
+        let (v3, renewals) = V3::new(raft.clone(), cluster, feed, options.into(), admitter.clone());
+        if has_leases {
+            spawn_local(timers.expire(replica.clone()));
             spawn_local(
                 renewals.flat_map(futures::stream::iter).map(|it| spawn_local(it.run())).count(),
             );
-            v3
-        });
+        }
         let service = |implicit_directories| {
             let keys = ReplicaKeyspace {
                 context: admitter.context.clone(),
@@ -78,9 +94,10 @@ impl Api {
                 feed: v2_feed.clone(),
                 implicit_directories,
             };
-            Service::without_actors(keys, admitter.clone(), v3.clone())
+            let backend = RaftBackend::new(keys, v3.clone(), admitter.clone());
+            Service::new(Backend::Raft(backend), admitter.clone())
         };
-        Api { service: service(false), implicit_service: service(true), v3 }
+        Api { service: service(false), implicit_service: service(true), v3, has_leases }
     }
 
     pub fn context(&self) -> &Arc<Context> {
@@ -88,11 +105,11 @@ impl Api {
     }
 
     pub fn v3(&self) -> &V3 {
-        self.v3.as_ref().expect("the seed uses v3, or has a liveness phase")
+        &self.v3
     }
 
     /// `None` unless the seed uses v3, or has a liveness phase.
     pub fn health_facts(&self) -> Option<health::Facts> {
-        self.v3.as_ref().map(V3::health_facts)
+        self.has_leases.then(|| self.v3.health_facts())
     }
 }

@@ -193,7 +193,7 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     store.observe(watcher.clone());
     let has_leases =
         world.parameters.uses_v3 || world.parameters.lasting_cut.is_some() || is_hosted(world);
-    let v3 = has_leases.then(|| api::attach_v3(world, &admitter, &mut store, clock));
+    let v3 = (api::attach_v3(world, &admitter, &mut store, clock, has_leases), has_leases);
     check_v3(world, store.state());
     let (replica, storage) = (OnceCell::new(), (disk.clone(), watcher.clone()));
     let cluster = OwnCluster::new(store.cluster().or(record.cluster));

@@ -85,7 +85,7 @@ fn from_metrics(metrics: &Metrics, role: Option<&str>) -> NodeStatus {
             ..V3Status::default()
         }),
         memory_use: memory_use(metrics, count),
-        room: Capacity {
+        capacity: Capacity {
             memory_bytes: count("gryadka_memory_room_bytes"),
             disk_bytes: count("gryadka_disk_room_bytes"),
             quota_bytes: count("etcd_server_quota_backend_bytes")
@@ -105,7 +105,7 @@ fn from_metrics(metrics: &Metrics, role: Option<&str>) -> NodeStatus {
     }
     for sample in metrics.all("gryadka_memory_rejected_total") {
         let share = sample.only_label().unwrap_or_default();
-        status.memory["shares"][share]["rejected"] = (sample.value as u64).into();
+        status.memory.shares.entry(share.into()).or_default().rejected = sample.value as u64;
     }
     let NodeStatus { replica, proposer, disk, repair, .. } = &mut status;
     let measured =

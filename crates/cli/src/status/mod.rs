@@ -326,8 +326,7 @@ async fn complete(
     troubles.extend(status.is_disk_full().then(|| "its disk is full".to_owned()));
     let keeps_history = status.v3.as_ref().is_some_and(|v3| !v3.fits_history);
     troubles.extend(status.memory_use.as_ref().and_then(|memory| memory.warning(keeps_history)));
-    let shares = status.memory["shares"].as_object().into_iter().flatten();
-    let rejected: u64 = shares.filter_map(|(_, share)| share["rejected"].as_u64()).sum();
+    let rejected: u64 = status.memory.shares.values().map(|share| share.rejected).sum();
     if rejected > 0 {
         troubles.push(format!("since its start, it has lacked the memory for {rejected} requests"));
     }

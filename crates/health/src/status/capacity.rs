@@ -1,5 +1,7 @@
 //! The status fields for a node's free capacity and memory use, and its low-memory warning.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// How much a client can add before the node rejects it. `None` means that no limit is known.
@@ -9,6 +11,24 @@ pub struct Capacity {
     pub memory_bytes: Option<u64>,
     pub disk_bytes: Option<u64>,
     pub quota_bytes: Option<u64>,
+}
+
+/// The memory for requests, responses and events in transit.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct MemoryBudgets {
+    pub total_bytes: u64,
+    pub shares: BTreeMap<String, MemoryShare>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct MemoryShare {
+    pub limit_bytes: usize,
+    pub used_bytes: usize,
+    pub peak_bytes: usize,
+    pub waiting: usize,
+    pub rejected: u64,
 }
 
 /// The memory of the whole process.

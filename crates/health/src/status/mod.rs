@@ -1,19 +1,24 @@
 //! A node's status, as the server writes it and the tools read it. The main type is `NodeStatus`.
 //!
-//! Serialize these types by way of [`Value`], which sorts the keys as all releases do. Parts that
-//! the tools only display have no type of their own, and stay plain JSON.
+//! Serialize these types by way of [`Value`], which sorts the keys as all releases do.
 
 mod capacity;
 mod clients;
+mod proposer;
+mod replica;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-pub use self::capacity::{Capacity, MemoryUse};
+pub use self::capacity::{Capacity, MemoryBudgets, MemoryShare, MemoryUse};
 pub use self::clients::{CLIENT_METRICS, CLIENTS_PATH, client_metric, merge_clients, sort_clients};
+pub use self::proposer::{
+    AcceptorLink, CachedPromises, CollectorStatus, ProposerCounts, ProposerQueues, ProposerStatus,
+};
+pub use self::replica::{Contact, LogStatus, MemberIndices, Progress, ReplicaStatus};
 use crate::Health;
 
 /// Parses a status from any release. A field that is absent or mistyped gets its default, and
@@ -32,17 +37,19 @@ pub fn read<T: DeserializeOwned + Default>(body: &Value) -> T {
 pub struct NodeStatus {
     pub node: String,
     pub cluster: String,
-    pub protocol: Value,
+    pub protocol: String,
     pub release: String,
     pub uptime_seconds: Option<u64>,
     pub processor_seconds: f64,
     pub killed: bool,
     pub chaos_in_force: bool,
     pub restoring: bool,
-    pub under_way: InFlight,
+    #[serde(rename = "underWay")]
+    pub in_flight: InFlight,
     pub address_problems: Vec<String>,
     pub clock_lead_ms: BTreeMap<String, i64>,
-    pub memory: Value,
+    pub memory: MemoryBudgets,
+    /// As `GET /configuration` shows it.
     pub configuration: Value,
     pub repair: Repair,
     pub redundancy: Option<Redundancy>,
@@ -54,8 +61,8 @@ pub struct NodeStatus {
     pub disk: Option<DiskStatus>,
     #[serde(skip_serializing_if = "is_default")]
     pub memory_use: Option<MemoryUse>,
-    #[serde(skip_serializing_if = "is_default")]
-    pub room: Capacity,
+    #[serde(rename = "room", skip_serializing_if = "is_default")]
+    pub capacity: Capacity,
     #[serde(skip_serializing_if = "is_default")]
     pub v3: Option<V3Status>,
     #[serde(skip_serializing_if = "is_default")]
@@ -66,9 +73,19 @@ pub struct NodeStatus {
     pub replica: ReplicaStatus,
     #[serde(flatten, skip_serializing_if = "is_default")]
     pub proposer: ProposerStatus,
-    /// The parts that have no type of their own, such as the collector and the fault matrix.
-    #[serde(flatten)]
-    pub other: Map<String, Value>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub match_index: Option<MemberIndices>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub next_index: Option<MemberIndices>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub collector: Option<CollectorStatus>,
+    /// The drop probabilities and delays of fault injection, as `GET /chaos` shows them.
+    #[serde(rename = "conn_mat", skip_serializing_if = "is_default")]
+    pub drop_matrix: Option<Value>,
+    #[serde(rename = "delay_mat", skip_serializing_if = "is_default")]
+    pub delay_matrix: Option<Value>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub matrix_version: Option<u64>,
 }
 
 impl NodeStatus {
@@ -194,8 +211,14 @@ pub struct V3Status {
     pub quota_bytes: Option<u64>,
     pub has_quota: bool,
     pub alarms: Alarms,
-    #[serde(flatten)]
-    pub other: Map<String, Value>,
+    pub allocated_bytes: u64,
+    pub is_learner: bool,
+    pub auth_revision: u64,
+    pub versions: u64,
+    pub expired_leases: u64,
+    pub puts: u64,
+    pub deletes: u64,
+    pub txns: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -203,89 +226,6 @@ pub struct V3Status {
 pub struct Alarms {
     pub nospace: bool,
     pub corrupt: bool,
-}
-
-/// The response to `GET /raft`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct ReplicaStatus {
-    pub id: Option<u64>,
-    pub role: Option<String>,
-    pub term: Option<u64>,
-    pub voted_for: Option<u64>,
-    pub leader: Option<u64>,
-    pub log: LogStatus,
-    pub changes: u64,
-    pub voters: Vec<u64>,
-    pub voter_sets: Vec<BTreeSet<u64>>,
-    pub is_confirmed: bool,
-    pub full_members: BTreeSet<u64>,
-    pub unfit_members: BTreeSet<u64>,
-    pub learners: Vec<u64>,
-    pub retired: Vec<u64>,
-    pub replication: Option<BTreeMap<String, Progress>>,
-    pub contacts: BTreeMap<String, Contact>,
-    pub suggested_election_ms: f64,
-    pub learner_lag_ms: Option<f64>,
-    pub leader_changes: u64,
-    pub generation: u64,
-    pub known_generations: BTreeMap<String, u64>,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct LogStatus {
-    pub last_index: Option<u64>,
-    pub commit_index: Option<u64>,
-    pub uncommitted: Option<u64>,
-    pub applied_index: Option<u64>,
-    pub purged_index: Option<u64>,
-    pub snapshot_index: Option<u64>,
-}
-
-/// A member's replication progress, as known to the leader.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct Progress {
-    pub match_index: Option<u64>,
-    pub next_index: u64,
-    pub lag_ms: Option<f64>,
-    pub blocks_writes: bool,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct Contact {
-    pub silent_ms: f64,
-    pub round_trip_ms: f64,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct ProposerStatus {
-    pub cluster_id: Value,
-    pub unidentified: Option<String>,
-    pub ballot: String,
-    pub age: Value,
-    pub cached_promises: Value,
-    pub queues: Value,
-    pub counts: Value,
-    pub round_trip_ms: f64,
-    pub acceptors: BTreeMap<String, AcceptorLink>,
-    /// All shards, if there are several. The other fields are those of the first.
-    #[serde(skip_serializing_if = "is_default")]
-    pub shards: Vec<ProposerStatus>,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct AcceptorLink {
-    pub queued: usize,
-    pub batches_under_way: usize,
-    pub round_trip_ms: f64,
-    pub problem: Option<String>,
-    pub silent_ms: f64,
-    pub blocks_writes: bool,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -328,7 +268,6 @@ mod tests {
         let status: NodeStatus = read(&body);
         assert!(status.is_disk_full());
         assert_eq!(status.replica.term, Some(3));
-        assert_eq!(status.other["new"], 1);
         assert_eq!(read::<NodeStatus>(&Value::Null), NodeStatus::default());
     }
 }

@@ -10,5 +10,4 @@
 
 pub(crate) mod failed_proposals;
 pub mod handoff;
-pub(crate) mod local_view;
 pub mod raft_loop;

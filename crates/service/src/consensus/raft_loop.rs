@@ -3,7 +3,6 @@
 //! The requests from one turn of a thread's event loop arrive as one message. Each carries its
 //! admission permit until the reply, so a client that disconnects frees no capacity early.
 
-use std::pin::pin;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
@@ -12,8 +11,8 @@ use identity::{Raise, RestoreMark};
 use kv::v2::Indexed;
 use kv::{Key, KeyResponse, RequestError, Submission};
 use raft::{
-    ChangeError, CommandBatch, LogCommand, MachineOutput, MemberRequest, Replica, ReplicaId,
-    RestoreBatch, to_answer,
+    ChangeError, Changed, CommandBatch, LogCommand, MachineOutput, MemberChange, MemberRequest,
+    Replica, ReplicaId, RestoreBatch, to_answer,
 };
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -47,6 +46,9 @@ pub enum Request {
 pub enum Task {
     /// Like [`Request::CatchUp`], without a permit. It is canceled when its client leaves.
     CatchUp(oneshot::Sender<Result<(), RequestError>>),
+    /// A change that raftexample's or etcd's v2 API asks for. It keeps its permit until it ends.
+    ChangeMember(MemberChange, Permit, oneshot::Sender<Result<Changed, ChangeError>>),
+    /// A change that only etcd's v3 API asks for.
     ChangeMembers(MemberRequest, oneshot::Sender<Result<(), ChangeError>>),
     /// Makes the members compare their states. The reply is the log index at which they do so.
     Compare(oneshot::Sender<Result<u64, RequestError>>),
@@ -66,6 +68,9 @@ impl Task {
                 result = replica.catch_up(deadline) => drop(reply.send(result)),
                 () = reply.closed() => {}
             },
+            Task::ChangeMember(change, _permit, reply) => {
+                _ = reply.send(replica.change(change, deadline).await)
+            }
             Task::ChangeMembers(request, reply) => {
                 _ = reply.send(replica.request_change(request, deadline).await)
             }
@@ -123,32 +128,6 @@ pub fn serve(replica: &Replica, context: &Arc<Context>, requests: Vec<Request>) 
             let result = replica.catch_up(deadline).await;
             clients.into_iter().for_each(|client| client.respond(result.clone()));
         });
-    }
-}
-
-impl Request {
-    /// Returns the request for a command on one key, and the future of its result. For a read, the
-    /// request only waits for the replica to catch up, and the future then reads the key.
-    pub fn submit(
-        replica: &Replica,
-        key: Key,
-        submission: Submission,
-        timeout: Duration,
-        permit: Permit,
-    ) -> (Request, impl Future<Output = Result<KeyResponse, RequestError>>) {
-        let explain = |refusal| name_silent(replica, refusal);
-        if submission.is_read() {
-            let (client, caught_up) = Client::new(permit, RequestError::Stopped);
-            let read = caught_up.map(move |result| {
-                let ((), _permit) = result.map_err(explain)?;
-                replica.state().get(&key)
-            });
-            return (Request::CatchUp(timeout, client), read.left_future());
-        }
-        let (client, executed) = Client::new(permit, RequestError::Unknown);
-        let written = executed.map(move |result| to_answer(result.map_err(explain)?.0));
-        let command = LogCommand::Submit(key, submission);
-        (Request::Execute(command, timeout, client), written.right_future())
     }
 }
 
@@ -215,13 +194,15 @@ impl RaftLoop {
         &self,
         key: Key,
         submission: Submission,
-        timeout: Duration,
-        permit: Permit,
+        Admission { timeout, permit, .. }: Admission,
     ) -> Result<KeyResponse, RequestError> {
-        let handoff = if submission.is_read() { &self.reads } else { &self.requests };
-        let (request, answered) = Request::submit(&self.replica, key, submission, timeout, permit);
-        handoff.send(request);
-        handoff.wait(pin!(answered)).await
+        let explain = |error| name_silent(&self.replica, error);
+        if submission.is_read() {
+            let _permit = self.catch_up(timeout, permit).await.map_err(explain)?;
+            return self.replica.state().get(&key);
+        }
+        let executed = self.execute(LogCommand::Submit(key, submission), timeout, permit);
+        to_answer(executed.await.map_err(explain)?.0)
     }
 
     /// Applies a batch of a restore. After the first poll, dropping the future does not cancel it.

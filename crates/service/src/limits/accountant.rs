@@ -10,14 +10,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use health::capacity::{
-    Backpressure, Budget, Cause, Cost, Resource, ResourceAccount, Role, Shortage, Stage, Usage,
+    Backpressure, Budget, Cause, Cost, Resource, ResourceAccount, Role, Shortage, Stage,
 };
 use health::status::MemoryUse;
 use kv::RequestError;
 use os::lock;
 use raft::ShortcutBug;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
 use storage::SharedAccount;
 
 use crate::clients;
@@ -225,26 +224,6 @@ impl Accountant {
     /// once, so that history is never discarded for a shortage that has passed.
     pub(crate) fn take_budgets(&self) -> Vec<Option<Budget>> {
         std::mem::take(&mut lock(&self.budgets))
-    }
-
-    /// The account, for the metrics.
-    pub fn figures(&self) -> Value {
-        let account = self.account();
-        let limits = Resource::ALL.into_iter().filter_map(|resource| {
-            let Usage { live_bytes, history_bytes, .. } = account.usage(resource);
-            let limit = account.present_limit(resource)?;
-            let mut shown = json!({ "liveBytes": live_bytes, "historyBytes": history_bytes });
-            if account.fits_history {
-                shown["targetBytes"] = limit.target_bytes.into();
-                shown["wallBytes"] = limit.hard_bytes.into();
-            }
-            Some((resource.name().to_owned(), shown))
-        });
-        json!({
-            "limits": Map::from_iter(limits),
-            "countedBytes": account.memory.counted_bytes(),
-            "trafficBytes": account.memory.traffic.bytes(),
-        })
     }
 
     pub fn describe(&self) -> Option<MemoryUse> {

@@ -71,7 +71,7 @@ impl Admitter {
     }
 
     /// Admits a command within `timeout`. The admission carries the remaining time.
-    pub(crate) async fn admit_within(
+    pub async fn admit_within(
         &self,
         bytes: usize,
         timeout: Duration,

@@ -31,8 +31,8 @@ use std::time::Duration;
 
 use config::MemoryBudget;
 use health::capacity::{Measurement, Traffic};
+use health::status::MemoryBudgets;
 use kv::RequestError;
-use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
 pub(crate) use self::budget::LARGE_BYTES;
@@ -195,10 +195,10 @@ impl Memory {
     }
 
     /// The total and the state of each share, for the metrics.
-    pub fn describe(&self) -> Value {
+    pub fn describe(&self) -> MemoryBudgets {
         let shares = self.shares().into_iter().chain([&self.pool]);
         let shares = shares.map(|share| (share.name().to_owned(), share.describe()));
-        json!({ "totalBytes": self.total_bytes(), "shares": Map::from_iter(shares) })
+        MemoryBudgets { total_bytes: self.total_bytes(), shares: shares.collect() }
     }
 
     /// Resizes the reservation `memory` to `bytes`, the size of a response that is already built.

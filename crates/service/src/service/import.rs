@@ -105,7 +105,7 @@ impl Service {
 
     async fn restore_v3(&self, run: RestoreMark, proposal: Proposal) -> Result<u64, Failure> {
         let admission = self.admitter.admit(proposal.size_bytes()).await?;
-        Ok(self.keyspace()?.import(run, proposal, admission).await?.value)
+        Ok(self.keyspace().import(run, proposal, admission).await?.value)
     }
 }
 

@@ -64,13 +64,13 @@ impl ProbeTarget for Service {
     fn is_in_use(&self) -> bool {
         self.redis_address.is_some()
             || self.subscriptions.counts().watchers > 0
-            || self.v3.as_ref().is_some_and(|v3| v3.watches().has_watchers())
+            || self.raft().is_some_and(|raft| raft.v3.watches().has_watchers())
     }
 
     async fn probe(&self) -> Result<(), Lag> {
-        match &self.v3 {
+        match self.raft() {
             // Unlike a read, this check passes on a replica that is merely busy.
-            Some(v3) => v3.replica().check_progress().await,
+            Some(raft) => raft.replica().check_progress().await,
             None => self.check_quorum(Self::TIMEOUT).await.map_err(Lag::Unconfirmed),
         }
     }

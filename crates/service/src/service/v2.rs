@@ -1,4 +1,4 @@
-//! The v2 requests of a [`Service`]. They go to the [`Keyspace`] once the feature level permits it.
+//! The v2 requests of a [`Service`]. They go to the `Keyspace` once the feature level permits it.
 //! Until then, *plain* requests, which one `kv::Command` can express, run as such commands.
 
 use std::time::Duration;
@@ -15,13 +15,13 @@ use kv::{
 use super::Service;
 use crate::Permit;
 use crate::limits::admission::Admission;
-use crate::v2::keyspace::{Keyspace, TtlCounts};
+use crate::v2::keyspace::TtlCounts;
 use crate::v2::subscription::{Subscription, WatchCounts};
 
 impl Service {
     /// Whether TTLs, directories and watches are known to be available.
     pub fn has_keyspace(&self) -> bool {
-        self.enabled_keyspace().is_some()
+        self.keyspace().is_enabled()
     }
 
     /// Applies a write. Unless it is plain, the caller has checked the feature level. A TTL renewal
@@ -37,7 +37,7 @@ impl Service {
                 true => self.admitter.admit_refresh().await?.extended_to(wait.unwrap_or_default()),
                 false => self.admitter.admit(write.size_bytes()).await?,
             };
-            let event = self.keyspace()?.write(write, admission).await?;
+            let event = self.keyspace().write(write, admission).await?;
             self.settle(cost, event.value.prev_node.is_some());
             return Ok(event);
         }
@@ -54,8 +54,7 @@ impl Service {
     /// Checks a command on the named v2 node against the resource account, and returns its cost.
     pub(super) async fn admit_write(&self, name: &str, cost: Cost) -> Result<Cost, RequestError> {
         // A delete costs memory only on CASPaxos, where it leaves a tombstone.
-        let is_raft = self.v3.is_some() || matches!(self.route, super::Route::Replica(_));
-        if !cost.adds_data() && (cost.history_bytes == 0 || is_raft) {
+        if !cost.adds_data() && (cost.history_bytes == 0 || self.raft().is_some()) {
             return Ok(Cost::default());
         }
         // Deleting a key with a TTL frees more than it takes, so a lock can always be released.
@@ -79,16 +78,16 @@ impl Service {
         self.context().accountant.settle(cost, if has_existed { Cost::default() } else { cost });
     }
 
-    /// Applies a restore's writes, as [`Keyspace::load`]. The caller has checked the feature level.
+    /// Applies a restore's writes, as `Keyspace::load`. The caller has checked the feature level.
     pub async fn load(&self, run: RestoreMark, writes: Vec<Write>) -> Result<Vec<Error>, Failure> {
         let bytes = writes.iter().map(|it| it.name.len() + it.size_bytes()).sum();
         let admission = self.admitter.admit(bytes).await?;
-        Ok(self.keyspace()?.load(run, writes, admission).await?.value)
+        Ok(self.keyspace().load(run, writes, admission).await?.value)
     }
 
     /// The cluster's restore state as this node knows it, which may be out of date.
     pub fn restore_mark(&self) -> RestoreMark {
-        self.keyspace.as_ref().map(|keyspace| keyspace.restore_mark()).unwrap_or_default()
+        self.keyspace().restore_mark()
     }
 
     /// Reads the key `key`, or the stored directory of that name if there is no such key.
@@ -106,7 +105,7 @@ impl Service {
                 return Ok(Indexed::new(node, answer.index, answer.position));
             }
         }
-        self.keyspace()?.get(key, consistency, self.admitter.admit(0).await?).await
+        self.keyspace().get(key, consistency, self.admitter.admit(0).await?).await
     }
 
     /// Lists a directory and renders it on a thread that may block.
@@ -118,14 +117,13 @@ impl Service {
         connection: u64,
         render: impl FnOnce(Indexed<Listing>) -> T + Send + 'static,
     ) -> Result<T, Failure> {
-        let Some(keyspace) = self.enabled_keyspace() else {
+        if !self.has_keyspace() {
             let prefix = if name.is_empty() { name } else { name + "/" };
             return Ok(self.list(prefix, consistency, |listed| render(to_listing(listed))).await?);
-        };
+        }
         let permit = self.admitter.scan_permit(MAX_LISTING_BYTES).await?;
-        let admission =
-            Admission { timeout: self.context().timeout(), permit: permit.clone(), connection };
-        let listing = keyspace.list(name, recursive, consistency, admission).await?;
+        let admission = Admission { connection, ..self.scan_admission(permit.clone()) };
+        let listing = self.keyspace().list(name, recursive, consistency, admission).await?;
         Ok(self.context().blocking(permit, move || render(listing)).await?)
     }
 
@@ -184,13 +182,7 @@ impl Service {
         consistency: Consistency,
         permit: Permit,
     ) -> Result<Indexed<Page>, Failure> {
-        let admission = Admission { timeout: self.context().timeout(), permit, connection: 0 };
-        self.keyspace()?.page(request, consistency, admission).await
-    }
-
-    /// Whether the service can list in pages. One that was created by `Service::new` alone cannot.
-    pub fn has_pages(&self) -> bool {
-        self.keyspace.is_some()
+        self.keyspace().page(request, consistency, self.scan_admission(permit)).await
     }
 
     /// Starts a watch, which takes no permit. The caller has checked the feature level.
@@ -198,7 +190,7 @@ impl Service {
         let (sink, subscription) = self.subscriptions.open(watch.stream)?;
         self.admitter.check_open()?;
         self.check_serving().await?;
-        Ok(self.keyspace()?.watch(watch, sink).await?.map(|()| subscription))
+        Ok(self.keyspace().watch(watch, sink).await?.map(|()| subscription))
     }
 
     pub fn watch_counts(&self) -> WatchCounts {
@@ -206,17 +198,7 @@ impl Service {
     }
 
     pub fn ttl_counts(&self) -> TtlCounts {
-        self.keyspace.as_ref().map(|keyspace| keyspace.ttl_counts()).unwrap_or_default()
-    }
-
-    fn enabled_keyspace(&self) -> Option<&dyn Keyspace> {
-        self.keyspace.as_deref().filter(|keyspace| keyspace.is_enabled())
-    }
-
-    pub(super) fn keyspace(&self) -> Result<&dyn Keyspace, RequestError> {
-        let missing =
-            || RequestError::Failed("this node has no TTLs, directories or watches".into());
-        self.keyspace.as_deref().ok_or_else(missing)
+        self.keyspace().ttl_counts()
     }
 }
 

@@ -3,7 +3,7 @@
 use futures::future::LocalBoxFuture;
 use identity::RestoreMark;
 use kv::v2::{Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write};
-use kv::{Consistency, Key};
+use kv::{Consistency, Key, KeyListing, RequestError, Scope};
 
 use crate::limits::admission::Admission;
 use crate::v2::subscription::Sink;
@@ -67,6 +67,16 @@ pub trait Keyspace: Send + Sync {
         consistency: Consistency,
         admission: Admission,
     ) -> Reply<'_, Listing>;
+
+    /// Lists the live records under a prefix, without directories or TTLs. It works at every
+    /// feature level.
+    fn list_records(
+        &self,
+        prefix: String,
+        scope: Scope,
+        consistency: Consistency,
+        admission: Admission,
+    ) -> LocalBoxFuture<'_, Result<KeyListing, RequestError>>;
 
     /// Lists part of a directory. It works at every feature level.
     fn page(

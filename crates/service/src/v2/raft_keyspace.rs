@@ -6,9 +6,10 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
+use futures::future::LocalBoxFuture;
 use identity::RestoreMark;
 use kv::v2::{Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write};
-use kv::{Consistency, Key, RequestError};
+use kv::{Consistency, Key, KeyListing, RequestError, Scope};
 use raft::{LogCommand, MachineOutput, Observer, RestoreBatch, Store, TREE_LEVEL, to_event};
 use tokio::sync::Notify;
 
@@ -125,12 +126,12 @@ impl ReplicaKeyspace {
         })
     }
 
-    async fn scan<T: Send + 'static>(
+    async fn scan<T: Send + 'static, E: From<RequestError> + Send + 'static>(
         &self,
         consistency: Consistency,
         admission: Admission,
-        read: impl FnOnce(raft::State) -> Result<T, Failure> + Send + 'static,
-    ) -> Result<T, Failure> {
+        read: impl FnOnce(raft::State) -> Result<T, E> + Send + 'static,
+    ) -> Result<T, E> {
         let permit = self.prepare_read(consistency, admission).await?;
         let state = self.state().clone();
         self.context.blocking(permit, move || read(state)).await?
@@ -214,6 +215,16 @@ impl Keyspace for ReplicaKeyspace {
         admission: Admission,
     ) -> Reply<'_, Listing> {
         Box::pin(self.scan(consistency, admission, move |state| state.list_nodes(&name, recursive)))
+    }
+
+    fn list_records(
+        &self,
+        prefix: String,
+        scope: Scope,
+        consistency: Consistency,
+        admission: Admission,
+    ) -> LocalBoxFuture<'_, Result<KeyListing, RequestError>> {
+        Box::pin(self.scan(consistency, admission, move |state| state.list(&prefix, scope)))
     }
 
     fn page(

@@ -32,13 +32,13 @@ pub async fn whole(
     // `limit` counts keys at every depth, so a limited listing must read recursively.
     pages.recursive |= parameters.limit.is_some();
     // On CASPaxos, only a complete listing yields a cursor for watches, so try it before paging.
-    if parameters.limit.is_none() || !service.has_pages() {
+    if parameters.limit.is_none() {
         let (name, connection) = (name.to_owned(), Connections::id(request));
         match service
             .list_nodes(name, pages.recursive, consistency, connection, render.clone())
             .await
         {
-            Err(Failure::Refused(RequestError::TooLarge(_))) if service.has_pages() => {}
+            Err(Failure::Refused(RequestError::TooLarge(_))) => {}
             listed => return listed,
         }
     }

@@ -3,20 +3,21 @@
 //! The input is `METHOD TARGET`, one header and a body, on three lines. A rejected request
 //! writes nothing, and an accepted form stores what an independent decoder finds in it.
 
-use std::cell::RefCell;
-use std::rc::Rc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use actix::{Actor, Context, Handler};
 use actix_web::http::header::{ContentType, TryIntoHeaderPair};
 use actix_web::http::{Method, Uri};
 use actix_web::test::{TestRequest, call_service, init_service};
 use actix_web::{App, web};
-use gryadka::actors::{List, Service, Submit};
+use futures::FutureExt;
+use futures::future::ready;
 use gryadka::http::{CLIENT_ROUTES, ClientState, Configurations, Metrics, Protocol, add_routes};
-use kv::{KeyListing, KeyResponse, Record, apply_once};
+use kv::{Key, KeyResponse, Record, Submission, apply_once};
+use service::limits::admission::Admitter;
+use service::node::context::context;
 
-use super::Target;
+use super::{Target, plain_proposers};
 
 const SEEDS: [&str; 7] = [
     "PUT /v2/keys/a/b?prevExist=true\nidempotency-key:c:1\nvalue=a+b%21%ff%0D%0A&ttl=",
@@ -37,7 +38,7 @@ pub fn target() -> Target {
     let run = move |input: &[u8]| {
         let Some((request, uri, body)) = parse(input) else { return false };
         let status = system.block_on(call_service(&app, request.to_request())).status();
-        let written = store.written.take();
+        let written = store.written.lock().unwrap().take();
         assert_ne!(status, 500);
         assert!(status.is_success() || written.is_none(), "{status}, but it wrote {written:?}");
         if let Some(value) = written.and_then(|record| record.value)
@@ -66,9 +67,9 @@ fn parse(input: &[u8]) -> Option<(TestRequest, Uri, &[u8])> {
 }
 
 fn state(store: Store) -> ClientState {
-    let store = store.start();
+    let run = move |key, submission, _| ready(Ok(store.apply(&key, &submission))).boxed_local();
     ClientState {
-        service: Service::new(vec![store.clone().recipient()], store.recipient()),
+        service: plain_proposers::service(Admitter::new(context()), run),
         node: "p1".into(),
         cluster: "demo".into(),
         cluster_id: Default::default(),
@@ -86,31 +87,17 @@ fn state(store: Store) -> ClientState {
 /// Applies every command to the same record, so that an input always behaves the same.
 #[derive(Clone, Default)]
 struct Store {
-    written: Rc<RefCell<Option<Record>>>,
+    written: Arc<Mutex<Option<Record>>>,
 }
 
-impl Actor for Store {
-    type Context = Context<Self>;
-}
-
-impl Handler<Submit> for Store {
-    type Result = ();
-
-    fn handle(&mut self, Submit { key, submission, answer, .. }: Submit, _: &mut Context<Self>) {
+impl Store {
+    fn apply(&self, key: &Key, submission: &Submission) -> KeyResponse {
         let value = (!key.is_reserved()).then(|| "old".into());
         let record = Record { value, created_index: 1, modified_index: 1 };
-        let outcome = apply_once(&record, &mut Default::default(), &submission, 2).outcome;
+        let outcome = apply_once(&record, &mut Default::default(), submission, 2).outcome;
         if outcome.after != record {
-            self.written.replace(Some(outcome.after.clone()));
+            *self.written.lock().unwrap() = Some(outcome.after.clone());
         }
-        answer.send(Ok(KeyResponse { outcome, index: 2, position: None })).unwrap();
-    }
-}
-
-impl Handler<List> for Store {
-    type Result = ();
-
-    fn handle(&mut self, List { answer, .. }: List, _: &mut Context<Self>) {
-        answer.send(Ok(KeyListing { records: Vec::new(), index: 1, position: None })).unwrap();
+        KeyResponse { outcome, index: 2, position: None }
     }
 }

@@ -6,6 +6,8 @@ mod backups;
 mod batches;
 mod etcd;
 mod forms;
+#[path = "../../../it/support/plain_proposers.rs"]
+mod plain_proposers;
 mod portions;
 mod recovery;
 mod redis;

@@ -9,12 +9,15 @@ use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use kv::{Command, KeyResponse, Outcome};
+use kv::{Key, RequestError, Submission};
 use service::clients::Session;
 use service::consensus::handoff;
 use service::consensus::handoff::Inbox;
+use service::limits::admission::Admission;
 use service::node::context::Context;
-use service::{Service, Submit, clients};
+use service::{Service, clients};
 use tokio::runtime::{Builder, Runtime};
+use tokio::sync::oneshot;
 
 use super::{SECOND, World, key};
 use crate::environment::Simulated;
@@ -25,6 +28,14 @@ use crate::hosts::Client;
 static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
     Builder::new_current_thread().enable_time().start_paused(true).build().unwrap()
 });
+
+/// A command on its way to the proposer.
+struct Submit {
+    key: Key,
+    submission: Submission,
+    admission: Admission,
+    answer: oneshot::Sender<Result<KeyResponse, RequestError>>,
+}
 
 /// What the clients of one node call. Their requests end with its process.
 pub struct Api {
@@ -44,8 +55,13 @@ impl Api {
     pub fn new() -> Api {
         let environment = Simulated::new(0, || Duration::ZERO);
         let (proposer, inbox) = handoff::channel();
+        let run = move |key, submission, admission| {
+            let (answer, result) = oneshot::channel();
+            proposer.send(Submit { key, submission, admission, answer });
+            proposer.wait(result).map(|it| it.expect("its process is running")).boxed_local()
+        };
         Api {
-            service: Service::for_handoff(proposer, environment.admitter(SECOND)),
+            service: crate::plain_proposers::service(environment.admitter(SECOND), run),
             environment,
             inbox,
             connections: BTreeMap::new(),
@@ -98,12 +114,12 @@ impl World {
     /// Passes a proposer's answer to the `Service`, or records it if the command did not come from there.
     pub(super) fn on_answer(&mut self, node: usize, id: u64, result: Result<Outcome, Failure>) {
         let _clock = RUNTIME.enter();
-        let Some(Submit { answer, permit, .. }) = self.process(node).api.proposed.remove(&id)
+        let Some(Submit { answer, admission, .. }) = self.process(node).api.proposed.remove(&id)
         else {
             self.answers.insert(id, result.ok());
             return;
         };
-        drop(permit);
+        drop(admission);
         let result = result.map_err(Into::into).map(|outcome| KeyResponse {
             index: outcome.after.modified_index,
             outcome,
@@ -127,7 +143,7 @@ impl World {
                 id,
                 key: command.key.clone(),
                 submission: command.submission.clone(),
-                deadline: self.now + command.timeout,
+                deadline: self.now + command.admission.timeout,
             };
             self.process(node).api.proposed.insert(id, command);
             self.give(node, event);

@@ -58,16 +58,9 @@ impl State {
         Ok(reader.indexed(newest, Listing::new(directory, nodes)))
     }
 
-    /// Like `State::export`, but includes TTLs. Directories come first, parents before their
-    /// children. Directories that are implied by their contents are omitted.
-    pub fn export_nodes(
-        &self,
-        take: &mut dyn FnMut(Vec<Node>) -> bool,
-    ) -> Result<u64, RequestError> {
-        self.export_with_v3(take).map(|(applied, _)| applied)
-    }
-
-    /// As [`State::export_nodes`], and returns the v3 keyspace of the same moment.
+    /// Passes all v2 nodes to `take` in chunks, until it returns false. Directories come first,
+    /// parents before their children, and those that their contents imply are omitted. Returns the
+    /// applied index and the v3 keyspace of the same moment.
     pub fn export_with_v3(
         &self,
         take: &mut dyn FnMut(Vec<Node>) -> bool,

@@ -174,7 +174,7 @@ async fn a_restart_resumes_from_the_checkpoint_and_an_export_has_the_time_left()
         exported.extend(nodes.into_iter().map(|it| (it.key, it.dir, it.ttl.unwrap().seconds())));
         true
     };
-    open(&files.kill()).state.export_nodes(&mut take).unwrap();
+    open(&files.kill()).state.export_with_v3(&mut take).unwrap();
     assert_eq!(exported, [(key("d"), true, 340), (key("a/k"), false, 440)]);
 }
 

@@ -11,10 +11,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
+use health::status::MemoryShare;
 use kv::RequestError;
 use os::lock;
 use raft::ShortcutBug;
-use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 pub use self::reservation::Reservation;
@@ -320,14 +320,14 @@ impl Budget {
         self.queue.reject()
     }
 
-    pub(crate) fn describe(&self) -> Value {
-        json!({
-            "limitBytes": self.limit_bytes(),
-            "usedBytes": self.used_bytes(),
-            "peakBytes": self.peak_bytes.load(Relaxed),
-            "waiting": self.queue.waiting(),
-            "rejected": self.queue.rejected(),
-        })
+    pub(crate) fn describe(&self) -> MemoryShare {
+        MemoryShare {
+            limit_bytes: self.limit_bytes(),
+            used_bytes: self.used_bytes(),
+            peak_bytes: self.peak_bytes.load(Relaxed),
+            waiting: self.queue.waiting(),
+            rejected: self.queue.rejected(),
+        }
     }
 
     /// Converts bytes to units, capped at the limit for large reservations. So even a response that
@@ -378,11 +378,11 @@ mod tests {
         assert!(poll!(&mut small).is_pending());
         drop((held, large));
         let _small = small.await.unwrap();
-        let expected = json!({
+        let expected = serde_json::json!({
             "limitBytes": 100 * KIB, "usedBytes": KIB, "peakBytes": 100 * KIB,
             "waiting": 0, "rejected": 0,
         });
-        assert_eq!(budget.describe(), expected);
+        assert_eq!(serde_json::json!(budget.describe()), expected);
     }
 
     #[tokio::test(start_paused = true)]

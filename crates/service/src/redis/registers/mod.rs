@@ -24,9 +24,17 @@ const DEADLINE_LEVEL: FeatureLevel = FeatureLevel::new(6);
 
 /// An operation that a proposer runs on a key.
 pub enum Operation {
+    /// A command whose change has no TTL and no v2 action, as at feature level 1.
+    Plain(Submission),
     /// A command, the key's expiry, and the restore that sent the command, if any.
     Command(Submission, Lifetime, Option<RestoreMark>),
     Function(ChangeFunction),
+}
+
+impl Operation {
+    pub fn is_read(&self) -> bool {
+        matches!(self, Operation::Plain(it) | Operation::Command(it, ..) if it.is_read())
+    }
 }
 
 impl From<Command> for Operation {

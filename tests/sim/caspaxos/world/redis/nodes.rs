@@ -145,6 +145,7 @@ impl Nodes {
             Operation::Command(_, lifetime, run) => {
                 CommandOptions { lifetime: Some(*lifetime), run: *run, function: None }
             }
+            Operation::Plain(_) => CommandOptions { lifetime: None, run: None, function: None },
             Operation::Function(it) => {
                 CommandOptions { lifetime: None, run: None, function: Some(it.clone()) }
             }
@@ -218,7 +219,7 @@ impl World {
         self.commands += 1;
         let id = self.commands;
         let submission = match &it.operation {
-            Operation::Command(submission, ..) => submission.clone(),
+            Operation::Plain(submission) | Operation::Command(submission, ..) => submission.clone(),
             // The function takes its place.
             Operation::Function(_) => Command::Get.into(),
         };
