@@ -3,7 +3,6 @@
 //! It has its own thread, because it blocks on a disk or on Redis. This results in group commit:
 //! while one group is written and synced, the next one collects in the mailbox.
 
-use std::fmt::Display;
 use std::io;
 
 use acceptor_store::{AcceptorStore, StoreError};
@@ -12,7 +11,8 @@ use actix::{Actor, Addr, Arbiter, AsyncContext, Context, Handler};
 use caspaxos::{AcceptorId, Reply};
 use peer::ServeAcceptor;
 use service::RepeatedWarning;
-use service::node::context::context;
+
+use crate::actors::corruption::CorruptionHandler;
 
 /// An acceptor that is embedded in this node, or stored in a Redis server that this node drives.
 pub struct Acceptor {
@@ -23,6 +23,7 @@ pub struct Acceptor {
     group_calls: usize,
     unreachable: RepeatedWarning,
     refused: RepeatedWarning,
+    corruption: CorruptionHandler,
 }
 
 impl Acceptor {
@@ -35,12 +36,21 @@ impl Acceptor {
     pub fn start_over(
         id: &AcceptorId,
         store: Box<dyn AcceptorStore>,
+        corruption: CorruptionHandler,
     ) -> io::Result<(Addr<Acceptor>, Arbiter)> {
-        let (arbiter, name) = (start_arbiter()?, format!("acceptor {id}"));
+        let (arbiter, name) = (Arbiter::try_new()?, format!("acceptor {id}"));
         let acceptor = Acceptor::start_in_arbiter(&arbiter.handle(), move |ctx| {
             ctx.set_mailbox_capacity(Self::MAX_MESSAGES);
             let (unreachable, refused) = Default::default();
-            Acceptor { name, store, group: Vec::new(), group_calls: 0, unreachable, refused }
+            Acceptor {
+                name,
+                store,
+                group: Vec::new(),
+                group_calls: 0,
+                unreachable,
+                refused,
+                corruption,
+            }
         });
         Ok((acceptor, arbiter))
     }
@@ -74,7 +84,7 @@ impl Acceptor {
             Err(error @ StoreError::Unreachable { .. }) => {
                 self.unreachable.note(&self.name, &error);
             }
-            Err(error @ StoreError::Broken { .. }) => end_with_broken_disk(&self.name, &error),
+            Err(error @ StoreError::Broken { .. }) => self.corruption.exit(&self.name, &error),
         }
     }
 }
@@ -123,20 +133,4 @@ fn refusal(reply: &Reply, store: &dyn AcceptorStore) -> Option<String> {
         ),
         _ => None,
     }
-}
-
-/// Exits with `EX_IOERR` from sysexits, after a failed write or a corrupt read.
-pub fn end_with_broken_disk(whose: impl Display, error: impl Display) -> ! {
-    log::error!(
-        "{whose}: {error}. The store can no longer be trusted, so this process exits; check \
-         the disk and restart it"
-    );
-    super::corruption::repair_if_damaged(false);
-    crate::log_output::exit(74)
-}
-
-/// Starts an event loop on a new thread of the current node.
-pub(crate) fn start_arbiter() -> io::Result<Arbiter> {
-    let node = context();
-    Arbiter::try_new().inspect(|arbiter| _ = arbiter.spawn_fn(|| node.enter()))
 }

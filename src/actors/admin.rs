@@ -18,7 +18,7 @@ use identity::{ClusterId, FeatureLevel, OwnCluster, RestoreMark};
 use storage::{Directory, RealDirectory, replace_json_in};
 use tokio::sync::oneshot;
 
-use super::acceptor::end_with_broken_disk;
+use super::corruption::CorruptionHandler;
 use super::store_problems::StoreProblems;
 
 /// Performs one step of a configuration change.
@@ -171,6 +171,7 @@ type Job = Box<dyn FnOnce() + Send>;
 pub struct ConfigurationKeeper {
     directory: RealDirectory,
     jobs: Sender<Job>,
+    corruption: CorruptionHandler,
 }
 
 impl ConfigurationKeeper {
@@ -178,16 +179,20 @@ impl ConfigurationKeeper {
     pub(crate) const FILE: &str = "configuration.json";
 
     /// Starts the thread; it ends when the keeper is dropped.
-    pub fn start(directory: RealDirectory) -> std::io::Result<(Self, JoinHandle<()>)> {
+    pub fn start(
+        directory: RealDirectory,
+        corruption: CorruptionHandler,
+    ) -> std::io::Result<(Self, JoinHandle<()>)> {
         let (jobs, queue) = channel::<Job>();
         let thread = std::thread::Builder::new().name("configuration".into());
         let thread = thread.spawn(move || queue.into_iter().for_each(|job| job()))?;
-        Ok((ConfigurationKeeper { directory, jobs }, thread))
+        Ok((ConfigurationKeeper { directory, jobs, corruption }, thread))
     }
 
     /// Saves the cluster ID and the configuration in the background.
     pub(crate) fn keep(&self, kept: StoredConfiguration) {
         let (directory, path) = (self.directory.clone(), self.directory.path(Self::FILE));
+        let corruption = self.corruption.clone();
         self.then(move || {
             match replace_json_in(&directory, Self::FILE, &kept) {
                 Ok(()) => {}
@@ -199,7 +204,7 @@ impl ConfigurationKeeper {
                 }
                 Err(error) => {
                     let why = format!("cannot save the configuration: {error}");
-                    end_with_broken_disk(path.display(), why);
+                    corruption.exit(path.display(), why);
                 }
             }
         });

@@ -11,7 +11,7 @@ use load::{LoadGenerator, LoadHandle, LoadPlan};
 
 /// Starts a load generator on its own arbiter, so that a slow reader of its output blocks nothing
 /// else.
-pub fn start_load(load: &LoadActor) -> LoadHandle {
+pub fn start_load(load: &LoadActor, request_timeout: Option<Duration>) -> LoadHandle {
     let endpoints = load.endpoints.iter().map(|(name, url)| {
         Endpoint::new(name, &url.to_string()).expect("the deployment was checked")
     });
@@ -19,8 +19,6 @@ pub fn start_load(load: &LoadActor) -> LoadHandle {
     plan.connections = load.connections.get() as usize;
     plan.duration = load.duration_seconds.map(|seconds| Duration::from_secs(seconds.get()));
     plan.format = load.format;
-    if let Some(timeout) = service::node::context::context().settings.request_timeout.get() {
-        plan.request_timeout = *timeout;
-    }
+    plan.request_timeout = request_timeout.unwrap_or(plan.request_timeout);
     LoadGenerator::start_on(&Arbiter::new().handle(), plan)
 }

@@ -30,9 +30,9 @@ pub(crate) mod proposer;
 mod replica;
 mod store_problems;
 
-pub(crate) use acceptor::start_arbiter;
-pub use acceptor::{Acceptor, end_with_broken_disk};
+pub use acceptor::Acceptor;
 pub use admin::{ConfigurationKeeper, ProposerView, Siblings};
+pub use corruption::CorruptionHandler;
 pub(crate) use load::start_load;
 pub(crate) use proposer::countdowns::Countdowns;
 pub(crate) use proposer::rival_calls::overhear;

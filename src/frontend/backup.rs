@@ -4,6 +4,7 @@
 //! reflects all writes that were acknowledged before the backup began.
 
 use std::io::{self, BufWriter, Write};
+use std::sync::Arc;
 use std::time::Duration;
 
 use backup::etcd::{Listed, Provenance, Snapshot};
@@ -18,7 +19,7 @@ use os::spawn_background;
 use raft::{LogId, Member, Members, Replica, State, V3Reader};
 use service::RaftBackend;
 use service::clients::Grant;
-use service::node::context::context;
+use service::node::context::Context;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -37,6 +38,7 @@ type Parts = mpsc::Receiver<io::Result<Bytes>>;
 
 /// This node's replica as the source of a backup, once it is known to hold a cluster's data.
 pub(crate) struct Local {
+    context: Arc<Context>,
     replica: Replica,
     cluster: Option<ClusterId>,
     /// Whether the replica has all writes that were acknowledged before the request.
@@ -53,7 +55,7 @@ impl Local {
         let replica = v3.replica().clone();
         let caught_up = match accepts_stale && !replica.hears_leader() {
             // With no known leader, wait long enough for an election, but less than a client does.
-            true => timeout(context().timeout() / 4, v3.catch_up())
+            true => timeout(state.context().timeout() / 4, v3.catch_up())
                 .await
                 .unwrap_or(Err(etcd_proto::Error::NoLeader)),
             false => v3.catch_up().await,
@@ -69,13 +71,18 @@ impl Local {
             Err(error) => log::warn!("saving a snapshot that may lack the latest writes: {error}"),
             Ok(()) => {}
         }
-        Ok(Local { replica, cluster: state.cluster_id.get(), is_current: caught_up.is_ok() })
+        Ok(Local {
+            context: state.context().clone(),
+            replica,
+            cluster: state.cluster_id.get(),
+            is_current: caught_up.is_ok(),
+        })
     }
 }
 
-fn take_turn() -> Result<Grant, ApiError> {
+fn take_turn(context: &Context) -> Result<Grant, ApiError> {
     let why = "this node is already streaming two backups; wait, or use another node";
-    context().backups.try_take(1).ok_or_else(|| ApiError::Conflict(why.into()))
+    context.backups.try_take(1).ok_or_else(|| ApiError::Conflict(why.into()))
 }
 
 /// Starts a snapshot in etcd's format, which stops when the parts are dropped.
@@ -83,7 +90,8 @@ pub(crate) async fn stream_etcd(
     local: Local,
     has_users_file: bool,
 ) -> Result<(SnapshotMetadata, Parts), ApiError> {
-    let (turn, state, is_current) = (take_turn()?, local.replica.state().clone(), local.is_current);
+    let (turn, state, is_current) =
+        (take_turn(&local.context)?, local.replica.state().clone(), local.is_current);
     let ((mut lines, parts), (announce, heading)) = (mpsc::channel(MAX_PARTS), oneshot::channel());
     let cluster = local.cluster;
     let mut out = BufWriter::with_capacity(ETCD_PART_BYTES, Sending(lines.clone()));
@@ -158,7 +166,7 @@ pub(crate) async fn stream(
     local: Option<Local>,
     has_users_file: bool,
 ) -> Result<Parts, ApiError> {
-    let turn = take_turn()?;
+    let turn = take_turn(state.context())?;
     let Some(cluster_id) = state.cluster_id.get() else {
         return Err(ApiError::NotFound(
             "this node has not bootstrapped or joined a cluster yet".into(),

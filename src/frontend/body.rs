@@ -14,7 +14,7 @@ use percent_encoding::percent_decode_str;
 use service::clients;
 use service::clients::Transfer;
 use service::memory::{Budget, Reservation, SMALL_BYTES};
-use service::node::context::context;
+use service::node::context::Context;
 use tokio::time::{Instant, timeout};
 
 use crate::frontend::ApiError;
@@ -46,32 +46,43 @@ const FREE_CHUNKS: usize = 1024;
 const CHUNK_BYTES: usize = 32;
 
 /// Reads an operator's body of up to `limit` bytes.
-pub async fn read(payload: Payload, limit: usize) -> Result<Bytes, ApiError> {
-    read_reserved(&HeaderMap::new(), payload, limit).await.map(|(body, _)| body)
+pub async fn read(context: &Context, payload: Payload, limit: usize) -> Result<Bytes, ApiError> {
+    read_reserved(context, &HeaderMap::new(), payload, limit).await.map(|(body, _)| body)
 }
 
 /// Reads a body of up to `limit` bytes. A large one waits until there is memory for all of it.
 /// Keep the reservation while the request waits and runs.
 pub async fn read_reserved(
+    context: &Context,
     headers: &HeaderMap,
     payload: Payload,
     limit: usize,
 ) -> Result<(Bytes, Reservation), ApiError> {
-    read_steadily(&context().memory().requests, headers, payload, limit, CLIENT_PROGRESS_BYTES)
-        .await
+    read_steadily(
+        context,
+        &context.memory().requests,
+        headers,
+        payload,
+        limit,
+        CLIENT_PROGRESS_BYTES,
+    )
+    .await
 }
 
 /// Reads a batch from another node within the peers' memory budget. It may arrive more slowly.
 pub async fn read_batch(
+    context: &Context,
     headers: &HeaderMap,
     payload: Payload,
     limit: usize,
 ) -> Result<(Bytes, Reservation), ApiError> {
-    read_steadily(&context().memory().peers, headers, payload, limit, NODE_PROGRESS_BYTES).await
+    read_steadily(context, &context.memory().peers, headers, payload, limit, NODE_PROGRESS_BYTES)
+        .await
 }
 
 /// Fails when fewer than `progress_bytes` arrive within [`TIMEOUT`].
 async fn read_steadily(
+    context: &Context,
     budget: &Arc<Budget>,
     headers: &HeaderMap,
     payload: Payload,
@@ -79,7 +90,7 @@ async fn read_steadily(
     progress_bytes: usize,
 ) -> Result<(Bytes, Reservation), ApiError> {
     let received = Cell::new(0);
-    let mut reading = pin!(read_all(budget, headers, payload, limit, &received));
+    let mut reading = pin!(read_all(context, budget, headers, payload, limit, &received));
     loop {
         let before = received.get();
         match timeout(TIMEOUT, &mut reading).await {
@@ -92,6 +103,7 @@ async fn read_steadily(
 
 /// Reads the whole body, and keeps the number of bytes read so far in `received`.
 async fn read_all(
+    context: &Context,
     budget: &Arc<Budget>,
     headers: &HeaderMap,
     mut payload: Payload,
@@ -114,7 +126,7 @@ async fn read_all(
         }
         // Reserve as early as possible, so that a body that must wait holds little.
         if transfer.is_none() && length.max(announced.unwrap_or(0)) > SMALL_BYTES {
-            memory = reserve(budget, announced.unwrap_or(limit)).await?;
+            memory = reserve(context, budget, announced.unwrap_or(limit)).await?;
             transfer = Some(Transfer::begin());
         }
         transfer.iter().for_each(|transfer| transfer.advance(chunk.len()));
@@ -128,9 +140,13 @@ async fn read_all(
 
 /// Waits for the memory of a large body. Meanwhile the part of it that a client's buffers can hold
 /// is charged to the share `backlog`, as for a gRPC call.
-async fn reserve(budget: &Arc<Budget>, body_bytes: usize) -> Result<Reservation, RequestError> {
+async fn reserve(
+    context: &Context,
+    budget: &Arc<Budget>,
+    body_bytes: usize,
+) -> Result<Reservation, RequestError> {
     let (bytes, buffered_bytes) = (OVERHEAD_BYTES + body_bytes, body_bytes.min(OVERHEAD_BYTES));
-    let (mut memory, mut waiting) = (budget.nothing(), context().memory().backlog.nothing());
+    let (mut memory, mut waiting) = (budget.nothing(), context.memory().backlog.nothing());
     if memory.try_resize_or_borrow(bytes) {
         return Ok(memory);
     }
@@ -268,7 +284,15 @@ mod tests {
             let request = TestRequest::default().insert_header((CONTENT_LENGTH, length));
             let (request, mut payload) = request.set_payload(vec![b'x'; length]).to_http_parts();
             let payload = Payload::from_request(&request, &mut payload).await.expect("it has one");
-            read_steadily(budget, request.headers(), payload, 1 << 20, CLIENT_PROGRESS_BYTES).await
+            read_steadily(
+                &Context::default(),
+                budget,
+                request.headers(),
+                payload,
+                1 << 20,
+                CLIENT_PROGRESS_BYTES,
+            )
+            .await
         };
         let held = budget.try_reserve(140 << 10).unwrap();
         assert_eq!(read(SMALL_BYTES).await.unwrap().0.len(), SMALL_BYTES);
@@ -284,13 +308,19 @@ mod tests {
         assert_eq!(budget.used_bytes(), OVERHEAD_BYTES + body.len());
     }
 
+    fn smallest_context() -> Context {
+        let mut config = config::NodeConfig::default();
+        config.deployment.memory_budget = Some(config::MemoryBudget::MIN);
+        config.into()
+    }
+
     #[actix::test]
     async fn a_clients_body_waits_only_while_the_backlog_has_room_for_its_buffers() {
-        let node = context();
-        let backlog = &node.memory_within(Some(config::MemoryBudget::MIN)).backlog;
+        let node = smallest_context();
+        let backlog = &node.memory().backlog;
         let budget = &Arc::new(Budget::new("test", 120 << 10, Arc::default()));
         let session = clients::Session::open(&node.clients, ([10, 0, 0, 1], 1).into());
-        let ask = |session| Box::pin(clients::scope(session, reserve(budget, 20 << 10)));
+        let ask = |session| Box::pin(clients::scope(session, reserve(&node, budget, 20 << 10)));
         let held = ask(Some(session.clone())).await.unwrap();
         let mut waiting = vec![ask(Some(session.clone()))];
         while futures::poll!(waiting.last_mut().unwrap()).is_pending() {
@@ -315,8 +345,8 @@ mod tests {
 
     #[test]
     fn the_smallest_memory_budget_holds_the_largest_requests() {
-        let context = context();
-        let memory = context.memory_within(Some(config::MemoryBudget::MIN));
+        let context = smallest_context();
+        let memory = context.memory();
         let largest = [3 * kv::MAX_VALUE_BYTES, peer::MAX_REQUEST_BYTES];
         for (share, bytes) in [&memory.requests, &memory.peers].into_iter().zip(largest) {
             assert!(share.limit_bytes() / 4 * 3 > bytes + (128 << 10), "{}", share.name());

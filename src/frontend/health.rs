@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use health::status::Redundancy;
 use health::{Cause, Facts, Finding, Health};
 use kv::RequestError;
-use service::node::context::context;
+use service::node::context::Context;
 
 use super::{ClientState, Configurations};
 
@@ -17,8 +17,8 @@ const MAX_TIMEOUT: Duration = Duration::from_millis(2500);
 const CONFIRMATION_TIME: Duration = Duration::from_millis(250);
 
 /// How long a quick check waits for a quorum.
-pub(crate) fn quorum_timeout() -> Duration {
-    MAX_TIMEOUT.min(TIMEOUT + 3 * context().distances.farthest())
+pub(crate) fn quorum_timeout(context: &Context) -> Duration {
+    MAX_TIMEOUT.min(TIMEOUT + 3 * context.distances.farthest())
 }
 
 impl ClientState {
@@ -41,7 +41,7 @@ impl ClientState {
     async fn health_facts(&self) -> Facts {
         let mut facts = match self.service.v3() {
             Some(v3) => v3.health_facts(),
-            None => context().health_facts(self.disk.as_ref()),
+            None => self.context().health_facts(self.disk.as_ref()),
         };
         if let Some(acceptors) = self.acceptors() {
             let Some(obstacles) = acceptors.obstacles().await else {

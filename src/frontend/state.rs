@@ -1,8 +1,9 @@
 //! The node state available to the client and admin handlers.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use config::{ChaosNode, EtcdOptions};
+use config::{ApiConfig, ChaosNode};
 use health::status::ReplicaStatus;
 use identity::{FeatureLevel, OwnCluster, ReplicaId, RestoreMark};
 use kv::{Consistency, RequestError};
@@ -10,6 +11,7 @@ use net::chaos::Chaos;
 use net::tls::Caller;
 use os::address::HttpUrl;
 use serde::Serialize;
+use service::node::context::Context;
 use service::{MemberView, RaftBackend, Service};
 use storage::Disk;
 
@@ -60,9 +62,13 @@ impl ClientState {
         Some(replica_status(self.service.raft()?.replica(), self.service.context()))
     }
 
+    pub(crate) fn context(&self) -> &Arc<Context> {
+        self.service.context()
+    }
+
     /// How this node serves etcd's API.
-    pub(crate) fn etcd(&self) -> &EtcdOptions {
-        &self.service.etcd
+    pub(crate) fn api(&self) -> &ApiConfig {
+        &self.context().config.api
     }
 
     /// The ID of a member that is added without one.
@@ -75,7 +81,7 @@ impl ClientState {
         const FIRST_LONG_ID: ReplicaId = 1 << 60;
         let is_unused = |id: &ReplicaId| !is_used(*id);
         let generate = || rand::random_range(FIRST_LONG_ID..=ReplicaId::MAX);
-        let found = match self.etcd().is_etcd {
+        let found = match self.api().long_member_ids {
             true => std::iter::repeat_with(generate).find(is_unused),
             false => (1..=ReplicaId::MAX).find(is_unused),
         };
@@ -84,7 +90,7 @@ impl ClientState {
 
     /// The name of the user of etcd's Auth service that a client's certificate stands for.
     pub(crate) fn certified_name<'a>(&self, caller: Option<&'a Caller>) -> Option<&'a str> {
-        caller?.common_name().filter(|_| self.etcd().client_cert_auth || !self.etcd().is_etcd)
+        caller?.common_name().filter(|_| self.api().client_cert_auth)
     }
 
     /// Rejects TTLs, explicit directories and watches until the upgrade is finished.

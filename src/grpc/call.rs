@@ -4,6 +4,7 @@
 use std::cell::{Ref, RefCell};
 use std::collections::BTreeSet;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use config::{Role, Users};
@@ -12,6 +13,7 @@ use etcd_proto::{Code, Error, ResponseHeader, TxnRequest};
 use futures::stream::LocalBoxStream;
 use service::RaftBackend;
 use service::V3;
+use service::node::context::Context;
 use service::v3::v3_error;
 
 use super::codec::{Format, offload};
@@ -60,6 +62,10 @@ impl Call {
 
     pub fn state(&self) -> &ClientState {
         &self.node.state
+    }
+
+    pub fn context(&self) -> &Arc<Context> {
+        self.state().context()
     }
 
     pub fn users(&self) -> Option<Ref<'_, Users>> {
@@ -150,7 +156,7 @@ impl Call {
     /// The position of the first lease that has a key outside the directory.
     async fn first_foreign_lease(&self, directory: String, ids: &[i64]) -> Result<Option<usize>> {
         let (replica, ids) = (self.v3().replica().clone(), ids.to_vec());
-        offload(move || {
+        offload(self.context(), move || {
             let (reader, mut seen) =
                 (replica.state().try_v3().map_err(v3_error)?, BTreeSet::from([0]));
             let is_own =

@@ -10,7 +10,7 @@ use mvcc::RequestLimits;
 use prost::Message;
 use serde::{Serialize, Serializer};
 use service::memory::{Reservation, Reserved};
-use service::node::context::context;
+use service::node::context::Context;
 use service::v3::decoding::{Request, from_json, from_protobuf};
 
 use super::error::Result;
@@ -126,7 +126,12 @@ impl Output {
     }
 
     /// Appends a message with its framing.
-    pub async fn push(&mut self, format: Format, message: Box<dyn Response>) -> Result<()> {
+    pub async fn push(
+        &mut self,
+        context: &Context,
+        format: Format,
+        message: Box<dyn Response>,
+    ) -> Result<()> {
         let length = message.protobuf_len();
         if length > MAX_RESPONSE_BYTES {
             let why = "the request was executed, but its response exceeds 2 GiB; read fewer keys";
@@ -136,7 +141,7 @@ impl Output {
             self.write(format, &*message, length);
         } else {
             let mut output = std::mem::take(self);
-            *self = offload(move || {
+            *self = offload(context, move || {
                 output.write(format, &*message, length);
                 Ok(output)
             })
@@ -173,13 +178,18 @@ impl Output {
     }
 }
 
-pub async fn decode<T: Request>(format: Format, bytes: Bytes, limits: RequestLimits) -> Result<T> {
+pub async fn decode<T: Request>(
+    context: &Context,
+    format: Format,
+    bytes: Bytes,
+    limits: RequestLimits,
+) -> Result<T> {
     let is_small = bytes.len() <= INLINE_BYTES;
     let decode = move || match format {
         Format::Protobuf => from_protobuf(bytes, limits),
         Format::Json | Format::JsonLines => from_json(&bytes, limits),
     };
-    if is_small { decode() } else { offload(decode).await }
+    if is_small { decode() } else { offload(context, decode).await }
 }
 
 /// Writes a 64-bit integer as a JSON string, which JavaScript does not round.
@@ -189,18 +199,21 @@ pub fn quoted<S: Serializer>(number: &i64, serializer: S) -> Result<S::Ok, S::Er
 
 /// Runs `work` on the blocking pool.
 pub async fn offload<T: Send + 'static>(
+    context: &Context,
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
-    let result = run_blocking(Box::new(|| Ok(Box::new(work()?)))).await?;
+    let result = run_blocking(context, Box::new(|| Ok(Box::new(work()?)))).await?;
     Ok(*result.downcast().expect("the work returned this type"))
 }
 
 type Erased = Result<Box<dyn std::any::Any + Send>>;
 
 /// Not generic, so that tokio's task machinery is compiled once rather than per message type.
-fn run_blocking(work: Box<dyn FnOnce() -> Erased + Send>) -> LocalBoxFuture<'static, Erased> {
+fn run_blocking(
+    context: &Context,
+    work: Box<dyn FnOnce() -> Erased + Send>,
+) -> LocalBoxFuture<'_, Erased> {
     Box::pin(async {
-        let context = context();
         let thread = context.codec_threads.take(1).await;
         context.blocking(thread, work).await.map_err(|_| Error::Stopped)?
     })
@@ -219,7 +232,10 @@ mod tests {
             let message = KeyValue { value: vec![7; length].into(), ..Default::default() };
             expected.extend(&(message.encoded_len() as u64).to_be_bytes()[3..]);
             expected.extend(message.encode_to_vec().iter().chain(&message.value));
-            output.push(Format::Protobuf, Box::new(message.clone())).await.unwrap();
+            output
+                .push(&Context::default(), Format::Protobuf, Box::new(message.clone()))
+                .await
+                .unwrap();
             output.share(&message.value);
         }
         assert!(std::iter::from_fn(|| output.pop()).flatten().eq(expected));

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use actix_web::body::SizedStream;
 use actix_web::dev::{RequestHead, ServiceRequest, ServiceResponse};
@@ -18,7 +19,7 @@ use serde_json::{Deserializer, json};
 use service::clients;
 use service::clients::Grant;
 use service::memory::{Outgoing, Reservation};
-use service::node::context::context;
+use service::node::context::Context;
 use service::v3::decoding::{from_json, malformed};
 use tokio::time::timeout;
 
@@ -46,7 +47,7 @@ pub async fn respond(server: Rc<Server>, mut request: ServiceRequest) -> Service
     let mut format = Format::Json;
     let response = async {
         let turn = wait_for_turn(&server).await?;
-        let (body, memory) = read(&mut request, server.max_message_bytes).await?;
+        let (body, memory) = read(&server, &mut request).await?;
         let endpoint = server.find(path(request.head()).unwrap_or_default())?;
         if matches!(endpoint.method.shape, Shape::ServerStream | Shape::Duplex) {
             format = Format::JsonLines;
@@ -69,11 +70,12 @@ async fn wait_for_turn(server: &Server) -> Result<Option<Grant>> {
     Ok(Some(turn))
 }
 
-async fn read(request: &mut ServiceRequest, max_bytes: usize) -> Result<(Bytes, Reservation)> {
+async fn read(server: &Server, request: &mut ServiceRequest) -> Result<(Bytes, Reservation)> {
+    let max_bytes = server.max_message_bytes;
     cross_site::check_json(request.headers()).map_err(api_error)?;
     let payload = request.extract::<web::Payload>().await.map_err(malformed)?;
     let base64_bytes = max_bytes / 3 * 4;
-    let body = body::read_reserved(request.headers(), payload, base64_bytes).await;
+    let body = body::read_reserved(&server.context, request.headers(), payload, base64_bytes).await;
     let body = body.map_err(|error| match error {
         ApiError::TooLarge(_) => too_large(max_bytes),
         error => api_error(error),
@@ -130,12 +132,12 @@ async fn call(
         Reply::Message(message, None) => response.body(message),
         Reply::Message(message, Some(memory)) => {
             let length = message.len() as u64;
-            let chunks =
-                Outgoing::new(context(), message, memory).into_chunks(slow_readers::CHUNK_BYTES);
+            let chunks = Outgoing::new(endpoint.context().clone(), message, memory)
+                .into_chunks(slow_readers::CHUNK_BYTES);
             response.body(SizedStream::new(length, chunks))
         }
         Reply::Stream(lines) => {
-            let mut lines = counted(lines);
+            let mut lines = counted(endpoint.context().clone(), lines);
             // An error before the first message sets the HTTP status.
             let Some(first) = lines.try_next().await? else { return Ok(response.finish()) };
             response.insert_header(UNBUFFERED);
@@ -170,14 +172,17 @@ fn is_harmful(path: &str, body: &[u8], limits: RequestLimits) -> bool {
 
 /// Reserves memory for each large JSON line, and holds it until the connection asks for the next
 /// line. Protobuf events need no such reservation, because watchers share their bytes.
-fn counted(lines: Messages<Bytes>) -> Messages<Bytes> {
-    Box::pin(stream::try_unfold((lines, None), |(mut lines, previous)| async move {
-        drop(previous);
-        let Some(line) = lines.try_next().await? else { return Ok(None) };
-        let memory = context().memory().read_responses.nothing_unpooled();
-        let memory = slow_readers::reserve(memory, line.len()).await?;
-        Ok(Some((line, (lines, memory))))
-    }))
+fn counted(context: Arc<Context>, lines: Messages<Bytes>) -> Messages<Bytes> {
+    Box::pin(stream::try_unfold(
+        (context, lines, None),
+        |(context, mut lines, previous)| async move {
+            drop(previous);
+            let Some(line) = lines.try_next().await? else { return Ok(None) };
+            let memory = context.memory().read_responses.nothing_unpooled();
+            let memory = slow_readers::reserve(&context, memory, line.len()).await?;
+            Ok(Some((line, (context, lines, memory))))
+        },
+    ))
 }
 
 /// Splits a body of consecutive JSON values into one message each.

@@ -15,7 +15,6 @@ use futures::future::LocalBoxFuture;
 use os::spawn_background;
 use raft::Lag;
 use service::V3;
-use service::node::context::context;
 use service::node::quorum_monitor::QuorumMonitor;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -93,7 +92,7 @@ impl Interrupts {
         method: &Method,
         requires_leader: bool,
     ) -> Result<LocalBoxFuture<'static, Error>, Error> {
-        let (awaits_events, node) = (awaits_events(method), context());
+        let (awaits_events, node) = (awaits_events(method), call.context().clone());
         let limit = if awaits_events { &node.waiters } else { &node.streams };
         let (mut conditions, mut grant) = (self.0.subscribe(), limit.nothing());
         if !grant.claim(&node.clients, "streams") {

@@ -123,9 +123,11 @@ pub fn duplex<Q: Request, R: Response>(
             Requests::One(request) => stream::iter([Ok(request)]).boxed_local(),
             Requests::Stream(requests) => requests,
         };
+        let node = call.node.clone();
         let requests = requests.and_then(move |bytes| {
             clients::note_stream_bytes(1, bytes.len());
-            decode(format, bytes, limits)
+            let node = node.clone();
+            async move { decode(node.state.context(), format, bytes, limits).await }
         });
         let requests = requests.fuse().boxed_local();
         Box::pin(async move { handle(call, requests).await.map(many) })
@@ -144,7 +146,7 @@ async fn receive<Q: Request>(call: &Call, requests: Requests) -> Result<Q, Error
     let bytes = only(requests).await?;
     // JSON requests were already counted when the gateway read their body.
     clients::note_bytes(if format == Format::Protobuf { bytes.len() } else { 0 });
-    let decoded = decode(format, bytes, call.v3().request_limits()).await;
+    let decoded = decode(call.context(), format, bytes, call.v3().request_limits()).await;
     decoded.inspect(|request: &Q| subjects::note(call, request))
 }
 

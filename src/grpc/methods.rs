@@ -5,7 +5,7 @@ use std::sync::Arc;
 use config::Role::{Read, Write};
 use etcd_proto::{Code, Error};
 use service::memory::Budget;
-use service::node::context::context;
+use service::memory::Memory;
 use service::v3::Requirement;
 
 use super::method::Access::{AnyUser, Anyone, Keys, Operator};
@@ -120,11 +120,11 @@ pub fn always_changes(method: &Method) -> bool {
 }
 
 /// The budget for the unread requests of a call to this gRPC path.
-pub fn backlog_budget(path: &str) -> Arc<Budget> {
+pub fn backlog_budget<'a>(memory: &'a Memory, path: &str) -> &'a Arc<Budget> {
     match path {
-        "/etcdserverpb.Lease/LeaseKeepAlive" => context().memory().renewals.clone(),
-        "/etcdserverpb.Watch/Watch" => context().memory().watch_requests.clone(),
-        _ => context().memory().backlog.clone(),
+        "/etcdserverpb.Lease/LeaseKeepAlive" => &memory.renewals,
+        "/etcdserverpb.Watch/Watch" => &memory.watch_requests,
+        _ => &memory.backlog,
     }
 }
 

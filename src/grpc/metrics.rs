@@ -95,7 +95,7 @@ impl MethodMetrics {
             succeeded: HANDLED.with_label_values(&[kind, service, name, "OK"]),
             received: RECEIVED.with_label_values(&labels),
             sent: SENT.with_label_values(&labels),
-            handling: state.etcd().extensive_metrics.then(|| HANDLING.with_label_values(&labels)),
+            handling: state.api().extensive_metrics.then(|| HANDLING.with_label_values(&labels)),
             latency: OnceCell::new(),
             etcd_latencies: Default::default(),
         })

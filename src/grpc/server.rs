@@ -5,6 +5,7 @@
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use futures::{StreamExt, stream};
 use net::tls::Caller;
 use service::clients::Limit;
 use service::memory::{Encoding, Reservation};
-use service::node::context::context;
+use service::node::context::Context;
 use service::v3::Login;
 use service::{V3, clients};
 use tokio::time::sleep;
@@ -51,7 +52,7 @@ impl Api {
         let stopping = CancellationToken::new();
         let start = |v3| Interrupts::start(v3, state.service.quorum.clone(), stopping.clone());
         let interrupts = state.service.v3().map(start);
-        let gateway_calls = state.etcd().max_streams.map(|it| Limit::new(it as usize));
+        let gateway_calls = state.api().max_streams.map(|it| Limit::new(it as usize));
         Api { state, interrupts, gateway_calls, stopping }
     }
 
@@ -72,9 +73,10 @@ impl Api {
         let write_bytes = self.state.service.v3().map_or(0, |v3| v3.request_limits().bytes);
         let max_message_bytes = write_bytes.max(mvcc::MAX_REQUEST_BYTES) + (512 << 10);
         let (max_streams, gateway_calls) =
-            (self.state.etcd().max_streams, self.gateway_calls.clone());
-        let keepalive = Keepalive::new(self.state.etcd());
+            (self.state.api().max_streams, self.gateway_calls.clone());
+        let keepalive = Keepalive::new(self.state.api());
         Rc::new(Server {
+            context: self.state.context().clone(),
             endpoints,
             keepalive,
             max_streams,
@@ -92,6 +94,7 @@ impl Api {
 
 /// The v3 API on one thread.
 pub struct Server {
+    pub(super) context: Arc<Context>,
     /// The v3 methods that this thread serves. Empty on CASPaxos.
     endpoints: Vec<Rc<Endpoint>>,
     pub(super) keepalive: Option<Keepalive>,
@@ -164,7 +167,7 @@ impl Endpoint {
         let anonymous =
             Rc::new(node.raft.v3.acting_for(Login::new(method.requirement, None, None)));
         let awaits_joining =
-            Cell::new(node.state.etcd().is_etcd && !method.path.contains(".Maintenance/"));
+            Cell::new(node.state.api().awaits_joining && !method.path.contains(".Maintenance/"));
         let is_audited = methods::always_changes(&method);
         Rc::new(Endpoint {
             method,
@@ -179,6 +182,10 @@ impl Endpoint {
 
     pub(crate) fn request_limits(&self) -> mvcc::RequestLimits {
         self.node.raft.v3.request_limits()
+    }
+
+    pub(crate) fn context(&self) -> &Arc<Context> {
+        self.node.state.context()
     }
 
     /// Fails until a restarted member has caught up with a leader. Until then it listens only for
@@ -240,10 +247,10 @@ impl Endpoint {
             Responses::One(mut response) => {
                 let memory = response
                     .take_memory()
-                    .unwrap_or_else(|| context().memory().read_responses.nothing());
-                output.push(call.format, response).await?;
+                    .unwrap_or_else(|| call.context().memory().read_responses.nothing());
+                output.push(call.context(), call.format, response).await?;
                 let message = output.pop().unwrap_or_default();
-                let memory = reserve(memory, message.len()).await?;
+                let memory = reserve(call.context(), memory, message.len()).await?;
                 SENT_BYTES.inc_by(message.len() as u64);
                 self.metrics.count_response();
                 clients::note_bytes(message.len());
@@ -364,7 +371,7 @@ impl Encoder {
         };
         while let Some(response) = next {
             self.call.check_user()?;
-            self.output.push(self.call.format, response?).await?;
+            self.output.push(self.call.context(), self.call.format, response?).await?;
             self.metrics.count_response();
             // Send JSON messages singly: some gateway clients parse each HTTP chunk as one.
             if self.call.format != Format::Protobuf || self.output.is_full() {

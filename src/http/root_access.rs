@@ -14,7 +14,6 @@ use kv::RequestError;
 use net::tls::Caller;
 use service::V3;
 use service::consensus::raft_loop::Task;
-use service::node::context::context;
 use service::v3::{Login, Requirement};
 
 use super::access::DISCOVERY;
@@ -108,7 +107,7 @@ async fn admit(client: &V3, needs_quorum: bool) -> Result<(), ApiError> {
     if !needs_quorum {
         return client.admit_login().await.map_err(rejection);
     }
-    client.raft().ask(context().timeout(), Task::CatchUp).await??;
+    client.raft().ask(client.context().timeout(), Task::CatchUp).await??;
     client.readmit_login().await.map_err(rejection)
 }
 

@@ -4,17 +4,16 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use actix::Arbiter;
-use config::{ChaosAccess, Deployment, EtcdOptions, Serving};
+use config::{ChaosAccess, Deployment, Serving};
 use identity::ClusterId;
 use net::chaos::Chaos;
 use os::spawn_background;
 use raft::Replica;
 use service::Service;
-use service::node::context::context;
+use service::node::context::Context;
 
 use super::caspaxos::{start_own_acceptor, start_proposer};
 use super::error::StartError;
-use super::front::EtcdFront;
 use super::listeners::{Clients, Listener, listen_as_etcd, listen_for_peers};
 use super::monitors::health::HealthWatch;
 use super::monitors::memory::MemoryWatch;
@@ -31,8 +30,8 @@ use crate::operations::{AcceptorAdmin, scrub};
 
 /// The parts of a node that have started so far.
 pub struct NodeBuilder<'a> {
+    context: &'a Arc<Context>,
     deployment: &'a Deployment,
-    front: Option<EtcdFront>,
     /// The event loops of acceptors and shards.
     pub arbiters: Vec<Arbiter>,
     pub services: Vec<Service>,
@@ -50,23 +49,22 @@ pub struct NodeBuilder<'a> {
 
 impl<'a> NodeBuilder<'a> {
     /// Loads the certificates and users, and checks for safety copies in the data directory.
-    pub fn prepare(
-        deployment: &'a Deployment,
-        front: Option<EtcdFront>,
-    ) -> Result<Self, StartError> {
-        let security = match front {
-            Some(_) => Security::none(&deployment.node),
-            None => Security::load(deployment)?,
+    pub fn prepare(context: &'a Arc<Context>) -> Result<Self, StartError> {
+        let deployment = &context.config.deployment;
+        let security = match context.config.has_endpoints() {
+            true => Security::none(&deployment.node),
+            false => Security::load(deployment)?,
         };
-        let disk = NodeDisk::new(&deployment.data_dir);
+        let disk = NodeDisk::new(context.clone());
         safety_copies::review(&deployment.data_dir);
-        spawn_background(safety_copies::watch(deployment.data_dir.clone()));
+        spawn_background(safety_copies::watch(context.clone()));
         let chaos = match deployment.chaos {
             ChaosAccess::Nobody => Chaos::default(),
             ChaosAccess::Loopback => Chaos::allowed(&deployment.node, false),
             ChaosAccess::Anywhere => Chaos::allowed(&deployment.node, true),
         };
         let peer_state = PeerState {
+            context: context.clone(),
             cluster: deployment.cluster.clone(),
             node: deployment.node.clone(),
             acceptor: None,
@@ -75,8 +73,8 @@ impl<'a> NodeBuilder<'a> {
             chaos: chaos.clone(),
         };
         Ok(NodeBuilder {
+            context,
             deployment,
-            front,
             arbiters: Vec::new(),
             services: Vec::new(),
             replica: None,
@@ -93,7 +91,7 @@ impl<'a> NodeBuilder<'a> {
     /// Starts the acceptor, if the deployment has one.
     pub fn start_acceptor(&mut self) -> Result<(), StartError> {
         let Some(acceptor) = &self.deployment.actors.acceptor else { return Ok(()) };
-        let (address, arbiter) = start_own_acceptor(self.deployment, &acceptor.id, &mut self.disk)?;
+        let (address, arbiter) = start_own_acceptor(self.context, &acceptor.id, &mut self.disk)?;
         self.peer_state.acceptor = Some((acceptor.id.clone(), address));
         self.arbiters.push(arbiter);
         Ok(())
@@ -103,7 +101,7 @@ impl<'a> NodeBuilder<'a> {
     pub fn start_proposer(&mut self, threads: &mut Vec<JoinHandle<()>>) -> Result<(), StartError> {
         let Some(proposer) = &self.deployment.actors.proposer else { return Ok(()) };
         let running = start_proposer(
-            self.deployment,
+            self.context,
             proposer,
             self.peer_state.acceptor.clone(),
             &self.disk,
@@ -124,15 +122,8 @@ impl<'a> NodeBuilder<'a> {
     ) -> Result<(), StartError> {
         let deployment = self.deployment;
         let Some(actor) = &deployment.actors.raft else { return Ok(()) };
-        let mut running = start_replica(
-            deployment,
-            actor,
-            self.front.as_ref(),
-            &mut self.disk,
-            &self.chaos,
-            threads,
-        )
-        .await?;
+        let mut running =
+            start_replica(self.context, actor, &mut self.disk, &self.chaos, threads).await?;
         if deployment.users.is_some() && running.replica.state().pin_v3().auth().is_enabled() {
             return Err(StartError::Security(BOTH_KINDS_OF_USERS.into()));
         }
@@ -160,23 +151,22 @@ impl<'a> NodeBuilder<'a> {
 
     /// Starts the tasks that scrub the store and compare it with the other members' stores.
     pub fn start_store_checks(&self) {
-        let etcd: Arc<EtcdOptions> =
-            self.front.as_ref().map(|front| front.options.clone()).unwrap_or_default();
+        let api = &self.context.config.api;
         let v3 = self.services.iter().find_map(Service::v3);
         if let Some(disk) = self.disk.opened() {
             if let Some(v3) = v3.clone() {
-                spawn_background(scrub::scrub_on_request(disk.clone(), v3));
+                spawn_background(scrub::scrub_on_request(self.context.clone(), disk.clone(), v3));
             }
             // The periodic check compares states only with self-repair or an explicit scrub
             // interval, because a mismatch stops all writes until the member is repaired.
-            let compares = self.repair.is_some() || etcd.scrub_interval.is_some();
-            let interval = etcd.scrub_interval.unwrap_or(scrub::DAILY);
-            let node = self.deployment.node.clone();
-            spawn_background(scrub::repeat(node, interval, disk, v3.clone(), compares));
+            let compares = self.repair.is_some() || api.scrub_interval.is_some();
+            let interval = api.scrub_interval.unwrap_or(scrub::DAILY);
+            let context = self.context.clone();
+            spawn_background(scrub::repeat(context, interval, disk, v3.clone(), compares));
         }
         if let Some(v3) = v3 {
             spawn_background(scrub::raise_alarms(v3.clone()));
-            if let Some(interval) = etcd.compaction_check_interval {
+            if let Some(interval) = api.compaction_check_interval {
                 spawn_background(scrub::compare_after_compactions(v3, interval));
             }
         }
@@ -185,12 +175,12 @@ impl<'a> NodeBuilder<'a> {
     /// Starts the tasks that account for memory usage and release freed memory.
     pub fn start_memory_watch(&self) {
         if let Some(directory) = self.disk.data.opened() {
-            context().memory().spool.set_directory(directory);
+            self.context.memory().spool.set_directory(directory);
         }
-        let chaos = self.chaos.clone();
-        MemoryWatch { voters: self.voters(), disk: self.disk.opened(), chaos }.start();
+        let (context, chaos) = (self.context.clone(), self.chaos.clone());
+        MemoryWatch { context, voters: self.voters(), disk: self.disk.opened(), chaos }.start();
         for arbiter in &self.arbiters {
-            arbiter.spawn(context().keep_releasing());
+            arbiter.spawn(self.context.clone().keep_releasing());
         }
     }
 
@@ -208,7 +198,7 @@ impl<'a> NodeBuilder<'a> {
         threads: &mut Vec<JoinHandle<()>>,
     ) -> Result<Pool, StartError> {
         match self.clients {
-            Some(_) => Pool::start(&self.deployment.node, self.deployment.threads, threads),
+            Some(_) => Pool::start(self.context, threads),
             None => Ok(Pool::local()),
         }
     }
@@ -228,17 +218,14 @@ impl<'a> NodeBuilder<'a> {
         Some(HealthWatch {
             state: self.clients.clone()?,
             acceptor: self.deployment.actors.acceptor.as_ref().map(|it| it.id.clone()),
-            advice_without_quorum: self
-                .front
-                .as_ref()
-                .and_then(|it| it.advice_without_quorum.clone()),
+            advice_without_quorum: self.context.config.member.advice_without_quorum.clone(),
         })
     }
 
     /// Opens the listeners for peers, clients and operators.
     pub fn listen(&mut self, pool: &Pool) -> Result<Vec<Listener>, StartError> {
-        if let Some(front) = self.front.take() {
-            return self.listen_as_etcd(front, pool);
+        if self.context.config.has_endpoints() {
+            return self.listen_as_etcd(pool);
         }
         let mut listeners = Vec::from_iter(self.listen_for_peers(pool)?);
         if let Some(mut state) = self.clients.take() {
@@ -254,17 +241,13 @@ impl<'a> NodeBuilder<'a> {
         Ok(listeners)
     }
 
-    fn listen_as_etcd(
-        &mut self,
-        front: EtcdFront,
-        pool: &Pool,
-    ) -> Result<Vec<Listener>, StartError> {
+    fn listen_as_etcd(&mut self, pool: &Pool) -> Result<Vec<Listener>, StartError> {
         let parts = self.disk.opened().zip(self.replica.clone()).zip(self.clients.take());
         let ((disk, (replica, _)), state) = parts.expect("it runs a replica");
         state.service.start_monitor();
         let clients = Clients::new(self.deployment, &self.security, pool, state);
-        let listeners = listen_as_etcd(&front, (self.peer_state.clone(), disk, replica), &clients)?;
-        spawn_background(reload_when_replaced(self.deployment.node.clone(), front));
+        let listeners = listen_as_etcd((self.peer_state.clone(), disk, replica), &clients)?;
+        spawn_background(reload_when_replaced(self.context.clone()));
         Ok(listeners)
     }
 
@@ -275,7 +258,7 @@ impl<'a> NodeBuilder<'a> {
         }
         let replica = self.replica.as_ref().map(|(replica, _)| replica.clone());
         listen_for_peers(
-            self.deployment,
+            self.context,
             &self.security,
             pool,
             self.peer_state.clone(),

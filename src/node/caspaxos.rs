@@ -25,7 +25,7 @@ use service::Backend;
 use service::Service;
 use service::limits::admission::Admitter;
 use service::node::clocks;
-use service::node::context::context;
+use service::node::context::Context;
 use storage::{DataDirectory, OpenError};
 
 use super::error::StartError;
@@ -34,8 +34,8 @@ use super::store::disk::NodeDisk;
 use super::store::repair::Repair;
 use super::store::safety_copies::SafetyCopies;
 use crate::actors::{
-    Acceptor, ConfigurationKeeper, Countdowns, LinkTo, Preempted, Proposer, ProposerView, Siblings,
-    StoreProblems, start_arbiter,
+    Acceptor, ConfigurationKeeper, CorruptionHandler, Countdowns, LinkTo, Preempted, Proposer,
+    ProposerView, Siblings, StoreProblems,
 };
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
 use crate::operations::scrub::repair_after_scrubs;
@@ -43,10 +43,11 @@ use crate::operations::{AcceptorAdmin, Collector, CollectorView, Location, Propo
 
 /// Starts this node's acceptor on a dedicated event loop.
 pub fn start_own_acceptor(
-    deployment: &Deployment,
+    context: &Arc<Context>,
     acceptor: &AcceptorId,
     disk: &mut NodeDisk,
 ) -> Result<(Recipient<ServeAcceptor>, Arbiter), StartError> {
+    let deployment = &context.config.deployment;
     let identity =
         AcceptorIdentity { cluster: deployment.cluster.clone(), acceptor: acceptor.clone() };
     // Wiping a shared store would also destroy the replica's Raft log.
@@ -84,13 +85,18 @@ pub fn start_own_acceptor(
         Some(opened) => {
             if self_repair && deployment.actors.proposer.is_none() {
                 // Always allow the repair: this node has no proposer to ask the other acceptors.
-                spawn_background(repair_after_scrubs(async || true));
+                spawn_background(repair_after_scrubs(
+                    context.clone(),
+                    disk.corruption.clone(),
+                    async || true,
+                ));
             }
             let heeds_callers = deployment.listen.peer.is_some() && !deployment.await_restore;
             let guard = heeds_callers.then(Default::default);
             let copies = SafetyCopies::new(acceptor.clone(), &disk.data);
             // `SafetyCopyStore` saves safety copies, and `MonitoredStore` keeps the repair record current.
             Box::new(MonitoredStore::new(
+                context.clone(),
                 SafetyCopyStore::new(acceptor.clone(), opened, copies),
                 self_repair.then_some(repair),
                 guard,
@@ -99,7 +105,7 @@ pub fn start_own_acceptor(
         }
     };
     log::info!("{}: acceptor {acceptor} in {disk}", deployment.node);
-    let (address, arbiter) = Acceptor::start_over(acceptor, store)
+    let (address, arbiter) = Acceptor::start_over(acceptor, store, disk.corruption.clone())
         .map_err(|error| StartError::Thread { of: format!("acceptor {acceptor}"), error })?;
     Ok((address.recipient(), arbiter))
 }
@@ -118,13 +124,14 @@ pub struct RunningProposer {
 
 /// Starts a proposer with its last known configuration.
 pub fn start_proposer(
-    deployment: &Deployment,
+    context: &Arc<Context>,
     proposer: &ProposerActor,
     own: Option<(AcceptorId, Recipient<ServeAcceptor>)>,
     disk: &NodeDisk,
     chaos: &Chaos,
     threads: &mut Vec<JoinHandle<()>>,
 ) -> Result<RunningProposer, StartError> {
+    let deployment = &context.config.deployment;
     let path = deployment.data_dir.join(ConfigurationKeeper::FILE);
     let directory = disk.data.root().map_err(|error| {
         let path = path.display().to_string();
@@ -144,16 +151,17 @@ pub fn start_proposer(
     let newer = kept.map(|kept| kept.configuration).filter(|kept| kept.epoch > founding.epoch);
     let configuration = newer.unwrap_or_else(|| founding.clone());
     check_redis(deployment, &configuration)?;
-    let (keeper, thread) = ConfigurationKeeper::start(directory.clone())
-        .map_err(|error| StartError::Thread { of: "the configuration".into(), error })?;
+    let (keeper, thread) =
+        ConfigurationKeeper::start(directory.clone(), disk.corruption.clone())
+            .map_err(|error| StartError::Thread { of: "the configuration".into(), error })?;
     threads.push(thread);
     // Without a local acceptor, pick a random one as the nearest, so that proposers spread out.
     let any = || configuration.prepare.acceptors.choose(&mut rand::rng()).cloned();
     let nearest = own.as_ref().map(|(id, _)| id.clone()).or_else(any);
     let initial_addresses = Vec::from_iter(founding.addresses.values().cloned());
     let links = Links {
-        cluster: deployment.cluster.clone(),
-        node: deployment.node.clone(),
+        context: context.clone(),
+        corruption: disk.corruption.clone(),
         data: disk.data.clone(),
         own,
         founding: founding.addresses,
@@ -165,7 +173,7 @@ pub fn start_proposer(
     }
     let view = ProposerView::new(cluster, configuration, links.problems.clone());
     let (shards, arbiters) = start_shards(proposer, nearest, &links, &view, keeper)?;
-    let admitter = Admitter::new(context());
+    let admitter = Admitter::new(context.clone());
     let proposers = shards.iter().map(|shard| shard.clone().recipient()).collect();
     let cluster_id = view.cluster().clone();
     let peers = deployment.peers.values().map(|url| (&Location::Peer(url.clone())).into());
@@ -190,7 +198,11 @@ pub fn start_proposer(
         links.own.filter(|_| deployment.self_repair && deployment.actors.raft.is_none())
     {
         let acceptors = acceptors.clone();
-        spawn_background(repair_after_scrubs(async move || acceptors.take_turn(&id).await));
+        spawn_background(repair_after_scrubs(
+            context.clone(),
+            disk.corruption.clone(),
+            async move || acceptors.take_turn(&id).await,
+        ));
     }
     let clients = ClientState {
         service,
@@ -214,7 +226,7 @@ pub fn start_proposer(
 fn ask_peers(deployment: &Deployment, acceptors: &AcceptorAdmin, chaos: &Chaos) {
     let own = deployment.actors.acceptor.as_ref().map(|acceptor| acceptor.id.clone());
     let deployed = Vec::from_iter(deployment.peers.values().map(ToString::to_string));
-    let (cluster, chaos) = (deployment.cluster.clone(), chaos.clone());
+    let (context, chaos) = (acceptors.context().clone(), chaos.clone());
     let peers = move |configuration: &Configuration| {
         let others = configuration.acceptors().filter(|id| Some(*id) != own.as_ref());
         let joined = others.filter_map(|id| match configuration.addresses.get(id)?.0.parse() {
@@ -222,7 +234,7 @@ fn ask_peers(deployment: &Deployment, acceptors: &AcceptorAdmin, chaos: &Chaos) 
             Ok(Location::Redis { .. }) | Err(_) => None,
         });
         let urls = BTreeSet::from_iter(joined.chain(deployed.clone()));
-        Vec::from_iter(urls.iter().map(|url| InquiryClient::new(&cluster, url, chaos.clone())))
+        Vec::from_iter(urls.iter().map(|url| InquiryClient::new(&context, url, chaos.clone())))
     };
     for peer in peers(&acceptors.configuration()) {
         spawn_background(Countdowns::of(acceptors.shards()).learn_from(peer));
@@ -244,12 +256,12 @@ fn start_shards(
     let cached_bytes = settings.cached_bytes / count as usize;
     let settings = Settings { nearest, cached_bytes, ..settings };
     let start = |arbiter: &ArbiterHandle, view, keeper| {
-        let links = links.clone();
+        let (context, links) = (links.context.clone(), links.clone());
         let link_to: LinkTo =
             Box::new(move |id, address, proposer| links.to(id, address, proposer));
-        Proposer::start_on(arbiter, proposer.id, view, keeper, link_to, settings.clone())
+        Proposer::start_on(context, arbiter, proposer.id, view, keeper, link_to, settings.clone())
     };
-    let arbiters = (1..count).map(|_| start_arbiter()).collect::<io::Result<Vec<Arbiter>>>();
+    let arbiters = (1..count).map(|_| Arbiter::try_new()).collect::<io::Result<Vec<Arbiter>>>();
     let of = "an event loop of the proposer";
     let arbiters = arbiters.map_err(|error| StartError::Thread { of: of.into(), error })?;
     let mut shards = vec![start(&Arbiter::current(), view.clone(), Some(keeper))];
@@ -309,8 +321,8 @@ fn founding(deployment: &Deployment, proposer: &ProposerActor) -> Configuration 
 /// The settings from which a proposer builds its link to each acceptor.
 #[derive(Clone)]
 struct Links {
-    cluster: String,
-    node: String,
+    context: Arc<Context>,
+    corruption: CorruptionHandler,
     data: DataDirectory,
     own: Option<(AcceptorId, Recipient<ServeAcceptor>)>,
     /// The addresses in the deployment file, which override those in the cluster's configuration.
@@ -330,16 +342,18 @@ impl Links {
         let location = self.founding.get(id).or(address).map(|address| address.0.parse());
         let (route, chaos) = match (own, location) {
             (Some((_, own)), _) => (AcceptorRoute::Local(own.clone()), self.chaos.clone()),
-            (None, Some(Ok(Location::Peer(url)))) => {
-                (AcceptorRoute::Remote(PeerClient::new(&url.to_string())), self.chaos.clone())
-            }
+            (None, Some(Ok(Location::Peer(url)))) => (
+                AcceptorRoute::Remote(PeerClient::new(&self.context, &url.to_string())),
+                self.chaos.clone(),
+            ),
             // A Redis server is not a node, so fault injection does not apply to its link.
             (None, Some(Ok(Location::Redis { address, is_transient }))) => {
-                let mut store = RedisStore::new(address, &self.cluster, id, is_transient);
-                let name = clocks::acceptor_name(id);
+                let cluster = &self.context.config.deployment.cluster;
+                let mut store = RedisStore::new(address, cluster, id, is_transient);
+                let (context, name) = (self.context.clone(), clocks::acceptor_name(id));
                 store.report_clock(Box::new(move |unix_ms, requested| {
                     if let Some(reading) = clocks::ClockReading::new(unix_ms, Some(requested)) {
-                        context().clocks.note(name.clone(), reading);
+                        context.clocks.note(name.clone(), reading);
                     }
                 }));
                 let copies = SafetyCopies::new(id.clone(), &self.data);
@@ -350,7 +364,7 @@ impl Links {
                         self.problems.observe(id, SafetyCopyStore::new(id.clone(), store, copies))
                     }
                 };
-                let route = match Acceptor::start_over(id, store) {
+                let route = match Acceptor::start_over(id, store, self.corruption.clone()) {
                     Ok((acceptor, _)) => AcceptorRoute::Local(acceptor.recipient()),
                     Err(error) => {
                         log::error!("acceptor {id}: its thread cannot be started: {error}");
@@ -375,8 +389,7 @@ impl Links {
             }
         };
         let destination = AcceptorDestination {
-            cluster: self.cluster.clone(),
-            node: self.node.clone(),
+            context: self.context.clone(),
             acceptor: id.clone(),
             route,
             reply_to: proposer.recipient(),

@@ -1,4 +1,4 @@
-//! Starts a node's actors and listeners from its deployment file, and shuts them down cleanly.
+//! Starts a node's actors and listeners from its `NodeConfig`, and shuts them down cleanly.
 //!
 //! `run` is the entry point, and `StartError` says why a start failed. Read `builder.rs` first:
 //! its `NodeBuilder` starts the protocols (`caspaxos.rs`, `replica.rs`) and then the `listeners`.
@@ -6,26 +6,23 @@
 mod builder;
 mod caspaxos;
 mod error;
-mod front;
 mod listeners;
 mod monitors;
 mod replica;
 mod security;
 mod store;
 mod threads;
-pub(crate) mod variables;
 
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use actix::Arbiter;
-use config::Deployment;
+use config::{Deployment, NodeConfig};
 pub use error::StartError;
-pub use front::{Endpoint, EtcdFront, Listeners, Serves};
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use identity::ClusterId;
-pub use listeners::host_rule::HostNames;
 pub use listeners::{listen_for_bootstrap, try_addresses, try_endpoints};
 use load::LoadHandle;
 pub use monitors::systemd::{SystemdReports, notify_systemd, systemd_listens};
@@ -33,7 +30,7 @@ use os::spawn_background;
 use raft::Replica;
 pub use security::{check_security, secure_connections, tls_files};
 use service::Service;
-use service::node::context::context;
+use service::node::context::Context;
 use storage::Disk;
 pub use store::data_directory::read_facts;
 pub use store::directories::{check_directories, is_volume};
@@ -46,7 +43,7 @@ use self::monitors::health::HealthWatch;
 pub use self::monitors::peers::probe_peer;
 use self::store::repair::Repair;
 use self::threads::Pool;
-use crate::actors::{end_with_broken_disk, start_load};
+use crate::actors::{CorruptionHandler, start_load};
 
 /// How much longer than the request timeout a stopping node waits for requests in flight.
 const DRAIN_MARGIN: Duration = Duration::from_secs(1);
@@ -55,29 +52,31 @@ pub(crate) const BROKEN_STATUS: i32 = 70;
 
 /// Runs a node until `stop` resolves, then shuts it down cleanly: it stops accepting connections,
 /// finishes the requests in flight and closes its stores.
-pub(crate) fn run(
-    deployment: Deployment,
-    front: Option<EtcdFront>,
-    stop: LocalBoxFuture<'_, &'static str>,
-) -> Result<(), StartError> {
-    let (mut threads, Deployment { node, cluster, .. }) = (Vec::new(), &deployment);
+pub fn run(config: NodeConfig, stop: LocalBoxFuture<'_, &'static str>) -> Result<(), StartError> {
+    // The default limit is often 1,024, for the sake of programs that use select(2).
+    if let Err(error) = rlimit::increase_nofile_limit(u64::MAX) {
+        log::warn!("could not raise the open file limit: {error}");
+    }
+    let context = Arc::new(Context::from(config));
+    let deployment = &context.config.deployment;
+    let (mut threads, Deployment { node, cluster, .. }) = (Vec::new(), deployment);
     let (release, wire) = (env!("CARGO_PKG_VERSION"), peer::WIRE_VERSION);
     // `bin/optimize` sets this variable.
     let build = option_env!("GRYADKA_PROFILE_GUIDED").map_or("plain", |_| "profile-guided");
     log::info!(
         "{node}: starting in cluster {cluster}, release {release}, wire version {wire}, {build} build"
     );
-    context().memory_within(deployment.memory_budget);
+
     if let Err(error) = os::kernel::disable_huge_pages() {
         log::warn!("{node}: cannot turn huge pages off, so it may need more memory: {error}");
     }
-    let measuring = context().start_measuring();
+    let measuring = context.start_measuring();
     measuring.map_err(|error| StartError::Thread { of: "the memory gauge".into(), error })?;
-    context().memory().announce(node, context().accountant.account().memory.measurement);
+    context.memory().announce(node, context.accountant.account().memory.measurement);
     let runtime = threads::new_runtime()
         .map_err(|error| StartError::Thread { of: "the event loop".into(), error })?;
     let (disk, result) = actix::System::with_tokio_rt(|| runtime).block_on(async {
-        let mut node = Node::start(&deployment, front, &mut threads).await?;
+        let mut node = Node::start(&context, &mut threads).await?;
         if let Some(v3) = node.services.iter().find_map(Service::v3)
             && let Some(raft) = &deployment.actors.raft
         {
@@ -99,11 +98,13 @@ pub(crate) fn run(
             log::error!("a thread panicked");
         }
     }
-    // Dropping the last handle would do this too, but the damage handler keeps one for good.
+    // Dropping the last handle would do this too, but the corruption handler keeps one.
     if let Some(Err(error)) = disk.map(|disk| disk.mark()) {
         log::warn!("{node}: cannot record where its log ends: {error}");
     }
-    result.inspect(|()| log::info!("{node}: stopped"))
+    let result = result.inspect(|()| log::info!("{node}: stopped"));
+    crate::log_output::flush();
+    result
 }
 
 /// Checks that a node is stopped and could start, before recovery changes its data.
@@ -117,14 +118,13 @@ pub fn preflight(deployment: &Deployment) -> Result<(), Box<dyn std::error::Erro
 }
 
 struct Node {
-    name: String,
+    context: Arc<Context>,
+    corruption: CorruptionHandler,
     disk: Option<Disk>,
     services: Vec<Service>,
     /// The replica, and the message to log if it is removed from the cluster.
     replica: Option<(Replica, String)>,
     repair: Option<(Repair, Option<ClusterId>)>,
-    /// Instructions for replacing a member of `gryadka-etcd`, for error messages.
-    replacement: Option<String>,
     listeners: Vec<Listener>,
     pool: Pool,
     /// The event loops of acceptors and shards.
@@ -137,41 +137,39 @@ struct Node {
 impl Node {
     /// Opens the stores, starts the actors, and listens.
     async fn start(
-        deployment: &Deployment,
-        front: Option<EtcdFront>,
+        context: &Arc<Context>,
         threads: &mut Vec<JoinHandle<()>>,
     ) -> Result<Node, StartError> {
+        let NodeConfig { deployment, request_timeout, .. } = &context.config;
         // With a handler installed, closing the terminal does not terminate the node.
         let hangup = signal(SignalKind::hangup()).expect("a handler for SIGHUP");
         if let Some(old) = deployment.old_data() {
             return Err(StartError::OldData(old));
         }
         try_addresses(deployment)?;
-        let replacement = front.as_ref().map(|front| front.replacement.clone());
 
-        let mut assembly = NodeBuilder::prepare(deployment, front)?;
-        assembly.start_acceptor()?;
-        assembly.start_proposer(threads)?;
-        assembly.start_replica(threads).await?;
-        assembly.start_store_checks();
-        assembly.start_memory_watch();
-        let pool = assembly.start_connection_threads(threads)?;
-        assembly.restrict_clients();
-        let health = assembly.health_watch();
-        let listeners = assembly.listen(&pool)?;
+        let mut builder = NodeBuilder::prepare(context)?;
+        builder.start_acceptor()?;
+        builder.start_proposer(threads)?;
+        builder.start_replica(threads).await?;
+        builder.start_store_checks();
+        builder.start_memory_watch();
+        let pool = builder.start_connection_threads(threads)?;
+        builder.restrict_clients();
+        let health = builder.health_watch();
+        let listeners = builder.listen(&pool)?;
 
-        let disk = assembly.disk.opened();
-        let NodeBuilder { security, services, replica, repair, arbiters, .. } = assembly;
+        let (disk, corruption) = (builder.disk.opened(), builder.disk.corruption.clone());
+        let NodeBuilder { security, services, replica, repair, arbiters, .. } = builder;
         spawn_background(security.reload_at(hangup));
-        let load = deployment.actors.load.as_ref().map(start_load);
-        let name = deployment.node.clone();
+        let load = deployment.actors.load.as_ref().map(|it| start_load(it, *request_timeout));
         Ok(Node {
-            name,
+            context: context.clone(),
+            corruption,
             disk,
             services,
             replica,
             repair,
-            replacement,
             listeners,
             pool,
             arbiters,
@@ -183,6 +181,7 @@ impl Node {
     /// Waits for `stop`, or for the replica or a load-only node to end, and then shuts down. If the
     /// cluster has rejected the replica's store and self-repair can help, the process restarts.
     async fn run_until(self, stop: impl Future<Output = &'static str>) -> Result<(), StartError> {
+        let (context, name) = (&self.context, &self.context.config.deployment.node);
         let stop = stop.map(str::to_owned);
         let mut refused = Ok(());
         let why = match self.load {
@@ -205,15 +204,15 @@ impl Node {
                     }
                     end = replica.ended() => {
                         self.services.iter().for_each(Service::close);
-                        let end = match (replica.refusal(), &self.repair, &self.replacement) {
+                        let end = match (replica.refusal(), &self.repair, &context.config.member.replacement) {
                             (Some((cause, Some(remedy))), Some((repair, cluster)), _) => {
-                                log::error!("{}: {cause}", self.name);
+                                log::error!("{name}: {cause}");
                                 repair.restart_after(remedy.response(*cluster))
                             }
                             (Some((cause, _)), _, Some(how)) => raft::End::Refused(cause.explain(how)),
                             _ => end,
                         };
-                        refused = end_if_broken(end, &self.name, &replica);
+                        refused = end_if_broken(end, name, &replica, &self.corruption);
                         match &refused {
                             Ok(()) => farewell,
                             Err(_) => "the replica cannot join or bootstrap a cluster".into(),
@@ -223,15 +222,15 @@ impl Node {
                 None => stop.await,
             },
         };
-        log::info!("{}: {why}; finishing the requests in flight", self.name);
+        log::info!("{name}: {why}; finishing the requests in flight");
         notify_systemd("STOPPING=1");
         self.listeners.iter().for_each(Listener::drain);
         let close = || futures::future::join_all(self.listeners.iter().map(Listener::close));
         // Wait for connections to close while still serving them. An HTTP/1 client can be told to
         // disconnect only in a response, so it may send one last request.
-        let _ = tokio::time::timeout(context().timeout(), close()).await;
+        let _ = tokio::time::timeout(context.timeout(), close()).await;
         self.services.iter().for_each(Service::close);
-        let timeout = context().timeout() + DRAIN_MARGIN;
+        let timeout = context.timeout() + DRAIN_MARGIN;
         let drained = self.services.iter().map(|service| service.drained(timeout));
         futures::future::join_all(drained).await;
         // Wait for connections again: watches and the last requests still have a response to send.
@@ -250,14 +249,19 @@ impl Node {
 
 /// Exits immediately if the replica is broken. Returns `Ok` if it was removed from the cluster,
 /// and an error if it cannot join or bootstrap one.
-fn end_if_broken(end: raft::End, node: &str, replica: &Replica) -> Result<(), StartError> {
+fn end_if_broken(
+    end: raft::End,
+    node: &str,
+    replica: &Replica,
+    corruption: &CorruptionHandler,
+) -> Result<(), StartError> {
     match end {
         raft::End::Removed => Ok(()),
         raft::End::Refused(why) => Err(StartError::Stranger(why)),
         raft::End::Broken(why) => {
             // openraft may see a disk error before the storage thread has exited the process.
             if let Some(error) = replica.state().disk_error() {
-                end_with_broken_disk("replica", error);
+                corruption.exit("replica", error);
             }
             log::error!("{node}: the replica cannot go on: {why}");
             crate::log_output::exit(BROKEN_STATUS);

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext, Recipient};
-use config::{Deployment, EtcdOptions, RaftActor, ReadDefault};
+use actix::{AsyncContext, Recipient};
+use config::{ApiConfig, Deployment, NodeConfig, PeerSchemes, RaftActor, ReadDefault};
 use identity::start::Flags;
 use identity::{ClusterId, Nonce, OwnCluster};
 use kv::Consistency;
 use net::chaos::Chaos;
 use os::address::HttpUrl;
 use os::{lock, spawn_background};
-use peer::{OtherReplicas, ReplicaLinks, ServeReplica, raised};
+use peer::{OtherReplicas, ServeReplica, raised};
 use raft::{
     Blocking, DistrustReason, Jobs, Options, Profile, Replica, ReplicaId, SelfRepair, Settings,
     Snapshots, Store,
@@ -21,7 +21,7 @@ use raft::{
 use serde_json::json;
 use service::consensus::raft_loop::RaftLoop;
 use service::limits::admission::Admitter;
-use service::node::context::context;
+use service::node::context::Context;
 use service::v2::raft_keyspace::{Feed, ReplicaKeyspace};
 use service::v3::{FeedSettings, V3Feed};
 use service::{Backend, RaftBackend};
@@ -29,7 +29,6 @@ use service::{Service, V3};
 use storage::{ReplicaIdentity, claim};
 
 use super::error::StartError;
-use super::front::EtcdFront;
 use super::monitors::initial_members::InitialMembers;
 use super::store::disk::NodeDisk;
 use super::store::repair::Repair;
@@ -58,36 +57,36 @@ pub struct RunningReplica {
 
 /// Opens the replica's store and starts the replica.
 pub async fn start_replica(
-    deployment: &Deployment,
+    context: &Arc<Context>,
     actor: &RaftActor,
-    front: Option<&EtcdFront>,
     disk: &mut NodeDisk,
     chaos: &Chaos,
     threads: &mut Vec<JoinHandle<()>>,
 ) -> Result<RunningReplica, StartError> {
-    let (id, etcd) = (actor.id, &front.map(|front| front.options.clone()).unwrap_or_default());
+    let NodeConfig { deployment, api, member, peers, .. } = &context.config;
+    let id = actor.id;
     // Wiping a shared store would also destroy the acceptor's registers.
     let self_repair = deployment.self_repair && deployment.actors.acceptor.is_none();
     let flags = Flags { self_repair, is_alone: actor.members.len() <= 1, ..Flags::default() };
     let repair = Repair::new(format!("replica {id}"), &disk.data, flags);
-    let open = |disk: &mut NodeDisk| open_store(deployment, id, disk);
+    let open = |disk: &mut NodeDisk| open_store(context, id, disk);
     let (store, mode) = repair.start(disk, open, |error| StartError::ReplicaStore { id, error })?;
     let mut store = match store {
         Some(store) => store,
         None => open(disk)?.0,
     };
     let (record, repair) = (repair.record(), self_repair.then_some(repair));
-    let mut settings = settings(deployment, actor, etcd);
-    ReplicaLinks::allow_for_distance(settings.election.1);
+    let mut settings = settings(deployment, actor, api);
+
     let extra = Options {
-        ignores_address: etcd.is_etcd,
+        ignores_address: member.ignores_address,
         can_be_called: deployment.listen.peer.is_some(),
         trusts_callers: !deployment.has_default_name(),
         priority: actor.settings.priority,
         awaits_restore: deployment.await_restore,
-        empty_cluster: front.and_then(|front| front.empty_cluster),
-        lists_others: front.map_or(actor.members.len(), |front| front.initial_urls.len()) > 1,
-        self_repair: match (&repair, etcd.is_etcd) {
+        empty_cluster: member.empty_cluster,
+        lists_others: member.initial_urls.as_ref().map_or(actor.members.len(), Vec::len) > 1,
+        self_repair: match (&repair, member.accepts_copies) {
             (Some(_), _) => SelfRepair::On,
             (None, true) => SelfRepair::Copies,
             (None, false) => SelfRepair::Off,
@@ -105,34 +104,34 @@ pub async fn start_replica(
     let snapshots = Snapshots::new(cluster.clone(), Blocking::OnThreads);
     let store_cluster = store.cluster();
     let (state, log) = (store.state().clone(), store.log().clone());
-    let feed = Feed::attach(context(), &mut store);
+    let feed = Feed::attach(context.clone(), &mut store);
     let v3_feed =
-        V3Feed::attach(context(), &mut store, feed.activity.clone(), FeedSettings::new(etcd));
+        V3Feed::attach(context.clone(), &mut store, feed.activity.clone(), FeedSettings::new(api));
     let (jobs, queue) = Jobs::queue();
-    let thread = start_replica_storage(store, queue);
+    let thread = start_replica_storage(store, queue, disk.corruption.clone());
     let of = || format!("replica {id}");
     threads.push(thread.map_err(|error| StartError::Thread { of: of(), error })?);
     log::info!("{}: replica {id} in {disk}", deployment.node);
 
-    let links = ReplicaLinks::new(&deployment.cluster, &deployment.node, id, chaos.clone());
-    let others = Arc::new(OtherReplicas(links.start()));
+    let others = Arc::new(OtherReplicas::start(context, id, chaos.clone()));
     let own = cluster.clone();
     let started = Replica::start(settings, own, (state, log), jobs, snapshots, others, extra);
     let replica = started.await.map_err(|error| StartError::Replica { id, error })?;
     if let Some(repair) = repair.clone() {
         spawn_background(repair.follow(id, replica.clone(), cluster.clone()));
         let spared = replica.clone();
-        spawn_background(repair_after_scrubs(async move || spared.can_be_spared().await));
+        let take_turn = async move || spared.can_be_spared().await;
+        spawn_background(repair_after_scrubs(context.clone(), disk.corruption.clone(), take_turn));
     }
-    let initial = match front {
-        Some(front) => InitialMembers::ByUrl(front.initial_urls.clone()),
+    let initial = match &member.initial_urls {
+        Some(urls) => InitialMembers::ByUrl(urls.clone()),
         None => InitialMembers::ById(actor.members.clone()),
     };
     spawn_background(initial.warn_of_unknown(replica.clone(), deployment.node.clone()));
-    let has_tls = etcd.is_etcd && client::tls_generation().is_some();
-    spawn_background(keep_connections(replica.clone(), has_tls));
+    let has_tls = peers.schemes != PeerSchemes::Uniform && client::tls_generation().is_some();
+    spawn_background(keep_connections(context.clone(), replica.clone(), has_tls));
     if let Some(disk) = disk.opened() {
-        spawn_background(track_learner(replica.clone(), id, disk));
+        spawn_background(track_learner(context.clone(), replica.clone(), id, disk));
     }
     let mailbox = actix::Context::new();
     let address = mailbox.address();
@@ -140,16 +139,16 @@ pub async fn start_replica(
     spawn_background(feed.clone().keep_prompt(replica.clone()));
     spawn_background(v3_feed.leases.timers.clone().expire(replica.clone()));
     let keyspace = ReplicaKeyspace {
-        context: context(),
+        context: context.clone(),
         raft: raft.clone(),
         feed,
         implicit_directories: actor.settings.implicit_directories,
     };
-    let admitter = Admitter::new(context());
-    let (v3, renewals) = V3::new(raft, cluster.clone(), v3_feed, etcd.clone(), admitter.clone());
+    let admitter = Admitter::new(context.clone());
+    let (v3, renewals) = V3::new(raft, cluster.clone(), v3_feed, admitter.clone());
     let backend = RaftBackend::new(keyspace, v3, admitter.clone());
     let service = Service::new(Backend::Raft(backend), admitter);
-    actors::Replica(replica.clone()).run(mailbox, requests, renewals);
+    actors::Replica(replica.clone(), context.clone()).run(mailbox, requests, renewals);
     let clients = ClientState {
         service,
         node: deployment.node.clone(),
@@ -175,7 +174,7 @@ pub async fn start_replica(
 
 /// Keeps connections to all members open if they use TLS or DNS names. A later connect might fail:
 /// a certificate may expire, or a name may stop resolving before one follower needs another.
-async fn keep_connections(replica: Replica, has_tls: bool) {
+async fn keep_connections(context: Arc<Context>, replica: Replica, has_tls: bool) {
     let is_name = |url: HttpUrl| url.host().trim_matches(['[', ']']).parse::<IpAddr>().is_err();
     let has_names = || {
         let members = replica.state().members();
@@ -186,22 +185,22 @@ async fn keep_connections(replica: Replica, has_tls: bool) {
         tokio::time::sleep(KEEP_NAMED_INTERVAL).await;
     }
     let interval = if has_names() { KEEP_NAMED_INTERVAL } else { KEEP_INTERVAL };
-    replica.keep_connections(raised(interval)).await;
+    replica.keep_connections(raised(&context, interval)).await;
 }
 
 /// Opens the replica's store, and returns whether it belongs to a cluster.
 fn open_store(
-    deployment: &Deployment,
+    context: &Context,
     id: ReplicaId,
     disk: &mut NodeDisk,
 ) -> Result<(Store, bool), StartError> {
     let unopened = |error| StartError::ReplicaStore { id, error };
-    let identity = ReplicaIdentity { cluster: deployment.cluster.clone(), id };
+    let identity = ReplicaIdentity { cluster: context.config.deployment.cluster.clone(), id };
     let opened = disk.get().map_err(unopened)?;
     claim(&opened, disk.directory(), identity.into()).map_err(unopened)?;
     let store = Store::open(opened, Nonce(rand::random()), None);
     let store = store.map_err(|error| StartError::ReplicaData { id, error })?;
-    store.state().set_memory_budget(super::monitors::memory::catch_up_bytes());
+    store.state().set_memory_budget(super::monitors::memory::catch_up_bytes(context));
     // A new cluster's store holds only its members, in term 0. A converted one also has keys.
     let has_entries = lock(store.log()).last.is_some_and(|id| **id.committed_leader_id() > 0);
     disk.had_data |= has_entries || store.state().v3_status().revision > 1;
@@ -209,10 +208,10 @@ fn open_store(
     Ok((store, is_member))
 }
 
-fn settings(deployment: &Deployment, actor: &RaftActor, etcd: &EtcdOptions) -> Settings {
+fn settings(deployment: &Deployment, actor: &RaftActor, api: &ApiConfig) -> Settings {
     let members = actor.members.iter().map(|(id, url)| (*id, url.to_string()));
     let given = &actor.settings;
-    let client_url = match &etcd.client_urls[..] {
+    let client_url = match &api.client_urls[..] {
         [] => deployment.client_url().map(|url| url.to_string()).unwrap_or_default(),
         advertised => advertised.join(","),
     };

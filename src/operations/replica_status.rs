@@ -48,8 +48,9 @@ pub fn replica_status(replica: &Replica, context: &Context) -> ReplicaStatus {
         });
     // Also use the links' measurements: probes fail if the election timeout is far too short.
     let others = replica.other_voters().into_iter();
-    let farthest =
-        others.map(|(url, probed)| probed.max(context.distances.to(&client::peer_url(&url)))).max();
+    let farthest = others
+        .map(|(url, probed)| probed.max(context.distances.to(&peer::peer_url(context, &url))))
+        .max();
     let suggested =
         farthest.and_then(|it| election_timeout::suggest(replica.election_timeout(), it));
     ReplicaStatus {
@@ -77,7 +78,8 @@ pub fn replica_status(replica: &Replica, context: &Context) -> ReplicaStatus {
         replication,
         contacts: contacts.collect(),
         suggested_election_ms: suggested.map_or(0.0, milliseconds),
-        learner_lag_ms: standby::lag(summary.members.is_learner(metrics.id)).map(milliseconds),
+        learner_lag_ms: standby::lag(context, summary.members.is_learner(metrics.id))
+            .map(milliseconds),
         leader_changes: replica.leader_changes(),
         generation: generations.own.count,
         known_generations: known,

@@ -1,6 +1,7 @@
 //! Finds corruption before a client's read does. A *scrub* rereads and verifies the store's files.
 //! A *comparison* checks that the Raft members have the same state at one index of the Raft log.
 
+use std::sync::Arc;
 use std::sync::Mutex;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -10,13 +11,13 @@ use os::lock;
 use raft::Comparison;
 use service::RepeatedWarning;
 use service::consensus::raft_loop::Task;
-use service::node::context::context;
+use service::node::context::Context;
 use service::v3::V3;
 use storage::Disk;
 use tokio::time::sleep;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::actors::corruption::repair_if_damaged;
+use crate::actors::corruption::CorruptionHandler;
 
 /// The default interval between scrubs.
 pub(crate) const DAILY: Duration = Duration::from_secs(86_400);
@@ -25,21 +26,21 @@ const BYTES_PER_SECOND: f64 = 50e6;
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_secs(1);
 
-fn latest() -> Scrub {
-    lock(&context().scrub).clone()
+fn latest(context: &Context) -> Scrub {
+    lock(&context.scrub).clone()
 }
 
 /// Whether a scrub has found corruption, or is running and so still may.
-pub(crate) fn is_suspect() -> bool {
-    let scrub = latest();
+pub(crate) fn is_suspect(context: &Context) -> bool {
+    let scrub = latest(context);
     scrub.is_running || scrub.has_found_damage
 }
 
 /// Starts a scrub unless one is running.
-pub(crate) fn start(disk: &Disk, v3: Option<V3>) -> Result<(), String> {
-    if !std::mem::replace(&mut lock(&context().scrub).is_running, true) {
+pub(crate) fn start(context: &Arc<Context>, disk: &Disk, v3: Option<V3>) -> Result<(), String> {
+    if !std::mem::replace(&mut lock(&context.scrub).is_running, true) {
         let disk = disk.clone();
-        let node = context();
+        let node = context.clone();
         let thread = std::thread::Builder::new().name("scrub".into()).spawn(move || {
             scrub(&disk, &node.scrub, |scrub| {
                 v3.iter().for_each(|v3| {
@@ -48,7 +49,7 @@ pub(crate) fn start(disk: &Disk, v3: Option<V3>) -> Result<(), String> {
             });
         });
         thread
-            .inspect_err(|_| lock(&context().scrub).is_running = false)
+            .inspect_err(|_| lock(&context.scrub).is_running = false)
             .map_err(|error| error.to_string())?;
     }
     Ok(())
@@ -90,7 +91,7 @@ fn scrub(disk: &Disk, state: &Mutex<Scrub>, report: impl Fn(&Scrub)) {
 /// Scrubs the store once per `interval` and, with `compares`, then compares the members' states.
 /// The offset within the interval is a hash of the node's name, so a restart does not move it.
 pub(crate) async fn repeat(
-    node: String,
+    context: Arc<Context>,
     interval: Duration,
     disk: Disk,
     v3: Option<V3>,
@@ -99,11 +100,12 @@ pub(crate) async fn repeat(
     let period = interval.as_millis().max(1);
     loop {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
-        let elapsed = (now + u128::from(xxh3_64(node.as_bytes()))) % period;
+        let elapsed =
+            (now + u128::from(xxh3_64(context.config.deployment.node.as_bytes()))) % period;
         sleep(Duration::from_millis((period - elapsed) as u64)).await;
         let checked = async {
-            start(&disk, v3.clone())?;
-            while latest().is_running {
+            start(&context, &disk, v3.clone())?;
+            while latest(&context).is_running {
                 sleep(POLL).await;
             }
             compare(v3.clone().filter(|_| compares)).await
@@ -116,15 +118,19 @@ pub(crate) async fn repeat(
 
 /// Starts a repair once a scrub has found corruption and `take_turn` allows it. The member keeps
 /// serving until then.
-pub(crate) async fn repair_after_scrubs(take_turn: impl AsyncFn() -> bool) {
+pub(crate) async fn repair_after_scrubs(
+    context: Arc<Context>,
+    corruption: CorruptionHandler,
+    take_turn: impl AsyncFn() -> bool,
+) {
     let (mut is_found, mut warning) = (false, RepeatedWarning::default());
     loop {
         sleep(POLL).await;
         // Wait one more poll, so that members that find corruption together learn of each other.
-        let was_found = std::mem::replace(&mut is_found, latest().has_found_damage);
+        let was_found = std::mem::replace(&mut is_found, latest(&context).has_found_damage);
         if was_found && is_found {
             if take_turn().await {
-                repair_if_damaged(true);
+                corruption.repair_if_corrupt(true);
             }
             warning.say(&"the damaged store serves until intact members can do without it");
         }
@@ -144,10 +150,10 @@ pub(crate) async fn compare_after_compactions(v3: V3, interval: Duration) {
 }
 
 /// Scrubs when another member asks for it.
-pub(crate) async fn scrub_on_request(disk: Disk, v3: V3) {
+pub(crate) async fn scrub_on_request(context: Arc<Context>, disk: Disk, v3: V3) {
     loop {
         v3.replica().scrub_wanted().await;
-        if let Err(why) = start(&disk, Some(v3.clone())) {
+        if let Err(why) = start(&context, &disk, Some(v3.clone())) {
             log::warn!("the scrub that a member waits for was not started: {why}");
         }
         sleep(POLL / 4).await;
@@ -172,7 +178,7 @@ pub(crate) async fn raise_alarms(v3: V3) {
 }
 
 /// The checks and the repair of this node, for `/debug`.
-pub(crate) fn describe(v3: Option<&V3>) -> Repair {
+pub(crate) fn describe(context: &Context, v3: Option<&V3>) -> Repair {
     let replica = v3.map(V3::replica);
     let (doubt, waits_for) = replica.and_then(|it| it.doubt()).unzip();
     let (fetched, total) = replica.and_then(|it| it.snapshot_progress()).unzip();
@@ -183,7 +189,7 @@ pub(crate) fn describe(v3: Option<&V3>) -> Repair {
         waits_for: waits_for.flatten(),
         fetched_bytes: fetched.unwrap_or(0),
         total_bytes: total.unwrap_or(0),
-        scrub: latest(),
+        scrub: latest(context),
         compared_index: index,
         agrees: result.map(|it| it == Comparison::Agrees),
         ..Repair::default()

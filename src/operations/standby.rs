@@ -4,12 +4,13 @@
 //! linearizable reads: once one has succeeded, the learner has every write that was acknowledged
 //! before that read began.
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use acceptor_store::CompleteUntil;
 use os::lock;
 use raft::Replica;
-use service::node::context::context;
+use service::node::context::Context;
 use storage::Disk;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
@@ -26,36 +27,37 @@ const IDLE_SAVE_INTERVAL: Duration = Duration::from_secs(600);
 
 /// How far a learner lags: it has every write that was acknowledged more than this long ago. It is
 /// zero on a voter, and `None` while it is unknown.
-pub fn lag(is_learner: bool) -> Option<Duration> {
+pub fn lag(context: &Context, is_learner: bool) -> Option<Duration> {
     match is_learner {
-        true => lock(&context().complete_until).map(|time| time.elapsed().unwrap_or_default()),
+        true => lock(&context.complete_until).map(|time| time.elapsed().unwrap_or_default()),
         false => Some(Duration::ZERO),
     }
 }
 
 /// While the replica is a learner, tracks and saves the time up to which it has all writes.
-pub async fn track_learner(replica: Replica, id: u64, disk: Disk) {
+pub async fn track_learner(context: Arc<Context>, replica: Replica, id: u64, disk: Disk) {
     let is_learner = || replica.state().members().is_learner(id) && replica.doubt().is_none();
     let applied = || replica.state().summary().applied.index();
     let (mut saved, mut saved_index) = (CompleteUntil::read(&disk).map(|it| it.0), applied());
-    *lock(&context().complete_until) = saved.filter(|_| is_learner());
+    *lock(&context.complete_until) = saved.filter(|_| is_learner());
     let read = async {
         loop {
             let began = SystemTime::now();
             if is_learner() && catches_up(&replica).await {
-                *lock(&context().complete_until) = Some(began);
+                *lock(&context.complete_until) = Some(began);
             }
             sleep(READ_INTERVAL).await;
         }
     };
     let save = async {
         loop {
-            let time = lock(&context().complete_until).filter(|_| is_learner());
-            *lock(&context().complete_until) = time;
+            let time = lock(&context.complete_until).filter(|_| is_learner());
+            *lock(&context.complete_until) = time;
             let interval =
                 if applied() == saved_index { IDLE_SAVE_INTERVAL } else { SAVE_INTERVAL };
             let is_due = time.zip(saved).is_none_or(|(time, saved)| {
-                !(saved..saved + interval).contains(&time) || lag(true) > Some(3 * READ_INTERVAL)
+                !(saved..saved + interval).contains(&time)
+                    || lag(&context, true) > Some(3 * READ_INTERVAL)
             });
             if time != saved && is_due && !disk.is_full() {
                 let (disk, index) = (disk.clone(), applied());

@@ -122,7 +122,7 @@ impl Upgrader<'_> {
         let Peer { name, url, probe: calls } = peer;
         let (cluster, sender) = (self.cluster.to_owned(), self.node.to_owned());
         let timeout_ms = Service::TIMEOUT.as_millis() as u32;
-        let client = PeerClient::new(&url);
+        let client = PeerClient::new(self.service.context(), &url);
         if let Err(error) = client.exchange(&Batch { cluster, sender, timeout_ms, calls }).await {
             let why = format!("{name} did not report its release ({error}); start it or remove it");
             return Err(RequestError::Failed(why).into());

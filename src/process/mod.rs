@@ -12,12 +12,11 @@ use std::ffi::OsString;
 use std::fmt::Display;
 use std::io::{self, Write, copy, sink, stdin, stdout};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
-use config::{Deployment, EXIT_BAD_CONFIG, RedisOrder, ReportedVersion, Threads};
+pub use config::parse_duration;
+use config::{Deployment, EXIT_BAD_CONFIG, NodeConfig, RedisOrder, Threads};
 use futures::future::LocalBoxFuture;
 use peer::WIRE_VERSION;
-use service::node::context::{MAX_TIMEOUT, TIMEOUT, context};
 use storage::STORE_FORMAT;
 use structopt::StructOpt;
 use structopt::clap::{App, ArgMatches, ErrorKind};
@@ -28,10 +27,6 @@ pub use self::logging::{
 };
 pub use self::panics::end_on_panic;
 pub use self::tracing_events::log_tracing_events;
-use crate::http::admin::dashboard::ACCEPTS_V3_WRITES;
-use crate::http::request::form::parse_flag;
-use crate::node::variables::variable;
-pub use crate::node::variables::{is_on, replace_variables};
 use crate::{log_output, node};
 
 const HELP_COLUMNS: usize = 80;
@@ -147,19 +142,6 @@ pub fn redis_order(file: RedisOrder) -> RedisOrder {
     }
 }
 
-/// Parses a nonzero duration from the command line, such as 10s, 2m or 500ms.
-/// The error says what was wrong and how to write it.
-pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    /// 100 years. Much longer durations overflow when added to the current time.
-    const MAX: Duration = Duration::from_secs(36_525 * 86_400);
-    match humantime::parse_duration(text) {
-        Ok(duration) if duration > MAX => Err(format!("\"{text}\" is too long; the limit is 100y")),
-        Ok(duration) if !duration.is_zero() => Ok(duration),
-        Ok(_) => Err(format!("\"{text}\" is too short; use more than zero, such as 10s")),
-        Err(error) => Err(format!("\"{text}\" is not a time ({error}); write 10s, 2m or 500ms")),
-    }
-}
-
 /// Prints a text on standard output and exits.
 pub fn show(text: &str) -> ! {
     let mut output = stdout();
@@ -202,30 +184,16 @@ pub fn secure_connections() {
     }
 }
 
-/// Runs a node until the process gets a [stop signal](told_to_stop). If the node cannot start,
-/// exits with a message that begins with `source`, the origin of the deployment.
+/// Runs a node with the environment's variables, until the process gets a
+/// [stop signal](told_to_stop). If the node cannot start, exits with a message that begins with
+/// `source`, the origin of the deployment.
 pub fn run_node(source: impl Display, deployment: Deployment, exits_with_stdin: bool) {
-    prepare_for_node();
-    if let Err(error) = node::run(deployment, None, Box::pin(told_to_stop(exits_with_stdin))) {
+    let variable = |name: &str| Some(env::var_os(name)?.to_string_lossy().into());
+    let config = NodeConfig::new(deployment).with_variables(variable);
+    let config = config.unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
+    if let Err(error) = node::run(config, Box::pin(told_to_stop(exits_with_stdin))) {
         fail(error.disk_status().unwrap_or(EXIT_BAD_CONFIG), format!("{source}: {error}"));
     }
-    log_output::flush();
-}
-
-/// Runs a node as a drop-in replacement for etcd, until `stop` resolves.
-pub fn run_as_etcd(
-    deployment: Deployment,
-    front: node::EtcdFront,
-    stop: LocalBoxFuture<'static, &'static str>,
-) -> Result<(), node::StartError> {
-    prepare_for_node();
-    // Default to etcd's request timeout: 5 s for a slow disk, plus two election timeouts.
-    let election_ms = deployment.actors.raft.as_ref().map_or(0, |it| it.settings.election_ms.max);
-    let timeout = Duration::from_secs(5) + 2 * Duration::from_millis(election_ms);
-    context().settings.request_timeout.get_or_init(|| timeout);
-    let result = node::run(deployment, Some(front), stop);
-    log_output::flush();
-    result
 }
 
 /// Like [`told_to_stop`], but catches signals even before the returned future is first polled.
@@ -248,62 +216,6 @@ pub fn stop_signal() -> LocalBoxFuture<'static, &'static str> {
         IS_AWAITED.store(true, Ordering::SeqCst);
         receiver.await.expect("the thread ends only after a signal")
     })
-}
-
-/// Installs the panic hook, raises the open file limit and applies the `GRYADKA_` variables.
-fn prepare_for_node() {
-    end_on_panic();
-    allow_descriptors();
-    apply_duration("GRYADKA_REQUEST_TIMEOUT", |timeout| {
-        if !(TIMEOUT..=MAX_TIMEOUT).contains(&timeout) {
-            return Err(format!("expected {TIMEOUT:?} to {MAX_TIMEOUT:?}"));
-        }
-        context().settings.request_timeout.get_or_init(|| timeout);
-        // The timeout of calls to other nodes grows in proportion.
-        peer::wait_at_least(timeout / 8);
-        Ok(())
-    });
-    apply_duration("GRYADKA_GRPC_KEEPALIVE_INTERVAL", |interval| {
-        context().settings.grpc_keepalive_interval.get_or_init(|| interval);
-        Ok(())
-    });
-    apply_variable(ReportedVersion::VARIABLE, |text| {
-        let version = text.parse()?;
-        context().settings.reported_version.get_or_init(|| version);
-        Ok(())
-    });
-    apply_variable("GRYADKA_MEMORY_LIMIT_BYTES", |text| {
-        let bytes: u64 = text.parse().map_err(|_| "expected a number of bytes, or 0 for none")?;
-        if bytes > 0 {
-            service::memory::DECLARED_LIMIT_BYTES.get_or_init(|| bytes);
-        }
-        Ok(())
-    });
-    apply_variable("GRYADKA_DASHBOARD_WRITES", |text| {
-        let is_on = parse_flag(text).ok_or("expected true or false")?;
-        ACCEPTS_V3_WRITES.get_or_init(|| is_on);
-        Ok(())
-    });
-}
-
-fn apply_duration(variable: &str, apply: impl FnOnce(Duration) -> Result<(), String>) {
-    apply_variable(variable, |text| parse_duration(text).and_then(apply));
-}
-
-/// Applies an environment variable, if it is set. Exits if it is invalid.
-fn apply_variable(name: &str, apply: impl FnOnce(&str) -> Result<(), String>) {
-    if let Some(text) = variable(name) {
-        apply(&text.replace(char::is_control, "?"))
-            .unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, format!("{name}: {why}")));
-    }
-}
-
-/// Raises the open file limit to the hard limit. The default is often 1,024, for the sake of
-/// programs that use select(2).
-fn allow_descriptors() {
-    if let Err(error) = rlimit::increase_nofile_limit(u64::MAX) {
-        log::warn!("could not raise the open file limit: {error}");
-    }
 }
 
 /// Waits for SIGTERM, Ctrl-C or, with `exits_with_stdin`, the end of standard input. Returns the

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
 use std::time::{Duration, Instant};
 
 use kv::Key;
@@ -10,7 +11,7 @@ use redis_commands::{KEY_PREFIX, KeyChange, Observer, Request};
 use service::clients;
 use service::clients::audit::Action;
 use service::clients::{RedisState, RequestSummary, Session, audit, slow_log};
-use service::node::context::context;
+use service::node::context::Context;
 
 use crate::frontend::outcome::Outcome;
 
@@ -59,10 +60,10 @@ impl Subject {
             // Use the observed change after an error reply too: a script may write and then fail.
             let has_reply = matches!(outcome, Outcome::Done | Outcome::Refused);
             let change = self.observer.as_ref().filter(|_| has_reply).and_then(Observer::get);
-            let arrived_ms = context().environment.unix_ms() - took.as_millis() as i64;
+            let arrived = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(took);
             let action = match change {
                 Some(KeyChange::Unchanged) | None => action,
-                Some(change) if change.is_deletion_at(arrived_ms.max(0) as u64) => Action::Delete,
+                Some(change) if change.is_deletion_at(arrived.as_millis() as u64) => Action::Delete,
                 Some(_) => Action::Write,
             };
             clients::update_audit(|entry| {
@@ -85,24 +86,27 @@ impl Drop for Subject {
     }
 }
 
-pub(super) struct Accounting(Arc<Session>);
+pub(super) struct Accounting {
+    context: Arc<Context>,
+    session: Arc<Session>,
+}
 
 impl Accounting {
-    pub fn start() -> Accounting {
+    pub fn start(context: Arc<Context>) -> Accounting {
         let session =
             clients::current_session().expect("a listener serves each client in its scope");
         let state =
             RedisState { name: String::new(), last_command: "NULL", active_at: Instant::now() };
         session.redis.get_or_init(|| Mutex::new(state));
-        Accounting(session)
+        Accounting { context, session }
     }
 
     pub fn session(&self) -> &Arc<Session> {
-        &self.0
+        &self.session
     }
 
     fn state(&self) -> &Mutex<RedisState> {
-        self.0.redis.get().expect("it was set at the start")
+        self.session.redis.get().expect("it was set at the start")
     }
 
     pub fn set_name(&self, name: &[u8]) {
@@ -112,7 +116,7 @@ impl Accounting {
     pub fn record(&self, subject: &Subject, outcome: Outcome, ended: Instant, took: Duration) {
         if took >= slow_log::THRESHOLD {
             let key = subject.key();
-            context().slow_log.add(subject.name, key.as_ref().map(|(_, key)| &key[..]), took);
+            self.context.slow_log.add(subject.name, key.as_ref().map(|(_, key)| &key[..]), took);
         }
         subject.end(outcome, took);
         let mut state = lock(self.state());

@@ -9,7 +9,7 @@ use redis_commands::{ClientFilter, Inspection, Reply};
 use service::clients;
 use service::clients::slow_log::SlowCommand;
 use service::clients::{RedisState, Session};
-use service::node::context::context;
+use service::node::context::Context;
 
 use super::accounting::end_command;
 use crate::frontend::outcome::Outcome;
@@ -18,16 +18,16 @@ use crate::frontend::outcome::Outcome;
 const DEFAULT_USER: &str = "default";
 
 /// Runs the command. `only_user` limits a non-admin caller to its own connections and commands.
-pub(super) fn run(inspection: Inspection, only_user: Option<&str>) -> Reply {
+pub(super) fn run(context: &Context, inspection: Inspection, only_user: Option<&str>) -> Reply {
     let is_visible = |user: Option<&str>| only_user.is_none() || user == only_user;
     let select = |filters: &[ClientFilter]| {
-        let mut sessions = context().clients.sessions();
+        let mut sessions = context.clients.sessions();
         sessions.retain(|it| it.redis.get().is_some() && is_visible(it.account().user.as_deref()));
         sessions.retain(|it| filters.iter().all(|filter| passes(it, filter)));
         sessions
     };
     let slow =
-        || context().slow_log.entries().into_iter().filter(|it| is_visible(it.user.as_deref()));
+        || context.slow_log.entries().into_iter().filter(|it| is_visible(it.user.as_deref()));
     match inspection {
         Inspection::List(filters) => {
             Reply::bulk(String::from_iter(select(&filters).iter().map(line)))
@@ -36,7 +36,7 @@ pub(super) fn run(inspection: Inspection, only_user: Option<&str>) -> Reply {
         Inspection::CountSlowCommands => Reply::Integer(slow().count() as i64),
         _ if only_user.is_some() => Reply::error("NOPERM this command needs the role admin"),
         Inspection::ResetSlowCommands => {
-            context().slow_log.reset();
+            context.slow_log.reset();
             Reply::OK
         }
         Inspection::Kill(filters) => Reply::Integer(kill(select(&filters))),

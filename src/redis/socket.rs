@@ -6,6 +6,7 @@
 use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use kv::RequestError;
 use redis_commands::{MAX_REQUEST_BYTES, Protocol, Reply};
 use service::clients::Transfer;
 use service::memory::{Reservation, SMALL_BYTES};
-use service::node::context::context;
+use service::node::context::Context as NodeContext;
 use service::{Service, clients};
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::task::unconstrained;
@@ -36,6 +37,7 @@ const MAX_UNSENT_BYTES: usize = 16 << 20;
 const LINGER: Duration = Duration::from_secs(1);
 
 pub(super) struct Socket {
+    node: Arc<NodeContext>,
     pub stream: Stream,
     pub input: BytesMut,
     output: BytesMut,
@@ -63,14 +65,15 @@ impl Drop for Socket {
 }
 
 impl Socket {
-    pub fn new(stream: Stream) -> Self {
+    pub fn new(node: Arc<NodeContext>, stream: Stream) -> Self {
         Socket {
             stream,
             input: BytesMut::new(),
             output: BytesMut::new(),
             needs_flush: false,
             request_memory: None,
-            reply_memory: context().memory().read_responses.nothing(),
+            reply_memory: node.memory().read_responses.nothing(),
+            node,
             peak_output_bytes: 0,
             transfer: None,
             is_reset: false,
@@ -92,8 +95,8 @@ impl Socket {
         let bytes = bytes.max(MAX_REQUEST_BYTES);
         let deadline = Instant::now() + MEMORY_TIMEOUT;
         self.request_memory = Some(match self.request_memory.take() {
-            Some(memory) => context().memory().fit(memory, bytes, deadline).await?,
-            None => context().memory().requests.reserve(bytes, deadline).await?,
+            Some(memory) => self.node.memory().fit(memory, bytes, deadline).await?,
+            None => self.node.memory().requests.reserve(bytes, deadline).await?,
         });
         Ok(true)
     }
@@ -123,7 +126,7 @@ impl Socket {
         if bytes > SMALL_BYTES {
             let bytes = bytes.max(MAX_REQUEST_BYTES);
             if self.request_memory.is_none() {
-                self.request_memory = context().memory().requests.try_reserve(bytes);
+                self.request_memory = self.node.memory().requests.try_reserve(bytes);
             }
             if !self.request_memory.as_mut().is_some_and(|memory| memory.try_resize(bytes)) {
                 return false;
@@ -180,7 +183,7 @@ impl Socket {
     /// Sends the earlier replies, then reserves memory for the reply at offset `start` of `output`.
     async fn wait_for_memory(&mut self, start: usize) -> Result<(), RequestError> {
         let reply = self.output.split_off(start);
-        let node = context();
+        let node = self.node.clone();
         let backlog = &node.memory().backlog;
         let waiting = backlog.try_reserve(reply.len()).ok_or_else(|| backlog.reject())?;
         self.flush().await.map_err(|error| RequestError::Failed(error.to_string()))?;

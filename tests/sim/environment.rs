@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
-use config::MemoryBudget;
+use config::{ApiConfig, MemoryBudget, NodeConfig};
 use health::capacity::Measurement;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
@@ -41,11 +41,11 @@ impl Simulated {
     }
 
     /// The limits of a node whose requests may take this long.
-    pub fn admitter(self: &Arc<Self>, timeout: Duration) -> Arc<Admitter> {
-        let context = Context::new(self.clone());
-        context.settings.request_timeout.get_or_init(|| timeout);
-        context.memory_within(Some(MemoryBudget::MIN));
-        Admitter::new(context)
+    pub fn admitter(self: &Arc<Self>, timeout: Duration, api: ApiConfig) -> Arc<Admitter> {
+        let mut config =
+            NodeConfig { api, request_timeout: Some(timeout), ..NodeConfig::default() };
+        config.deployment.memory_budget = Some(MemoryBudget::MIN);
+        Admitter::new(Context::new(config, self.clone()).into())
     }
 
     pub fn note_pause_until(&self, end: Duration) {

@@ -47,7 +47,7 @@ pub use security::{
 #[doc(hidden)]
 pub use {
     connection::{BootInstant, LeaseKeeper},
-    security::{handshake_settings, http_client_to, keep_peer_schemes},
+    security::{handshake_settings, http_client_to},
 };
 
 /// The maximum size of a response, in bytes. The response to a write has the new and the previous

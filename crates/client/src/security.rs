@@ -4,7 +4,6 @@ use std::env;
 use std::net::IpAddr;
 use std::ops::Deref;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -67,8 +66,6 @@ impl From<Security> for Prepared {
 }
 
 static PREPARED: RwLock<Prepared> = RwLock::new(Prepared { source: None, tls: None, token: None });
-
-static KEEPS_PEER_SCHEMES: AtomicBool = AtomicBool::new(false);
 
 /// Sets the credentials of all clients in this process that have none of their own.
 pub fn secure(security: Security) {
@@ -158,16 +155,10 @@ impl Credentials {
 /// The URL at which to call a peer that is listed at `url`. Either all nodes of a cluster have
 /// certificates or none does, so a node with certificates always uses TLS.
 pub fn peer_url(url: &str) -> String {
-    match Address::parse(url).filter(|_| !KEEPS_PEER_SCHEMES.load(Ordering::Relaxed)) {
+    match Address::parse(url) {
         Some(address) if prepared().tls.is_some() => format!("https://{}", address.authority()),
         _ => url.to_owned(),
     }
-}
-
-/// Makes each peer's own URL scheme decide whether calls to it use TLS, as in etcd.
-#[doc(hidden)]
-pub fn keep_peer_schemes() {
-    KEEPS_PEER_SCHEMES.store(true, Ordering::Relaxed);
 }
 
 /// Returns a number that changes when the process reloads its certificates ([`Tls::generation`]).

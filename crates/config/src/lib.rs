@@ -1,4 +1,5 @@
-//! Parses and validates cluster files and deployment files. Read `deployment/mod.rs` first.
+//! Translates files, flags and variables into a [`NodeConfig`], which holds all settings of one
+//! node. Read `node/mod.rs` first, and then `deployment/mod.rs`.
 //!
 //! There are two kinds of file, both JSON:
 //!
@@ -28,10 +29,10 @@ mod address;
 mod cluster;
 mod deployment;
 mod error;
-mod etcd;
 mod gryadka_js;
 mod json;
 mod load;
+mod node;
 mod old_data;
 pub mod raftkv;
 mod secret;
@@ -58,9 +59,12 @@ pub use deployment::{
     LoadFormat, LocalStorage, ProposerActor, QuorumSizes, Serving, TlsFiles,
 };
 pub use error::{ConfigError, EXIT_BAD_CONFIG};
-pub use etcd::EtcdOptions;
 pub use json::wrong_beginning;
 pub use load::ConfigFile;
+pub use node::api::ApiConfig;
+pub use node::listeners::{Endpoint, HostNames, Listeners, Serves, is_loopback};
+pub use node::variables::{parse_duration, parse_flag};
+pub use node::{MAX_TIMEOUT, MemberConfig, NodeConfig, PeerConfig, PeerSchemes, TIMEOUT};
 pub use old_data::OldData;
 pub use secret::secret_text;
 pub use users::{Role, Token, User, Users};

@@ -2,17 +2,18 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use bytes::Bytes;
-use client::peer_url;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use os::address::HttpUrl;
 use raft::ReplicaId;
 use serde_json::Value;
 use service::RepeatedWarning;
+use service::node::context::Context;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::timeouts;
@@ -39,11 +40,12 @@ enum Failure {
 /// Asks the peers at `others` for the member list, retrying until `limit` has passed. Returns the
 /// ID of the member that has one of the `own` peer URLs, and the whole list.
 pub async fn discover(
+    context: &Arc<Context>,
     own: &[HttpUrl],
     others: &[HttpUrl],
     limit: Duration,
 ) -> Result<(ReplicaId, Members), String> {
-    let (pool, deadline) = (DiscoveryClient::default(), Instant::now() + limit);
+    let (pool, deadline) = (DiscoveryClient::new(context), Instant::now() + limit);
     let mut warning = RepeatedWarning::default();
     loop {
         let mut responses: FuturesUnordered<_> = others.iter().map(|it| ask(&pool, it)).collect();
@@ -99,17 +101,17 @@ async fn ask(pool: &DiscoveryClient, peer: &HttpUrl) -> Result<Members, Failure>
 
 /// An HTTP client for GET requests to peer listeners, using this process's peer certificate.
 pub struct DiscoveryClient {
+    pub context: Arc<Context>,
     pool: Pool,
     connected: Cell<Instant>,
 }
 
-impl Default for DiscoveryClient {
-    fn default() -> Self {
-        DiscoveryClient { pool: Pool::new(), connected: Cell::new(Instant::now()) }
-    }
-}
-
 impl DiscoveryClient {
+    pub fn new(context: &Arc<Context>) -> Self {
+        let (pool, connected) = (Pool::new(context), Cell::new(Instant::now()));
+        DiscoveryClient { context: context.clone(), pool, connected }
+    }
+
     /// Sends a GET and returns its status and body. `body` is for an etcd route that expects one.
     pub async fn get(&self, peer: &HttpUrl, path: &str, body: &str) -> Result<Reply, String> {
         self.call(peer, path, body).await.map_err(|error| error.text)
@@ -119,13 +121,13 @@ impl DiscoveryClient {
     pub async fn call(&self, peer: &HttpUrl, path: &str, body: &str) -> Result<Reply, CallError> {
         // Reconnect regularly to follow DNS changes. This member has no cluster ID yet, so it would
         // not notice that an old address now leads to another cluster.
-        if self.connected.get().elapsed() >= timeouts::election() {
+        if self.connected.get().elapsed() >= timeouts::election(&self.context) {
             self.connected.set(Instant::now());
             self.pool.disconnect();
         }
-        let url = peer_url(&peer.to_string());
+        let url = schemes::peer_url(&self.context, &peer.to_string());
         let attempt = async || {
-            let connection = self.pool.connection(&schemes::choose(&url)).await?;
+            let connection = self.pool.connection(&schemes::choose(&self.context, &url)).await?;
             let request = connection.request("GET", path, body.to_owned().into());
             let response = connection.exchange(request, MAX_RESPONSE_BYTES).await?;
             Ok((response.status, response.body))
@@ -139,7 +141,7 @@ impl DiscoveryClient {
             };
             if schemes::learn(&url, failure) { attempt().await } else { first }
         };
-        let limit = timeouts::discovery();
+        let limit = timeouts::discovery(&self.context);
         let silent = |_| Err(format!("no response within {limit:?}").into());
         timeout(limit, exchange).await.unwrap_or_else(silent)
     }

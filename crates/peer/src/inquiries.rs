@@ -2,21 +2,23 @@
 //! CASPaxos node starts, the remaining TTLs (*countdowns*) of keys and whether the peer can reach
 //! its acceptor.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use caspaxos::Countdown;
 use caspaxos::repair::readiness::ReachRequest;
-use client::peer_url;
 use kv::Key;
 use net::chaos::{Chaos, Delivery};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use service::limits::accountant::CapacityReport;
+use service::node::context::Context;
 
 use super::batch::{BATCH_CONTENT_TYPE, decode, encode};
 use super::timeouts;
 use super::transport::pool::Pool;
+use super::transport::schemes::peer_url;
 
 /// The path that returns the `CountdownPage` after a given key. On all of these paths, the body is
 /// the cluster's name and the request, in the wire format of batches.
@@ -35,15 +37,16 @@ pub type CountdownPage = (Vec<Countdown>, Option<Key>);
 
 /// Sends these queries to one peer.
 pub struct InquiryClient {
-    cluster: String,
+    context: Arc<Context>,
     url: String,
     chaos: Chaos,
     pool: Pool,
 }
 
 impl InquiryClient {
-    pub fn new(cluster: &str, url: &str, chaos: Chaos) -> Self {
-        InquiryClient { cluster: cluster.into(), url: peer_url(url), chaos, pool: Pool::new() }
+    pub fn new(context: &Arc<Context>, url: &str, chaos: Chaos) -> Self {
+        let (url, pool) = (peer_url(context, url), Pool::new(context));
+        InquiryClient { context: context.clone(), url, chaos, pool }
     }
 
     /// Fetches the peer's countdowns for the keys after `after`; empty if it has none to offer. A
@@ -68,7 +71,7 @@ impl InquiryClient {
     }
 
     fn timeout(&self) -> Duration {
-        timeouts::inquiry(&self.url)
+        timeouts::inquiry(&self.context, &self.url)
     }
 
     async fn ask<T: DeserializeOwned>(
@@ -77,7 +80,8 @@ impl InquiryClient {
         request: impl Serialize,
         timeout: Duration,
     ) -> Result<Option<T>, String> {
-        let exchange = self.exchange(path, encode(&(&self.cluster, request)).into());
+        let cluster = &self.context.config.deployment.cluster;
+        let exchange = self.exchange(path, encode(&(cluster, request)).into());
         let response = tokio::time::timeout(timeout, exchange).await;
         response
             .unwrap_or_else(|_| Err("no response in time".into()))

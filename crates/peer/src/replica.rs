@@ -2,15 +2,16 @@
 //! link to each replica, so heartbeats and votes never wait behind entries, commands or snapshots.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use actix::{Actor, Addr, AsyncContext, Context, Handler, Message as ActorMessage};
+use actix::{Actor, Addr, AsyncContext, Handler, Message as ActorMessage};
 use foldhash::HashMap;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use net::chaos::Chaos;
 use raft::{Call, Lane, Message, Peers, ReplicaId, Reply, RpcError};
-use service::node::context::context;
+use service::node::context::Context;
 use tokio::sync::oneshot;
 
 use super::batch::{Batch, BatchCalls, BatchReplies, BatchReservation, MAX_BATCH_CALLS};
@@ -43,8 +44,7 @@ struct CallId {
 
 struct ReplicaDestination {
     lane: Lane,
-    cluster: String,
-    node: String,
+    context: Arc<Context>,
     from: ReplicaId,
     to: ReplicaId,
     client: PeerClient,
@@ -77,7 +77,7 @@ impl Destination for ReplicaDestination {
         message.call.size_bytes()
     }
 
-    fn timeout(call_id: &CallId, waited: Duration) -> Option<Duration> {
+    fn timeout(&self, call_id: &CallId, waited: Duration) -> Option<Duration> {
         // A caller that has given up treats the call as lost, so it must not be sent later.
         let is_wanted = !call_id.answer.is_closed();
         let waited = if call_id.is_bulk { Duration::ZERO } else { waited };
@@ -91,8 +91,8 @@ impl Destination for ReplicaDestination {
         timeout: Duration,
     ) -> Result<Vec<Reply>, RpcError> {
         let batch = Batch {
-            cluster: self.cluster.clone(),
-            sender: self.node.clone(),
+            cluster: self.context.config.deployment.cluster.clone(),
+            sender: self.context.config.deployment.node.clone(),
             timeout_ms: timeout.as_millis().try_into().unwrap_or(u32::MAX),
             calls: BatchCalls::Replica { from: self.from, to: self.to, calls },
         };
@@ -120,8 +120,7 @@ impl Destination for ReplicaDestination {
 /// The actor that owns a replica's links, so that [`Peers`] can use them from any thread. Members
 /// come and go, so it creates links on demand and drops idle ones.
 pub struct ReplicaLinks {
-    cluster: String,
-    node: String,
+    context: Arc<Context>,
     replica: ReplicaId,
     chaos: Chaos,
     /// The links by replica, lane and number. Link 0 is the usual one; others carry lease renewals.
@@ -144,24 +143,6 @@ impl ReplicaLinks {
     /// waiting for the leader's disk. This many carry all admitted renewals in about a round trip.
     const RENEWAL_LINKS: usize = 24;
 
-    /// Raises the control timeout for a long election timeout, which implies distant members. Only
-    /// the first call has an effect.
-    pub fn allow_for_distance(election_timeout: Duration) {
-        let least = Self::CONTROL_TIMEOUT.max(election_timeout / 3);
-        context().settings.least_control_timeout.get_or_init(|| least);
-    }
-
-    fn control_timeout() -> Duration {
-        let least = context().settings.least_control_timeout.get().copied();
-        raised(least.unwrap_or(Self::CONTROL_TIMEOUT))
-    }
-
-    /// Creates the actor for the calling replica, with the names of its cluster and node.
-    pub fn new(cluster: &str, node: &str, replica: ReplicaId, chaos: Chaos) -> Self {
-        let (cluster, node) = (cluster.into(), node.into());
-        ReplicaLinks { cluster, node, replica, chaos, links: HashMap::default() }
-    }
-
     /// Returns the number of the link for a call. Lease renewals have their own links, so they
     /// never wait behind other commands. A renewal takes the first such link that has fewer than
     /// `MAX_BATCH_CALLS` open calls, or else the least busy one.
@@ -183,17 +164,16 @@ impl ReplicaLinks {
     }
 
     fn make(&self, to: ReplicaId, url: String, lane: Lane) -> ReplicaLink {
-        let client = PeerClient::resending(&url, resend(lane));
+        let client = PeerClient::resending(&self.context, &url, resend(lane));
         let destination = ReplicaDestination {
             lane,
-            cluster: self.cluster.clone(),
-            node: self.node.clone(),
+            context: self.context.clone(),
             from: self.replica,
             to,
             client: client.clone(),
         };
         let name = format!("replica {to} ({})", describe(lane));
-        let link = Link::new(Some(name), destination, self.chaos.clone());
+        let link = Link::new(&self.context, Some(name), destination, self.chaos.clone());
         ReplicaLink { url, link, client, last_used: Instant::now() }
     }
 }
@@ -224,9 +204,9 @@ fn describe(lane: Lane) -> &'static str {
 }
 
 impl Actor for ReplicaLinks {
-    type Context = Context<Self>;
+    type Context = actix::Context<Self>;
 
-    fn started(&mut self, ctx: &mut Context<Self>) {
+    fn started(&mut self, ctx: &mut actix::Context<Self>) {
         ctx.run_interval(IDLE, |links, _| {
             links.links.retain(|_, link| {
                 link.last_used.elapsed() < IDLE || link.link.load().batches_under_way > 0
@@ -248,7 +228,11 @@ struct CallReplica {
 impl Handler<CallReplica> for ReplicaLinks {
     type Result = ();
 
-    fn handle(&mut self, CallReplica { to, url, lane, calls }: CallReplica, _: &mut Context<Self>) {
+    fn handle(
+        &mut self,
+        CallReplica { to, url, lane, calls }: CallReplica,
+        _: &mut actix::Context<Self>,
+    ) {
         let Some((_, first)) = calls.first() else { return };
         let key = (to, lane, self.choose(to, lane, &first.call));
         if self.links.get(&key).is_none_or(|link| link.url != url) {
@@ -269,13 +253,33 @@ struct SilentFrom(ReplicaId, Lane);
 impl Handler<SilentFrom> for ReplicaLinks {
     type Result = Option<tokio::time::Instant>;
 
-    fn handle(&mut self, SilentFrom(to, lane): SilentFrom, _: &mut Context<Self>) -> Self::Result {
+    fn handle(
+        &mut self,
+        SilentFrom(to, lane): SilentFrom,
+        _: &mut actix::Context<Self>,
+    ) -> Self::Result {
         self.links.get(&(to, lane, 0))?.client.silent_from()
     }
 }
 
 /// The handle through which this node's replica calls the others.
-pub struct OtherReplicas(pub Addr<ReplicaLinks>);
+pub struct OtherReplicas {
+    links: Addr<ReplicaLinks>,
+    control_timeout: Duration,
+}
+
+impl OtherReplicas {
+    /// Starts the actor that owns the links of the calling `replica`.
+    pub fn start(context: &Arc<Context>, replica: ReplicaId, chaos: Chaos) -> OtherReplicas {
+        // A long election timeout implies distant members.
+        let raft = context.config.deployment.actors.raft.as_ref();
+        let election = Duration::from_millis(raft.map_or(0, |it| it.settings.election_ms.max));
+        let control_timeout = raised(context, ReplicaLinks::CONTROL_TIMEOUT.max(election / 3));
+        let (context, links) = (context.clone(), HashMap::default());
+        let links = ReplicaLinks { context, replica, chaos, links }.start();
+        OtherReplicas { links, control_timeout }
+    }
+}
 
 impl Peers for OtherReplicas {
     fn call(
@@ -298,7 +302,7 @@ impl Peers for OtherReplicas {
         timeout: Duration,
     ) -> BoxFuture<'static, Vec<Result<Reply, RpcError>>> {
         let timeout = match lane {
-            Lane::Control | Lane::Read => timeout.min(ReplicaLinks::control_timeout()),
+            Lane::Control | Lane::Read => timeout.min(self.control_timeout),
             Lane::Log | Lane::Forward | Lane::Members | Lane::Snapshot => timeout,
         };
         let with_id = |message| {
@@ -306,7 +310,7 @@ impl Peers for OtherReplicas {
             ((CallId { answer, timeout, is_bulk: is_bulk(lane) }, message), reply)
         };
         let (calls, replies): (Vec<_>, Vec<_>) = messages.into_iter().map(with_id).unzip();
-        let (links, url) = (self.0.clone(), url.to_owned());
+        let (links, url) = (self.links.clone(), url.to_owned());
         async move {
             links.do_send(CallReplica { to, url: url.clone(), lane, calls });
             let lost =

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use service::node::context::context;
+use service::node::context::Context;
 
 /// A working node sends some response within this time. It is etcd's default election timeout.
 pub const SILENCE: Duration = Duration::from_secs(1);
@@ -50,31 +50,25 @@ const PROXY_TIME_PER_BYTE: Duration = Duration::from_micros(64);
 /// How many round trips to wait for a reply that identifies the node, before reconnecting.
 const IDENTIFYING_ROUND_TRIPS: u32 = 10;
 
-/// Raises the current node's timeouts for connecting to a node and for calling it to at least
-/// `timeout`. Only the first call counts.
-pub fn wait_at_least(timeout: Duration) {
-    context().settings.least_peer_timeout.get_or_init(|| timeout);
+/// Returns `timeout`, or the node's minimum timeout for calls if that is longer.
+pub fn raised(context: &Context, timeout: Duration) -> Duration {
+    timeout.max(context.config.peers.min_timeout)
 }
 
-/// Returns `timeout`, or the minimum set by [`wait_at_least`] if that is longer.
-pub fn raised(timeout: Duration) -> Duration {
-    context().settings.least_peer_timeout.get().map_or(timeout, |least| timeout.max(*least))
-}
-
-/// The base timeout for calls: `SILENCE`, or the longer minimum set by [`wait_at_least`], which is
-/// the election timeout or an eighth of `GRYADKA_REQUEST_TIMEOUT`.
-pub fn election() -> Duration {
-    raised(SILENCE)
+/// The base timeout for calls: `SILENCE`, or the node's longer minimum, which is the election
+/// timeout or an eighth of `GRYADKA_REQUEST_TIMEOUT`.
+pub fn election(context: &Context) -> Duration {
+    raised(context, SILENCE)
 }
 
 /// The TCP connect timeout for a nearby node. A slower DNS lookup is used by the next attempt.
-pub fn connect() -> Duration {
-    raised(CONNECT)
+pub fn connect(context: &Context) -> Duration {
+    raised(context, CONNECT)
 }
 
 /// The TLS handshake timeout. It uses other links' round trips, so a new link need not fail first.
-pub fn handshake() -> Duration {
-    election().max(ROUND_TRIPS * context().distances.farthest())
+pub fn handshake(context: &Context) -> Duration {
+    election(context).max(ROUND_TRIPS * context.distances.farthest())
 }
 
 /// How long connections to an unidentified server are kept, if its last response took `round_trip`.
@@ -99,14 +93,14 @@ pub fn behind_proxy(bytes: usize) -> Duration {
 }
 
 /// The timeout of a query outside of batches, which may have to connect to `url` first.
-pub fn inquiry(url: &str) -> Duration {
-    raised(2 * SILENCE) + 3 * context().distances.to(url)
+pub fn inquiry(context: &Context, url: &str) -> Duration {
+    raised(context, 2 * SILENCE) + 3 * context.distances.to(url)
 }
 
 /// The timeout of a request before the replica has started, when no round trip is known. Connecting
 /// and TLS may each take the configured election timeout.
-pub fn discovery() -> Duration {
-    MAX_ALLOWANCE + 2 * raised(Duration::ZERO)
+pub fn discovery(context: &Context) -> Duration {
+    MAX_ALLOWANCE + 2 * raised(context, Duration::ZERO)
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@ use caspaxos::{AcceptorId, Call, Listing, ListingError, Observed, Reply};
 use kv::{KeyListing, RequestError, Scope};
 use peer::CallId;
 use service::Permit;
-use service::node::context::context;
 
 use super::messages::{List, ListNodes, ListingClient};
 use super::{ListingInFlight, Proposer};
@@ -154,7 +153,7 @@ impl Proposer {
         let deadline = self.now() + timeout;
         let (retries_until, retries_at) = (deadline, None);
         let under_way = ListingInFlight {
-            listing: listing.with_limit(context().accountant.ledger.largest_listing_bytes()),
+            listing: listing.with_limit(self.context.accountant.ledger.largest_listing_bytes()),
             answer,
             timeout,
             deadline,

@@ -31,6 +31,7 @@ use caspaxos::{
 use kv::{Key, KeyResponse, Outcome, RequestError};
 use peer::{AcceptorLink, CallId, LargeValueLink, Replies};
 use raft::Clock;
+use service::node::context::Context as NodeContext;
 use service::node::pauses::BootInstant;
 use service::{Permit, RepeatedWarning};
 use tokio::sync::oneshot;
@@ -79,6 +80,7 @@ struct ListingInFlight {
 
 /// The proposer of a node.
 pub struct Proposer {
+    context: Arc<NodeContext>,
     core: caspaxos::Proposer,
     links: BTreeMap<AcceptorId, AcceptorLink>,
     /// Separate links for large values, to the acceptors on other nodes.
@@ -134,15 +136,16 @@ pub type LinkTo =
     Box<dyn Fn(&AcceptorId, Option<&AcceptorAddress>, Addr<Proposer>) -> AcceptorLink + Send>;
 
 /// Scales one shard's cache by as much as the current memory limit shrinks the node's whole cache.
-fn fitted_cache_bytes(shard_bytes: usize) -> usize {
+fn fitted_cache_bytes(context: &NodeContext, shard_bytes: usize) -> usize {
     let whole_bytes = Settings::default().cached_bytes;
-    let fitted_bytes = service::node::context::context().accountant.ledger.cache_bytes(whole_bytes);
+    let fitted_bytes = context.accountant.ledger.cache_bytes(whole_bytes);
     (shard_bytes as u64 * fitted_bytes as u64 / whole_bytes as u64) as usize
 }
 
 impl Proposer {
     /// Starts a proposer with a new incarnation on an arbiter's event loop.
     pub fn start_on(
+        context: Arc<NodeContext>,
         arbiter: &ArbiterHandle,
         id: ProposerId,
         view: Arc<ProposerView>,
@@ -155,10 +158,11 @@ impl Proposer {
             let (known, seed) = (configuration.clone(), rand::random());
             let cached_bytes = settings.cached_bytes;
             let mut core = caspaxos::Proposer::new(id, cluster, known, settings, seed);
-            core.resize_cache(fitted_cache_bytes(cached_bytes));
+            core.resize_cache(fitted_cache_bytes(&context, cached_bytes));
             core.confirm_cluster();
             core.skip_ballots();
             let mut proposer = Proposer {
+                context,
                 links: BTreeMap::new(),
                 large_value_links: BTreeMap::new(),
                 linked_addresses: HashMap::new(),
@@ -191,7 +195,7 @@ impl Proposer {
             proposer.link(&configuration, ctx);
             proposer.handle_events([Event::Started], ctx);
             ctx.run_interval(MARK_EVERY, move |proposer, ctx| {
-                proposer.core.resize_cache(fitted_cache_bytes(cached_bytes));
+                proposer.core.resize_cache(fitted_cache_bytes(&proposer.context, cached_bytes));
                 // Report a full local acceptor first. `MarkDue` then sends all acceptors a small
                 // write, which shows whether they are full too, even if no client writes.
                 let full = proposer.view.store_problems.own_if_full();
@@ -246,7 +250,8 @@ impl Proposer {
             self.core.handle(now, event, &mut effects);
         }
         if let Some(reader) = &mut self.clock_reader {
-            reader.read(now, &mut self.core, &self.clock, &self.published.time, &mut effects);
+            let (clocks, time) = (&self.context.clocks, &self.published.time);
+            reader.read(now, &mut self.core, &self.clock, clocks, time, &mut effects);
         }
         // Create the links first: a `Send` may come before the effect that names its acceptor.
         for effect in &effects {

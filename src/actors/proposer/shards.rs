@@ -13,7 +13,6 @@ use kv::{Command, Key, KeyResponse, RequestError, Submission, Verdict};
 use service::consensus::handoff;
 use service::consensus::handoff::Handoff;
 use service::limits::admission::Admission;
-use service::node::context::context;
 use service::redis::registers::Operation;
 use tokio::sync::oneshot;
 
@@ -37,12 +36,14 @@ pub(crate) struct Shards<'a> {
     pub handoffs: &'a [Handoff<Submit>],
     /// The first shard's expiry state; `None` unless the commands come from clients.
     pub(crate) published: Option<&'a Published>,
+    /// The timeout of the node's own commands, which come without an admission.
+    pub timeout: Duration,
 }
 
 impl<'a> Shards<'a> {
     /// Addresses the proposers through their mailboxes.
     pub fn new(proposers: &'a [Addr<Proposer>]) -> Self {
-        Shards { proposers, handoffs: &[], published: None }
+        Shards { proposers, handoffs: &[], published: None, timeout: config::TIMEOUT }
     }
 
     /// Only the first shard, whose state the node's `ProposerView` shows.
@@ -72,7 +73,7 @@ impl<'a> Shards<'a> {
     ) -> Result<(KeyResponse, Leases), RequestError> {
         let stopped =
             if operation.is_read() { RequestError::Stopped } else { RequestError::Unknown };
-        let mut timeout = admission.map_or(context().timeout(), |admission| admission.timeout);
+        let mut timeout = admission.map_or(self.timeout, |admission| admission.timeout);
         let permit = admission.map(|admission| admission.permit.clone());
         let (answer, result) = oneshot::channel();
         let shard = shard_of(&key, self.proposers.len());

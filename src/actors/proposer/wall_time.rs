@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use caspaxos::{AcceptorId, Effect, Proposer};
 use raft::Clock;
-use service::node::context::context;
+use service::node::clocks::Clocks;
 
 /// The minimum time between two readings. A reading is only taken while handling other events.
 const INTERVAL: Duration = Duration::from_millis(50);
@@ -53,6 +53,7 @@ impl ClockReader {
         now: Duration,
         core: &mut Proposer,
         clock: &Clock,
+        clocks: &Clocks,
         time: &MajorityTime,
         effects: &mut Vec<Effect>,
     ) {
@@ -63,7 +64,7 @@ impl ClockReader {
         // Read the acceptors' clocks before `clock.now()` below, so that none seems to be ahead.
         let read = |id: &AcceptorId| match self.own_acceptor.as_ref() == Some(id) {
             true => std::time::UNIX_EPOCH.elapsed().ok(),
-            false => context().clocks.of_acceptor(id),
+            false => clocks.of_acceptor(id),
         };
         let acceptors = core.configuration().acceptors();
         let readings = BTreeMap::from_iter(acceptors.map(|id| (id.clone(), read(id))));

@@ -10,7 +10,6 @@ use caspaxos::{Event, Notice, WatcherId};
 use identity::FeatureLevel;
 use kv::v2;
 use kv::v2::Cursor;
-use service::node::context::context;
 use service::v2::subscription::Notification;
 
 use super::Proposer;
@@ -76,8 +75,10 @@ impl Proposer {
             if shared.get(number).is_none_or(|(previous, _)| *previous != next) {
                 shared.truncate(number);
                 let (event, cursor) = next.clone();
-                shared
-                    .push((next, Notification::new(&context(), SystemTime::now(), event, cursor)));
+                shared.push((
+                    next,
+                    Notification::new(&self.context, SystemTime::now(), event, cursor),
+                ));
             }
             if !watcher.sink.send(&shared[number].1) {
                 return self.end_watch(id);

@@ -4,6 +4,7 @@
 
 pub(crate) mod storage;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, Handler, ResponseFuture, StreamHandler, WrapFuture};
@@ -13,13 +14,13 @@ use service::Service;
 use service::consensus::handoff::Inbox;
 use service::consensus::raft_loop::Request;
 use service::consensus::{handoff, raft_loop};
-use service::node::context::context;
+use service::node::context::Context as NodeContext;
 use service::v3::Renew;
 use tokio::time::Instant;
 
 /// The actor that passes requests to a node's Raft replica.
 #[derive(Clone)]
-pub struct Replica(pub raft::Replica);
+pub struct Replica(pub raft::Replica, pub Arc<NodeContext>);
 
 impl Replica {
     /// Starts the actor on the current thread. Besides its mailbox, it reads batches from inboxes.
@@ -58,7 +59,7 @@ fn deadline(timeout: Duration) -> Instant {
 
 impl StreamHandler<Vec<Request>> for Replica {
     fn handle(&mut self, requests: Vec<Request>, _: &mut Context<Self>) {
-        raft_loop::serve(&self.0, &context(), requests);
+        raft_loop::serve(&self.0, &self.1, requests);
     }
 }
 

@@ -6,21 +6,25 @@ use std::thread::JoinHandle;
 use raft::{Job, Store};
 use tokio::sync::mpsc::Receiver;
 
-use crate::actors::acceptor::end_with_broken_disk;
+use crate::actors::corruption::CorruptionHandler;
 
 const MAX_GROUP_JOBS: usize = 256;
 
 /// Starts the thread that writes to a replica's disk. While one group is written, the next one
 /// collects in the queue. The thread exits when all senders are dropped. Join it to be sure that
 /// the disk is closed.
-pub fn start_replica_storage(store: Store, jobs: Receiver<Job>) -> io::Result<JoinHandle<()>> {
+pub fn start_replica_storage(
+    store: Store,
+    jobs: Receiver<Job>,
+    corruption: CorruptionHandler,
+) -> io::Result<JoinHandle<()>> {
     let thread = std::thread::Builder::new().name("storage-replica".into());
-    thread.spawn(move || run(store, jobs))
+    thread.spawn(move || run(store, jobs, &corruption))
 }
 
-fn run(mut store: Store, mut jobs: Receiver<Job>) {
+fn run(mut store: Store, mut jobs: Receiver<Job>, corruption: &CorruptionHandler) {
     let syncer = store.syncer();
-    let sync = || syncer.sync().unwrap_or_else(|error| end_with_broken_disk("replica", &error));
+    let sync = || syncer.sync().unwrap_or_else(|error| corruption.exit("replica", &error));
     std::thread::scope(|scope| {
         // The channel holds one sync request, because a sync covers all earlier writes.
         let (request_sync, requests) = std::sync::mpsc::sync_channel(1);
@@ -40,7 +44,7 @@ fn run(mut store: Store, mut jobs: Receiver<Job>) {
                     _ = request_sync.try_send(())
                 }
                 Ok(true) => sync(),
-                Err(error) => end_with_broken_disk("replica", &error),
+                Err(error) => corruption.exit("replica", &error),
             }
         }
     });

@@ -5,11 +5,12 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use futures::future::join_all;
-use gryadka::node::{self, EtcdFront};
+use gryadka::node;
 use health::Start;
 use identity::bootstrap_evidence::Observation;
 use identity::start::Flags;
@@ -22,6 +23,7 @@ use raft::bootstrap::etcd::agreement::{
 use raft::bootstrap::etcd::directory::Identity;
 use raft::bootstrap::etcd::peer_discovery::{ClusterCall, MAX_URLS, PeerDiscovery};
 use service::RepeatedWarning;
+use service::node::context::Context;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
@@ -35,7 +37,7 @@ const QUEUED_CALLS: usize = 64;
 
 /// A member that is looking for its cluster.
 pub struct Bootstrapping<'a> {
-    pub front: &'a EtcdFront,
+    pub context: &'a Arc<Context>,
     pub election_timeout: Duration,
     /// The members from `--initial-cluster`. Empty unless the flags describe a new cluster.
     pub initial: InitialCluster,
@@ -71,7 +73,7 @@ impl Bootstrapping<'_> {
         actix::System::new().block_on(async {
             let (shown, status) = watch::channel(json(&PeerStatus::Converting));
             let (caller, calls) = mpsc::channel(QUEUED_CALLS);
-            let _listeners = node::listen_for_bootstrap(self.front, status, caller)
+            let _listeners = node::listen_for_bootstrap(self.context, status, caller)
                 .map_err(|it| it.to_string())?;
             let mut me = spawn_blocking(prepare).await.map_err(|error| error.to_string())??;
             let outcome = self.agree(&mut me, &shown, calls).await?;
@@ -91,10 +93,11 @@ impl Bootstrapping<'_> {
         lookout.borrow_mut().awaits_restore = self.awaits_restore;
         lookout.borrow_mut().initial =
             Some(self.initial.clone()).filter(|it| self.heeds_signs(me) && it.own == me.id);
-        let (inquirer, mut saved) = (Rc::<DiscoveryClient>::default(), self.member_urls.clone());
+        let (inquirer, mut saved) =
+            (Rc::new(DiscoveryClient::new(self.context)), self.member_urls.clone());
         let (mut asked, mut warning) = (BTreeSet::new(), RepeatedWarning::default());
         let (began, (waits, latest_wait)) = (Instant::now(), watch::channel(None));
-        actix::spawn(announce_wait(latest_wait));
+        actix::spawn(announce_wait(DiscoveryClient::new(self.context), latest_wait));
         // `count` is the number of other candidates. `since` is when it last grew or `me` changed.
         let (mut since, mut count) = (began, 0);
         shown.send_replace(json(&PeerStatus::Candidate(me.clone().into())));
@@ -185,7 +188,8 @@ impl Bootstrapping<'_> {
         if !self.flags.self_repair || me.origin.data.is_some() || peers.is_empty() {
             return None;
         }
-        let found = discover(me.origin.members.get(&me.id)?, &peers, Duration::ZERO).await;
+        let found =
+            discover(self.context, me.origin.members.get(&me.id)?, &peers, Duration::ZERO).await;
         let (id, members) = match found {
             Ok(found) => found,
             // The lookup fails without a leader, or if the URL is spelled differently. If a peer
@@ -231,8 +235,8 @@ struct Wait {
 }
 
 /// Reports to systemd why the member is waiting, until the start is reported as successful.
-async fn announce_wait(mut waits: watch::Receiver<Option<Wait>>) {
-    let (inquirer, mut reports) = (DiscoveryClient::default(), node::SystemdReports::default());
+async fn announce_wait(inquirer: DiscoveryClient, mut waits: watch::Receiver<Option<Wait>>) {
+    let mut reports = node::SystemdReports::default();
     while node::systemd_listens() && waits.changed().await.is_ok() {
         let Some(Wait { me, why, peers }) = waits.borrow().clone() else { continue };
         let probe = async |url: &HttpUrl| {

@@ -33,14 +33,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use config::EXIT_BAD_CONFIG;
-use gryadka::node::{self, EtcdFront, StartError};
+use gryadka::node::{self, StartError};
 use gryadka::process;
 use identity::ReplicaId;
 use os::address::HttpUrl;
 
 use self::flags::action::Action;
 use self::flags::certificates::Certificates;
-use self::flags::initial_cluster::Bootstrap;
 use self::flags::plan::Plan;
 use self::flags::raw_settings::RawSettings;
 use self::flags::sources::Request;
@@ -52,10 +51,10 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 
 fn main() {
     gryadka::process::end_on_panic();
-    client::keep_peer_schemes();
+
     HttpUrl::allow_unix();
     let (action, given) = read_arguments().unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
-    process::replace_variables(given.variables.clone());
+
     let plan = || Plan::new(&given).unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
     let said = match action {
         Action::Serve => return run(plan()),
@@ -116,7 +115,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
         log::log!(*level, "{line}");
     }
     // Test the listen addresses first. If etcd still runs, this fails before its files are read.
-    actix::System::new().block_on(async { node::try_endpoints(&plan.listeners.endpoints) })?;
+    actix::System::new().block_on(async { node::try_endpoints(&plan.node.listeners.endpoints) })?;
     // The default directory may be in a container's own file system, which does not outlive it.
     if let Some(source) = plan.ignored_data_dir.as_ref().filter(|_| !layout.data_dir.exists()) {
         let why = format!(
@@ -129,50 +128,42 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     data_directory::layout::create_private(&layout.data_dir)?;
     let _lock = layout.lock()?;
 
-    let mut front = EtcdFront {
-        options: Arc::new(plan.api.clone()),
-        listeners: plan.listeners.clone(),
-        initial_urls: plan.bootstrap.as_ref().map(Bootstrap::one_url_each).unwrap_or_default(),
-        client_tls: plan.client_tls.clone().map(Certificates::load).transpose()?,
-        ..EtcdFront::default()
-    };
-    front.peer_tls = match plan.peer_tls.clone().map(Certificates::load).transpose() {
+    let mut config = plan.node.clone();
+    config.client_tls = plan.client_tls.clone().map(Certificates::load).transpose()?;
+    config.peer_tls = match plan.peer_tls.clone().map(Certificates::load).transpose() {
         Err(why) if !plan.peers_need_tls() => {
             log::warn!("members that use https cannot be called: {why}");
             None
         }
         loaded => loaded?,
     };
-    client::secure(client::Security { tls: front.peer_tls.clone(), token: None });
-    if plan.peers_need_tls() {
-        peer::prefer_tls();
-    }
-    peer::wait_at_least(member.election_timeout());
+    client::secure(client::Security { tls: config.peer_tls.clone(), token: None });
+    // The member learns its ID and its cluster under these preliminary settings.
+    let context = Arc::new(config.clone().into());
 
     let mut forces_new_cluster = plan.forces_new_cluster;
     if forces_new_cluster {
-        front.advice_without_quorum = Some(data_directory::forced_recovery::advice(layout));
-        if let Some(why) = data_directory::forced_recovery::why_ignored(member)? {
+        config.member.advice_without_quorum = Some(data_directory::forced_recovery::advice(layout));
+        if let Some(why) = data_directory::forced_recovery::why_ignored(&context, member)? {
             log::warn!("ignoring --force-new-cluster, because {why}");
             forces_new_cluster = false;
         }
     }
     let (mut identity, has_data) =
-        data_directory::prepare::prepare(plan, &front, forces_new_cluster)?;
+        data_directory::prepare::prepare(plan, &context, forces_new_cluster)?;
     let (id, charter) = (identity.id, data_directory::prepare::charter(layout));
-    front.charter = serde_json::to_value(&charter)?;
+    config.member.bootstrap_record = serde_json::to_value(&charter)?;
     let began_empty = charter.filter(|charter| charter.origin.data.is_none());
-    front.empty_cluster = began_empty.map(|charter| charter.cluster);
-    front.replacement = bootstrap::replacement(id);
+    config.member.empty_cluster = began_empty.map(|charter| charter.cluster);
+    config.member.replacement = Some(bootstrap::replacement(id));
     // Use the URL from the flags, because the directory may come from another member.
     identity.members.insert(id, member.peer_url.clone());
-    let mut deployment = member.deployment(identity);
+    config.deployment = member.deployment(identity);
     if forces_new_cluster && has_data {
-        data_directory::forced_recovery::recover(&mut deployment, &member.peer_url)?;
+        data_directory::forced_recovery::recover(&mut config.deployment, &member.peer_url)?;
     }
     data_directory::forced_recovery::record(layout, plan.forces_new_cluster)?;
-    let ended = process::run_as_etcd(deployment, front, stop);
-    ended.map_err(|error| with_etcds_remedy(error, id, member.self_repair))
+    node::run(config, stop).map_err(|error| with_etcds_remedy(error, id, member.self_repair))
 }
 
 fn with_etcds_remedy(error: StartError, id: ReplicaId, self_repair: bool) -> Box<dyn Error> {

@@ -21,7 +21,7 @@ use actix_web::http::Method;
 use kv::RequestError;
 use prometheus::IntGauge;
 use service::memory::connections::CONNECTION_BYTES;
-use service::node::context::context;
+use service::node::context::Context;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -40,6 +40,7 @@ thread_local! {
 pub struct Connections(Arc<Listed>);
 
 struct Listed {
+    context: Arc<Context>,
     cap: usize,
     served: Pool,
     watch_cap: usize,
@@ -78,7 +79,8 @@ impl Connection {
     /// Moves the connection to the watcher pool, unless it is there already.
     pub fn join_watchers(&self) -> Result<(), RequestError> {
         if !self.is_watching() {
-            let number = self.listed.watching.join(&self.activity.idleness, self.watch_cap());
+            let Listed { context, watching, .. } = &*self.listed;
+            let number = watching.join(&context.clients, &self.activity.idleness, self.watch_cap());
             self.move_to(Some(Slot::Watching(number.ok_or(RequestError::Overloaded)?)));
         }
         Ok(())
@@ -131,13 +133,16 @@ impl Connection {
     /// Moves the connection to the ordinary pool, whose cap grows by the watcher slots that it may
     /// borrow. The connection gets no slot if there is no room.
     fn join_served(&self) {
-        let Listed { served, cap, watching, watch_cap, may_borrow, borrowed, .. } = &*self.listed;
-        let borrowable = (context().memory().total_bytes() / CONNECTION_BYTES) as usize;
+        let Listed { context, served, cap, watching, watch_cap, may_borrow, borrowed, .. } =
+            &*self.listed;
+        let borrowable = (context.memory().total_bytes() / CONNECTION_BYTES) as usize;
         let others = watching.len().saturating_sub(self.is_watching().into());
         let taken = others + watching.lent.load(Relaxed);
         let extra = (watch_cap + borrowed.load(Relaxed)).saturating_sub(taken).min(borrowable);
         let extra = if *may_borrow { extra } else { 0 };
-        self.move_to(served.join(&self.activity.idleness, cap + extra).map(Slot::Served));
+        self.move_to(
+            served.join(&context.clients, &self.activity.idleness, cap + extra).map(Slot::Served),
+        );
     }
 
     fn move_to(&self, slot: Option<Slot>) {
@@ -170,6 +175,7 @@ impl Connections {
     /// Creates a limit of `cap` ordinary connections, which `may_borrow` idle watcher slots if
     /// memory allows. Watchers are admitted while all listeners have fewer than `watch_cap`.
     pub(crate) fn new(
+        context: Arc<Context>,
         cap: usize,
         watch_cap: usize,
         may_borrow: bool,
@@ -178,6 +184,7 @@ impl Connections {
         let (watching, (served, own_watching, borrowed)) =
             (WATCHING.with(Arc::clone), Default::default());
         Connections(Arc::new(Listed {
+            context,
             cap,
             served,
             watch_cap,
@@ -297,7 +304,7 @@ mod tests {
     #[actix::test]
     async fn the_one_that_waited_longest_ends_in_favour_of_a_new_one() {
         tokio::time::pause();
-        let connections = Connections::new(3, 3, false, None);
+        let connections = Connections::new(Arc::default(), 3, 3, false, None);
         let activities: Vec<Rc<Activity>> = (0..5).map(|_| Activity::new()).collect();
         let mut request = TestRequest::default().to_srv_request();
         activities[0].begin(&mut request);

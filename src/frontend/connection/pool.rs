@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use os::lock;
 use service::clients;
+use service::clients::Registry;
 use service::clients::{ConnectionAttributes, DominantGroup, Session};
-use service::node::context::context;
 use tokio::time::Instant;
 
 use super::activity::TIMEOUT;
@@ -54,12 +54,12 @@ struct Member {
 
 impl Pool {
     /// Adds the current client's connection and returns its number.
-    pub fn join(&self, idleness: &Arc<IdleState>, cap: usize) -> Option<u64> {
+    pub fn join(&self, registry: &Registry, idleness: &Arc<IdleState>, cap: usize) -> Option<u64> {
         let session = clients::current_session();
         let newcomer = clients::current_traits();
         let mut members = lock(&self.members);
         while members.by_number.len() >= cap {
-            if members.make_room(newcomer).is_none() {
+            if members.make_room(registry, newcomer).is_none() {
                 drop(members);
                 clients::note_rejection("connections");
                 return None;
@@ -95,7 +95,7 @@ impl Members {
     /// address, client or keys. The idle connection that is most like the crowd goes first, longest
     /// idle first. If none is idle, the crowd's newest connection is closed, but only if far fewer
     /// connections resemble `newcomer`. Returns `None` if nothing may be evicted.
-    fn make_room(&mut self, newcomer: ConnectionAttributes) -> Option<()> {
+    fn make_room(&mut self, registry: &Registry, newcomer: ConnectionAttributes) -> Option<()> {
         let is_planned = self.plan.newcomer == newcomer && self.joined < self.plan.stale_at;
         if is_planned && self.evict_planned().is_some() {
             return Some(());
@@ -121,7 +121,7 @@ impl Members {
         let mut newest = members.iter().rev().filter(|(.., traits)| crowd.must_yield(*traits));
         let (number, session) =
             newest.find_map(|(n, it, _)| Some((*n, it.session.as_ref()?.id)))?;
-        context().clients.end_connection(session, "most connections are like it");
+        registry.end_connection(session, "most connections are like it");
         self.by_number.remove(&number).map(drop)
     }
 
@@ -158,16 +158,20 @@ impl Member {
 mod tests {
     use super::*;
 
+    thread_local!(static REGISTRY: Arc<Registry> = Arc::default());
+
     #[tokio::test]
     async fn the_dominant_address_gives_way_and_cannot_displace_the_others() {
         let pool = Pool::default();
         let join = async |host: u8, is_idle: bool| {
             let (session, idleness) = (
-                Session::open(&context().clients, ([10, 9, 0, host], 1).into()),
+                Session::open(&REGISTRY.with(Arc::clone), ([10, 9, 0, host], 1).into()),
                 Arc::new(IdleState::new()),
             );
-            let number =
-                clients::scope(Some(session.clone()), async { pool.join(&idleness, 4) }).await;
+            let number = clients::scope(Some(session.clone()), async {
+                pool.join(&REGISTRY.with(Arc::clone), &idleness, 4)
+            })
+            .await;
             idleness.set(is_idle.then(Instant::now));
             number.map(|_| (session, idleness))
         };
@@ -184,14 +188,16 @@ mod tests {
         (user, key): (&str, &str),
         requests: Option<usize>,
     ) -> Option<(Arc<Session>, Arc<IdleState>)> {
-        let (session, idleness) =
-            (Session::open(&context().clients, ([10, 9, 1, 1], 1).into()), IdleState::new().into());
+        let (session, idleness) = (
+            Session::open(&REGISTRY.with(Arc::clone), ([10, 9, 1, 1], 1).into()),
+            IdleState::new().into(),
+        );
         let joining = async {
             if !user.is_empty() {
                 clients::identify(user);
             }
             clients::note_key(key.as_bytes());
-            pool.join(&idleness, 4)
+            pool.join(&REGISTRY.with(Arc::clone), &idleness, 4)
         };
         clients::scope(Some(session.clone()), joining).await?;
         for _ in requests.into_iter().flat_map(|count| 0..=count) {
@@ -239,9 +245,13 @@ mod tests {
         const CAP: usize = 256;
         let pool = Pool::default();
         let join = async |host: u8| {
-            let session = Session::open(&context().clients, ([10, 9, 2, host], 1).into());
+            let session = Session::open(&REGISTRY.with(Arc::clone), ([10, 9, 2, host], 1).into());
             let idleness = Arc::new(IdleState::new());
-            clients::scope(Some(session), async { pool.join(&idleness, CAP) }).await.unwrap();
+            clients::scope(Some(session), async {
+                pool.join(&REGISTRY.with(Arc::clone), &idleness, CAP)
+            })
+            .await
+            .unwrap();
             idleness.set(Some(Instant::now()));
             idleness
         };

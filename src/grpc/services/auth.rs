@@ -48,7 +48,7 @@ pub async fn enable(call: Call, _: pb::AuthEnableRequest) -> Result<pb::AuthEnab
 }
 
 pub async fn disable(call: Call, _: pb::AuthDisableRequest) -> Result<pb::AuthDisableResponse> {
-    if call.state().etcd().root_password_file.is_some() {
+    if call.state().api().root_password_file.is_some() {
         let why = "authentication must stay on while a member runs with --root-password-file";
         return Err(Error::new(Code::FailedPrecondition, why));
     }

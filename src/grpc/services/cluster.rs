@@ -18,7 +18,6 @@ use raft::{
     ReplicaId, TREE_LEVEL,
 };
 use service::consensus::raft_loop::Task;
-use service::node::context::context;
 
 use crate::frontend::body::{MAX_URL_BYTES, peer_url};
 use crate::grpc::call::Call;
@@ -30,7 +29,7 @@ pub async fn list(call: Call, request: MemberListRequest) -> Result<MemberListRe
 }
 
 pub async fn add(call: Call, request: MemberAddRequest) -> Result<MemberAddResponse> {
-    let urls = checked_urls(&request.peer_ur_ls)?;
+    let urls = checked_urls(&call, &request.peer_ur_ls)?;
     let peer_url = urls[0].clone();
     let may_add = (call.raft().before_adding)();
     may_add.map_err(|why| Error::new(Code::FailedPrecondition, why))?;
@@ -82,7 +81,7 @@ pub async fn remove(
 }
 
 pub async fn update(call: Call, request: MemberUpdateRequest) -> Result<MemberUpdateResponse> {
-    let (id, urls) = (request.id, checked_urls(&request.peer_ur_ls)?);
+    let (id, urls) = (request.id, checked_urls(&call, &request.peer_ur_ls)?);
     let url = urls[0].clone();
     let check = |members: &Members| {
         check_exists(members, id)?;
@@ -132,7 +131,10 @@ async fn change(call: &Call, change: MemberChange) -> Result<(), ChangeError> {
 
 /// Submits a membership change, which runs to its end even if the client disconnects.
 async fn submit(call: &Call, request: MemberRequest) -> Result<(), ChangeError> {
-    call.v3().raft().ask(context().timeout(), |reply| Task::ChangeMembers(request, reply)).await?
+    call.v3()
+        .raft()
+        .ask(call.context().timeout(), |reply| Task::ChangeMembers(request, reply))
+        .await?
 }
 
 /// Converts the result of a membership change to etcd's errors. After a conflict, the error comes
@@ -192,13 +194,13 @@ fn was_used(members: &Members, id: ReplicaId) -> bool {
 }
 
 /// Validates a request's peer URLs. There must be at least one; members use and list the first.
-fn checked_urls(urls: &[String]) -> Result<Vec<String>> {
+fn checked_urls(call: &Call, urls: &[String]) -> Result<Vec<String>> {
     if urls.is_empty() {
         return Err(Error::MemberBadUrls);
     }
     let checked = |url: &String| {
         let url = peer_url(url.as_bytes()).ok().filter(|_| url.len() <= MAX_URL_BYTES);
-        Ok(client::peer_url(&url.ok_or(Error::MemberBadUrls)?))
+        Ok(peer::peer_url(call.context(), &url.ok_or(Error::MemberBadUrls)?))
     };
     urls.iter().map(checked).collect()
 }

@@ -41,7 +41,7 @@ pub async fn revoke(call: Call, request: LeaseRevokeRequest) -> Result<LeaseRevo
             // Read one key beyond the limit, so that the audit entry is marked as truncated.
             Ok(Vec::from_iter(reader.iter_lease_keys(id).take(audit::MAX_KEYS + 1)))
         };
-        let keys = offload(read).await?;
+        let keys = offload(call.context(), read).await?;
         clients::amend_audit(|entry| {
             keys.iter().for_each(|key| entry.add(Action::Delete, key, &[]))
         });

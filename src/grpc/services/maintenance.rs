@@ -17,7 +17,6 @@ use mvcc::Command;
 use raft::AUTH_LEVEL;
 use service::V3;
 use service::consensus::raft_loop::Task;
-use service::node::context::context;
 use service::node::round_trips::unexplained;
 use service::v3::decoding::malformed;
 
@@ -140,7 +139,7 @@ pub async fn defragment(call: Call, _: DefragmentRequest) -> Result<DefragmentRe
     if v3.quota_bytes().is_some() {
         v3.try_catch_up().await?;
     }
-    if context().accountant.account().stage > health::capacity::Stage::Ample {
+    if call.context().accountant.account().stage > health::capacity::Stage::Ample {
         free_deleted_names(v3).await?;
     }
     v3.reclaimed(v3.status().compacted).await?;
@@ -194,13 +193,13 @@ pub async fn move_leader(
     let silence = replica
         .contacts()
         .get(&target_id)
-        .map(|it| unexplained(it.silence, it.round_trip.min(context().distances.farthest())));
+        .map(|it| unexplained(it.silence, it.round_trip.min(call.context().distances.farthest())));
     let is_down = silence >= Some(SILENT);
     if !is_voter(&call, target_id) || is_down {
         return Err(Error::BadLeaderTransferee);
     }
     let transfer = |reply| Task::TransferLeadership(target_id, reply);
-    if !call.v3().raft().ask(context().timeout(), transfer).await.unwrap_or(false) {
+    if !call.v3().raft().ask(call.context().timeout(), transfer).await.unwrap_or(false) {
         return Err(Error::Timeout);
     }
     Ok(MoveLeaderResponse { header: Some(call.header()) })

@@ -25,7 +25,7 @@ const COMPRESSION: i32 = 1;
 
 pub async fn snapshot(call: Call, _: SnapshotRequest) -> Result<Messages<SnapshotResponse>> {
     let local = Local::of(call.state(), true).await.map_err(unavailable)?;
-    if call.state().etcd().is_etcd {
+    if call.state().api().etcd_snapshots {
         of_etcd(call, local).await
     } else {
         of_backup(call, local).await

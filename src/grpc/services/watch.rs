@@ -86,7 +86,9 @@ impl Session {
         if let RequestUnion::CreateRequest(create) = &request {
             clients::note_key(&create.key);
             let authorized = self.authorize(&create.key, &create.range_end).await;
-            if let Err(reason) = self.watchers.request(authorized.map(|()| create)) {
+            if let Err(reason) =
+                self.watchers.request(self.call.context(), authorized.map(|()| create))
+            {
                 return self.stream.reject(reason).await;
             }
         }

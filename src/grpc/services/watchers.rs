@@ -7,7 +7,7 @@ use bytes::Bytes;
 use etcd_proto::{Error, WatchCreateRequest, WatchResponse};
 use mvcc::{Auth, KeyRange, Principal};
 use service::clients::Grant;
-use service::node::context::context;
+use service::node::context::Context;
 
 use crate::grpc::error::Result;
 
@@ -36,12 +36,16 @@ pub struct Watchers {
 impl Watchers {
     /// Records a create request, which is `Err` if it was denied. Returns the `cancel_reason` if it
     /// was denied or exceeds the watcher limit.
-    pub fn request(&mut self, create: Result<&WatchCreateRequest>) -> Result<(), String> {
+    pub fn request(
+        &mut self,
+        context: &Context,
+        create: Result<&WatchCreateRequest>,
+    ) -> Result<(), String> {
         // Keys are copied, so that they do not keep a connection buffer alive.
         let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
         let range = create.map_err(|error| reason(&error)).and_then(|it| {
-            let grant = self.grant.get_or_insert_with(|| context().watchers.nothing());
-            match grant.claim(&context().clients, "watchers") {
+            let grant = self.grant.get_or_insert_with(|| context.watchers.nothing());
+            match grant.claim(&context.clients, "watchers") {
                 true => Ok(KeyRange::new(copy(&it.key), copy(&it.range_end))),
                 false => Err(TOO_MANY.into()),
             }

@@ -3,10 +3,12 @@
 //! A client may open as many streams as the server advertises, so a burst of that size must not
 //! fail. The member's request timeout starts only when a call has its turn.
 
+use std::time::Duration;
+
 use etcd_proto::Error;
 use service::clients;
 use service::limits::admission::MAX_COMMANDS;
-use service::node::context::context;
+use service::node::context::Context;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
@@ -36,6 +38,7 @@ impl CallLimits {
     /// Waits for a turn. The call counts as running until the returned permit is dropped.
     pub async fn take(
         &self,
+        context: &Context,
         shape: Shape,
         deadline: Deadline,
     ) -> Result<SemaphorePermit<'_>, Error> {
@@ -43,18 +46,22 @@ impl CallLimits {
         match turns.try_acquire() {
             Ok(turn) => Ok(turn),
             // Boxed to keep the futures of ordinary requests small.
-            Err(_) => Box::pin(deadline.limit(wait(turns, shape))).await,
+            Err(_) => Box::pin(deadline.limit(wait(turns, shape, context.timeout()))).await,
         }
     }
 }
 
 /// Waits for a permit. Only long calls time out, because the calls ahead of them may never end.
-async fn wait(turns: &Semaphore, shape: Shape) -> Result<SemaphorePermit<'_>, Error> {
+async fn wait(
+    turns: &Semaphore,
+    shape: Shape,
+    limit: Duration,
+) -> Result<SemaphorePermit<'_>, Error> {
     let turn = async { turns.acquire().await.expect("it is never closed") };
     if shape == Shape::Unary {
         return Ok(turn.await);
     }
-    timeout(context().timeout(), turn).await.map_err(|_| {
+    timeout(limit, turn).await.map_err(|_| {
         clients::note_rejection("streams of a connection");
         Error::TooManyRequests
     })

@@ -267,7 +267,8 @@ fn begin(
         Err(error) => return send_error(response, &error),
     };
     let (method, max_bytes) = (&route.endpoint.method, client.server.max_message_bytes);
-    let (requests, inbox) = open(body, method, max_bytes, route.is_gzip, context);
+    let (requests, inbox) =
+        open(&client.server.context, body, method, max_bytes, route.is_gzip, context);
     let call = InFlight::begin(client);
     tokio::task::spawn_local(clients::fork(Box::pin(async move {
         let responding = pin!(respond(&call, &route, requests, inbox.as_ref(), response));
@@ -298,7 +299,7 @@ async fn respond(
     };
     let turn = tokio::select! {
         biased;
-        turn = client.turns.take(route.endpoint.method.shape, route.deadline) => turn,
+        turn = client.turns.take(&client.server.context, route.endpoint.method.shape, route.deadline) => turn,
         reset = poll_fn(|context| response.poll_reset(context)) => return Err(reset?.into()),
     };
     let _turn = match turn {
@@ -321,7 +322,7 @@ async fn respond(
         inbox.release_message();
     }
     match result {
-        Ok(reply) => send_reply(response, reply, &client.unsent).await,
+        Ok(reply) => send_reply(&client.server.context, response, reply, &client.unsent).await,
         Err(error) => send_error(response, &error),
     }
 }

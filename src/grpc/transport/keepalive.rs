@@ -6,9 +6,8 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use config::EtcdOptions;
+use config::ApiConfig;
 use h2::{Ping, PingPong};
-use service::node::context::context;
 use tokio::time::{sleep, timeout};
 
 use super::socket::Socket;
@@ -25,10 +24,8 @@ pub struct Keepalive {
 
 impl Keepalive {
     /// Returns `None` if pings are disabled.
-    pub fn new(options: &EtcdOptions) -> Option<Keepalive> {
-        let replaced = context().settings.grpc_keepalive_interval.get().copied();
-        let interval = replaced.filter(|_| !options.is_etcd).unwrap_or(options.keepalive_interval);
-        let timeout = options.keepalive_timeout;
+    pub fn new(api: &ApiConfig) -> Option<Keepalive> {
+        let (interval, timeout) = (api.keepalive_interval, api.keepalive_timeout);
         let is_on = !interval.is_zero() && !timeout.is_zero();
         is_on.then(|| Keepalive { interval: interval.max(MIN_INTERVAL), timeout })
     }

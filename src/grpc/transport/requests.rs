@@ -17,7 +17,7 @@ use futures::stream::try_unfold;
 use h2::RecvStream;
 use service::clients::Transfer;
 use service::memory::{Budget, Reservation, SMALL_BYTES};
-use service::node::context::{MAX_TIMEOUT, context};
+use service::node::context::{Context as NodeContext, MAX_TIMEOUT};
 use service::v3_error;
 use tokio::time::{Instant, timeout};
 
@@ -34,9 +34,9 @@ pub const STREAM_WINDOW_BYTES: u32 = 128 << 10;
 const INLINE_GZIP_BYTES: usize = 512;
 
 /// Waits for memory for a large request. The client's own deadline may end the wait earlier.
-async fn reserve(bytes: usize) -> Result<Reservation, Error> {
+async fn reserve(node: &NodeContext, bytes: usize) -> Result<Reservation, Error> {
     let deadline = Instant::now() + MAX_TIMEOUT;
-    context().memory().requests.reserve(bytes, deadline).await.map_err(v3_error)
+    node.memory().requests.reserve(bytes, deadline).await.map_err(v3_error)
 }
 
 pub fn too_large(max_bytes: usize) -> Error {
@@ -51,6 +51,7 @@ pub fn too_large(max_bytes: usize) -> Error {
 /// Returns the requests of a call. Unless they have all arrived, it also returns the inbox that the
 /// caller must drive to receive the rest.
 pub fn open(
+    node: &Arc<NodeContext>,
     mut body: RecvStream,
     method: &Method,
     max_message_bytes: usize,
@@ -69,7 +70,8 @@ pub fn open(
         // Copied, so that its keys and values keep no buffer of the connection alive.
         return (Requests::One(Bytes::copy_from_slice(message)), None);
     }
-    let inbox = Inbox::new(body, &backlog_budget(method.path), max_message_bytes);
+    let inbox =
+        Inbox::new(node, body, backlog_budget(node.memory(), method.path), max_message_bytes);
     if let Poll::Ready(frame) = first {
         inbox.0.borrow_mut().accept(frame);
     }
@@ -88,6 +90,7 @@ fn small_message(frame: &[u8]) -> Option<&[u8]> {
 pub struct Inbox(Rc<RefCell<State>>);
 
 struct State {
+    node: Arc<NodeContext>,
     body: RecvStream,
     max_message_bytes: usize,
     /// The received bytes, of which those from `start` on are unread.
@@ -109,8 +112,14 @@ struct State {
 
 impl Inbox {
     /// Creates an empty inbox. The call fails if its unread bytes exceed the `backlog` budget.
-    fn new(body: RecvStream, backlog: &Arc<Budget>, max_message_bytes: usize) -> Inbox {
+    fn new(
+        node: &Arc<NodeContext>,
+        body: RecvStream,
+        backlog: &Arc<Budget>,
+        max_message_bytes: usize,
+    ) -> Inbox {
         Inbox(Rc::new(RefCell::new(State {
+            node: node.clone(),
             body,
             max_message_bytes,
             buffer: Vec::new(),
@@ -181,19 +190,19 @@ impl Inbox {
     /// Decompresses a message. Unless the result is small, memory for the largest allowed message
     /// is reserved first.
     async fn decompress(&self, compressed: Bytes, is_reserved: bool) -> Result<Bytes, Error> {
-        let max_bytes = self.0.borrow().max_message_bytes;
+        let (node, max_bytes) = (self.0.borrow().node.clone(), self.0.borrow().max_message_bytes);
         if !is_reserved {
             // Choose the thread by the compressed size, because even empty blocks take time.
             let (input, is_cheap) = (compressed.clone(), compressed.len() <= INLINE_GZIP_BYTES);
             let attempt = move || inflate(&input, SMALL_BYTES);
-            if let Some(small) = if is_cheap { attempt() } else { offload(attempt).await }? {
+            if let Some(small) = if is_cheap { attempt() } else { offload(&node, attempt).await }? {
                 return Ok(small);
             }
             self.release_message();
-            let reserved = reserve(max_bytes).await?;
+            let reserved = reserve(&node, max_bytes).await?;
             self.0.borrow_mut().message = Some(reserved);
         }
-        let inflated = offload(move || inflate(&compressed, max_bytes)).await?;
+        let inflated = offload(&node, move || inflate(&compressed, max_bytes)).await?;
         let message = inflated.ok_or_else(|| too_large(max_bytes))?;
         self.0.borrow_mut().message.iter_mut().for_each(|it| it.shrink_to(message.len()));
         Ok(message)
@@ -202,9 +211,10 @@ impl Inbox {
     async fn receive_large(&self, bytes: usize, reserved_bytes: usize) -> Result<(), Error> {
         self.release_message();
         // Watch for errors while waiting. h2 buffers a failed call's frames outside the budgets.
+        let node = self.0.borrow().node.clone();
         let reserved = tokio::select! {
             biased;
-            reserved = reserve(reserved_bytes) => reserved,
+            reserved = reserve(&node, reserved_bytes) => reserved,
             Err(error) = self.wait_for(bytes) => return Err(error),
         };
         self.0.borrow_mut().cover(bytes, reserved?);

@@ -1,6 +1,7 @@
 //! Sends the result of a gRPC call on its HTTP/2 stream.
 
 use std::future::poll_fn;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_proto::Error;
@@ -11,7 +12,7 @@ use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
 use service::memory::Outgoing;
-use service::node::context::context;
+use service::node::context::Context;
 use tonic::Status;
 use tonic::metadata::GRPC_CONTENT_TYPE;
 
@@ -27,6 +28,7 @@ static OK: HeaderValue = HeaderValue::from_static("0");
 
 /// Sends the headers, the messages, and the status in the trailers.
 pub async fn send_reply(
+    context: &Arc<Context>,
     mut response: SendResponse<Bytes>,
     reply: Reply,
     unsent: &SlowReaderTracker,
@@ -44,7 +46,7 @@ pub async fn send_reply(
             stream.send_data(small, false)?;
         }
         Reply::Message(large, Some(memory)) => {
-            let outgoing = Outgoing::new(context(), large, memory);
+            let outgoing = Outgoing::new(context.clone(), large, memory);
             Box::pin(send_large(&mut stream, outgoing, unsent)).await?;
         }
         Reply::Stream(chunks) => error = send_stream(&mut stream, unsent.follow(chunks)).await?,

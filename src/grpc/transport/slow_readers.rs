@@ -8,7 +8,7 @@ use bytes::Bytes;
 use etcd_proto::{Code, Error};
 use futures::{TryStreamExt, stream};
 use service::memory::{RESPONSE_TIMEOUT, Reservation, SMALL_BYTES};
-use service::node::context::context;
+use service::node::context::Context;
 use tokio::time::Instant;
 
 use crate::grpc::call::Messages;
@@ -16,12 +16,16 @@ use crate::grpc::call::Messages;
 pub const CHUNK_BYTES: usize = 64 << 10;
 
 /// Adjusts a reservation to an encoded response. Small responses need none.
-pub async fn reserve(memory: Reservation, bytes: usize) -> Result<Option<Reservation>, Error> {
+pub async fn reserve(
+    context: &Context,
+    memory: Reservation,
+    bytes: usize,
+) -> Result<Option<Reservation>, Error> {
     if bytes <= SMALL_BYTES {
         return Ok(None);
     }
     let fitted =
-        Box::pin(context().memory().fit(memory, bytes, Instant::now() + RESPONSE_TIMEOUT)).await;
+        Box::pin(context.memory().fit(memory, bytes, Instant::now() + RESPONSE_TIMEOUT)).await;
     let why = "the request was executed, but too many large responses are in flight";
     fitted.map(Some).map_err(|_| Error::new(Code::Unavailable, why))
 }
@@ -108,8 +112,11 @@ mod tests {
         let unsent = SlowReaderTracker::default();
         let (budget, bytes) =
             (&Arc::new(Budget::new("test", 1 << 20, Arc::default())), 3 * CHUNK_BYTES);
-        let outgoing =
-            Outgoing::new(context(), vec![0; bytes].into(), budget.try_reserve(bytes).unwrap());
+        let outgoing = Outgoing::new(
+            Arc::default(),
+            vec![0; bytes].into(),
+            budget.try_reserve(bytes).unwrap(),
+        );
         let chunks = Box::pin(outgoing.into_chunks(CHUNK_BYTES).map_ok(unsent.track()));
         let mut chunks = futures::executor::block_on_stream(chunks);
         assert!(!unsent.check_stalled());

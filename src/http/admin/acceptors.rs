@@ -64,7 +64,7 @@ async fn posted(
     payload: web::Payload,
     acceptors: &AcceptorAdmin,
 ) -> ApiResult<Result<(AcceptorId, Option<AcceptorAddress>), Refused>> {
-    let body = body::read(payload, MAX_NODE_BYTES).await?;
+    let body = body::read(acceptors.context(), payload, MAX_NODE_BYTES).await?;
     let posted: Result<PostedNode, _> = serde_json::from_slice(&body);
     let addresses = acceptors.configuration().addresses;
     let posted = posted.map_err(|error| error.to_string());

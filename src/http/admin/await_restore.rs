@@ -53,8 +53,7 @@ impl ClientState {
 
     /// Whether the cluster is new and has never been written.
     async fn is_unused(&self) -> Result<bool, ApiError> {
-        // As in etcd, a new cluster of gryadka-etcd starts at index 1.
-        let first_index = u64::from(self.etcd().is_etcd);
+        let first_index = self.api().first_index;
         let is_new = |v3: V3| {
             let status = v3.status();
             status.revision <= 1 && status.leases == 0 && v3.auth().is_empty()

@@ -76,7 +76,8 @@ pub async fn read(request: HttpRequest, state: State) -> ApiResult {
 /// `PUT /chaos`: installs a matrix, whose version must be higher than the previous one's.
 pub async fn install(request: HttpRequest, payload: web::Payload, state: State) -> ApiResult {
     let chaos = admitted(&request, &state)?;
-    let matrix: ConnectionMatrix = parse(&body::read(payload, MAX_MATRIX_BYTES).await?)?;
+    let matrix: ConnectionMatrix =
+        parse(&body::read(state.context(), payload, MAX_MATRIX_BYTES).await?)?;
     let version = matrix.version;
     chaos.install(matrix)?;
     log::warn!("fault injection: connection matrix {version} is active");
@@ -94,7 +95,7 @@ struct Kill {
 /// With `{"process": true}`, the process aborts.
 pub async fn kill(request: HttpRequest, payload: web::Payload, state: State) -> ApiResult {
     let chaos = admitted(&request, &state)?;
-    let body = body::read(payload, MAX_KILL_BYTES).await?;
+    let body = body::read(state.context(), payload, MAX_KILL_BYTES).await?;
     let kill: Kill = match body.is_empty() {
         true => Kill::default(),
         false => parse(&body)?,
@@ -163,7 +164,7 @@ pub async fn of_cluster(request: HttpRequest, state: State) -> ApiResult {
 /// `POST /chaos/cluster`: applies a fault injection command to the whole cluster.
 pub async fn order(request: HttpRequest, payload: web::Payload, state: State) -> ApiResult {
     let control = control(&request, &state)?;
-    let done = match parse(&body::read(payload, MAX_KILL_BYTES).await?)? {
+    let done = match parse(&body::read(state.context(), payload, MAX_KILL_BYTES).await?)? {
         Order::Edit { from, to, drop, delay } => {
             control.edit(&from, &to, &drop, false).await?;
             control.edit(&from, &to, &delay, true).await

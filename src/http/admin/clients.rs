@@ -8,7 +8,6 @@ use client::Security;
 use futures::future::join_all;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use service::node::context::context;
 use service::{V3, clients};
 
 use super::dashboard::{fetch, node_client};
@@ -46,7 +45,8 @@ pub async fn of_node(state: State) -> ApiResult {
 pub async fn of_cluster(request: HttpRequest, state: State) -> HttpResponse {
     let mut urls = members::client_urls(&state);
     urls.entry(state.node.clone()).or_default();
-    let (client, authorization) = (node_client(urls.len()), request.headers().get(AUTHORIZATION));
+    let (client, authorization) =
+        (node_client(state.context(), urls.len()), request.headers().get(AUTHORIZATION));
     let login = request.extensions().get::<V3>().cloned();
     let token = match login.filter(|_| authorization.is_none()) {
         Some(login) => Some(login.delegated_token().await.map_err(|error| error.to_string())),
@@ -67,7 +67,7 @@ pub async fn of_cluster(request: HttpRequest, state: State) -> HttpResponse {
             Some(Err(why)) => return (node, Err(why.clone())),
             Some(Ok(_)) | None => {}
         }
-        let text = fetch(asked).await;
+        let text = fetch(state.context(), asked).await;
         (node, text.and_then(|text| serde_json::from_str(&text).map_err(|error| error.to_string())))
     });
     HttpResponse::Ok().json(health::status::merge_clients(join_all(reports).await))
@@ -81,15 +81,16 @@ struct Selection {
 }
 
 /// `POST /v2/admin/clients/disconnect`: closes the matching connections, except the caller's.
-pub async fn disconnect(request: HttpRequest, payload: web::Payload) -> ApiResult {
-    let (body, _) = body::read_reserved(request.headers(), payload, MAX_REQUEST_BYTES).await?;
+pub async fn disconnect(request: HttpRequest, payload: web::Payload, state: State) -> ApiResult {
+    let (body, _) =
+        body::read_reserved(state.context(), request.headers(), payload, MAX_REQUEST_BYTES).await?;
     let Selection { user, address } =
         serde_json::from_slice(&body).map_err(|error| ApiError::Malformed(error.to_string()))?;
     if user.is_none() && address.is_none() {
         return Err(ApiError::Malformed("give a user, an address or both".into()));
     }
     let own = clients::holder().connection;
-    let selected = context().clients.sessions().into_iter().filter(|session| {
+    let selected = state.context().clients.sessions().into_iter().filter(|session| {
         session.id != own
             && address.is_none_or(|address| address.to_canonical() == session.peer.ip())
             && (user.is_none() || session.account().user == user)

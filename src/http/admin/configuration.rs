@@ -15,7 +15,6 @@ use os::address::HttpUrl;
 use os::spawn_background;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use service::node::context::context;
 
 use crate::frontend::body;
 use crate::http::api::gryadka_js::{Refused, refuse};
@@ -203,7 +202,7 @@ async fn make_step(
     state: &ClientState,
     check: impl Fn(&AcceptorAdmin, &AcceptorId, &AcceptorAddress) -> Result<(), Refused>,
 ) -> ApiResult {
-    let body = body::read(payload, MAX_BYTES).await?;
+    let body = body::read(state.context(), payload, MAX_BYTES).await?;
     let Configurations::Acceptors { acceptors, .. } = &state.configuration else {
         let why = "the members of a Raft cluster change by POST /ID and DELETE /ID";
         return Ok(refuse(StatusCode::BAD_REQUEST, "BadRequest", why));
@@ -238,7 +237,8 @@ async fn make_step(
     let made = spawn_background(async move {
         let step = match says_nothing && needs_rescan(&known, &step) {
             true => {
-                let _only = context().rescans.try_take(1).ok_or(ReconfigurationError::Busy)?;
+                let _only =
+                    acceptors.context().rescans.try_take(1).ok_or(ReconfigurationError::Busy)?;
                 acceptors.rescan_all(step.from).await?;
                 ConfigurationStep { is_rescanned: true, ..step }
             }

@@ -1,7 +1,6 @@
 //! The cluster dashboard, at `/` on the admin listener. Its files are embedded in the binary, and
 //! it sends requests only to this node.
 
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use actix_web::dev::RequestHead;
@@ -13,7 +12,7 @@ use futures::future::join_all;
 use load::charts::uplot;
 use peer::transport::error::CallError;
 use serde_json::{Value, json};
-use service::node::context::context;
+use service::node::context::Context;
 
 use crate::grpc::gateway;
 use crate::http::State;
@@ -71,17 +70,9 @@ const V3_READS: [&str; 9] = [
 /// The only v3 method that the dashboard writes with, because all its writes are conditional.
 const V3_WRITE: &str = "kv/txn";
 
-/// Whether the dashboard's listener serves [`V3_WRITE`]. A binary sets it before its node starts.
-pub static ACCEPTS_V3_WRITES: OnceLock<bool> = OnceLock::new();
-
 /// Whether the dashboard's listener serves this method of the gateway.
-pub fn serves_v3(method: &str) -> bool {
-    V3_READS.contains(&method) || method == V3_WRITE && accepts_writes()
-}
-
-/// Whether `GRYADKA_DASHBOARD_WRITES` is on.
-pub fn accepts_writes() -> bool {
-    ACCEPTS_V3_WRITES.get() == Some(&true)
+pub fn serves_v3(method: &str, accepts_writes: bool) -> bool {
+    V3_READS.contains(&method) || method == V3_WRITE && accepts_writes
 }
 
 /// Whether a dashboard that the browser has loaded from a DNS name, not an IP address, may send
@@ -120,11 +111,11 @@ pub async fn nodes(state: State) -> HttpResponse {
     let mut urls = members::client_urls(&state);
     // Always list this node, which knows no members if it has lost its store.
     urls.entry(state.node.clone()).or_default();
-    let client = node_client(urls.len());
+    let client = node_client(state.context(), urls.len());
     let each = urls.into_iter().map(async |(node, url)| {
         let metrics = match node == state.node {
             true => own_metrics(state.clone()).await,
-            false => fetch(client.get(format!("{url}/metrics"))).await,
+            false => fetch(state.context(), client.get(format!("{url}/metrics"))).await,
         };
         match metrics {
             Ok(metrics) => json!({ "node": node, "url": url, "metrics": metrics }),
@@ -150,29 +141,33 @@ async fn own_metrics(state: State) -> Result<String, String> {
 }
 
 /// Returns a client that can call this many nodes concurrently.
-pub(super) fn node_client(nodes: usize) -> awc::Client {
+pub(super) fn node_client(context: &Context, nodes: usize) -> awc::Client {
     // One connection per node, so that a slow node cannot make requests to the others time out.
     let connections = nodes.max(1);
-    let timeout = fetch_timeout();
+    let timeout = fetch_timeout(context);
     http_client(Bounds { connections, connect: timeout, handshake: timeout, idle: TIMEOUT })
 }
 
 /// The timeout for a request to another node. It adds four round trips to the farthest node: for
 /// TCP, for TLS, for the request and for that node's own probes.
-fn fetch_timeout() -> Duration {
-    TIMEOUT + 4 * context().distances.farthest()
+fn fetch_timeout(context: &Context) -> Duration {
+    TIMEOUT + 4 * context.distances.farthest()
 }
 
 /// The body of a node's successful response.
-pub(super) async fn fetch(request: awc::ClientRequest) -> Result<String, String> {
+pub(super) async fn fetch(
+    context: &Context,
+    request: awc::ClientRequest,
+) -> Result<String, String> {
     let answer = request.send();
-    let answer =
-        tokio::time::timeout(fetch_timeout(), answer).await.map_err(|_| "no answer in time")?;
+    let answer = tokio::time::timeout(fetch_timeout(context), answer)
+        .await
+        .map_err(|_| "no answer in time")?;
     let mut answer = answer.map_err(|error| match error {
         SendRequestError::Connect(error) => CallError::from(error).text,
         error => ErrorKind::from(error).to_string(),
     })?;
-    let body = tokio::time::timeout(fetch_timeout(), answer.body().limit(MAX_BYTES)).await;
+    let body = tokio::time::timeout(fetch_timeout(context), answer.body().limit(MAX_BYTES)).await;
     let body = body.map_err(|_| "no answer in time")?.map_err(|error| error.to_string())?;
     match answer.status().is_success() {
         true => Ok(String::from_utf8_lossy(&body).into_owned()),

@@ -74,7 +74,7 @@ pub async fn status(request: HttpRequest, state: State) -> ApiResult {
 /// `POST`: begins or ends a restore. It checks only one page for keys. To prove the cluster empty,
 /// the caller must search it after the restore has blocked clients.
 pub async fn step(payload: web::Payload, state: State) -> ApiResult {
-    let Posted { run: step } = read(payload).await?;
+    let Posted { run: step } = read(&state, payload).await?;
     state.require_keyspace().await?;
     let mark = state.restore_mark().await?;
     Ok(HttpResponse::Ok().json(json!({ "mark": make(&state, step, mark).await? })))

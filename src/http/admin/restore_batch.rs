@@ -51,7 +51,7 @@ struct Work {
 
 /// Writes one batch. A batch is not atomic, but is safe to repeat.
 pub async fn batch(request: HttpRequest, payload: web::Payload, state: State) -> ApiResult {
-    let lines = body::read(payload, Entry::MAX_LINE_BYTES).await?;
+    let lines = body::read(state.context(), payload, Entry::MAX_LINE_BYTES).await?;
     let options = web::Query::<Options>::from_query(request.query_string());
     let options = options.map_err(|error| ApiError::Malformed(error.to_string()))?;
     let max_v3_bytes = match lines.len() > mvcc::MAX_REQUEST_BYTES

@@ -18,8 +18,7 @@ const ROOT: &str = "root";
 impl ClientState {
     /// Starts a task that enables authentication whenever it is off, except during a restore.
     pub(crate) fn require_users(&self) {
-        let Some(v3) = self.service.v3().filter(|_| self.etcd().root_password_file.is_some())
-        else {
+        let Some(v3) = self.service.v3().filter(|_| self.api().root_password_file.is_some()) else {
             return;
         };
         let (state, mut changes, mut warning) =

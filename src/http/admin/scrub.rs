@@ -9,7 +9,7 @@ use crate::operations::scrub;
 
 /// `GET /v2/admin/scrub`: the status of this node's store checks and of any repair.
 pub async fn show(state: State) -> HttpResponse {
-    HttpResponse::Ok().json(json!(scrub::describe(state.service.v3().as_ref())))
+    HttpResponse::Ok().json(json!(scrub::describe(state.context(), state.service.v3().as_ref())))
 }
 
 /// `POST /v2/admin/scrub`: starts verifying the store in the background, unless that is running.
@@ -17,7 +17,7 @@ pub async fn start(state: State) -> ApiResult {
     let Some(disk) = &state.disk else {
         return Err(ApiError::NotFound("this node has no store of its own".into()));
     };
-    scrub::start(disk, state.service.v3()).map_err(RequestError::Failed)?;
+    scrub::start(state.context(), disk, state.service.v3()).map_err(RequestError::Failed)?;
     Ok(HttpResponse::Accepted().json(json!({})))
 }
 

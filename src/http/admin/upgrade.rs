@@ -37,7 +37,7 @@ pub async fn level(state: State) -> ApiResult {
 /// passed succeeds and returns the cluster's level, so it is safe to repeat. A request for the base
 /// level is rejected, because no upgrade ends there.
 pub async fn raise_level(payload: web::Payload, state: State) -> ApiResult {
-    let PostedLevel { mut feature_level } = read(payload).await?;
+    let PostedLevel { mut feature_level } = read(&state, payload).await?;
     let upgrader = state.upgrader();
     if feature_level > FeatureLevel::BASE {
         feature_level = feature_level.max(upgrader.level().await?);
@@ -48,7 +48,7 @@ pub async fn raise_level(payload: web::Payload, state: State) -> ApiResult {
 
 /// `POST /v2/admin/index-floor`: gives every later change an index above the given one.
 pub async fn raise_index_floor(payload: web::Payload, state: State) -> ApiResult {
-    let PostedFloor { index } = read(payload).await?;
+    let PostedFloor { index } = read(&state, payload).await?;
     state.upgrader().raise(Raise::IndexFloor(index)).await?;
     Ok(HttpResponse::NoContent().finish())
 }
@@ -57,7 +57,11 @@ fn show(level: FeatureLevel) -> Value {
     json!({ "featureLevel": level, "newestFeatureLevel": FeatureLevel::NEWEST })
 }
 
-pub(super) async fn read<T: DeserializeOwned>(payload: web::Payload) -> ApiResult<T> {
-    let parsed = serde_json::from_slice(&body::read(payload, MAX_BODY_BYTES).await?);
+pub(super) async fn read<T: DeserializeOwned>(
+    state: &State,
+    payload: web::Payload,
+) -> ApiResult<T> {
+    let parsed =
+        serde_json::from_slice(&body::read(state.context(), payload, MAX_BODY_BYTES).await?);
     parsed.map_err(|error| ApiError::Malformed(format!("invalid body: {error}")))
 }

@@ -12,7 +12,6 @@ use config::User;
 use serde_json::{Map, Value, json};
 use service::V3;
 
-use super::dashboard::accepts_writes;
 use crate::grpc::{is_within, ranges_within};
 use crate::http::State;
 use crate::http::api::members;
@@ -41,7 +40,7 @@ pub(in crate::http) async fn describe(request: HttpRequest, state: State) -> Htt
     let caller = Caller { listed, login, rights: extensions.get() };
     let paths: Vec<&str> =
         OPTIONAL_PATHS.into_iter().filter(|path| caller.may_get(path, None)).collect();
-    let etcd = state.etcd();
+    let api = state.api();
     HttpResponse::Ok().insert_header((CACHE_CONTROL, "no-store")).json(json!({
         "user": listed.map(|it| &it.name),
         "role": listed.map(|it| it.user.role),
@@ -49,10 +48,10 @@ pub(in crate::http) async fn describe(request: HttpRequest, state: State) -> Htt
         "etcdUser": login.map(|it| it.principal().name.to_string()),
         "etcdRoles": login.and_then(permissions_by_role),
         "redis": state.service.redis_address.is_some(),
-        "replacesEtcd": etcd.is_etcd,
-        "v2": !etcd.is_etcd || etcd.serves_v2,
+        "replacesEtcd": api.etcd_dashboard,
+        "v2": api.serves_v2,
         "v3": state.service.v3().is_some() && state.service.has_keyspace(),
-        "v3Writes": accepts_writes(),
+        "v3Writes": state.context().config.dashboard_writes,
         "clientUrl": members::client_urls(&state).get(&state.node),
         "readablePaths": paths,
         "readableDirectory": caller.readable_directory(),

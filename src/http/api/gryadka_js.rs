@@ -82,7 +82,8 @@ impl Refused {
 
 /// `POST /change {"name", "key", "params"}`: runs `read`, `write` or `id` on a key.
 pub async fn change(request: HttpRequest, payload: web::Payload, state: State) -> ApiResult {
-    let (body, _memory) = body::read_reserved(request.headers(), payload, MAX_JSON_BYTES).await?;
+    let (body, _memory) =
+        body::read_reserved(state.context(), request.headers(), payload, MAX_JSON_BYTES).await?;
     let change: Change = match parse(&body) {
         Ok(change) => change,
         Err(error) => return Ok(malformed(&error)),
@@ -94,13 +95,18 @@ pub async fn change(request: HttpRequest, payload: web::Payload, state: State) -
     }
     let answered = match change.name.as_str() {
         name @ ("read" | "id") => {
-            sending::read(async || run(&state, name, key.clone(), Command::Get.into()).await).await
+            sending::read(state.context(), async || {
+                run(&state, name, key.clone(), Command::Get.into()).await
+            })
+            .await
         }
         "write" => match write_command(change.params)? {
             Ok(command) => {
                 check_extra_fields(&body, &["name", "key", "params"])?;
                 let submission = Submission::new(command, request_id(&request)?);
-                run(&state, "write", key, submission).and_then(sending::write).await
+                run(&state, "write", key, submission)
+                    .and_then(|response| sending::write(state.context(), response))
+                    .await
             }
             Err(why) => return Ok(refuse(StatusCode::BAD_REQUEST, "UpdateError", why)),
         },
@@ -201,8 +207,8 @@ fn render(record: &Record, absent: &str) -> String {
 }
 
 /// `POST /register-change {"name", "body"}`: accepts only built-in names, and stores nothing.
-pub async fn register_change(payload: web::Payload) -> ApiResult {
-    let body = body::read(payload, MAX_FUNCTION_BYTES).await?;
+pub async fn register_change(payload: web::Payload, state: State) -> ApiResult {
+    let body = body::read(state.context(), payload, MAX_FUNCTION_BYTES).await?;
     let change: RegisterChange = match parse(&body) {
         Ok(change) => change,
         Err(error) => return Ok(malformed(&error)),

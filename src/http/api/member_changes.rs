@@ -39,13 +39,14 @@ pub async fn change(request: HttpRequest, payload: web::Payload, state: State) -
 }
 
 async fn handle(request: &HttpRequest, payload: web::Payload, state: &ClientState) -> ApiResult {
-    let body = body::read(payload, MAX_URL_BYTES).await?;
+    let body = body::read(state.context(), payload, MAX_URL_BYTES).await?;
     write_options::check_unconditional(request)?;
     let change = match (request.method(), request.match_info().get("id")) {
-        (&Method::POST, None) => return add(state, parse_address(request, &body)?).await,
-        (&Method::PUT, Some(id)) => {
-            MemberChange::Update { id: parse_id(id)?, peer_url: parse_address(request, &body)? }
-        }
+        (&Method::POST, None) => return add(state, parse_address(state, request, &body)?).await,
+        (&Method::PUT, Some(id)) => MemberChange::Update {
+            id: parse_id(id)?,
+            peer_url: parse_address(state, request, &body)?,
+        },
         (&Method::DELETE, Some(id)) => {
             write_options::check_form(&body)?;
             MemberChange::Remove { id: parse_id(id)? }
@@ -82,11 +83,11 @@ fn parse_id(text: &str) -> ApiResult<ReplicaId> {
     id.ok_or_else(|| ApiError::NotFound(format!("No such member: {text:.64}")))
 }
 
-fn parse_address(request: &HttpRequest, body: &[u8]) -> ApiResult<String> {
+fn parse_address(state: &ClientState, request: &HttpRequest, body: &[u8]) -> ApiResult<String> {
     cross_site::check_json(request.headers())?;
     let malformed = |error| ApiError::Malformed(format!("send {{\"peerURLs\":[URL]}}: {error}"));
     match &serde_json::from_slice::<Addresses>(body).map_err(malformed)?.peer_urls[..] {
-        [url] => Ok(client::peer_url(&peer_url(url.as_bytes())?)),
+        [url] => Ok(peer::peer_url(state.context(), &peer_url(url.as_bytes())?)),
         _ => Err(ApiError::Malformed("a member has exactly one peer URL".into())),
     }
 }

@@ -58,9 +58,9 @@ pub async fn add(
     state: &ClientState,
 ) -> ApiResult {
     let id = member_id(name)?;
-    let body = body::read(payload, MAX_URL_BYTES).await?;
+    let body = body::read(state.context(), payload, MAX_URL_BYTES).await?;
     write_options::check_unconditional(request)?;
-    let peer_url = client::peer_url(&peer_url(&body)?);
+    let peer_url = peer::peer_url(state.context(), &peer_url(&body)?);
     change(MemberChange::Add { id, peer_url }, id, state).await
 }
 
@@ -72,7 +72,7 @@ pub async fn remove(
     state: &ClientState,
 ) -> ApiResult {
     let id = member_id(name)?;
-    write_options::check_form(&body::read(payload, MAX_URL_BYTES).await?)?;
+    write_options::check_form(&body::read(state.context(), payload, MAX_URL_BYTES).await?)?;
     write_options::check_unconditional(request)?;
     change(MemberChange::Remove { id }, id, state).await
 }

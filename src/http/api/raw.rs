@@ -32,7 +32,8 @@ pub async fn key(request: HttpRequest, payload: web::Payload, state: State) -> A
     match *request.method() {
         Method::GET | Method::HEAD if name.is_empty() => Err(ApiError::NotFound(GUIDE.into())),
         Method::GET | Method::HEAD => {
-            sending::read(async || get(&request, &state, body::key(&name)?).await).await
+            sending::read(state.context(), async || get(&request, &state, body::key(&name)?).await)
+                .await
         }
         Method::PUT => put(&request, payload, &state, body::key(&name)?).await,
         Method::POST if can_change_members => members::add(&request, &name, payload, &state).await,
@@ -51,7 +52,8 @@ async fn put(
     key: Key,
 ) -> ApiResult {
     let request_id = request_id(request)?;
-    let (value, _memory) = body::read_reserved(request.headers(), payload, MAX_VALUE_BYTES).await?;
+    let (value, _memory) =
+        body::read_reserved(state.context(), request.headers(), payload, MAX_VALUE_BYTES).await?;
     let (condition, ttl_seconds) = Condition::from_query(request.query_string())?;
     let operation = condition.with_headers(request)?.put()?;
     state.check_not_restoring().await?;

@@ -13,7 +13,6 @@ use kv::{Consistency, KeyListing, RequestError};
 use raft::StateHash;
 use serde_json::{Map, Value, json};
 use service::V3;
-use service::node::context::context;
 use storage::Usage;
 
 use super::redundancy;
@@ -111,13 +110,13 @@ async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStat
         restoring: state.is_restoring(),
         in_flight: state.service.in_flight(),
         address_problems: net::dns::problems(),
-        clock_lead_ms: context().clocks.leads(state.etcd().is_etcd),
-        memory: context().memory().describe(),
+        clock_lead_ms: state.context().clocks.leads(state.api().long_member_ids),
+        memory: state.context().memory().describe(),
         disk: describe_disk(state),
-        memory_use: context().accountant.describe(),
+        memory_use: state.context().accountant.describe(),
         capacity: describe_capacity(state),
         redundancy,
-        repair: scrub::describe(state.service.v3().as_ref()),
+        repair: scrub::describe(state.context(), state.service.v3().as_ref()),
         v3: state.service.v3().map(|v3| describe_v3(&v3, state)),
         ..NodeStatus::default()
     };
@@ -154,7 +153,7 @@ async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStat
 fn describe_capacity(state: &ClientState) -> Capacity {
     let in_quota = |v3: V3| Some(v3.quota_bytes()?.saturating_sub(v3.status().size_bytes));
     Capacity {
-        memory_bytes: context().accountant.account().memory_room_bytes(),
+        memory_bytes: state.context().accountant.account().memory_room_bytes(),
         disk_bytes: state.disk.as_ref().and_then(|disk| disk.room_bytes()),
         quota_bytes: state.service.v3().and_then(in_quota),
     }

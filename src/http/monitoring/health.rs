@@ -5,7 +5,6 @@ use health::status::Redundancy;
 use kv::RequestError;
 use raft::TREE_LEVEL;
 use serde_json::{Value, json};
-use service::node::context::context;
 use storage::Disk;
 
 use super::redundancy;
@@ -15,7 +14,7 @@ use crate::http::{ClientState, State};
 /// `GET /health`: whether clients can read and write through this node. `GET /readyz`: whether they
 /// can read, and this node's store counts towards quorums. `?verbose` lists one check per line.
 pub async fn health(request: HttpRequest, state: State) -> HttpResponse {
-    let health = state.probe_health(quorum_timeout()).await;
+    let health = state.probe_health(quorum_timeout(state.context())).await;
     let store = if health.serves_reads { state.check_store().await } else { Ok(()) };
     let mut reads = health.check_reads();
     let checked = if request.path() == "/readyz" {
@@ -58,7 +57,7 @@ async fn checks(
         true => "[-]disk full: changes are refused".into(),
         false => "[+]disk ok".into(),
     });
-    if context().accountant.is_memory_full() {
+    if state.context().accountant.is_memory_full() {
         lines.push("[-]memory full: new data is rejected".into());
     }
     if state.chaos.is_in_force() {
@@ -85,11 +84,12 @@ async fn checks(
 
 /// Adds fields that report a full disk or full memory, which make the node reject writes, and
 /// active fault injection.
-fn with_troubles(mut shown: Value, ClientState { disk, chaos, .. }: &ClientState) -> Value {
+fn with_troubles(mut shown: Value, state: &ClientState) -> Value {
+    let ClientState { disk, chaos, .. } = state;
     if disk.as_ref().is_some_and(Disk::is_full) {
         shown["disk"] = "full".into();
     }
-    if context().accountant.is_memory_full() {
+    if state.context().accountant.is_memory_full() {
         shown["memory"] = "full".into();
     }
     if chaos.is_in_force() {

@@ -97,7 +97,9 @@ impl Parameters {
 /// `GET /health`. In etcd's format, it fails on an alarm, without a leader, or if a read fails.
 pub async fn health(request: HttpRequest, state: State) -> HttpResponse {
     let parameters = Parameters::of(&request);
-    if !state.etcd().is_etcd && parameters.serializable.is_none() && parameters.excluded.is_empty()
+    if !state.api().etcd_probes
+        && parameters.serializable.is_none()
+        && parameters.excluded.is_empty()
     {
         return health::health(request, state).await;
     }
@@ -141,7 +143,7 @@ async fn check_health(parameters: &Parameters, state: &ClientState) -> Result<()
 /// `GET /readyz`: the readiness probe, which needs a quorum.
 pub async fn ready(request: HttpRequest, state: State) -> HttpResponse {
     let parameters = Parameters::of(&request);
-    if !state.etcd().is_etcd && parameters.excluded.is_empty() {
+    if !state.api().etcd_probes && parameters.excluded.is_empty() {
         return health::health(request, state).await;
     }
     report(READINESS, &parameters, &state).await
@@ -150,7 +152,7 @@ pub async fn ready(request: HttpRequest, state: State) -> HttpResponse {
 /// `GET /livez`: the liveness probe, which needs no quorum.
 pub async fn live(request: HttpRequest, state: State) -> HttpResponse {
     let parameters = Parameters::of(&request);
-    if !state.etcd().is_etcd && !parameters.is_verbose {
+    if !state.api().etcd_probes && !parameters.is_verbose {
         return health::live().await;
     }
     report(LIVENESS, &parameters, &state).await

@@ -10,7 +10,6 @@ use futures::future::join_all;
 use health::status::{AcceptorLink, Member, Redundancy, ReplicaStatus};
 use identity::ClusterId;
 use kv::SILENT;
-use service::node::context::context;
 use tokio::time::timeout;
 
 use crate::http::ClientState;
@@ -30,7 +29,7 @@ pub async fn measure(state: &ClientState) -> Option<Redundancy> {
 
 async fn of_acceptors(admin: &AcceptorAdmin, cluster: Option<ClusterId>) -> Option<Redundancy> {
     let configuration = admin.configuration();
-    let limit = SILENT + 3 * context().distances.farthest();
+    let limit = SILENT + 3 * admin.context().distances.farthest();
     let probes = configuration.acceptors().map(async |id| {
         (id.to_string(), timeout(limit, admin.status(id.clone(), None)).await.ok().flatten())
     });

@@ -5,7 +5,6 @@ use net::tls::Caller;
 use peer::{BATCH_CONTENT_TYPE, COUNTDOWNS_PATH, REACH_PATH, ROOM_PATH, decode, encode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use service::node::context::context;
 
 use super::{NOT_A_NODE, PeerState, SharedState};
 use crate::actors::Countdowns;
@@ -44,7 +43,7 @@ async fn reach(request: HttpRequest, payload: web::Payload, state: SharedState) 
 }
 
 async fn room(request: HttpRequest, payload: web::Payload, state: SharedState) -> HttpResponse {
-    respond(&request, payload, &state, async |()| Some(context().accountant.report())).await
+    respond(&request, payload, &state, async |()| Some(state.context.accountant.report())).await
 }
 
 fn acceptors(request: &HttpRequest) -> &AcceptorAdmin {
@@ -61,12 +60,18 @@ async fn respond<Asked: DeserializeOwned, Response: Serialize>(
     if request.conn_data::<Caller>().is_some_and(|caller| !caller.is_any_node()) {
         return HttpResponse::Forbidden().body(NOT_A_NODE);
     }
-    let (cluster, asked): (String, Asked) =
-        match body::read(payload, MAX_REQUEST_BYTES).await.map(|body| decode(&body)) {
-            Ok(Ok(asked)) => asked,
-            Ok(Err(error)) => return HttpResponse::BadRequest().body(format!("{error}\n")),
-            Err(error) => return error.error_response(),
-        };
+    let (cluster, asked): (String, Asked) = match body::read(
+        &state.context,
+        payload,
+        MAX_REQUEST_BYTES,
+    )
+    .await
+    .map(|body| decode(&body))
+    {
+        Ok(Ok(asked)) => asked,
+        Ok(Err(error)) => return HttpResponse::BadRequest().body(format!("{error}\n")),
+        Err(error) => return error.error_response(),
+    };
     if cluster != state.cluster {
         return HttpResponse::Conflict().body("this node belongs to another cluster\n");
     }

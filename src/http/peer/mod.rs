@@ -32,7 +32,7 @@ use peer::{
 use raft::{Message, ReplicaId};
 use service::clients::{Grant, Holder};
 use service::node::clocks;
-use service::node::context::context;
+use service::node::context::Context;
 use storage::Disk;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::task::spawn_local;
@@ -53,6 +53,8 @@ static DECODER: Decoder = Decoder::new();
 /// The parts of a node that the peer API uses.
 #[derive(Clone)]
 pub struct PeerState {
+    /// The node's settings and limits.
+    pub context: Arc<Context>,
     /// The cluster's name.
     pub cluster: String,
     /// The node's name.
@@ -82,13 +84,14 @@ pub async fn batch(
         return HttpResponse::Forbidden().body(NOT_A_NODE);
     }
     let max_bytes = state.replica.as_ref().map_or(MAX_REQUEST_BYTES, |_| MAX_OVERSIZED_BYTES);
-    let (body, held) = match body::read_batch(request.headers(), payload, max_bytes).await {
-        Ok((body, mut memory)) => {
-            memory.release_large();
-            (body, Some(memory))
-        }
-        Err(error) => return error.error_response(),
-    };
+    let (body, held) =
+        match body::read_batch(&state.context, request.headers(), payload, max_bytes).await {
+            Ok((body, mut memory)) => {
+                memory.release_large();
+                (body, Some(memory))
+            }
+            Err(error) => return error.error_response(),
+        };
     TRAFFIC.received_bytes.inc_by(body.len() as u64);
     // Any batch that can be decoded starts with its wire version.
     let version = body.first().copied().unwrap_or_default();
@@ -112,14 +115,15 @@ pub async fn batch(
         && state.replica.as_ref().is_some_and(|(own, _)| own == to)
     {
         connections::note_caller(&request, *from);
-        context().is_called.store(true, Relaxed);
+        state.context.is_called.store(true, Relaxed);
         // A follower seldom calls its leader, so take the sender's clock from incoming batches.
         if let Some(reading) = reading {
-            context().clocks.note(clocks::replica_name(*from), reading);
+            state.context.clocks.note(clocks::replica_name(*from), reading);
         }
     }
     let mut response =
-        once::respond(&request, process(request.clone(), state, version, batch, held)).await;
+        once::respond(&request, process(request.clone(), state.clone(), version, batch, held))
+            .await;
     if response.status() == StatusCode::MISDIRECTED_REQUEST {
         // Respond with 409 and a header, by which every release recognizes this rejection.
         *response.status_mut() = StatusCode::CONFLICT;
@@ -128,7 +132,7 @@ pub async fn batch(
     if reading.is_some() {
         response.headers_mut().insert(
             HeaderName::from_static(clocks::HEADER),
-            context().environment.unix_ms().into(),
+            state.context.environment.unix_ms().into(),
         );
     }
     response
@@ -257,7 +261,7 @@ async fn serve(
         }
         BatchCalls::Replica { from, to, calls } => {
             let replica = wanted("replica", &to, &state.replica, &sender, &state.node)?;
-            let turn = await_turn_of_renewals(from, &calls).await;
+            let turn = await_turn_of_renewals(&state.context, from, &calls).await;
             let served = replica.send(ServeReplica { from, calls, held }).map(Result::ok);
             let replies = match turn {
                 // A separate task holds the renewals' permit even if the sender stops waiting.
@@ -270,11 +274,15 @@ async fn serve(
 }
 
 /// Waits until there is memory for the lease renewals among the calls. Members take turns.
-async fn await_turn_of_renewals(from: ReplicaId, calls: &[Message]) -> Option<Grant> {
+async fn await_turn_of_renewals(
+    context: &Context,
+    from: ReplicaId,
+    calls: &[Message],
+) -> Option<Grant> {
     let count =
         Some(calls.iter().filter(|it| it.call.is_renewal()).count()).filter(|count| *count > 0)?;
     let holder = Holder { client: from, connection: from };
-    context().forwarded_renewals.take_for(holder, count).await.ok()
+    context.forwarded_renewals.take_for(holder, count).await.ok()
 }
 
 fn wanted<'a, Id: PartialEq + Display, Actor>(

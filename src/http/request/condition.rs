@@ -5,11 +5,12 @@
 
 use actix_web::HttpRequest;
 use actix_web::http::header::{IF_MATCH, IF_NONE_MATCH};
+use config::parse_flag;
 use kv::Compare;
 use kv::v2::{MAX_TTL_SECONDS, Operation};
 
 use super::etag::Tags;
-use super::form::{parse_flag, parse_number, parse_pair, parse_ttl};
+use super::form::{parse_number, parse_pair, parse_ttl};
 use super::write_options;
 use crate::http::ApiError;
 

@@ -5,8 +5,8 @@
 
 use actix_web::HttpRequest;
 use actix_web::http::header::IF_MATCH;
+use config::parse_flag;
 
-use super::form::parse_flag;
 use crate::http::ApiError;
 
 /// Write options of etcd, Consul, Redis and similar stores, in lower case without punctuation.

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use service::node::context::Context;
 use service::v2::subscription::MAX_WATCHERS;
 
 use crate::http::{Connections, Metrics};
@@ -22,15 +23,18 @@ const USUAL_DESCRIPTORS: u64 = 1024;
 
 /// The descriptors that are available for connections.
 #[derive(Clone, Copy)]
-pub struct Descriptors(usize);
+pub struct Descriptors<'a> {
+    context: &'a Arc<Context>,
+    count: usize,
+}
 
-impl Descriptors {
+impl<'a> Descriptors<'a> {
     /// Subtracts the node's own needs from the open file limit. `threads` counts client threads.
-    pub fn available(threads: usize) -> Descriptors {
+    pub fn available(context: &'a Arc<Context>, threads: usize) -> Self {
         let allowed = rlimit::Resource::NOFILE.get_soft().unwrap_or(USUAL_DESCRIPTORS);
         let for_threads = threads.saturating_sub(RESERVED_THREADS) * DESCRIPTORS_PER_THREAD;
         let allowed = usize::try_from(allowed).unwrap_or(usize::MAX);
-        Descriptors(allowed.saturating_sub(RESERVED_DESCRIPTORS + for_threads))
+        Descriptors { context, count: allowed.saturating_sub(RESERVED_DESCRIPTORS + for_threads) }
     }
 
     /// Returns a connection limit with no extra slots for connections that watch keys.
@@ -43,15 +47,22 @@ impl Descriptors {
     /// Other connections may borrow unused slots if memory allows. Fault injection (`has_chaos`)
     /// halves the slots, because it holds a second descriptor per connection.
     pub fn cap_with_watchers(self, has_chaos: bool, metrics: Option<&Metrics>) -> Cap {
-        let remaining = self.0.saturating_sub((CAPS + 1) * self.connections());
+        let remaining = self.count.saturating_sub((CAPS + 1) * self.connections());
         self.cap_with((remaining / if has_chaos { 2 } else { 1 }).min(MAX_WATCHERS), metrics)
     }
 
     fn cap_with(self, watchers: usize, metrics: Option<&Metrics>) -> Cap {
         let gauge = metrics.map(Metrics::connections);
         Cap {
-            connections: Connections::new(self.connections(), watchers, true, gauge),
-            spare: self.0.saturating_sub(CAPS * self.connections()),
+            context: self.context.clone(),
+            connections: Connections::new(
+                self.context.clone(),
+                self.connections(),
+                watchers,
+                true,
+                gauge,
+            ),
+            spare: self.count.saturating_sub(CAPS * self.connections()),
             sockets: Arc::default(),
         }
     }
@@ -59,13 +70,14 @@ impl Descriptors {
     /// How many connections one cap admits. All caps together use at most half of the descriptors,
     /// which leaves some for connections that are being rejected or closed.
     fn connections(self) -> usize {
-        (self.0 / (2 * CAPS)).clamp(1, Connections::MOST)
+        (self.count / (2 * CAPS)).clamp(1, Connections::MOST)
     }
 }
 
 /// The limits of one or more listeners. Clones share them.
 #[derive(Clone)]
 pub struct Cap {
+    pub context: Arc<Context>,
     pub connections: Connections,
     spare: usize,
     sockets: Arc<AtomicUsize>,
@@ -111,7 +123,7 @@ mod tests {
 
     #[actix::test]
     async fn closing_connections_keep_their_sockets_until_a_new_one_lacks_room() {
-        let cap = Descriptors(6).cap();
+        let cap = Descriptors { context: &Arc::default(), count: 6 }.cap();
         let [evicted, busy] = [(); 2].map(|()| cap.connections.track());
         busy.set_busy(true);
         let rejected = cap.connections.track();

@@ -14,7 +14,6 @@ use net::chaos::Chaos;
 use net::tls;
 use net::tls::{Caller, Callers, Tls};
 use service::clients::Session;
-use service::node::context::context;
 use service::{RepeatedWarning, clients};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
@@ -202,8 +201,9 @@ impl ListenerSettings {
 
     /// Serves an established connection until it closes or the client's session is ended.
     async fn dispatch(&self, server: &Server, stream: Stream, peer: SocketAddr) {
-        let session = (self.name != PEER_LISTENER).then(|| Session::open(&context().clients, peer));
-        if let Some(bytes) = session.as_ref().and_then(|_| context().receive_buffer_bytes()) {
+        let context = &self.cap.context;
+        let session = (self.name != PEER_LISTENER).then(|| Session::open(&context.clients, peer));
+        if let Some(bytes) = session.as_ref().and_then(|_| context.receive_buffer_bytes()) {
             limit_receive_buffer(tcp(&stream), bytes);
         }
         let ended = async {

@@ -5,15 +5,18 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::{HttpRequest, HttpResponse, web};
 use bytes::Bytes;
+use config::{Endpoint, NodeConfig, Serves};
 use net::tls::Callers;
 use os::spawn_background;
 use peer::{BATCH_PATH, BatchCalls, FOUNDING_PATH, decode_batch};
 use raft::bootstrap::etcd::peer_discovery::ClusterCall;
 use raft::{Call, Replica};
+use service::node::context::Context;
 use socket2::SockRef;
 use storage::Disk;
 use tokio::net::TcpSocket;
@@ -22,6 +25,7 @@ use tokio::time::{Instant, sleep};
 
 use super::caps::{Cap, Descriptors};
 use super::dispatch::ListenerSettings;
+use super::host_rule::HostRule;
 use super::http1::{HttpSettings, Routes};
 use super::sockets::Socket;
 use super::{Clients, Listener, bind, bind_socket, serve};
@@ -30,7 +34,6 @@ use crate::http::routes::etcd::{
 };
 use crate::http::{self, ClientState, PeerState, member_list};
 use crate::node::error::StartError;
-use crate::node::front::{Endpoint, EtcdFront, Serves};
 use crate::node::threads::Pool;
 
 const JOIN_PAUSE: Duration = Duration::from_millis(50);
@@ -42,11 +45,12 @@ const ALONE_AFTER: Duration = Duration::from_millis(1500);
 /// Listens on every endpoint. Endpoints of the same kind share their limits. The connection threads
 /// serve clients, and the consensus loop serves peers, metrics and the dashboard.
 pub fn listen_as_etcd(
-    front: &EtcdFront,
     (peer_state, disk, replica): (PeerState, Disk, Replica),
     clients: &Clients,
 ) -> Result<Vec<Listener>, StartError> {
-    let (descriptors, local) = (Descriptors::available(clients.pool.size()), Pool::local());
+    let (context, config) = (clients.state.context(), &clients.state.context().config);
+    let (descriptors, local) =
+        (Descriptors::available(context, clients.pool.size()), Pool::local());
     let (peers, scrapers) = (descriptors.cap(), descriptors.cap());
     let has_joined = watch_joining(replica.clone(), clients.state.clone());
     let peer_parts = (web::Data::new(peer_state), disk, replica);
@@ -58,15 +62,15 @@ pub fn listen_as_etcd(
             Serves::Dashboard => (&clients.cap, &local),
             Serves::Clients | Serves::Grpc | Serves::Http => (&clients.cap, clients.pool),
         };
-        let mut entrance = entrance(front, endpoint, cap.clone());
+        let mut entrance = entrance(config, endpoint, cap.clone());
         entrance.has_joined = Some(has_joined.clone());
-        let site = site(front, endpoint, clients, &peer_parts);
+        let site = site(config, endpoint, clients, &peer_parts);
         let socket = bind_endpoint(endpoint)?;
         log::info!("{}: {} listener at {}", clients.state.node, serves.name(), socket.url(is_tls));
         let listener = serve(socket, entrance, site, pool);
         Ok(if serves == Serves::Peers { listener } else { clients.drained(listener) })
     };
-    front.listeners.endpoints.iter().map(listen).collect()
+    config.listeners.endpoints.iter().map(listen).collect()
 }
 
 /// Returns the first call in a batch that carries a cluster ID.
@@ -87,11 +91,11 @@ fn cluster_call(body: &Bytes) -> Option<ClusterCall> {
 /// get `standing`, the member's bootstrap status as JSON. Probes learn that it is alive but not
 /// ready. The Raft calls of running members are rejected, and reported to `calls`.
 pub fn listen_for_bootstrap(
-    front: &EtcdFront,
+    context: &Arc<Context>,
     standing: watch::Receiver<String>,
     calls: mpsc::Sender<ClusterCall>,
 ) -> Result<impl Sized + use<>, StartError> {
-    let cap = Descriptors::available(0).cap();
+    let (config, cap) = (&context.config, Descriptors::available(context, 0).cap());
     let listen = |endpoint: &Endpoint| {
         let (standing, calls, serves) = (standing.clone(), calls.clone(), endpoint.serves);
         let routes = Routes::Peers(Box::new(move |config| {
@@ -117,11 +121,11 @@ pub fn listen_for_bootstrap(
                 std::future::ready(response.body(body))
             }));
         }));
-        let site = HttpSettings { names_callers: false, ..bare_site(front, endpoint, routes) };
-        let entrance = entrance(front, endpoint, cap.clone());
+        let site = HttpSettings { names_callers: false, ..bare_site(config, endpoint, routes) };
+        let entrance = entrance(config, endpoint, cap.clone());
         Ok(serve(bind_endpoint(endpoint)?, entrance, site, &Pool::local()))
     };
-    let endpoints = front.listeners.endpoints.iter();
+    let endpoints = config.listeners.endpoints.iter();
     let endpoints = endpoints.filter(|it| matches!(it.serves, Serves::Peers | Serves::Metrics));
     endpoints.map(listen).collect::<Result<Vec<_>, _>>()
 }
@@ -164,37 +168,38 @@ async fn watch_isolation(replica: &Replica, is_alone: &watch::Sender<bool>) -> I
     }
 }
 
-fn entrance(front: &EtcdFront, endpoint: &Endpoint, cap: Cap) -> ListenerSettings {
+fn entrance(config: &NodeConfig, endpoint: &Endpoint, cap: Cap) -> ListenerSettings {
     let Endpoint { serves, is_tls, is_also_plain, .. } = *endpoint;
-    let tls = if serves == Serves::Peers { &front.peer_tls } else { &front.client_tls };
+    let tls = if serves == Serves::Peers { &config.peer_tls } else { &config.client_tls };
     let tls = is_tls.then(|| (tls.clone().expect("https has certificates"), Callers::All));
     let mut entrance = ListenerSettings::new(serves.name(), tls, cap);
-    entrance.rules.checks_hosts = serves == Serves::Peers && front.listeners.checks_peer_hosts;
+    entrance.rules.checks_hosts = serves == Serves::Peers && config.listeners.checks_peer_hosts;
     entrance.rules.is_grpc_only = serves == Serves::Grpc;
     entrance.rules.is_also_plain = is_also_plain;
     entrance
 }
 
 /// Returns a site with the endpoint's rule for `Host`, and without the v3 API.
-fn bare_site(front: &EtcdFront, endpoint: &Endpoint, routes: Routes) -> HttpSettings {
+fn bare_site(config: &NodeConfig, endpoint: &Endpoint, routes: Routes) -> HttpSettings {
     let serves_keys = !matches!(endpoint.serves, Serves::Peers | Serves::Metrics);
-    let hosts = front.listeners.hosts.rule(endpoint.is_plain_loopback(), serves_keys);
+    let hosts = HostRule::new(&config.listeners.hosts, endpoint.is_plain_loopback(), serves_keys);
     HttpSettings::new(endpoint.address, endpoint.is_tls, hosts, routes)
 }
 
 fn site(
-    front: &EtcdFront,
+    config: &NodeConfig,
     endpoint: &Endpoint,
     clients: &Clients,
     peer_parts: &(web::Data<PeerState>, Disk, Replica),
 ) -> HttpSettings {
     let serves = endpoint.serves;
-    let with = |routes| bare_site(front, endpoint, Routes::Clients(clients.apis.clone(), routes));
-    let has_v2 = front.options.serves_v2;
+    let with = |routes| bare_site(config, endpoint, Routes::Clients(clients.apis.clone(), routes));
+    let has_v2 = config.api.serves_v2;
     match serves {
         Serves::Peers => {
             let (state, disk, replica) = peer_parts.clone();
-            let (cluster, charter) = (clients.state.cluster_id.clone(), front.charter.clone());
+            let (cluster, charter) =
+                (clients.state.cluster_id.clone(), config.member.bootstrap_record.clone());
             let routes = Routes::Peers(Box::new(move |config| {
                 config.app_data(state.clone()).app_data(disk.clone()).app_data(replica.clone());
                 member_list::add(config, replica.clone(), cluster.clone(), charter.clone());
@@ -202,7 +207,7 @@ fn site(
                 http::peer::inquiries::add_room(config);
             }));
             // Do not identify callers: any certificate from the peers' CA may act as any member.
-            HttpSettings { names_callers: false, ..bare_site(front, endpoint, routes) }
+            HttpSettings { names_callers: false, ..bare_site(config, endpoint, routes) }
         }
         Serves::Metrics => with(METRICS_ROUTES),
         Serves::Dashboard => {
@@ -212,7 +217,7 @@ fn site(
         Serves::Clients | Serves::Grpc | Serves::Http => HttpSettings {
             is_measured: true,
             has_grpc: serves != Serves::Http,
-            has_gateway: front.listeners.has_gateway,
+            has_gateway: config.listeners.has_gateway,
             ..with(if has_v2 { V2_AND_V3_ROUTES } else { V3_ROUTES })
         },
     }

@@ -5,28 +5,16 @@
 //! because the browser compares the name with the certificate. Neither does gRPC, because browsers
 //! speak HTTP/2 only over TLS.
 
-use std::net::SocketAddr;
-
 use actix_web::dev::RequestHead;
 use actix_web::http::uri::Authority;
-use config::Deployment;
+use config::HostNames;
 
 use crate::frontend::cross_site::{host, is_an_address};
 use crate::http::ApiError;
-use crate::node::variables::variable;
 
 /// The whitelist's entry that applies the rule of loopback listeners to every listener. A container
 /// needs it, because it cannot see that its ports are published only on loopback.
 const LOCAL: &str = "local";
-
-/// The host names that a node's settings mention.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct HostNames {
-    /// The entries of `--host-whitelist`, if it is set.
-    pub whitelist: Vec<String>,
-    /// The node's name, and the hosts that it advertises.
-    pub own: Vec<String>,
-}
 
 /// The values of `Host` that one listener accepts.
 #[derive(Debug)]
@@ -38,23 +26,11 @@ pub enum HostRule {
     Only(Vec<String>),
 }
 
-impl HostNames {
-    /// The names of `gryadka` and `raftkvd`, which take the whitelist from a variable.
-    pub(crate) fn of(deployment: &Deployment) -> HostNames {
-        let whitelist = variable("GRYADKA_HOST_WHITELIST").unwrap_or_default();
-        let whitelist = whitelist.split(',').map(str::trim).filter(|name| !name.is_empty());
-        let urls = [deployment.peer_url(), deployment.client_url(), deployment.admin_url()];
-        let hosts = urls.iter().flatten().map(|url| url.host().to_owned());
-        HostNames {
-            whitelist: whitelist.map(str::to_owned).collect(),
-            own: hosts.chain([deployment.node.clone()]).collect(),
-        }
-    }
-
+impl HostRule {
     /// The rule for a listener. As in etcd, a whitelist restricts only those that serve keys. On
     /// the others it adds names, so that a list of the clients' names locks out no peer or probe.
-    pub(crate) fn rule(&self, is_loopback: bool, serves_keys: bool) -> HostRule {
-        let HostNames { whitelist, own } = self;
+    pub fn new(names: &HostNames, is_loopback: bool, serves_keys: bool) -> HostRule {
+        let HostNames { whitelist, own } = names;
         let lists = |entry: &str| whitelist.iter().any(|it| it == entry);
         if lists("*") {
             HostRule::Any
@@ -66,9 +42,7 @@ impl HostNames {
             HostRule::Any
         }
     }
-}
 
-impl HostRule {
     /// Rejects a request under a foreign name. `is_exempt` says whether it may use any name.
     pub fn check(
         &self,
@@ -89,10 +63,6 @@ impl HostRule {
             false => Err(ApiError::Misdirected(name(host(head).unwrap_or_default()))),
         }
     }
-}
-
-pub fn is_loopback(address: SocketAddr) -> bool {
-    address.ip().to_canonical().is_loopback()
 }
 
 fn is_listed(host: &str, names: &[String]) -> bool {
@@ -118,7 +88,11 @@ mod tests {
 
     fn rule(whitelist: &str, is_loopback: bool, serves_keys: bool) -> HostRule {
         let whitelist = whitelist.split_whitespace().map(str::to_owned).collect();
-        HostNames { whitelist, own: vec!["own.example".into()] }.rule(is_loopback, serves_keys)
+        HostRule::new(
+            &HostNames { whitelist, own: vec!["own.example".into()] },
+            is_loopback,
+            serves_keys,
+        )
     }
 
     #[test]

@@ -30,7 +30,7 @@ use crate::frontend::connection::persistence::Persistence;
 use crate::frontend::metrics::Recorder;
 use crate::grpc::{self, gateway};
 use crate::http::accounting::Accounting;
-use crate::http::admin::dashboard::{accepts_writes, allows_dns_name, serves_v3};
+use crate::http::admin::dashboard::{allows_dns_name, serves_v3};
 use crate::http::root_access::{Gate, NeedsLogin, require_root};
 use crate::http::routes::is_health_check;
 use crate::http::{
@@ -126,11 +126,16 @@ impl Checks {
         Checks { site, apis: Some(apis), access, recorder }
     }
 
+    /// Whether the dashboard may write with v3.
+    fn accepts_writes(&self) -> bool {
+        self.apis.as_ref().is_some_and(|apis| apis.state.context().config.dashboard_writes)
+    }
+
     /// The v3 server, if the request is for the gateway.
     fn gateway(&self, head: &RequestHead) -> Option<&Rc<grpc::Server>> {
         let apis = self.apis.as_ref().filter(|_| self.site.has_gateway)?;
         let path = gateway::path(head)?;
-        (!self.site.is_dashboard || serves_v3(path)).then_some(&apis.grpc)
+        (!self.site.is_dashboard || serves_v3(path, self.accepts_writes())).then_some(&apis.grpc)
     }
 
     /// Checks limits, host and access. For v3, the gateway checks access per method instead.
@@ -142,8 +147,8 @@ impl Checks {
         }
         // A dashboard loaded from a DNS name may read, but writes only under TLS: a browser then
         // checks the name against the certificate, which rules out DNS rebinding.
-        let any_name =
-            self.site.is_dashboard && allows_dns_name(request.head(), is_tls && accepts_writes());
+        let any_name = self.site.is_dashboard
+            && allows_dns_name(request.head(), is_tls && self.accepts_writes());
         self.site.guard.check(request.head(), any_name)?;
         self.access.as_ref().filter(|_| !is_v3).map_or(Ok(()), |access| access.check(request))
     }

@@ -26,9 +26,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use actix_web::web;
+use config::is_loopback;
 use config::{Deployment, Listen};
-use host_rule::{HostNames, is_loopback};
+use host_rule::HostRule;
 use net::tls::{Callers, Tls};
+use service::node::context::Context;
 use storage::Disk;
 use tokio::net::{TcpListener, TcpSocket};
 
@@ -49,14 +51,14 @@ const BACKLOG: u32 = 1024;
 /// Opens the peer listener, if the deployment has one. It runs on the consensus loop, which is the
 /// main thread's event loop.
 pub fn listen_for_peers(
-    deployment: &Deployment,
+    context: &Arc<Context>,
     security: &Security,
     pool: &Pool,
     state: PeerState,
     (disk, replica): (Option<Disk>, Option<raft::Replica>),
     acceptors: Option<AcceptorAdmin>,
 ) -> Result<Option<Listener>, StartError> {
-    let Some(address) = deployment.listen.peer else { return Ok(None) };
+    let Some(address) = context.config.deployment.listen.peer else { return Ok(None) };
     let state = web::Data::new(state);
     let routes = Routes::Peers(Box::new(move |config| {
         config.app_data(state.clone()).configure(http::peer_routes);
@@ -72,9 +74,10 @@ pub fn listen_for_peers(
         }
     }));
     let tls = security.tls.clone().map(|tls| (tls, Callers::Certified));
-    let hosts = HostNames::of(deployment).rule(is_loopback(address), false);
+    let hosts = HostRule::new(&context.config.listeners.hosts, is_loopback(address), false);
     let site = HttpSettings::new(address, tls.is_some(), hosts, routes);
-    let entrance = ListenerSettings::new("peer", tls, Descriptors::available(pool.size()).cap());
+    let entrance =
+        ListenerSettings::new("peer", tls, Descriptors::available(context, pool.size()).cap());
     Ok(Some(serve(bind_named("peer", address)?, entrance, site, &Pool::local())))
 }
 
@@ -107,8 +110,8 @@ impl<'a> Clients<'a> {
             Apis { state: web::Data::new(state.clone()), users, grpc }
         });
         let has_chaos = deployment.chaos != Default::default();
-        let cap =
-            Descriptors::available(pool.size()).cap_with_watchers(has_chaos, Some(&state.metrics));
+        let cap = Descriptors::available(state.context(), pool.size())
+            .cap_with_watchers(has_chaos, Some(&state.metrics));
         Clients { deployment, pool, state, tls: security.tls.clone(), grpc, apis, cap }
     }
 
@@ -119,7 +122,11 @@ impl<'a> Clients<'a> {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         let site = |address, routes| {
             let routes = Routes::Clients(self.apis.clone(), routes);
-            let hosts = HostNames::of(self.deployment).rule(is_loopback(address), true);
+            let hosts = HostRule::new(
+                &self.state.context().config.listeners.hosts,
+                is_loopback(address),
+                true,
+            );
             HttpSettings {
                 has_gateway: true,
                 ..HttpSettings::new(address, self.tls.is_some(), hosts, routes)
@@ -138,7 +145,7 @@ impl<'a> Clients<'a> {
         }
         if let Some(address) = *admin {
             let site = HttpSettings { is_dashboard: true, ..site(address, http::ADMIN_ROUTES) };
-            let descriptors = Descriptors::available(self.pool.size());
+            let descriptors = Descriptors::available(self.state.context(), self.pool.size());
             let cap = descriptors.cap_with_watchers(*chaos != Default::default(), None);
             let entrance = ListenerSettings::new("admin", self.tls(), cap);
             let socket = bind_named("admin", address)?;

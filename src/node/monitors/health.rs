@@ -10,7 +10,6 @@ use health::{Cause, Health, PeerState, Start};
 use identity::RestoreMark;
 use peer::DiscoveryClient;
 use raft::DistrustReason;
-use service::node::context::context;
 use tokio::time::sleep;
 
 use super::peers::{survey_acceptors, survey_replicas};
@@ -43,14 +42,15 @@ impl HealthWatch {
         if !systemd_listens() {
             return;
         }
-        let (inquirer, mut reports) = (DiscoveryClient::default(), SystemdReports::default());
+        let (inquirer, mut reports) =
+            (DiscoveryClient::new(self.state.context()), SystemdReports::default());
         while !reports.announce_start(self.describe_start(&inquirer).await) {
             sleep(START_INTERVAL).await;
         }
         loop {
             // An idle CASPaxos node does not notice a lost quorum, so it has to probe with a read.
             let health = match self.state.acceptors() {
-                Some(_) => self.state.probe_health(quorum_timeout()).await,
+                Some(_) => self.state.probe_health(quorum_timeout(self.state.context())).await,
                 None => self.state.observe_health(None).await,
             };
             reports.show(&status_line(&health));
@@ -61,7 +61,7 @@ impl HealthWatch {
     async fn describe_start(&self, inquirer: &DiscoveryClient) -> Start {
         let state = &self.state;
         // Check only the quorum: a start succeeds even while a restore blocks clients.
-        let read = state.service.check_quorum(quorum_timeout()).await;
+        let read = state.service.check_quorum(quorum_timeout(self.state.context())).await;
         let obstacle = match &read {
             Ok(()) => state.check_store().await.err(),
             Err(why) => Some(why.to_string()),
@@ -80,7 +80,7 @@ impl HealthWatch {
             obstacle,
             cluster: state.cluster_id.get().filter(|_| has_data).map(|id| id.to_string()),
             peers,
-            is_uncalled: is_voter && !context().is_called.load(Relaxed),
+            is_uncalled: is_voter && !self.state.context().is_called.load(Relaxed),
             is_catching_up: replica.hears_leader(),
         }
     }
@@ -89,7 +89,7 @@ impl HealthWatch {
     /// data. A leftover `--await-restore` lets a majority that lost its data start a new cluster,
     /// and the operator must learn of the surviving data before restoring a backup.
     async fn look_for_survivor(&self) -> Option<()> {
-        let (state, inquirer) = (&self.state, DiscoveryClient::default());
+        let (state, inquirer) = (&self.state, DiscoveryClient::new(self.state.context()));
         let v3 = state.service.v3()?;
         while state.with_awaited(state.service.restore_mark()) == RestoreMark::AWAITED {
             for (url, peer) in survey_replicas(&inquirer, v3.replica()).await {
@@ -102,7 +102,7 @@ impl HealthWatch {
                          any backup; to keep it, see docs/run/disasters.md#a-majority-is-lost"
                     );
                     log::error!("{}: {advice}", state.node);
-                    return context().survivor_advice.set(advice).ok();
+                    return self.state.context().survivor_advice.set(advice).ok();
                 }
             }
             sleep(INTERVAL).await;

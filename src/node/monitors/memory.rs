@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -14,7 +15,7 @@ use peer::InquiryClient;
 use raft::Replica;
 use service::Service;
 use service::limits::accountant::CapacityReport;
-use service::node::context::context;
+use service::node::context::Context;
 use storage::Disk;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
@@ -33,13 +34,14 @@ const SETTLING_TIME: Duration = Duration::from_secs(5);
 
 /// The memory budget for catching up: at most a quarter of the available memory. Unlike the budget
 /// for messages in transit, it does not shrink as the stored data grows.
-pub fn catch_up_bytes() -> u64 {
-    let limit_bytes = context().accountant.account().memory.available_bytes().unwrap_or(u64::MAX);
-    context().memory().total_bytes().min(limit_bytes / 4)
+pub fn catch_up_bytes(context: &Context) -> u64 {
+    let limit_bytes = context.accountant.account().memory.available_bytes().unwrap_or(u64::MAX);
+    context.memory().total_bytes().min(limit_bytes / 4)
 }
 
 /// The parts of a node that hold data or know its peers.
 pub struct MemoryWatch {
+    pub context: Arc<Context>,
     pub voters: Voters,
     pub disk: Option<Disk>,
     pub chaos: Chaos,
@@ -48,12 +50,13 @@ pub struct MemoryWatch {
 impl MemoryWatch {
     /// Starts the tasks on the current event loop.
     pub fn start(self) {
-        spawn_background(context().keep_releasing());
+        spawn_background(self.context.clone().keep_releasing());
         if let Some(replica) = self.replica() {
+            let context = self.context.clone();
             spawn_background(release_promptly(replica.clone()));
             spawn_background(async move {
                 loop {
-                    sleep(context().release_interval()).await;
+                    sleep(context.release_interval()).await;
                     replica.run_on_storage_thread(release_freed_memory).await;
                 }
             });
@@ -67,24 +70,24 @@ impl MemoryWatch {
     async fn keep_counting(self: Rc<Self>) {
         let mut budget_bytes = 0;
         loop {
-            if budget_bytes != catch_up_bytes() {
-                budget_bytes = catch_up_bytes();
+            if budget_bytes != catch_up_bytes(&self.context) {
+                budget_bytes = catch_up_bytes(&self.context);
                 self.replica().inspect(|it| it.state().set_memory_budget(budget_bytes));
             }
             match self.voters.services.iter().find_map(Service::v3) {
                 Some(v3) => v3.count_data(),
                 None => {
                     let ttls = self.voters.services.iter().map(|it| it.ttl_counts().tracked).sum();
-                    context().count_registers(self.disk.as_ref(), ttls)
+                    self.context.count_registers(self.disk.as_ref(), ttls)
                 }
             };
-            sleep(context().survey_interval().min(INTERVAL)).await;
+            sleep(self.context.survey_interval().min(INTERVAL)).await;
         }
     }
 
     /// Periodically gives the accountant the voters' reports, and logs any shortage.
     async fn run(self: Rc<Self>) {
-        let context = context();
+        let context = &self.context;
         let mut peers = BTreeMap::new();
         let mut warned = None;
         loop {
@@ -107,12 +110,11 @@ impl MemoryWatch {
     fn gather(&self, peers: &mut BTreeMap<String, Peer>) -> Vec<Option<CapacityReport>> {
         let mut known = std::mem::take(peers);
         let reports = self.voters.list().into_iter().map(|voter| match voter {
-            Voter::Own => Some(context().accountant.report()),
+            Voter::Own => Some(self.context.accountant.report()),
             Voter::External => None,
             Voter::Peer(url) => {
                 let peer = known.remove(&url).unwrap_or_else(|| {
-                    let cluster = &self.voters.deployment.cluster;
-                    let client = InquiryClient::new(cluster, &url, self.chaos.clone());
+                    let client = InquiryClient::new(&self.context, &url, self.chaos.clone());
                     Peer { client: client.into(), request: None, report: None }
                 });
                 peers.entry(url).or_insert(peer).refresh()
@@ -123,7 +125,7 @@ impl MemoryWatch {
 
     fn warn(&self, warned: &mut Option<Warned>) {
         let node = &self.voters.deployment.node;
-        let Some(memory) = context().accountant.describe() else { return };
+        let Some(memory) = self.context.accountant.describe() else { return };
         let keeps_history =
             self.voters.services.iter().filter_map(Service::v3).any(|v3| !v3.fits_history());
         let Some(warning) = memory.warning(keeps_history) else {

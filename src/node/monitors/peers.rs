@@ -11,6 +11,7 @@ use os::address::HttpUrl;
 use peer::{DiscoveryClient, FOUNDING_PATH};
 use raft::Replica;
 use raft::bootstrap::etcd::agreement::{Candidate, PeerStatus};
+use service::node::context::Context;
 use tokio::time::timeout;
 
 use crate::frontend::health::quorum_timeout;
@@ -42,7 +43,7 @@ pub async fn survey_acceptors(
 ) -> Start {
     let configuration = admin.configuration();
     let statuses = join_all(configuration.acceptors().map(async |id| {
-        let status = timeout(quorum_timeout(), admin.status(id.clone(), None)).await;
+        let status = timeout(quorum_timeout(admin.context()), admin.status(id.clone(), None)).await;
         (id, status.ok().flatten())
     }));
     let statuses = statuses.await;
@@ -57,7 +58,7 @@ pub async fn survey_acceptors(
             (Some(status), _) => responding(status.cluster),
             (None, Some(Location::Peer(url))) => probe_peer(inquirer, url, None).await,
             (None, Some(Location::Redis { address, .. })) => {
-                probe_port(&address.host, address.port, NO_RESPONSE.into()).await
+                probe_port(&inquirer.context, &address.host, address.port, NO_RESPONSE.into()).await
             }
             (None, None) => PeerState::Unreachable,
         };
@@ -74,7 +75,9 @@ pub async fn probe_peer(
     url: &HttpUrl,
     me: Option<&Candidate>,
 ) -> PeerState {
-    let why = match timeout(quorum_timeout(), inquirer.get(url, FOUNDING_PATH, "")).await {
+    let why = match timeout(quorum_timeout(&inquirer.context), inquirer.get(url, FOUNDING_PATH, ""))
+        .await
+    {
         Ok(Ok((status, body))) => match serde_json::from_slice(&body) {
             Ok(PeerStatus::Running { cluster, .. }) => return responding(cluster),
             Ok(PeerStatus::Candidate(other))
@@ -89,12 +92,13 @@ pub async fn probe_peer(
         Ok(Err(why)) => why,
         Err(_) => NO_RESPONSE.into(),
     };
-    probe_port(url.host(), url.port(), why).await
+    probe_port(&inquirer.context, url.host(), url.port(), why).await
 }
 
 /// Classifies a peer whose call failed with `why`, by trying a plain connection to its port.
-async fn probe_port(host: &str, port: u16, why: String) -> PeerState {
-    match timeout(quorum_timeout(), net::dns::connect(host, port, quorum_timeout())).await {
+async fn probe_port(context: &Context, host: &str, port: u16, why: String) -> PeerState {
+    let limit = quorum_timeout(context);
+    match timeout(limit, net::dns::connect(host, port, limit)).await {
         Ok(Ok(_)) => PeerState::Rejecting(why),
         Ok(Err(ConnectError::Io(error))) if error.kind() == ConnectionRefused => PeerState::Stopped,
         _ => PeerState::Unreachable,

@@ -7,6 +7,7 @@ mod users;
 
 use std::env;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
 
@@ -15,13 +16,12 @@ use config::{Deployment, TlsFiles, Users};
 use net::tls::{Files, Purpose, Tls};
 use prometheus::{IntGauge, register_int_gauge};
 use raft::Replica;
+use service::node::context::Context;
 use service::{Backend, Service};
-use std::sync::Arc;
 use tokio::signal::unix::Signal;
 use users::SharedUsers;
 
 use super::error::StartError;
-use super::front::EtcdFront;
 
 /// The certificate's expiry, as a Unix timestamp. It is not registered without a certificate.
 static CERTIFICATE_END: LazyLock<IntGauge> = LazyLock::new(|| {
@@ -101,12 +101,13 @@ fn expiry_warning(end: SystemTime) -> Option<String> {
 }
 
 /// Reloads the certificates of `gryadka-etcd` whenever their files change.
-pub async fn reload_when_replaced(node: String, front: EtcdFront) {
-    let all = [("client", front.client_tls), ("peer", front.peer_tls)];
+pub async fn reload_when_replaced(context: Arc<Context>) {
+    let (config, node) = (&context.config, &context.config.deployment.node);
+    let all = [("client", config.client_tls.clone()), ("peer", config.peer_tls.clone())];
     let all: Vec<_> = all.into_iter().filter_map(|(name, tls)| Some((name, tls?))).collect();
     let report = || {
         let earliest = all.iter().filter_map(|(_, tls)| tls.expires()).min();
-        earliest.inspect(|end| report_expiry(&node, *end)).map(next_warning)
+        earliest.inspect(|end| report_expiry(node, *end)).map(next_warning)
     };
     let mut due = report();
     while !all.is_empty() {
@@ -152,7 +153,7 @@ fn report_expiry(node: &str, end: SystemTime) {
 }
 
 impl Security {
-    /// No certificates and no users, for a node whose [`EtcdFront`] has the certificates.
+    /// No certificates and no users, for a node whose endpoints have their own certificates.
     pub fn none(node: &str) -> Security {
         Security { node: node.to_owned(), nodes: Vec::new(), tls: None, users: None }
     }

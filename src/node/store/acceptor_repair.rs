@@ -18,6 +18,7 @@ use identity::Nonce;
 use identity::bootstrap_evidence::BootstrapObstacle;
 use identity::start::Response;
 use service::RepeatedWarning;
+use service::node::context::Context;
 
 use super::repair::Repair;
 use super::safety_copies::SafetyCopies;
@@ -41,6 +42,7 @@ impl AcceptorStore for CorruptStore {
 /// Wraps an intact store. It keeps `repair.json` current, and records in `problems` the cluster in
 /// which the acceptor counts towards quorums.
 pub struct MonitoredStore {
+    context: Arc<Context>,
     store: SafetyCopyStore<EmbeddedStore, SafetyCopies>,
     repair: Option<Repair>,
     /// The epoch of the acceptor configuration for which `repair.json` was last updated.
@@ -53,6 +55,7 @@ pub struct MonitoredStore {
 
 impl MonitoredStore {
     pub fn new(
+        context: Arc<Context>,
         store: SafetyCopyStore<EmbeddedStore, SafetyCopies>,
         repair: Option<Repair>,
         guard: Option<BootstrapGuard>,
@@ -60,6 +63,7 @@ impl MonitoredStore {
     ) -> MonitoredStore {
         let (recorded, warning) = Default::default();
         MonitoredStore {
+            context,
             store,
             repair,
             recorded,
@@ -111,7 +115,7 @@ impl AcceptorStore for MonitoredStore {
         for reply in &mut replies {
             if let Reply::Status(status) = reply
                 && self.repair.is_some()
-                && is_suspect()
+                && is_suspect(&self.context)
             {
                 status.known.insert(SUSPECT.into(), Default::default());
             }

@@ -5,14 +5,16 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use service::node::context::context;
+use service::node::context::Context;
 use storage::{DataDirectory, Disk, OpenError, SimulatedDirectory};
 
-use crate::actors::{StoreProblems, end_with_broken_disk};
+use crate::actors::{CorruptionHandler, StoreProblems};
 use crate::node::error::StartError;
 
 /// A node's disk, opened on first use.
 pub struct NodeDisk {
+    context: Arc<Context>,
+    pub(crate) corruption: CorruptionHandler,
     directory: PathBuf,
     /// The directories that everything on the node writes to.
     pub(crate) data: DataDirectory,
@@ -25,10 +27,11 @@ pub struct NodeDisk {
 
 impl NodeDisk {
     /// Prepares to use `store/` in the data directory, without opening it yet.
-    pub fn new(data_dir: &Path) -> Self {
-        let data = DataDirectory::new(data_dir);
+    pub fn new(context: Arc<Context>) -> Self {
+        let data = DataDirectory::new(&context.config.deployment.data_dir);
         let directory = data.store_path();
-        NodeDisk { directory, data, had_data: false, disk: None, problems: Arc::default() }
+        let (corruption, problems) = Default::default();
+        NodeDisk { context, corruption, directory, data, had_data: false, disk: None, problems }
     }
 
     /// Returns the disk, opening it on the first call.
@@ -36,9 +39,10 @@ impl NodeDisk {
         match &self.disk {
             Some(disk) => Ok(disk.clone()),
             None => {
-                let ledger = context().accountant.ledger.clone();
+                let ledger = self.context.accountant.ledger.clone();
                 let disk = Disk::open_in(self.data.store()?)?.with_ledger(ledger);
-                disk.on_failure(|error| end_with_broken_disk("store", error));
+                let corruption = self.corruption.clone();
+                disk.on_failure(move |error| corruption.exit("store", error));
                 Ok(self.disk.insert(disk).clone())
             }
         }

@@ -19,7 +19,7 @@ use storage::{DataDirectory, Directory, Disk, OpenError, StoppedStore};
 
 use super::data_directory::{delete_set_aside, own_facts, set_aside, write_record};
 use super::disk::NodeDisk;
-use crate::actors::corruption;
+use crate::actors::CorruptionHandler;
 use crate::node::error::{DISK_STATUS, StartError};
 
 const POLL: Duration = Duration::from_millis(250);
@@ -90,7 +90,7 @@ impl Repair {
                     disk.opened()
                         .into_iter()
                         .filter(|_| self.flags.self_repair)
-                        .for_each(|it| self.guard(it));
+                        .for_each(|it| self.guard(it, &disk.corruption));
                     return Ok((Some(store?), mode));
                 }
                 Ok(other) => unreachable!("a start does not end with {other:?}"),
@@ -220,9 +220,9 @@ impl Repair {
     }
 
     /// Registers a handler that starts a repair when corruption is found.
-    fn guard(&self, disk: Disk) {
+    fn guard(&self, disk: Disk, corruption: &CorruptionHandler) {
         let repair = self.clone();
-        corruption::on_damage(move |is_certain| {
+        corruption.set_repair(move |is_certain| {
             // A scrub misses deleted files too. A restart would then lose what may be the only copy.
             let is_displaced = matches!(disk.log().is_in_place(), Ok(false));
             if !is_displaced && (is_certain || disk.log().is_damaged()) {

@@ -6,6 +6,7 @@ use std::error::Error;
 use std::fs;
 use std::io::BufWriter;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -13,7 +14,7 @@ use acceptor_store::{EmbeddedStore, RedisStore, SaveCopy};
 use caspaxos::AcceptorId;
 use caspaxos::repair::safety_copy::Cause;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use service::node::context::context;
+use service::node::context::Context;
 use storage::{DataDirectory, Directory, RealDirectory};
 
 use super::data_directory::read_facts;
@@ -39,11 +40,11 @@ pub fn review(data_dir: &Path) {
 
 /// Reports to the node's health, every second, whether the data directory holds a complete copy of
 /// an acceptor's or a replica's store.
-pub async fn watch(data_dir: PathBuf) {
+pub async fn watch(context: Arc<Context>) {
     loop {
-        let data_dir = data_dir.clone();
-        let has_copy = context().blocking((), move || has_copy(&data_dir)).await;
-        context().keeps_safety_copy.store(has_copy == Ok(true), Relaxed);
+        let data_dir = context.config.deployment.data_dir.clone();
+        let has_copy = context.blocking((), move || has_copy(&data_dir)).await;
+        context.keeps_safety_copy.store(has_copy == Ok(true), Relaxed);
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }

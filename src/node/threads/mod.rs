@@ -14,7 +14,7 @@ use config::Threads;
 use os::{lock, spawn_background};
 use prometheus::{CounterVec, IntGauge, IntGaugeVec, register_counter_vec, register_int_gauge_vec};
 use service::consensus::handoff;
-use service::node::context::context;
+use service::node::context::Context;
 use tokio::runtime::{Builder, Runtime, RuntimeMetrics};
 use tokio::sync::mpsc;
 
@@ -62,10 +62,10 @@ impl Pool {
     /// `handles`. Join them only after the actors have stopped, because the threads' blocking tasks
     /// may wait for an actor.
     pub fn start(
-        node: &str,
-        setting: Option<Threads>,
+        context: &Arc<Context>,
         handles: &mut Vec<JoinHandle<()>>,
     ) -> Result<Pool, StartError> {
+        let (node, setting) = (&context.config.deployment.node, context.config.deployment.threads);
         // This respects the affinity mask and cgroup quotas.
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let count = setting.unwrap_or(Threads::for_cores(cores)).get();
@@ -81,7 +81,7 @@ impl Pool {
         let (mut threads, mut gauges, mut runtimes) = (Vec::new(), Vec::new(), Vec::new());
         for number in 1..=count {
             let (name, (sender, jobs)) = (format!("client-{number}"), mpsc::unbounded_channel());
-            let (handle, runtime) = start_thread(&name, jobs)
+            let (handle, runtime) = start_thread(context.clone(), &name, jobs)
                 .map_err(|error| StartError::Thread { of: "client connections".into(), error })?;
             handles.push(handle);
             threads.push(sender);
@@ -130,15 +130,15 @@ pub(super) fn new_runtime() -> io::Result<Runtime> {
 
 /// Starts an event loop that runs `jobs`, and exits when that channel closes.
 fn start_thread(
+    context: Arc<Context>,
     name: &str,
     mut jobs: mpsc::UnboundedReceiver<Job>,
 ) -> io::Result<(JoinHandle<()>, RuntimeMetrics)> {
     let (report, started) = std::sync::mpsc::channel();
     let thread = std::thread::Builder::new().name(name.to_owned()).stack_size(STACK_BYTES);
-    let context = context();
+
     let handle = thread.spawn(move || {
-        let releasing = context.clone().keep_releasing();
-        context.enter();
+        let releasing = context.keep_releasing();
         let runtime = match new_runtime() {
             Ok(runtime) => runtime,
             Err(error) => return drop(report.send(Err(error))),

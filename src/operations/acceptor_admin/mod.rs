@@ -28,7 +28,7 @@ use health::status::ProposerStatus;
 use kv::{Command, Key, KeyResponse, Record, RequestError, Submission};
 use serde::Serialize;
 use service::limits::admission::Admitter;
-use service::node::context::context;
+use service::node::context::Context;
 use service::redis::registers::Operation;
 use tokio::sync::oneshot;
 
@@ -124,6 +124,10 @@ impl AcceptorAdmin {
     const KEY_TIMEOUT: Duration = Duration::from_secs(5);
     const KEYS_AT_ONCE: usize = 32;
     const PAGE_BYTES: u32 = 64 << 10;
+
+    pub(crate) fn context(&self) -> &Arc<Context> {
+        &self.admitter.context
+    }
 
     /// Creates a handle on a node's proposer shards, of which there must be at least one. `view`
     /// belongs to the first shard. `proposer` and `deployed` are the proposer ID
@@ -443,8 +447,10 @@ impl AcceptorAdmin {
     ) -> Option<Reply> {
         let (answer, mut reply) = oneshot::channel();
         self.first().do_send(Inquire { to: to.clone(), address, request, answer });
-        let (timeout, began) =
-            (peer::raised(timeout) + 3 * context().distances.farthest(), Instant::now());
+        let (timeout, began) = (
+            peer::raised(self.context(), timeout) + 3 * self.context().distances.farthest(),
+            Instant::now(),
+        );
         loop {
             match tokio::time::timeout(timeout, &mut reply).await {
                 Ok(reply) => return reply.ok()?,

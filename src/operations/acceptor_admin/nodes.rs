@@ -9,7 +9,6 @@ use futures::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
 use identity::{FeatureLevel, RestoreMark};
 use kv::v2::{Node, Page, PageBuilder, PageRequest};
 use kv::{Key, RequestError};
-use service::node::context::context;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::merged::{Merged, Newest, Scanned};
@@ -24,7 +23,7 @@ const PAGE_TIME: Duration = Duration::from_millis(500);
 
 impl AcceptorAdmin {
     pub(crate) fn shards(&self) -> Shards<'_> {
-        Shards::new(&self.shards)
+        Shards { timeout: self.context().timeout(), ..Shards::new(&self.shards) }
     }
 
     pub(crate) fn restore_mark(&self) -> RestoreMark {
@@ -103,7 +102,7 @@ impl AcceptorAdmin {
     ) -> Result<(Vec<Newest>, Option<Key>), RescanError> {
         let (kind, limit_bytes) = (ListKind::Accepted, Self::PAGE_BYTES);
         let request = ListRequest { kind, prefix: prefix.into(), after, limit_bytes };
-        let deadline = Instant::now() + context().timeout();
+        let deadline = Instant::now() + self.context().timeout();
         while Instant::now() < deadline {
             let configuration = self.configuration();
             match self.scan_quorum(&configuration, request.clone()).await {

@@ -21,7 +21,6 @@ use os::spawn_background;
 use service::clients;
 use service::consensus::handoff::Handoff;
 use service::limits::admission::Admission;
-use service::node::context::context;
 use service::redis::registers;
 use service::redis::registers::Proposers;
 use service::v2::keyspace::{Keyspace, Reply, TtlCounts};
@@ -111,7 +110,7 @@ impl ProposerKeyspace {
             let node = self.shards().get(key.clone(), Some(admission)).await?.value;
             Ok(if node.ttl.is_some() { Cost::default() } else { cost })
         };
-        context().accountant.admit_write(cost, exact).await.map(drop)
+        self.acceptors.context().accountant.admit_write(cost, exact).await.map(drop)
     }
 
     /// Deletes every key below `write.name`. Sets `highest_index` once any may have been deleted.

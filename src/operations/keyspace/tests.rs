@@ -18,7 +18,6 @@ use redis_commands::Lifetime::{Keep, Millis, Permanent};
 use redis_commands::Write::{Delete, Renew, Set};
 use redis_commands::{Action, Reply, Request, Session, State, Swap};
 use service::limits::admission::Admitter;
-use service::node::context::context;
 use service::redis::RedisQueues;
 use service::{Backend, Service};
 use tokio::time::timeout;
@@ -40,7 +39,7 @@ fn start(level: u8) -> (Service, AcceptorAdmin) {
     // A step from any later epoch expects that configuration in its register.
     configuration.epoch = Epoch::FOUNDING;
     let store = MemoryAcceptor::of_founder(Nonce(1), cluster, configuration.clone());
-    let (acceptor, _) = Acceptor::start_over(&id, Box::new(store)).unwrap();
+    let (acceptor, _) = Acceptor::start_over(&id, Box::new(store), Default::default()).unwrap();
     let name = "p1".parse().unwrap();
     let views = [(); 2]
         .map(|()| ProposerView::new(Some(cluster), configuration.clone(), Default::default()));
@@ -48,17 +47,24 @@ fn start(level: u8) -> (Service, AcceptorAdmin) {
         let acceptor = acceptor.clone();
         let link_to: LinkTo = Box::new(move |id, _, proposer| {
             let destination = AcceptorDestination {
-                cluster: "test".into(),
-                node: "p1".into(),
+                context: Default::default(),
                 acceptor: id.clone(),
                 route: AcceptorRoute::Local(acceptor.clone().recipient()),
                 reply_to: proposer.recipient(),
             };
             destination.link(Chaos::default())
         });
-        Proposer::start_on(&Arbiter::current(), name, view, None, link_to, Settings::default())
+        Proposer::start_on(
+            Default::default(),
+            &Arbiter::current(),
+            name,
+            view,
+            None,
+            link_to,
+            Settings::default(),
+        )
     });
-    let admitter = Admitter::new(context());
+    let admitter = Admitter::new(Default::default());
     let admin = AcceptorAdmin::new(name, shards.into(), views[0].clone(), admitter.clone(), vec![]);
     let keyspace = ProposerKeyspace::start(admin.clone(), Some("a1".into()));
     (Service::new(Backend::Caspaxos(Arc::new(keyspace)), admitter), admin)

@@ -73,7 +73,8 @@ impl Client {
                 match self.with_user(|user| user.role == Role::Admin && user.keys.is_none()) {
                     Ok(is_admin) => {
                         let limited = self.login.as_ref().filter(|_| is_admin == Some(false));
-                        inspection::run(inspection, limited.map(Login::name))
+                        let context = self.server.api.service.context();
+                        inspection::run(context, inspection, limited.map(Login::name))
                     }
                     Err(denial) => denial,
                 }

@@ -58,10 +58,11 @@ pub(crate) async fn serve(
     let certified = server.users.as_ref().zip(caller);
     let login = certified.and_then(|(users, it)| Login::by_certificate(&users.borrow(), &it));
     login.iter().for_each(|login| clients::identify(login.name()));
-    let accounting = Accounting::start();
+    let context = server.api.service.context();
+    let accounting = Accounting::start(context.clone());
     let mut client = Client {
         login,
-        socket: Socket::new(stream),
+        socket: Socket::new(context.clone(), stream),
         parser: Parser::default(),
         session: server.api.new_session(accounting.session().id),
         interruptions: interruptions::watch(accounting.session().clone()),

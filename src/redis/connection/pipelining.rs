@@ -47,7 +47,7 @@ impl Client {
     /// Whether a queued group must run before more input is read, for lack of memory.
     fn is_queue_full(&mut self) -> bool {
         let bytes = self.pipeline.queued_bytes();
-        bytes > 0 && !self.read_ahead.try_grow_to(bytes)
+        bytes > 0 && !self.read_ahead.try_grow_to(self.server.api.service.context(), bytes)
     }
 
     /// Queues a ready reply behind the replies to earlier commands.

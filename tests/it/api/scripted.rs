@@ -16,7 +16,6 @@ use net::chaos::Chaos;
 use serde_json::{Value, json};
 use service::Service;
 use service::limits::admission::{Admission, Admitter};
-use service::node::context::context;
 
 use crate::support::plain_proposers;
 
@@ -44,7 +43,7 @@ impl Node {
         let run = |key, submission, admission| run(key, submission, admission).boxed_local();
         let state = ClientState {
             cluster_id: OwnCluster::new(ClusterId::new(7)),
-            service: plain_proposers::service(Admitter::new(context()), run),
+            service: plain_proposers::service(Admitter::new(Default::default()), run),
             node: "n1".into(),
             cluster: "test".into(),
             machines: Default::default(),

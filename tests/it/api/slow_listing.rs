@@ -11,7 +11,6 @@ use kv::{Command, Consistency, Key, RequestError};
 use net::chaos::Chaos;
 use peer::{AcceptorDestination, AcceptorRoute};
 use service::limits::admission::Admitter;
-use service::node::context::context;
 use service::{Backend, Service};
 
 /// A store that takes its time for each page.
@@ -33,11 +32,10 @@ impl AcceptorStore for SlowStore {
 fn service(per_page: Duration) -> Service {
     let id = AcceptorId::from("a1");
     let store = SlowStore { store: MemoryAcceptor::default(), per_page };
-    let (acceptor, _) = Acceptor::start_over(&id, Box::new(store)).unwrap();
+    let (acceptor, _) = Acceptor::start_over(&id, Box::new(store), Default::default()).unwrap();
     let link_to: LinkTo = Box::new(move |id, _, proposer| {
         let destination = AcceptorDestination {
-            cluster: "test".into(),
-            node: "p1".into(),
+            context: Default::default(),
             acceptor: id.clone(),
             route: AcceptorRoute::Local(acceptor.clone().recipient()),
             reply_to: proposer.recipient(),
@@ -47,9 +45,16 @@ fn service(per_page: Duration) -> Service {
     let configuration = Configuration::uniform(Epoch(1), &[id], 1, 1);
     let view = ProposerView::new(None, configuration, Default::default());
     let (arbiter, id) = (Arbiter::current(), "p1".parse().unwrap());
-    let proposer =
-        Proposer::start_on(&arbiter, id, view.clone(), None, link_to, Settings::default());
-    let admitter = Admitter::new(context());
+    let proposer = Proposer::start_on(
+        Default::default(),
+        &arbiter,
+        id,
+        view.clone(),
+        None,
+        link_to,
+        Settings::default(),
+    );
+    let admitter = Admitter::new(Default::default());
     let admin = AcceptorAdmin::new(id, vec![proposer], view, admitter.clone(), Vec::new());
     Service::new(
         Backend::Caspaxos(std::sync::Arc::new(ProposerKeyspace::start(admin, None))),

@@ -11,6 +11,7 @@ use actix::{Actor, Context, Handler, ResponseFuture};
 use actix_web::dev::ServerHandle;
 use actix_web::{App, HttpServer, web};
 use client::Operator;
+use config::{Deployment, NodeConfig};
 use futures::future::join_all;
 use gryadka::http::{PeerState, peer_routes};
 use identity::ClusterId;
@@ -69,6 +70,7 @@ impl Handler<ServeReplica> for FakeReplica {
 /// Starts the node of replica 2.
 fn serve(address: SocketAddr) -> (SocketAddr, ServerHandle) {
     let state = web::Data::new(PeerState {
+        context: Arc::default(),
         cluster: "test".into(),
         node: "p2".into(),
         acceptor: None,
@@ -93,7 +95,8 @@ fn any_port() -> SocketAddr {
 }
 
 fn peers() -> OtherReplicas {
-    OtherReplicas(ReplicaLinks::new("test", "p1", 1, Chaos::default()).start())
+    let config = NodeConfig::new(Deployment::new("test", "p1"));
+    OtherReplicas::start(&Arc::new(config.into()), 1, Chaos::default())
 }
 
 fn message(call: Call) -> Message {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use config::EtcdOptions;
+use config::ApiConfig;
 use futures::StreamExt;
 use identity::OwnCluster;
 use raft::{Bug, Clock, Replica, Store};
@@ -44,7 +44,7 @@ pub fn attach_v3(
 ) -> V3Feed {
     let settings = match has_leases {
         true => random_settings(world),
-        false => FeedSettings::new(&EtcdOptions::default()),
+        false => FeedSettings::new(&ApiConfig::default()),
     };
     let settings = FeedSettings { lease_clock: clock, ..settings };
     V3Feed::attach(admitter.context.clone(), store, Arc::default(), settings)
@@ -52,7 +52,7 @@ pub fn attach_v3(
 
 fn random_settings(world: &World) -> FeedSettings {
     let random = &mut *world.random();
-    let mut settings = FeedSettings::new(&EtcdOptions::default());
+    let mut settings = FeedSettings::new(&ApiConfig::default());
     settings.watch_limits.recent_bytes = *pick(random, &[300, 2_000, 1 << 20]);
     settings.watch_limits.delivery_bytes = *pick(random, &[50, 500, 1 << 20]);
     settings.watch_limits.fragment_bytes = 40;
@@ -71,7 +71,6 @@ impl Api {
         admitter: Arc<Admitter>,
         v2_feed: Feed,
         (feed, has_leases): (V3Feed, bool),
-        options: EtcdOptions,
     ) -> Api {
         let (raft, inboxes) = RaftLoop::new(replica.clone());
         for inbox in inboxes {
@@ -80,7 +79,7 @@ impl Api {
             spawn_local(inbox.map(move |turn| raft_loop::serve(&replica, &context, turn)).count());
         }
         let timers = feed.leases.timers.clone();
-        let (v3, renewals) = V3::new(raft.clone(), cluster, feed, options.into(), admitter.clone());
+        let (v3, renewals) = V3::new(raft.clone(), cluster, feed, admitter.clone());
         if has_leases {
             spawn_local(timers.expire(replica.clone()));
             spawn_local(

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use config::{AutoCompaction, EtcdOptions};
+use config::{ApiConfig, AutoCompaction};
 use etcd_proto::request_op::Request;
 use etcd_proto::{Error, RequestOp, TxnRequest};
 use health::capacity::ResourceAccount;
@@ -34,8 +34,8 @@ pub struct Settings {
 }
 
 impl Settings {
-    pub fn options(self) -> EtcdOptions {
-        EtcdOptions { quota_bytes: self.quota_bytes, ..EtcdOptions::default() }
+    pub fn options(self) -> ApiConfig {
+        ApiConfig { quota_bytes: self.quota_bytes, ..ApiConfig::default() }
     }
 }
 

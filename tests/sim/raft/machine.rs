@@ -162,7 +162,7 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     let clock = Clock::with_rate(CLOCK_RATES[nonce.0 as usize % CLOCK_RATES.len()]);
     let started = Instant::now();
     let environment = Simulated::new(nonce.0, move || started.elapsed());
-    let admitter = environment.admitter(api::TIMEOUT);
+    let admitter = environment.admitter(api::TIMEOUT, world.settings.get().options());
     let open = |files: &SimulatedDirectory| {
         let ledger = admitter.context.accountant.ledger.clone();
         let disk = Disk::simulated(files, world.segment_bytes.get()).with_ledger(ledger);
@@ -240,10 +240,8 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
                     if let Some(life) = life.upgrade() {
                         let _ = life.replica.set(replica.clone());
                         life.spawn(scrub(world.clone(), id, replica.clone()));
-                        let (cluster, options) =
-                            (life.cluster.clone(), world.settings.get().options());
-                        let _ =
-                            life.api.set(Api::start(&replica, cluster, admitter, v2, v3, options));
+                        let cluster = life.cluster.clone();
+                        let _ = life.api.set(Api::start(&replica, cluster, admitter, v2, v3));
                         hosting::start(&world, id, &life);
                     }
                     match replica.ended().await {

@@ -46,21 +46,21 @@ impl LargeValueLink {
     /// Creates a second link to the acceptor of `ordinary`. Returns `None` for a local acceptor.
     pub fn beside(ordinary: &AcceptorLink) -> Option<LargeValueLink> {
         let url = ordinary.destination().url()?;
-        Some(LargeValueLink::over(AcceptorRoute::Remote(PeerClient::new(url)), ordinary))
+        let client = PeerClient::new(&ordinary.destination().context, url);
+        Some(LargeValueLink::over(AcceptorRoute::Remote(client), ordinary))
     }
 
     fn over(route: AcceptorRoute, ordinary: &AcceptorLink) -> LargeValueLink {
         let same = ordinary.destination();
         let acceptor = AcceptorDestination {
-            cluster: same.cluster.clone(),
-            node: same.node.clone(),
+            context: same.context.clone(),
             acceptor: same.acceptor.clone(),
             route,
             reply_to: same.reply_to.clone(),
         };
         let name = format!("acceptor {} (large values)", same.acceptor);
         let lane = Lane { acceptor, has_failed: Cell::new(false) };
-        let link = Link::new(Some(name), lane, ordinary.chaos().clone());
+        let link = Link::new(&same.context, Some(name), lane, ordinary.chaos().clone());
         LargeValueLink { link, ordinary: ordinary.clone(), flows: Rc::default() }
     }
 
@@ -132,8 +132,8 @@ impl Destination for Lane {
         AcceptorDestination::size_bytes(call)
     }
 
-    fn timeout(call_id: &LaneCallId, waited: Duration) -> Option<Duration> {
-        AcceptorDestination::timeout(&call_id.id, waited)
+    fn timeout(&self, call_id: &LaneCallId, waited: Duration) -> Option<Duration> {
+        self.acceptor.timeout(&call_id.id, waited)
     }
 
     async fn exchange(
@@ -186,8 +186,7 @@ mod tests {
         let (sender, mut batches) = mpsc::unbounded_channel::<ServeAcceptor>();
         let route = AcceptorRoute::Local(Relay(sender).start().recipient());
         let destination = AcceptorDestination {
-            cluster: "c".into(),
-            node: "p1".into(),
+            context: Default::default(),
             acceptor: "a2".into(),
             route: route.clone(),
             reply_to: Relay::<Replies>(mpsc::unbounded_channel().0).start().recipient(),

@@ -2,13 +2,14 @@
 
 pub(crate) mod large_values;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Message, Recipient};
 use caspaxos::{AcceptorId, Call, Reply, Token};
 use net::chaos::Chaos;
 use raft::RpcError;
-use service::node::context::context;
+use service::node::context::Context;
 use tokio::sync::oneshot;
 
 use super::batch::{Batch, BatchCalls, BatchReplies, BatchReservation};
@@ -80,10 +81,8 @@ pub enum AcceptorRoute {
 
 /// The acceptor that an `AcceptorLink` calls, and the proposer that gets the replies.
 pub struct AcceptorDestination {
-    /// The name of the calling proposer's cluster.
-    pub cluster: String,
-    /// The name of the calling proposer's node.
-    pub node: String,
+    /// The calling proposer's node.
+    pub context: Arc<Context>,
     /// The ID of the acceptor to call.
     pub acceptor: AcceptorId,
     /// How the acceptor is reached.
@@ -101,7 +100,7 @@ impl AcceptorDestination {
                 Some(format!("acceptor {}", self.acceptor))
             }
         };
-        Link::new(name, self, chaos)
+        Link::new(&self.context.clone(), name, self, chaos)
     }
 
     pub(super) fn is_transferring(&self) -> bool {
@@ -136,8 +135,8 @@ impl Destination for AcceptorDestination {
         call.request.size_bytes()
     }
 
-    fn timeout(_: &CallId, waited: Duration) -> Option<Duration> {
-        (waited <= timeouts::acceptor_queue()).then(timeouts::election)
+    fn timeout(&self, _: &CallId, waited: Duration) -> Option<Duration> {
+        (waited <= timeouts::acceptor_queue()).then(|| timeouts::election(&self.context))
     }
 
     async fn exchange(
@@ -158,14 +157,14 @@ impl Destination for AcceptorDestination {
         };
         let timeout = timeout + timeouts::for_bytes(bytes);
         let batch = Batch {
-            cluster: self.cluster.clone(),
-            sender: self.node.clone(),
+            cluster: self.context.config.deployment.cluster.clone(),
+            sender: self.context.config.deployment.node.clone(),
             timeout_ms: timeout.as_millis() as u32,
             calls: BatchCalls::Acceptor { to: self.acceptor.clone(), calls },
         };
         let result = client.exchange(&batch).await;
         if matches!(result, Err(RpcError::NotSent(_))) {
-            context().clocks.forget_acceptor(&self.acceptor);
+            self.context.clocks.forget_acceptor(&self.acceptor);
         }
         match result? {
             BatchReplies::Acceptor(replies) => Ok(replies),

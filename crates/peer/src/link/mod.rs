@@ -16,7 +16,7 @@ use net::chaos::{Chaos, Delivery};
 use prometheus::{Histogram, HistogramVec, exponential_buckets, register_histogram_vec};
 use raft::{RpcError, gather};
 use service::RepeatedWarning;
-use service::node::context::context;
+use service::node::context::Context;
 use service::node::round_trips::{Meter, unexplained};
 use tokio::time::sleep;
 use window::Window;
@@ -59,7 +59,7 @@ pub trait Destination: 'static {
 
     /// The batch timeout that a call needs after it has `waited` in the queue. `None` if the call
     /// has waited too long to be sent.
-    fn timeout(call_id: &Self::CallId, waited: Duration) -> Option<Duration>;
+    fn timeout(&self, call_id: &Self::CallId, waited: Duration) -> Option<Duration>;
 
     /// Sends a batch of calls whose total size is `bytes`, and waits for the replies. They are in
     /// the order of the calls, and the last ones may be missing.
@@ -151,7 +151,7 @@ struct Next<D: Destination> {
 impl<D: Destination> Link<D> {
     /// Creates a link to `destination`, whose messages `chaos` may delay and drop. With a `name`,
     /// its failures are logged.
-    pub fn new(name: Option<String>, destination: D, chaos: Chaos) -> Self {
+    pub fn new(context: &Context, name: Option<String>, destination: D, chaos: Chaos) -> Self {
         let url = destination.url();
         let window =
             if destination.awaits_syncs() { Window::awaiting_syncs() } else { Window::default() };
@@ -164,7 +164,7 @@ impl<D: Destination> Link<D> {
             awaits_window: false,
             sends_soon: false,
             round_trip: Duration::ZERO,
-            meter: url.map(|url| context().distances.meter(url, D::EXTENDS_DEADLINES)),
+            meter: url.map(|url| context.distances.meter(url, D::EXTENDS_DEADLINES)),
             silent_since: None,
             warning: RepeatedWarning::default(),
         });
@@ -237,7 +237,7 @@ impl<D: Destination> Link<D> {
     fn give_up_old(&self, now: Instant) {
         let (mut state, mut too_old) = (self.0.state.borrow_mut(), Vec::new());
         while let Some((since, waiting, _)) = state.queue.front()
-            && D::timeout(waiting, now.saturating_duration_since(*since)).is_none()
+            && self.0.destination.timeout(waiting, now.saturating_duration_since(*since)).is_none()
         {
             too_old.extend(state.queue.pop_front().map(|(_, call_id, _)| call_id));
         }
@@ -362,7 +362,7 @@ impl<D: Destination> Link<D> {
                 break;
             }
             let (since, call_id, call) = state.queue.pop_front().expect("it was just seen");
-            let Some(timeout) = D::timeout(&call_id, now - since) else {
+            let Some(timeout) = self.0.destination.timeout(&call_id, now - since) else {
                 next.too_old.push(call_id);
                 continue;
             };

@@ -22,7 +22,7 @@ impl Destination for Answering {
         1
     }
 
-    fn timeout(is_wanted: &bool, _: Duration) -> Option<Duration> {
+    fn timeout(&self, is_wanted: &bool, _: Duration) -> Option<Duration> {
         is_wanted.then_some(Duration::MAX)
     }
 
@@ -40,7 +40,7 @@ impl Destination for Answering {
 #[actix::test]
 async fn a_congested_link_rejects_only_the_calls_that_may_wait() {
     let (sender, mut answered) = mpsc::unbounded_channel();
-    let link = Link::new(None, Answering(sender), Chaos::default());
+    let link = Link::new(&Context::default(), None, Answering(sender), Chaos::default());
     link.0.state.borrow_mut().window.resize(false, Duration::MAX, Duration::ZERO);
     (0..MAX_BATCH_CALLS).for_each(|_| link.send(true, (), false));
     link.send(true, (), true);
@@ -53,7 +53,7 @@ async fn a_congested_link_rejects_only_the_calls_that_may_wait() {
 #[actix::test]
 async fn a_call_that_may_wait_goes_after_all_before_it_were_given_up() {
     let (sender, mut answered) = mpsc::unbounded_channel();
-    let link = Link::new(None, Answering(sender), Chaos::default());
+    let link = Link::new(&Context::default(), None, Answering(sender), Chaos::default());
     // One became due while no batch could go.
     link.0.state.borrow_mut().queue.push_back((Instant::now(), false, ()));
     link.0.state.borrow_mut().due = Some(Instant::now());

@@ -8,18 +8,18 @@ use std::cell::{Cell, RefCell};
 use std::future::{pending, poll_fn};
 use std::mem::replace;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use actix_web::http::StatusCode;
 use bytes::Bytes;
-use client::peer_url;
 use identity::FeatureLevel;
 use net::dns::Responder;
 use prometheus::IntCounter;
 use raft::RpcError;
 use service::node::clocks;
 use service::node::clocks::ClockReading;
-use service::node::context::context;
+use service::node::context::Context;
 use tokio_rustls::rustls;
 
 use super::error::CallError;
@@ -53,6 +53,7 @@ const IS_ETCD: &str = "it responds like a member of etcd, and gryadka cannot sha
 /// died silently costs one batch, which times out, and is never used for a second.
 #[derive(Clone)]
 pub struct PeerClient {
+    context: Arc<Context>,
     url: Rc<str>,
     pool: Rc<Pool>,
     /// The newest wire version that both nodes read, as of the latest response.
@@ -104,23 +105,24 @@ enum Failure {
 
 impl PeerClient {
     /// Creates a client for the peer listener at this base URL.
-    pub fn new(url: &str) -> Self {
-        PeerClient::resending(url, Resend::Never)
+    pub fn new(context: &Arc<Context>, url: &str) -> Self {
+        PeerClient::resending(context, url, Resend::Never)
     }
 
     /// Like [`Self::new`], for batches that may be resent.
-    pub(crate) fn resending(url: &str, resend: Resend) -> Self {
+    pub(crate) fn resending(context: &Arc<Context>, url: &str, resend: Resend) -> Self {
         let copies = (resend != Resend::Never).then(|| {
             let (resender, tickets) = Default::default();
             let needs_ticket = resend == Resend::InSession;
-            Rc::new(Copies { needs_ticket, resender, pool: Pool::new(), tickets })
+            Rc::new(Copies { needs_ticket, resender, pool: Pool::new(context), tickets })
         });
         let version = Rc::new(Cell::new(WIRE_VERSION));
-        let url = peer_url(url);
+        let url = schemes::peer_url(context, url);
         let failures = TRAFFIC.failures.with_label_values(&[&url]);
         PeerClient {
+            context: context.clone(),
             url: url.as_str().into(),
-            pool: Rc::new(Pool::new()),
+            pool: Rc::new(Pool::new(context)),
             version,
             copies,
             failures,
@@ -200,7 +202,7 @@ impl PeerClient {
         if let Some(reading) =
             self.clock.reading.take().filter(|_| responder == Responder::Expected)
         {
-            let known = &context().clocks;
+            let known = &self.context.clocks;
             match calls {
                 BatchCalls::Acceptor { to, .. } => known.note(clocks::acceptor_name(to), reading),
                 BatchCalls::Replica { from, to, .. } if from == to => {}
@@ -319,10 +321,13 @@ impl PeerClient {
 
     /// Sends one request. Its timeout begins once there is a connection.
     async fn send(&self, post: Post<'_>, transfer: &Transfer<'_>) -> Result<BatchReplies, Failure> {
-        let (url, pool) = (schemes::choose(&self.url), post.copy.map_or(&*self.pool, |it| it.0));
+        let (url, pool) =
+            (schemes::choose(&self.context, &self.url), post.copy.map_or(&*self.pool, |it| it.0));
         let connection = match pool.take_idle(&url, transfer.progress()) {
             Some(connection) => connection,
-            None => Box::pin(connect(pool, &url, transfer)).await.map_err(Failure::NotSent)?,
+            None => Box::pin(connect(&self.context, pool, &url, transfer))
+                .await
+                .map_err(Failure::NotSent)?,
         };
         let mut request = connection.request("POST", post.path, post.body.clone());
         request.add_header("content-type", BATCH_CONTENT_TYPE);
@@ -337,7 +342,7 @@ impl PeerClient {
         let reads_clock = self.clock.asked.get().is_none_or(|at| now - at >= clocks::INTERVAL);
         if reads_clock {
             self.clock.asked.set(Some(now));
-            request.add_header(clocks::HEADER, &context().environment.unix_ms().to_string());
+            request.add_header(clocks::HEADER, &self.context.environment.unix_ms().to_string());
         }
         TRAFFIC.sent_bytes.inc_by(post.body.len() as u64);
         // Clone the client, because the link may keep this future after the timeout.
@@ -408,12 +413,14 @@ impl PeerClient {
 /// Opens a connection. A TLS handshake that ends too late still adds its connection to the pool,
 /// because both nodes have paid for it, and the next one would be as slow.
 async fn connect(
+    context: &Context,
     pool: &Pool,
     url: &str,
     transfer: &Transfer<'_>,
 ) -> Result<Box<Connection>, CallError> {
     let handshake = pool.connect(url, transfer.progress()).await?;
-    let result = transfer.handshake(handshake, timeouts::handshake(), Connection::release).await;
+    let result =
+        transfer.handshake(handshake, timeouts::handshake(context), Connection::release).await;
     result.unwrap_or_else(|| Err("timeout during the TLS handshake".to_owned().into()))
 }
 
@@ -440,7 +447,7 @@ mod tests {
             .on_connect(|_, _| _ = CONNECTIONS.fetch_add(1, Relaxed));
         let server = server.workers(1).disable_signals().bind(("127.0.0.1", 0)).unwrap();
         let url = format!("http://{}", server.addrs()[0]);
-        let client = PeerClient::resending(&url, Resend::Freely);
+        let client = PeerClient::resending(&Arc::default(), &url, Resend::Freely);
         actix_web::rt::spawn(server.run());
         let calls = BatchCalls::Replica { from: 1, to: 2, calls: Vec::new() };
         let batch = Batch { cluster: "c".into(), sender: "p".into(), timeout_ms: 60_000, calls };

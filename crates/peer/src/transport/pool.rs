@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::rc::{Rc, Weak};
-use std::task::{Context, Waker};
+use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use awc::http::Uri;
@@ -15,6 +15,7 @@ use futures::future::LocalBoxFuture;
 use net::dns::Responder;
 use net::tcp::destination::Destination;
 use net::tcp::progress::Progress;
+use service::node::context::Context;
 use tokio::io::ReadBuf;
 
 use super::error::CallError;
@@ -81,7 +82,7 @@ impl Connection {
 
     /// Whether the other end has neither closed it nor written to it since the last response.
     fn is_quiet(&mut self) -> bool {
-        let (mut context, mut byte) = (Context::from_waker(Waker::noop()), [0]);
+        let (mut context, mut byte) = (std::task::Context::from_waker(Waker::noop()), [0]);
         Pin::new(self.stream.io())
             .poll_read(&mut context, &mut ReadBuf::new(&mut byte))
             .is_pending()
@@ -90,6 +91,7 @@ impl Connection {
 
 /// Reusable connections, all made with the same version (`generation`) of the certificates.
 pub struct Pool {
+    connect_timeout: Duration,
     generation: Cell<Option<u64>>,
     /// Replacing the list also closes the connections that are in use, once they are done.
     idle: RefCell<Rc<Idle>>,
@@ -102,9 +104,10 @@ pub struct Pool {
 
 impl Pool {
     /// Creates an empty pool.
-    pub fn new() -> Pool {
+    pub fn new(context: &Context) -> Pool {
         let (idle, destination, dropped, round_trip) = Default::default();
-        Pool { generation: tls_generation().into(), idle, destination, dropped, round_trip }
+        let (connect_timeout, generation) = (timeouts::connect(context), tls_generation().into());
+        Pool { connect_timeout, generation, idle, destination, dropped, round_trip }
     }
 
     /// Takes an idle connection to this base URL, or opens a new one. Has no overall timeout.
@@ -148,7 +151,7 @@ impl Pool {
                     .into());
             }
         };
-        let mut stream = PeerStream::connect(&uri, &self.destination, timeouts::connect()).await?;
+        let mut stream = PeerStream::connect(&uri, &self.destination, self.connect_timeout).await?;
         stream.report_to(progress);
         let (url, host) = (url.to_owned(), host_header(authority).to_owned());
         let base_path = uri.path().trim_end_matches('/').to_owned();
@@ -212,7 +215,7 @@ mod tests {
                 });
             }
         });
-        let pool = Pool::new();
+        let pool = Pool::new(&Context::default());
         let get = async |connection: Box<Connection>, path| {
             let request = connection.request("GET", path, Bytes::new());
             connection.exchange(request, 1).await.unwrap().body

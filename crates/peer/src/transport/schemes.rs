@@ -7,27 +7,31 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use client::tls_generation;
+use config::PeerSchemes;
 use os::lock;
+use service::node::context::Context;
 use tokio_rustls::rustls::{Error, InvalidMessage};
 
 use super::error::CallError;
 
-static PREFERS_TLS: AtomicBool = AtomicBool::new(false);
+/// What each peer has turned out to speak. Like the DNS cache, it is shared by the process.
 static SPOKE_TLS: Mutex<BTreeMap<String, bool>> = Mutex::new(BTreeMap::new());
 
-/// From now on, peers that have not responded yet are called with TLS.
-pub fn prefer_tls() {
-    PREFERS_TLS.store(true, Ordering::Relaxed);
+/// The URL by which this node knows a peer that is listed at `url`.
+pub fn peer_url(context: &Context, url: &str) -> String {
+    match context.config.peers.schemes {
+        PeerSchemes::Uniform => client::peer_url(url),
+        PeerSchemes::PlainFirst | PeerSchemes::TlsFirst => url.to_owned(),
+    }
 }
 
 /// The URL at which to call a peer.
-pub(crate) fn choose(url: &str) -> String {
+pub(crate) fn choose(context: &Context, url: &str) -> String {
     let uses_tls = |_: &&str| {
         let known = lock(&SPOKE_TLS).get(url).copied();
-        known.unwrap_or_else(|| PREFERS_TLS.load(Ordering::Relaxed))
+        known.unwrap_or(context.config.peers.schemes == PeerSchemes::TlsFirst)
     };
     url.strip_prefix("http:").filter(uses_tls).map_or(url.into(), |rest| format!("https:{rest}"))
 }

@@ -170,11 +170,11 @@ mod tests {
     use futures::poll;
 
     use super::*;
-    use crate::node::context::{TIMEOUT, context};
+    use crate::node::context::TIMEOUT;
 
     #[tokio::test(start_paused = true)]
     async fn a_command_waits_for_a_permit_and_that_counts_towards_its_timeout() {
-        let (admitter, second) = (Admitter::new(context()), Duration::from_secs(1));
+        let (admitter, second) = (Admitter::new(Arc::default()), Duration::from_secs(1));
         let mut held = Vec::from_iter(std::iter::from_fn(|| admitter.try_admit_command(0)));
         assert_eq!(held.len(), MAX_COMMANDS);
         let mut waiting = Box::pin(admitter.admit_within(1, 3 * second));
@@ -187,9 +187,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_value_that_cannot_start_in_time_is_rejected_before_its_deadline() {
-        let (admitter, bytes) = (Admitter::new(context()), 1 << 20);
+        let (admitter, bytes) = (Admitter::new(Arc::default()), 1 << 20);
         let _held = Vec::from_iter(std::iter::from_fn(|| admitter.try_admit_command(bytes)));
-        let (arrived, timeout) = (Instant::now(), context().timeout_for(bytes));
+        let (arrived, timeout) = (Instant::now(), admitter.context.timeout_for(bytes));
         assert_eq!(
             admitter.admit_within(bytes, timeout).await.err(),
             Some(RequestError::Overloaded)
@@ -200,7 +200,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_client_can_only_lengthen_a_timeout_and_only_so_far() {
-        let admitter = Admitter::new(context());
+        let admitter = Admitter::new(Arc::default());
         for (wait, timeout) in [(Duration::ZERO, TIMEOUT), (Duration::MAX, MAX_TIMEOUT)] {
             assert_eq!(admitter.admit_refresh().await.unwrap().extended_to(wait).timeout, timeout);
         }
@@ -208,7 +208,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn refreshes_have_a_limit_that_other_commands_cannot_exhaust() {
-        let admitter = Admitter::new(context());
+        let admitter = Admitter::new(Arc::default());
         let _commands = Vec::from_iter(std::iter::from_fn(|| admitter.try_admit_command(0)));
         let mut refreshes = Vec::new();
         while let Ok(admission) = admitter.admit_refresh().await {

@@ -3,20 +3,16 @@
 
 use std::fs::read_to_string;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
-
-/// A limit that the process cannot see itself, such as that of all pods of a Kubernetes node.
-pub static DECLARED_LIMIT_BYTES: OnceLock<u64> = OnceLock::new();
 
 /// Returns the lowest of the physical memory, the declared limit, and the limits of the process's
 /// cgroup and its ancestors. `root` is the file system's root, and `groups` is from [`groups`].
-pub fn lowest_limit(root: &Path, groups: &[PathBuf]) -> Option<u64> {
+pub fn lowest_limit(root: &Path, groups: &[PathBuf], declared: Option<u64>) -> Option<u64> {
     let physical =
         kib_field(&meminfo(root), "MemTotal:").or_else(os::kernel::physical_memory_bytes);
     let of_groups = groups.iter().filter_map(|directory| group_limit(directory));
     let visible = of_groups.chain(physical).min();
     // Use the declared limit only if no cgroup limit applies: that one can be raised at runtime.
-    let declared = DECLARED_LIMIT_BYTES.get().copied().filter(|_| visible == physical);
+    let declared = declared.filter(|_| visible == physical);
     visible.into_iter().chain(declared).min()
 }
 
@@ -157,7 +153,7 @@ mod tests {
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, text).unwrap();
         }
-        lowest_limit(root.path(), &super::groups(root.path(), groups))
+        lowest_limit(root.path(), &super::groups(root.path(), groups), None)
     }
 
     #[test]

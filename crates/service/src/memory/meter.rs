@@ -31,6 +31,8 @@ pub fn interval(measurement: &Measurement) -> Duration {
 /// Measures memory. It caches the limits for [`MAX_INTERVAL`], as they take several files to read.
 pub struct Meter {
     root: PathBuf,
+    /// A limit that the process cannot see itself.
+    declared_limit_bytes: Option<u64>,
     membership: String,
     groups: Vec<PathBuf>,
     /// The measurement with which the limits were read, and its time.
@@ -39,8 +41,14 @@ pub struct Meter {
 
 impl Meter {
     /// Creates a meter that reads the file system at `root`.
-    pub fn new(root: &Path) -> Meter {
-        Meter { root: root.into(), membership: String::new(), groups: Vec::new(), limits: None }
+    pub fn new(root: &Path, declared_limit_bytes: Option<u64>) -> Meter {
+        Meter {
+            root: root.into(),
+            declared_limit_bytes,
+            membership: String::new(),
+            groups: Vec::new(),
+            limits: None,
+        }
     }
 
     /// The `used_bytes` of the result are 0 if the system does not show them. `None` if a source
@@ -68,7 +76,7 @@ impl Meter {
         if let Some((limits, _)) = cached {
             return Some(Measurement { used_bytes, socket_bytes, ..limits });
         }
-        let limit_bytes = machine::lowest_limit(root, groups)?.max(1);
+        let limit_bytes = machine::lowest_limit(root, groups, self.declared_limit_bytes)?.max(1);
         let available_bytes = machine::available_bytes(root, groups, used_bytes);
         let available_bytes = available_bytes.unwrap_or(limit_bytes).min(limit_bytes);
         let cache_bytes = SharedAccount::cache_bytes_within(available_bytes, CACHE_BYTES) as u64;
@@ -122,14 +130,17 @@ mod tests {
             ("VmRSS: 60 kB\nRssAnon: 9 kB", "MemTotal: 99 kB\nAnonPages: 6 kB", 9),
         ] {
             let files = [("proc/self/status", status), ("proc/meminfo", meminfo)];
-            assert_eq!(measure(&mut Meter::new(root.path()), &files), Some([99, 0, used_kib]));
+            assert_eq!(
+                measure(&mut Meter::new(root.path(), None), &files),
+                Some([99, 0, used_kib])
+            );
         }
     }
 
     #[test]
     fn each_source_that_a_restricted_proc_leaves_is_used() {
         let root = tempfile::tempdir().unwrap();
-        let meter = &mut Meter::new(root.path());
+        let meter = &mut Meter::new(root.path(), None);
         let machine_kib = os::kernel::physical_memory_bytes().unwrap() >> 10;
         assert_eq!(measure(meter, &[]), Some([machine_kib, 0, 0]));
         let status = ("proc/self/status", "RssAnon: 1 kB");
@@ -143,7 +154,7 @@ mod tests {
     #[test]
     fn a_limit_may_appear_change_and_end_and_the_process_may_move() {
         let root = tempfile::tempdir().unwrap();
-        let meter = &mut Meter::new(root.path());
+        let meter = &mut Meter::new(root.path(), None);
         let machine = [("proc/meminfo", "MemTotal: 99 kB"), ("cg/b/memory.max", "7168")];
         measure(meter, &machine);
         for (file, limit_kib) in [

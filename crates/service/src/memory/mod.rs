@@ -39,7 +39,6 @@ pub(crate) use self::budget::LARGE_BYTES;
 use self::budget::Total;
 pub use self::budget::{Budget, Reservation};
 pub use self::calls::Calls;
-pub use self::machine::DECLARED_LIMIT_BYTES;
 pub use self::outgoing::Outgoing;
 pub use self::queue::Queue;
 pub use self::read_steps::Encoding;

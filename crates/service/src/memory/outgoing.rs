@@ -205,22 +205,22 @@ mod tests {
     use futures::TryStreamExt;
 
     use super::*;
-    use crate::node::context::context;
 
     #[tokio::test(start_paused = true)]
     async fn slow_readers_keep_a_window_if_there_is_a_spool_and_get_their_own_bytes() {
         let directory = tempfile::tempdir().unwrap();
         let budget = Arc::new(Budget::new("test", 64 << 20, Arc::default()));
+        let context = Arc::<Context>::default();
         let mut readers = Vec::new();
         for period in [241, 251] {
             let bytes = Bytes::from(Vec::from_iter(0..period).repeat(8192));
             let memory = budget.try_reserve(bytes.len()).unwrap();
-            let mut outgoing = Outgoing::new(context(), bytes.clone(), memory);
+            let mut outgoing = Outgoing::new(context.clone(), bytes.clone(), memory);
             readers.push((outgoing.next_chunk(1000).await.unwrap(), outgoing, bytes));
         }
         sleep(2 * QUICK).await;
         assert_eq!(budget.used_bytes(), (241 + 251) * 8192);
-        context()
+        context
             .memory()
             .spool
             .set_directory(&storage::RealDirectory::at(directory.path()).unwrap());
@@ -232,6 +232,6 @@ mod tests {
             assert!([first.to_vec(), rest.concat()].concat() == bytes);
         }
         sleep(QUICK).await;
-        assert_eq!((budget.used_bytes(), context().memory().spool.space.used()), (0, 0));
+        assert_eq!((budget.used_bytes(), context.memory().spool.space.used()), (0, 0));
     }
 }

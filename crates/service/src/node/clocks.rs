@@ -155,11 +155,11 @@ impl Clocks {
         [(own_id, self.environment.unix_ms())].into_iter().chain(others).collect()
     }
 
-    /// By how many milliseconds each recently read clock is ahead of this one. With `is_etcd`,
+    /// By how many milliseconds each recently read clock is ahead of this one. With `long_ids`,
     /// members have the hexadecimal IDs that `etcdctl` and the log show.
-    pub fn leads(&self, is_etcd: bool) -> BTreeMap<String, i64> {
+    pub fn leads(&self, long_ids: bool) -> BTreeMap<String, i64> {
         let name = |member: &str| match replica_id(member) {
-            Some(id) if is_etcd => format!("member {id:x}"),
+            Some(id) if long_ids => format!("member {id:x}"),
             _ => member.to_owned(),
         };
         let (clocks, now, own) = (lock(&self.others), Instant::now(), self.environment.unix_ms());
@@ -179,7 +179,7 @@ mod tests {
         assert_eq!(reading.reached(reading.received + COUNTS_FOR), None);
 
         let id = AcceptorId::from("stopped");
-        let clocks = Clocks::new(Arc::new(crate::node::environment::System));
+        let clocks = Clocks::new(Arc::new(crate::node::environment::System::new(None)));
         clocks.note(acceptor_name(&id), reading);
         clocks.forget_acceptor(&id);
         assert_eq!(clocks.of_acceptor(&id), None);

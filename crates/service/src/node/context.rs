@@ -1,14 +1,12 @@
-//! Per-node state: the node's limits, clients and environment, and its knowledge of its peers.
-//!
-//! This crate passes the context explicitly. The networking code has released signatures that take
-//! no context, so it gets the current thread's from [`context`].
+//! Per-node state: the node's settings, limits, clients and environment, and its knowledge of its
+//! peers. A node has one `Context`, which constructors receive.
 
-use std::cell::RefCell;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, SystemTime};
 
-use config::{MemoryBudget, ReportedVersion};
+use config::NodeConfig;
+pub use config::{MAX_TIMEOUT, TIMEOUT};
 use kv::RequestError;
 use tokio::sync::oneshot;
 
@@ -19,9 +17,6 @@ use crate::node::clocks::Clocks;
 use crate::node::environment::{Environment, System};
 use crate::node::round_trips::RoundTrips;
 
-/// The default timeout of a command, followed by the maximum.
-pub const TIMEOUT: Duration = Duration::from_secs(3);
-pub const MAX_TIMEOUT: Duration = Duration::from_secs(60);
 /// Each byte of a value extends the timeout by this, because large writes are slow on a busy disk.
 const TIME_PER_BYTE: Duration = Duration::from_micros(3);
 /// If a link is slow or distant, a value of at least `LARGE_BYTES` gets `SLOW_TIME_PER_BYTE`
@@ -31,24 +26,14 @@ const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(24);
 /// The maximum number of gRPC streams of one kind.
 pub(crate) const MAX_STREAMS: usize = 65_536;
 
-thread_local! {
-    static CURRENT: RefCell<Arc<Context>> = Context::new(Arc::new(System)).into();
-}
-
-/// The context of the node that this thread works for. A thread that has not called
-/// [`Context::enter`] gets a fresh context of its own.
-pub fn context() -> Arc<Context> {
-    CURRENT.with_borrow(Arc::clone)
-}
-
 pub struct Context {
+    pub config: NodeConfig,
     pub environment: Arc<dyn Environment>,
-    pub settings: Settings,
     pub clients: Arc<Registry>,
     pub slow_log: SlowLog,
     pub clocks: Clocks,
     pub distances: RoundTrips,
-    memory: OnceLock<Memory>,
+    memory: Memory,
     pub accountant: Accountant,
     pub calls: Calls,
     /// Limits lease renewals forwarded by other members, which may have far more memory than this
@@ -77,32 +62,33 @@ pub struct Context {
     pub complete_until: Mutex<Option<SystemTime>>,
 }
 
-/// Settings that a binary may set once, before its node starts.
-#[derive(Default)]
-pub struct Settings {
-    /// The timeout of a command, if it differs from the default [`TIMEOUT`].
-    pub request_timeout: OnceLock<Duration>,
-    /// The minimum timeout for connecting to another node, and for calling it.
-    pub least_peer_timeout: OnceLock<Duration>,
-    /// The minimum timeout for a heartbeat or a vote.
-    pub least_control_timeout: OnceLock<Duration>,
-    pub grpc_keepalive_interval: OnceLock<Duration>,
-    pub reported_version: OnceLock<ReportedVersion>,
+/// The context of a real node.
+impl From<NodeConfig> for Context {
+    fn from(config: NodeConfig) -> Context {
+        let system = System::new(config.memory_limit_bytes);
+        Context::new(config, Arc::new(system))
+    }
+}
+
+impl Default for Context {
+    fn default() -> Context {
+        NodeConfig::default().into()
+    }
 }
 
 impl Context {
-    pub fn new(environment: Arc<dyn Environment>) -> Arc<Context> {
-        let calls = Calls::default();
-        Arc::new(Context {
+    pub fn new(config: NodeConfig, environment: Arc<dyn Environment>) -> Context {
+        let (calls, clients) = (Calls::default(), Arc::default());
+        Context {
+            memory: Memory::new(config.deployment.memory_budget, &clients),
+            config,
             forwarded_renewals: calls.track(Limit::with_unbounded_queue(u32::MAX as usize)),
             calls,
             clocks: Clocks::new(environment.clone()),
             environment,
-            settings: Settings::default(),
-            clients: Arc::default(),
+            clients,
             slow_log: SlowLog::default(),
             distances: RoundTrips::default(),
-            memory: OnceLock::new(),
             accountant: Accountant::default(),
             watchers: Limit::new(100_000),
             waiters: Limit::new(MAX_STREAMS),
@@ -116,26 +102,16 @@ impl Context {
             is_called: AtomicBool::default(),
             survivor_advice: OnceLock::new(),
             complete_until: Mutex::default(),
-        })
-    }
-
-    /// Makes this the current thread's context.
-    pub fn enter(self: Arc<Self>) {
-        CURRENT.set(self);
+        }
     }
 
     pub fn memory(&self) -> &Memory {
-        self.memory_within(None)
-    }
-
-    /// Returns the node's memory budgets. `setting` applies only if they are not yet initialized.
-    pub fn memory_within(&self, setting: Option<MemoryBudget>) -> &Memory {
-        self.memory.get_or_init(|| Memory::new(setting, &self.clients))
+        &self.memory
     }
 
     /// How long a command may take.
     pub fn timeout(&self) -> Duration {
-        self.settings.request_timeout.get().copied().unwrap_or(TIMEOUT)
+        self.config.request_timeout.unwrap_or(TIMEOUT)
     }
 
     /// How long a command with a value of this size may take.

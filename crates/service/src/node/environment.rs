@@ -37,7 +37,14 @@ pub trait Environment: Send + Sync {
 }
 
 /// The environment of a real node.
-pub(crate) struct System;
+pub(crate) struct System(Mutex<Meter>);
+
+impl System {
+    /// `declared_limit_bytes` is a memory limit that the process cannot see itself.
+    pub fn new(declared_limit_bytes: Option<u64>) -> System {
+        System(Meter::new(Path::new("/"), declared_limit_bytes).into())
+    }
+}
 
 impl Environment for System {
     fn now(&self) -> Duration {
@@ -65,8 +72,7 @@ impl Environment for System {
     }
 
     fn memory(&self) -> Option<Measurement> {
-        static METER: LazyLock<Mutex<Meter>> = LazyLock::new(|| Meter::new(Path::new("/")).into());
-        lock(&METER).measure()
+        lock(&self.0).measure()
     }
 
     fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {

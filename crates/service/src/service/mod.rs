@@ -11,7 +11,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use config::EtcdOptions;
 use kv::{
     Command, Consistency, Key, KeyListing, KeyResponse, MAX_LISTING_BYTES, RequestError, Scope,
     Submission,
@@ -33,7 +32,6 @@ use crate::v3::V3;
 #[derive(Clone)]
 pub struct Service {
     pub backend: Backend,
-    pub etcd: Arc<EtcdOptions>,
     subscriptions: Arc<Subscriptions>,
     pub quorum: Arc<QuorumMonitor>,
     pub admitter: Arc<Admitter>,
@@ -64,13 +62,8 @@ impl Service {
     pub const TIMEOUT: Duration = context::TIMEOUT;
 
     pub fn new(backend: Backend, admitter: Arc<Admitter>) -> Self {
-        let etcd = match &backend {
-            Backend::Caspaxos(_) => Arc::default(),
-            Backend::Raft(raft) => raft.v3.options().clone(),
-        };
         Service {
             backend,
-            etcd,
             subscriptions: Subscriptions::new(admitter.context.clone()),
             quorum: Arc::default(),
             admitter,
@@ -108,7 +101,7 @@ impl Service {
         }
     }
 
-    pub fn context(&self) -> &Context {
+    pub fn context(&self) -> &Arc<Context> {
         &self.admitter.context
     }
 

@@ -4,7 +4,7 @@
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
-use config::EtcdOptions;
+use config::ApiConfig;
 use mvcc::watch::{Limits, SharedCounters};
 use mvcc::{Bug, Changes, Lease, Lessor, Observer};
 use os::lock;
@@ -39,7 +39,7 @@ pub struct FeedSettings {
 }
 
 impl FeedSettings {
-    pub fn new(options: &EtcdOptions) -> FeedSettings {
+    pub fn new(options: &ApiConfig) -> FeedSettings {
         let watch_limits = Limits { watchers: MAX_WATCHERS, ..Limits::default() };
         let interval = options.watch_progress_interval.unwrap_or(PROGRESS_INTERVAL);
         let progress_interval = interval.max(MIN_PROGRESS_INTERVAL);

@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use config::{EtcdOptions, ReportedVersion};
+use config::{ApiConfig, ReportedVersion};
 use etcd_proto::times::TimeMark;
 use etcd_proto::{Code, Error, ResponseHeader};
 use identity::{ClusterId, OwnCluster};
@@ -90,7 +90,6 @@ struct Member {
     feed: V3Feed,
     admitter: Arc<Admitter>,
     renewals: Handoff<Renew>,
-    etcd: Arc<EtcdOptions>,
     tokens: Tokens,
     passwords: Passwords,
     /// Whether the oldest history is discarded when space runs short.
@@ -138,25 +137,24 @@ impl V3 {
         raft: RaftLoop,
         cluster: OwnCluster,
         feed: V3Feed,
-        etcd: Arc<EtcdOptions>,
         admitter: Arc<Admitter>,
     ) -> (Self, Inbox<Renew>) {
         let (renewals, inbox) = handoff::channel();
         let id = raft.replica().metrics().id;
+        let api = &admitter.context.config.api;
         let member = Member {
             id,
             raft,
             cluster,
             feed,
             renewals,
-            tokens: Tokens::new(id, etcd.auth_token_ttl),
-            passwords: Passwords::new(admitter.context.clone(), etcd.bcrypt_cost),
+            tokens: Tokens::new(id, api.auth_token_ttl),
+            passwords: Passwords::new(admitter.context.clone(), api.bcrypt_cost),
             admitter,
             fits_history: AtomicBool::default(),
             untimed: Mutex::default(),
             awaited_bytes: AtomicU64::default(),
             rejected_bytes: AtomicU64::default(),
-            etcd,
         };
         let member = Arc::new(member);
         (V3 { member, caller: Caller::Member, encoding: Encoding::Protobuf }, inbox)
@@ -176,21 +174,20 @@ impl V3 {
         &self.member.raft
     }
 
-    pub(crate) fn options(&self) -> &Arc<EtcdOptions> {
-        &self.member.etcd
+    fn api(&self) -> &ApiConfig {
+        &self.context().config.api
     }
 
     /// The etcd version that this member reports to its clients.
     pub fn reported_version(&self) -> ReportedVersion {
-        let from_variable = self.context().settings.reported_version.get().copied();
-        self.member.etcd.reported_version.or(from_variable).unwrap_or_default()
+        self.api().reported_version.unwrap_or_default()
     }
 
     pub fn request_limits(&self) -> RequestLimits {
         let (default, highest) = (RequestLimits::DEFAULT, RequestLimits::HIGHEST);
         RequestLimits {
-            bytes: self.member.etcd.max_request_bytes.unwrap_or(default.bytes).min(highest.bytes),
-            ops: self.member.etcd.max_txn_ops.unwrap_or(default.ops).min(highest.ops),
+            bytes: self.api().max_request_bytes.unwrap_or(default.bytes).min(highest.bytes),
+            ops: self.api().max_txn_ops.unwrap_or(default.ops).min(highest.ops),
         }
     }
 
@@ -233,7 +230,7 @@ impl V3 {
         self.read_large(&self.context().memory().read_responses, Arc::new(read)).await
     }
 
-    fn context(&self) -> &Context {
+    pub fn context(&self) -> &Context {
         &self.member.admitter.context
     }
 
@@ -255,7 +252,7 @@ impl V3 {
     /// capped. Otherwise the text stays etcd's, because clients match it.
     fn with_real_limit(&self, command: &Command, error: Error) -> Error {
         let bytes = self.request_limits().bytes;
-        let is_lowered = self.member.etcd.max_request_bytes > Some(bytes)
+        let is_lowered = self.api().max_request_bytes > Some(bytes)
             && matches!(command, Command::Put(_) | Command::Txn(_) | Command::DeleteRange(_));
         if error != Error::RequestTooLarge || !is_lowered {
             return error;

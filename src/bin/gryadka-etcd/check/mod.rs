@@ -7,7 +7,8 @@ mod report;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use gryadka::node::{self, Endpoint, Listeners, StartError};
+use config::{Endpoint, Listeners};
+use gryadka::node::{self, StartError};
 use net::tls::Tls;
 use raft::bootstrap::etcd::directory::{Owner, check_empty};
 use rustix::fs::{Access, access, statvfs};
@@ -64,7 +65,7 @@ impl Report {
             }
         };
         self.notes.extend(plan.notes.iter().map(|(_, line)| line.clone()));
-        if plan.api.quota_bytes.is_none() {
+        if plan.node.api.quota_bytes.is_none() {
             self.notes.push("there is no quota unless --quota-backend-bytes is set".into());
         }
         Some(plan)
@@ -72,7 +73,7 @@ impl Report {
 
     /// Tries to bind the listeners. An address in use is fine, as etcd may be listening there.
     fn listeners(&mut self, plan: &Plan) {
-        let Listeners { endpoints, hosts, .. } = &plan.listeners;
+        let Listeners { endpoints, hosts, .. } = &plan.node.listeners;
         if hosts.whitelist.is_empty() && endpoints.iter().any(Endpoint::is_plain_loopback) {
             let line = "unlike in etcd, plain HTTP on loopback gets 421 under a foreign Host; if a \
                         local proxy passes a name with dots, set --host-whitelist=local,NAME";
@@ -165,8 +166,8 @@ impl Report {
 
     fn read(&mut self, plan: &Plan) -> Result<(Source, i64), String> {
         let source = Source::open(&plan.member.layout, true)?;
-        self.problems.extend(source.obstacles());
-        self.notes.extend(source.omissions()?);
+        self.problems.extend(source.obstacles(plan.skips_v2_keys));
+        self.notes.extend(source.omissions(plan.skips_v2_keys)?);
         if plan.forces_new_cluster {
             let has_peers = source.directory.is_live() && source.history.members.current.len() > 1;
             let lines = if has_peers { &mut self.problems } else { &mut self.notes };
@@ -192,7 +193,7 @@ impl Report {
             self.notes
                 .push(format!("this is a restore; all members must show digest {digest:016x}"));
         }
-        if plan.api.quota_bytes.is_some_and(|quota| bytes > quota) {
+        if plan.node.api.quota_bytes.is_some_and(|quota| bytes > quota) {
             self.notes.push(format!("about {} MiB of data may exceed the quota", bytes >> 20));
         }
         // Double the space in a cluster: a snapshot is a file on both its sender and its receiver.

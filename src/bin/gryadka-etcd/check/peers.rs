@@ -1,8 +1,10 @@
 //! Checks that the members will reach one another, and that their data agrees.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use actix_web::http::StatusCode;
+use config::{NodeConfig, PeerConfig, PeerSchemes};
 use futures::future::{join, join_all};
 use net::tls;
 use net::tls::{Callers, Tls};
@@ -28,7 +30,9 @@ pub fn check(
 ) {
     let (id, origin) = (source.history.id, source.members());
     client::secure(client::Security { tls: tls.clone(), token: None });
-    peer::wait_at_least(plan.member.election_timeout());
+    // etcd still runs on the other members, and speaks what their URLs say.
+    let peers = PeerConfig { schemes: PeerSchemes::PlainFirst, ..plan.node.peers };
+    let context = Arc::new(NodeConfig { peers, ..plan.node.clone() }.into());
     if !origin.members.contains_key(&id) {
         report
             .notes
@@ -53,7 +57,14 @@ pub fn check(
                 .push("etcd is not running here, so the other members were not asked".into());
         } else if tls.is_some() || !plan.peers_need_tls() {
             let is_generated = plan.peer_tls.as_ref().is_some_and(|it| it.generated.is_some());
-            ask_members(report, (id, &origin), revision, is_generated).await;
+            ask_members(
+                report,
+                &DiscoveryClient::new(&context),
+                (id, &origin),
+                revision,
+                is_generated,
+            )
+            .await;
         }
     });
 }
@@ -77,12 +88,13 @@ async fn shake_hands(tls: &Tls, url: &HttpUrl) -> Result<(), String> {
 /// cannot use the kind of key that etcd generates.
 async fn ask_members(
     report: &mut Report,
+    inquirer: &DiscoveryClient,
     (own, origin): (u64, &Origin),
     revision: i64,
     is_generated: bool,
 ) {
     let no_common_key = &rustls::Error::AlertReceived(rustls::AlertDescription::HandshakeFailure);
-    let inquirer = &DiscoveryClient::default();
+
     let asked = origin.members.iter().map(async |(id, urls)| {
         let (mut failures, mut url) = (Vec::new(), None);
         for one in urls {

@@ -18,10 +18,8 @@ use storage::{Disk, ReplicaIdentity, StoreError, claim};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
 use crate::data_directory::layout::Layout;
-use crate::flags::plan::CLUSTER;
+use crate::flags::plan::{CLUSTER, SKIP_V2};
 
-/// The environment variable by which the operator agrees to convert without etcd's v2 keys.
-const SKIP_V2: &str = "GRYADKA_SKIP_V2_KEYS";
 /// The free space required after the conversion. `Disk::has_space_for` adds a margin, and the two
 /// together are a little more than the space that the store keeps in reserve.
 const HEADROOM_BYTES: u64 = 20 << 20;
@@ -51,7 +49,7 @@ impl Source {
     }
 
     /// The problems that block a conversion, as far as they show without reading the keys.
-    pub fn obstacles(&self) -> Vec<String> {
+    pub fn obstacles(&self, skips_v2_keys: bool) -> Vec<String> {
         let History { id, members, committed_members, v2_keys, changes, .. } = &self.history;
         let mut found = Vec::new();
         if committed_members.removed.contains(id) {
@@ -68,7 +66,7 @@ impl Source {
                 members.current[id].peer_urls
             ));
         }
-        if *v2_keys > 0 && !gryadka::process::is_on(SKIP_V2) {
+        if *v2_keys > 0 && !skips_v2_keys {
             found.push(format!(
                 "etcd's v2 store holds up to {v2_keys} keys and users, which are not converted. \
                  If you need the keys, run etcd with --enable-v2 and save them with `gryadkactl \
@@ -83,14 +81,14 @@ impl Source {
     }
 
     /// Describes what a conversion leaves out.
-    pub fn omissions(&self) -> Result<Vec<String>, String> {
+    pub fn omissions(&self, skips_v2_keys: bool) -> Result<Vec<String>, String> {
         let alarms = self.directory.inspect(|it| it.alarms()).map_err(unreadable)?;
         let mut found = Vec::from_iter(alarms.iter().map(|it| {
             let (alarm, id) = (it.alarm().as_str_name(), it.member_id);
             format!("the alarm {alarm} of member {id:x} is not carried over")
         }));
         if let count @ 1.. = self.history.v2_keys
-            && gryadka::process::is_on(SKIP_V2)
+            && skips_v2_keys
         {
             found.push(format!("{SKIP_V2} is set: up to {count} v2 keys and users are left out"));
         }
@@ -133,11 +131,16 @@ impl Source {
 
     /// Creates the store with the state at the end of etcd's log. Returns the membership and a
     /// summary of the data, which the members compare when they bootstrap.
-    pub fn convert(&self, store: &Path, bcrypt_cost: u32) -> Result<Origin, String> {
-        if let Some(obstacle) = self.obstacles().into_iter().next() {
+    pub fn convert(
+        &self,
+        store: &Path,
+        bcrypt_cost: u32,
+        skips_v2_keys: bool,
+    ) -> Result<Origin, String> {
+        if let Some(obstacle) = self.obstacles(skips_v2_keys).into_iter().next() {
             return Err(obstacle);
         }
-        self.omissions()?.iter().for_each(|line| log::warn!("{line}"));
+        self.omissions(skips_v2_keys)?.iter().for_each(|line| log::warn!("{line}"));
         let history = &self.history;
         let disk = open_store(store, history.id)?;
         let mut seeding = StoreBuilder::new(disk.clone()).map_err(unwritable)?;

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::{fs, io};
 
 use actix_web::http::StatusCode;
@@ -18,6 +19,7 @@ use raft::bootstrap::etcd::directory::Owner;
 use raft::bootstrap::etcd::forced_recovery::{Facts, Ignored, check};
 use raft::bootstrap::etcd::origin::Origin;
 use serde::Deserialize;
+use service::node::context::Context;
 
 use crate::data_directory::conversion::{Source, open_store};
 use crate::data_directory::identity::STORE;
@@ -35,14 +37,14 @@ fn marker(layout: &Layout) -> PathBuf {
 }
 
 /// Returns why the flag must be ignored at this start, if it must.
-pub fn why_ignored(member: &Member) -> Result<Option<Ignored>, String> {
+pub fn why_ignored(context: &Arc<Context>, member: &Member) -> Result<Option<Ignored>, String> {
     if marker(&member.layout).exists() {
         return Ok(check(&Facts::WasGiven).err());
     }
     let facts = match stored_members(member)? {
         None => Facts::Empty,
         Some((id, origin)) => {
-            let listed_by = actix::System::new().block_on(listed_by(member, id, &origin));
+            let listed_by = actix::System::new().block_on(listed_by(context, member, id, &origin));
             Facts::Member { voters: origin.voters, listed_by }
         }
     };
@@ -107,8 +109,13 @@ fn stored_members(member: &Member) -> Result<Option<(ReplicaId, Origin)>, String
 }
 
 /// Asks the other members whether they list the member `own` under its peer URL.
-async fn listed_by(member: &Member, own: ReplicaId, origin: &Origin) -> BTreeSet<ReplicaId> {
-    let inquirer = &DiscoveryClient::default();
+async fn listed_by(
+    context: &Arc<Context>,
+    member: &Member,
+    own: ReplicaId,
+    origin: &Origin,
+) -> BTreeSet<ReplicaId> {
+    let inquirer = &DiscoveryClient::new(context);
     let others = origin.members.iter().filter(|(id, _)| **id != own);
     let asked = others.flat_map(|(id, urls)| urls.iter().map(move |url| (*id, url)));
     let asked = asked.map(async |(id, url)| {

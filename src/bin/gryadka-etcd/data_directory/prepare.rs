@@ -5,17 +5,18 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ::identity::Nonce;
 use ::identity::start::Flags;
-use gryadka::node::EtcdFront;
 use os::address::HttpUrl;
 use raft::bootstrap::etcd::agreement::{BootstrapRecord, Candidate};
 use raft::bootstrap::etcd::directory;
 use raft::bootstrap::etcd::directory::{Action, Identity, Record, Responses};
 use raft::bootstrap::etcd::origin::Origin;
 use raft::{Admission, Member, StoreBuilder};
+use service::node::context::Context;
 use storage::{Directory, RealDirectory, replace_json};
 
 use crate::bootstrap::{Bootstrapping, Outcome};
@@ -27,10 +28,6 @@ use crate::data_directory::{identity, inspection};
 use crate::flags::initial_cluster::Bootstrap;
 use crate::flags::plan::Plan;
 
-/// If this variable is on, `--await-restore` does not count as an operator's request for a restore.
-/// The Helm chart sets it, because it passes that flag automatically.
-const RESTORE_NEEDS_ALL: &str = "GRYADKA_RESTORE_NEEDS_ALL";
-
 /// The file to which the [`Record`] is renamed once the member has its identity.
 const FOUNDED: &str = "founded.json";
 /// How long a new member looks for itself in the member list before it exits.
@@ -40,7 +37,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// `forces_new_cluster` says that `--force-new-cluster` takes effect at this start.
 pub fn prepare(
     plan: &Plan,
-    front: &EtcdFront,
+    context: &Arc<Context>,
     forces_new_cluster: bool,
 ) -> Result<(Identity, bool), String> {
     let (layout, own) = (&plan.member.layout, plan.member.layout.own());
@@ -57,9 +54,9 @@ pub fn prepare(
                     log::info!("this member gets the cluster's data from the leader");
                     remove(&own.join(STORE))?;
                 }
-                Action::LookUp => responses.listed = Some(look_up(plan)),
+                Action::LookUp => responses.listed = Some(look_up(plan, context)),
                 Action::Bootstrap { source, is_alone, member_urls } => {
-                    bootstrap(plan, front, source, is_alone, member_urls)?;
+                    bootstrap(plan, context, source, is_alone, member_urls)?;
                 }
                 Action::Seed { record, keeps_state } => seed(&own, *record, keeps_state)?,
                 Action::WriteIdentity(identity) => identity::write(&identity, &own)?,
@@ -74,9 +71,10 @@ pub fn prepare(
     }
 }
 
-fn look_up(plan: &Plan) -> Result<Identity, String> {
+fn look_up(plan: &Plan, context: &Arc<Context>) -> Result<Identity, String> {
     let Ok(Bootstrap::Existing { own, others }) = &plan.bootstrap else { unreachable!("it joins") };
-    let (id, members) = actix::System::new().block_on(peer::discover(own, others, JOIN_TIMEOUT))?;
+    let (id, members) =
+        actix::System::new().block_on(peer::discover(context, own, others, JOIN_TIMEOUT))?;
     Ok(Identity { id, members, join: true })
 }
 
@@ -94,17 +92,18 @@ fn discard(layout: &Layout) -> Result<(), String> {
     if own.exists() { rename(&own, &staged).and_then(|()| remove(&staged)) } else { Ok(()) }
 }
 
-fn convert(layout: &Layout, bcrypt_cost: u32) -> Result<Candidate, String> {
+fn convert(layout: &Layout, bcrypt_cost: u32, skips_v2_keys: bool) -> Result<Candidate, String> {
     let (source, began) = (Source::open(layout, false)?, Instant::now());
     let (own, staged) = (layout.own(), layout.staged());
     log::info!("converting etcd's data in {}", layout.member().display());
     discard(layout)?;
-    let converted = source.convert(&staged.join(STORE), bcrypt_cost).and_then(|origin| {
-        let candidate = Candidate::new(source.history.id, Nonce(rand::random()), origin);
-        let record = Record { candidate, charter: None, member_urls: Vec::new() };
-        write_record(&staged, &record)?;
-        rename(&staged, &own).map(|()| record.candidate)
-    });
+    let converted =
+        source.convert(&staged.join(STORE), bcrypt_cost, skips_v2_keys).and_then(|origin| {
+            let candidate = Candidate::new(source.history.id, Nonce(rand::random()), origin);
+            let record = Record { candidate, charter: None, member_urls: Vec::new() };
+            write_record(&staged, &record)?;
+            rename(&staged, &own).map(|()| record.candidate)
+        });
     match &converted {
         Ok(_) => log::info!("converted etcd's data in {:.1?}", began.elapsed()),
         // Remove the partial store, as etcd may need the disk. The next start removes any rest.
@@ -115,12 +114,12 @@ fn convert(layout: &Layout, bcrypt_cost: u32) -> Result<Candidate, String> {
 
 fn bootstrap(
     plan: &Plan,
-    front: &EtcdFront,
+    context: &Arc<Context>,
     source: directory::Source,
     is_alone: bool,
     member_urls: Vec<HttpUrl>,
 ) -> Result<(), String> {
-    let (layout, cost) = (&plan.member.layout, front.options.bcrypt_cost);
+    let (layout, cost) = (&plan.member.layout, plan.node.api.bcrypt_cost);
     let initial = match &plan.bootstrap {
         Ok(Bootstrap::New(initial)) => initial.clone(),
         Ok(Bootstrap::Existing { .. }) | Err(_) => Default::default(),
@@ -128,14 +127,16 @@ fn bootstrap(
     let (id, origin, files) = (initial.own, Origin::empty(initial.urls.clone()), layout.clone());
     // The wait for the other members may be long, and a disk may be mounted meanwhile.
     let opened = RealDirectory::at(&layout.data_dir).map_err(failed(&layout.data_dir))?;
-    let same = opened.clone();
+    let (same, skips_v2_keys) = (opened.clone(), plan.skips_v2_keys);
     let prepare = move || match source {
-        directory::Source::Etcd => check_in_place(&same).and_then(|()| convert(&files, cost)),
+        directory::Source::Etcd => {
+            check_in_place(&same).and_then(|()| convert(&files, cost, skips_v2_keys))
+        }
         directory::Source::Recorded(candidate) => Ok(*candidate),
         directory::Source::Flags => Ok(Candidate::new(id, Nonce(rand::random()), origin)),
     };
     let bootstrapping = Bootstrapping {
-        front,
+        context,
         election_timeout: plan.member.election_timeout(),
         initial,
         initial_urls: plan.bootstrap.as_ref().map(Bootstrap::urls).unwrap_or_default(),
@@ -145,7 +146,7 @@ fn bootstrap(
             can_be_called: true,
             ..Flags::default()
         },
-        awaits_restore: plan.member.await_restore && !gryadka::process::is_on(RESTORE_NEEDS_ALL),
+        awaits_restore: plan.member.await_restore && !plan.restore_needs_all,
         member_urls,
         save: &|me, urls| {
             check_in_place(&opened)?;

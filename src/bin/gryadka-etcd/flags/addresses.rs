@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use gryadka::node::{Endpoint, HostNames, Listeners, Serves};
+use config::{Endpoint, HostNames, Listeners, Serves};
 use os::address::HttpUrl;
 
 use crate::flags::raw_settings::{RawSettings, invalid};

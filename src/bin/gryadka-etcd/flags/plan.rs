@@ -4,10 +4,9 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use config::{
-    Actors, AutoCompaction, Deployment, ElectionTimes, EtcdOptions, Listen, RaftActor,
-    RaftSettings, Threads,
+    Actors, ApiConfig, AutoCompaction, Deployment, ElectionTimes, Listen, Listeners, MemberConfig,
+    NodeConfig, PeerConfig, PeerSchemes, RaftActor, RaftSettings, Serves, Threads, parse_flag,
 };
-use gryadka::node::{Listeners, Serves};
 use log::Level;
 use mvcc::RequestLimits;
 use os::address::HttpUrl;
@@ -26,6 +25,11 @@ use crate::logging::Logging;
 
 /// The name of every cluster. Random IDs distinguish clusters.
 pub const CLUSTER: &str = "etcd";
+/// The environment variable by which the operator agrees to convert without etcd's v2 keys.
+pub const SKIP_V2: &str = "GRYADKA_SKIP_V2_KEYS";
+/// If this variable is on, `--await-restore` does not count as an operator's request for a restore.
+/// The Helm chart sets it, because it passes that flag automatically.
+const RESTORE_NEEDS_ALL: &str = "GRYADKA_RESTORE_NEEDS_ALL";
 const MAX_NAME_BYTES: usize = 255;
 /// The highest `--election-timeout`, which is the same as in etcd.
 const MAX_ELECTION_MS: u64 = 50_000;
@@ -37,12 +41,16 @@ pub struct Plan {
     /// How to bootstrap or join. An error here is fatal only for a member without data.
     pub bootstrap: Result<Bootstrap, String>,
     pub forces_new_cluster: bool,
+    /// Whether a conversion may leave out etcd's v2 keys.
+    pub skips_v2_keys: bool,
+    /// Whether a cluster that awaits a restore is bootstrapped only by all its initial members.
+    pub restore_needs_all: bool,
     /// An ignored source that names a data directory, if the member uses the default one.
     pub ignored_data_dir: Option<String>,
-    pub listeners: Listeners,
+    /// The node's settings, without the replica and the certificates, which need files.
+    pub node: NodeConfig,
     pub client_tls: Option<Certificates>,
     pub peer_tls: Option<Certificates>,
-    pub api: EtcdOptions,
     pub logging: Logging,
     pub audit_log: Option<std::path::PathBuf>,
     pub notes: Vec<Note>,
@@ -110,15 +118,21 @@ impl Plan {
         if let Some((hosts, _)) = client_tls.as_mut().and_then(|tls| tls.generated.as_mut()) {
             hosts.extend(urls(given, "advertise-client-urls")?.into_iter().map(|it| it.host));
         }
+        let bootstrap = initial_cluster::plan(given, &member.name, &peer_urls);
+        let mut node = member.node_config(given, listeners, &mut notes)?;
+        node.member.initial_urls =
+            Some(bootstrap.as_ref().map(Bootstrap::one_url_each).unwrap_or_default());
+        let is_on = |name| given.variables.get(name).and_then(|it| parse_flag(it)) == Some(true);
         Ok(Plan {
-            bootstrap: initial_cluster::plan(given, &member.name, &peer_urls),
+            bootstrap,
+            skips_v2_keys: is_on(SKIP_V2),
+            restore_needs_all: is_on(RESTORE_NEEDS_ALL),
             forces_new_cluster: given.is_on("force-new-cluster"),
             ignored_data_dir: given.ignored_data_dir.clone().filter(|_| !given.has("data-dir")),
             member,
-            listeners,
+            node,
             client_tls,
             peer_tls,
-            api: api(given, &mut notes)?,
             logging: Logging::plan(given)?,
             audit_log: given.path("audit-log"),
             notes,
@@ -136,8 +150,7 @@ impl Plan {
 
     /// Whether this member's own peer URLs use https.
     pub fn peers_need_tls(&self) -> bool {
-        let mut endpoints = self.listeners.endpoints.iter();
-        self.member.peer_url.is_tls() || endpoints.any(|it| it.serves == Serves::Peers && it.is_tls)
+        self.node.peers.schemes == PeerSchemes::TlsFirst
     }
 }
 
@@ -172,6 +185,31 @@ impl Member {
         })
     }
 
+    fn node_config(
+        &self,
+        given: &RawSettings,
+        listeners: Listeners,
+        notes: &mut Vec<Note>,
+    ) -> Result<NodeConfig, String> {
+        let api = api(given, notes)?;
+        let usual = NodeConfig::new(self.without_replica())
+            .with_variables(|name| given.variables.get(name).cloned())?;
+        let reported_version = api.reported_version.or(usual.api.reported_version);
+        let has_tls = self.peer_url.is_tls()
+            || listeners.endpoints.iter().any(|it| it.serves == Serves::Peers && it.is_tls);
+        let schemes = if has_tls { PeerSchemes::TlsFirst } else { PeerSchemes::PlainFirst };
+        // etcd's request timeout is 5 s for a slow disk, plus two election timeouts.
+        let timeout = Duration::from_secs(5) + 2 * self.election_timeout();
+        Ok(NodeConfig {
+            api: ApiConfig { reported_version, ..api },
+            peers: PeerConfig { min_timeout: self.election_timeout(), schemes },
+            member: MemberConfig { ignores_address: true, accepts_copies: true, ..usual.member },
+            listeners,
+            request_timeout: usual.request_timeout.or(Some(timeout)),
+            ..usual
+        })
+    }
+
     pub fn election_timeout(&self) -> Duration {
         Duration::from_millis(self.raft.election_ms.max)
     }
@@ -179,12 +217,17 @@ impl Member {
     /// Builds the `Deployment`. It skips a file's validation, as etcd permits more names and URLs.
     pub fn deployment(&self, Identity { id, members, join }: Identity) -> Deployment {
         let raft = RaftActor { id, members, join, snapshot_dir: None, settings: self.raft };
+        let actors = Actors { raft: Some(raft), ..Actors::default() };
+        Deployment { actors, ..self.without_replica() }
+    }
+
+    fn without_replica(&self) -> Deployment {
         Deployment {
             data_dir: self.layout.own(),
             listen: self.listen.clone(),
             insecure: true,
             slow_ms: NonZeroU64::new(self.slow.as_millis().max(1) as u64),
-            actors: Actors { raft: Some(raft), ..Actors::default() },
+
             threads: self.threads,
             self_repair: self.self_repair,
             await_restore: self.await_restore,
@@ -261,18 +304,24 @@ fn auto_compaction(given: &RawSettings, notes: &mut Vec<Note>) -> Result<AutoCom
         .map_err(|why| invalid("auto-compaction-retention", why))
 }
 
-fn api(given: &RawSettings, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
+fn api(given: &RawSettings, notes: &mut Vec<Note>) -> Result<ApiConfig, String> {
     // A limit of zero stands for the default, which is returned as `None`.
     let limit = |name, default| {
         let limit = usize::try_from(given.number(name)).unwrap_or(usize::MAX);
         (limit != 0 && limit != default).then_some(limit)
     };
-    let mut api = EtcdOptions {
-        is_etcd: true,
+    let mut api = ApiConfig {
+        etcd_dashboard: true,
+        etcd_metrics: true,
+        etcd_probes: true,
+        etcd_snapshots: true,
+        long_member_ids: true,
+        awaits_joining: true,
+        first_index: 1,
         root_password_file: given.path("root-password-file"),
         reported_version: given.parsed("reported-version")?,
         serves_v2: given.is_on("enable-v2"),
-        ..EtcdOptions::default()
+        ..ApiConfig::default()
     };
     if let Some((_, stage)) = given.iter().find(|(it, _)| it.name == "v2-deprecation")
         && api.serves_v2

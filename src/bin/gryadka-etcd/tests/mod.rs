@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use config::AutoCompaction;
-use gryadka::node::Serves;
+use config::Serves;
 
 use crate::flags::initial_cluster::Bootstrap;
 use crate::flags::plan::Plan;
@@ -48,13 +48,18 @@ fn notes(plan: &Plan) -> Vec<&str> {
 #[test]
 fn the_defaults_are_etcds() {
     let plan = plan("");
-    let endpoints = plan.listeners.endpoints.iter().map(|it| (it.serves, it.address.to_string()));
+    let endpoints =
+        plan.node.listeners.endpoints.iter().map(|it| (it.serves, it.address.to_string()));
     let expected =
         [(Serves::Peers, "127.0.0.1:2380".into()), (Serves::Clients, "127.0.0.1:2379".into())];
     assert_eq!(endpoints.collect::<Vec<_>>(), expected);
     assert_eq!(plan.member.layout.own().to_str(), Some("default.etcd/member/gryadka"));
     assert_eq!((plan.member.raft.heartbeat_ms, plan.member.raft.election_ms.max), (100, 1000));
-    assert!(plan.api.is_etcd && !plan.api.serves_v2 && plan.api.quota_bytes.is_none());
+    assert!(
+        plan.node.api.etcd_probes
+            && !plan.node.api.serves_v2
+            && plan.node.api.quota_bytes.is_none()
+    );
     assert!(plan.notes.is_empty() && plan.client_tls.is_none() && plan.peer_tls.is_none());
     // The ID in etcd's own documentation.
     assert!(matches!(plan.bootstrap, Ok(Bootstrap::New(it)) if it.own == 0x8e9e05c52164694d));
@@ -99,7 +104,7 @@ fn a_gate_turns_on_the_check_after_compactions() {
         ("AllAlpha=false --compact-hash-check-enabled", true),
     ] {
         let plan = plan(&format!("--feature-gates={gates}"));
-        assert_eq!(plan.api.compaction_check_interval.is_some(), is_on, "{gates}");
+        assert_eq!(plan.node.api.compaction_check_interval.is_some(), is_on, "{gates}");
     }
     let plan = plan("--feature-gates=CompactHashCheck=true,LeaseCheckpoint=true");
     assert!(matches!(notes(&plan)[..], [note] if note.contains("LeaseCheckpoint has no effect")));
@@ -113,7 +118,7 @@ fn the_reported_version_comes_from_the_flag_then_the_file() {
         ("--config-file f --reported-version 3.7", etcd_proto::SERVER_VERSION),
     ] {
         let plan = Plan::new(&given(line, "reported-version: 3.5").unwrap()).unwrap();
-        assert_eq!(plan.api.reported_version.unwrap().to_string(), expected);
+        assert_eq!(plan.node.api.reported_version.unwrap().to_string(), expected);
         assert!(plan.notes.iter().all(|it| it.1.contains(" overrides ")), "{line}");
     }
 }
@@ -262,8 +267,8 @@ fn flags_variables_and_files_say_the_same() {
     for line in ["--config-file f", "ETCD_CONFIG_FILE=f", flags, variables] {
         let plan = Plan::new(&given(line, file).unwrap()).unwrap();
         assert_eq!(plan.member.layout.data_dir.to_str(), Some("a/b.etcd"), "{line}");
-        assert_eq!((plan.api.serves_v2, plan.api.quota_bytes), (true, Some(8 << 30)));
-        assert_eq!(plan.api.watch_progress_interval, Some(Duration::from_secs(5)));
+        assert_eq!((plan.node.api.serves_v2, plan.node.api.quota_bytes), (true, Some(8 << 30)));
+        assert_eq!(plan.node.api.watch_progress_interval, Some(Duration::from_secs(5)));
         assert_eq!(
             plan.member.raft.auto_compaction,
             AutoCompaction::Periodic(Duration::from_secs(1800))

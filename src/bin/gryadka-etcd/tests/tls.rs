@@ -118,6 +118,6 @@ fn no_other_key_weakens_a_security_section() {
     for file in [[section, others].concat(), [others, section].concat()] {
         let plan = Plan::new(&given("--config-file f", &file).unwrap()).unwrap();
         assert_eq!(plan.peer_tls.unwrap().authorities, Authorities::File("ca".into()));
-        assert!(plan.listeners.checks_peer_hosts);
+        assert!(plan.node.listeners.checks_peer_hosts);
     }
 }

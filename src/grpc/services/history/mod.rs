@@ -5,7 +5,6 @@ mod changes;
 mod intervals;
 
 use config::Role::Read;
-use service::node::context::context;
 use service::v3::v3_error;
 use tokio::time::Instant;
 
@@ -23,7 +22,7 @@ const SPARE_BYTES: usize = 1 << 20;
 pub async fn changes(call: Call, request: ChangesRequest) -> Result<ChangesResponse> {
     request.check()?;
     call.authorize(Read, &request.range.key, &request.range.range_end)?;
-    let (v3, context) = (call.v3().clone(), context());
+    let (v3, context) = (call.v3().clone(), call.context());
     if !(request.range.serializable && v3.replica().has_caught_up()) {
         v3.catch_up().await?;
     }
@@ -31,7 +30,7 @@ pub async fn changes(call: Call, request: ChangesRequest) -> Result<ChangesRespo
     let deadline = Instant::now() + context.timeout();
     let memory = context.memory().read_responses.reserve(budget_bytes, deadline).await;
     let memory = memory.map_err(v3_error)?;
-    offload(move || {
+    offload(call.context(), move || {
         let _held = memory;
         let reader = v3.replica().state().try_v3().map_err(v3_error)?;
         v3.rights(reader.auth())?.check_read(&request.range.key, &request.range.range_end)?;
@@ -43,6 +42,8 @@ pub async fn changes(call: Call, request: ChangesRequest) -> Result<ChangesRespo
 /// Divides this member's history into intervals of equal time. The response reveals no keys.
 pub async fn intervals(call: Call, request: IntervalsRequest) -> Result<IntervalsResponse> {
     let replica = call.v3().replica().clone();
-    offload(move || Ok(intervals::divide(&replica.state().try_v3().map_err(v3_error)?, request)))
-        .await
+    offload(call.context(), move || {
+        Ok(intervals::divide(&replica.state().try_v3().map_err(v3_error)?, request))
+    })
+    .await
 }

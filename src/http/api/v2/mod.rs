@@ -47,7 +47,9 @@ pub async fn keys(request: HttpRequest, payload: web::Payload, state: State) -> 
     let answerer = ResponseBuilder::new(&state.cluster_id);
     let response = handle(&request, payload, &state, &answerer).await;
     // Errors count against the memory budget too, because they may quote a large value.
-    let response = sending::write(response.unwrap_or_else(|error| answerer.error(&error))).await;
+    let response =
+        sending::write(state.context(), response.unwrap_or_else(|error| answerer.error(&error)))
+            .await;
     let mut response = response.unwrap_or_else(|refusal| answerer.error(&refusal.into()));
     indices::complete_term(&mut response, state.protocol);
     response
@@ -80,7 +82,7 @@ async fn handle(
     }
     let path = request.uri().path().strip_prefix("/v2/keys").unwrap_or_default();
     let name = clean(&body::decode_path(path)?);
-    let (form, _memory) = read_form(request, payload).await?;
+    let (form, _memory) = read_form(request, payload, state).await?;
     let parameters = Parameters::parse(&form, method)?;
     state.check_not_restoring().await?;
     if parameters.wait {
@@ -89,7 +91,7 @@ async fn handle(
     }
     if *method == Method::GET || *method == Method::HEAD {
         let read = async || get(request, state, answerer, &name, &parameters).await;
-        let response = sending::read(read).await;
+        let response = sending::read(state.context(), read).await;
         state.check_no_restore_began(true)?;
         let is_found = response.as_ref().is_ok_and(|response| response.status().is_success());
         state.metrics.operations().count(None, is_found);
@@ -216,13 +218,15 @@ pub(crate) fn clean(path: &str) -> String {
 async fn read_form(
     request: &HttpRequest,
     payload: web::Payload,
+    state: &ClientState,
 ) -> Result<(Form, Reservation), EtcdError> {
     const FORM: &str = "application/x-www-form-urlencoded";
     let bad_form = |cause: String| EtcdError::Invalid { code: 210, cause };
     let content_type = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let media_type = content_type.and_then(|value| value.split(';').next()).unwrap_or_default();
     let is_form = media_type.trim().eq_ignore_ascii_case(FORM);
-    let (body, memory) = body::read_reserved(request.headers(), payload, MAX_FORM_BYTES).await?;
+    let (body, memory) =
+        body::read_reserved(state.context(), request.headers(), payload, MAX_FORM_BYTES).await?;
     let body = match *request.method() {
         Method::PUT | Method::POST if is_form || body.is_empty() => body,
         Method::PUT | Method::POST => {

@@ -2,6 +2,7 @@
 
 use actix_web::HttpRequest;
 use actix_web::http::Method;
+use config::parse_flag;
 use kv::v2::{Cursor, MAX_TTL_SECONDS, Operation, Since, Watch, Write};
 use kv::{Compare, Consistency, Key};
 
@@ -10,7 +11,7 @@ use crate::frontend::idempotency::request_id;
 use crate::http::ApiError;
 use crate::http::api::v2::response::EtcdError;
 use crate::http::request::condition::{self, Condition};
-use crate::http::request::form::{Form, parse_flag, parse_number, parse_ttl};
+use crate::http::request::form::{Form, parse_number, parse_ttl};
 
 pub struct Parameters {
     pub recursive: bool,

@@ -23,7 +23,7 @@ pub async fn all(state: State) -> HttpResponse {
     let derived = from_status(&state).await;
     let mut families = state.metrics.gather();
     families.extend(derived.0.into_values());
-    if state.etcd().is_etcd {
+    if state.api().etcd_metrics {
         add_etcds_names(&mut families);
         families.extend(state.metrics.operations().etcd_metrics());
     }

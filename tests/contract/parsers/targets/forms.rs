@@ -15,7 +15,6 @@ use futures::future::ready;
 use gryadka::http::{CLIENT_ROUTES, ClientState, Configurations, Metrics, Protocol, add_routes};
 use kv::{Key, KeyResponse, Record, Submission, apply_once};
 use service::limits::admission::Admitter;
-use service::node::context::context;
 
 use super::{Target, plain_proposers};
 
@@ -69,7 +68,7 @@ fn parse(input: &[u8]) -> Option<(TestRequest, Uri, &[u8])> {
 fn state(store: Store) -> ClientState {
     let run = move |key, submission, _| ready(Ok(store.apply(&key, &submission))).boxed_local();
     ClientState {
-        service: plain_proposers::service(Admitter::new(context()), run),
+        service: plain_proposers::service(Admitter::new(Default::default()), run),
         node: "p1".into(),
         cluster: "demo".into(),
         cluster_id: Default::default(),

@@ -61,7 +61,10 @@ impl Api {
             proposer.wait(result).map(|it| it.expect("its process is running")).boxed_local()
         };
         Api {
-            service: crate::plain_proposers::service(environment.admitter(SECOND), run),
+            service: crate::plain_proposers::service(
+                environment.admitter(SECOND, Default::default()),
+                run,
+            ),
             environment,
             inbox,
             connections: BTreeMap::new(),

@@ -44,16 +44,16 @@ impl V3 {
 
     /// Whether `--root-password-file` is set, but authentication has not been enabled yet.
     pub fn awaits_users(&self) -> bool {
-        self.member.etcd.root_password_file.is_some() && !self.auth().is_enabled()
+        self.api().root_password_file.is_some() && !self.auth().is_enabled()
     }
 
     pub fn requires_login(&self) -> bool {
-        self.member.etcd.root_password_file.is_some() || self.auth().is_enabled()
+        self.api().root_password_file.is_some() || self.auth().is_enabled()
     }
 
     /// Reads the current contents of `--root-password-file`.
     pub fn root_password(&self) -> Result<PasswordFile, String> {
-        let path = self.member.etcd.root_password_file.as_ref();
+        let path = self.api().root_password_file.as_ref();
         PasswordFile::read(path.ok_or("there is no password file")?)
     }
 

@@ -150,10 +150,8 @@ mod tests {
 
     #[tokio::test]
     async fn wrong_passwords_of_one_user_do_not_keep_another_out() {
-        let passwords = Passwords {
-            threads: Limit::with_queue(1, 8),
-            ..Passwords::new(crate::node::context::context(), 4)
-        };
+        let passwords =
+            Passwords { threads: Limit::with_queue(1, 8), ..Passwords::new(Arc::default(), 4) };
         let agent = passwords.hash("new".into()).await.unwrap();
         let other = passwords.hash("right".into()).await.unwrap();
         let busy = passwords.thread(&agent).await.unwrap();
@@ -172,7 +170,7 @@ mod tests {
     #[tokio::test]
     async fn only_the_right_password_matches_and_costs_are_bounded() {
         let (passwords, longest) =
-            (Passwords::new(crate::node::context::context(), 4), "x".repeat(MAX_PASSWORD_BYTES));
+            (Passwords::new(Arc::default(), 4), "x".repeat(MAX_PASSWORD_BYTES));
         let hash = passwords.hash(longest.clone()).await.unwrap();
         assert!(hash.starts_with(b"$2a$04$"));
         for _ in 0..2 {

@@ -24,7 +24,7 @@ impl V3 {
 
     /// The limit on [`mvcc::Status::size_bytes`], if there is one.
     pub fn quota_bytes(&self) -> Option<u64> {
-        self.member.etcd.quota_bytes
+        self.api().quota_bytes
     }
 
     /// The quota, or without one, the data's allocated size plus the disk's `free_bytes`.

@@ -187,7 +187,7 @@ mod tests {
         let watches = Watches::new(Shared {
             common: Default::default(),
             pages: crate::v3::watches::pages::Pages::new(
-                crate::node::context::context(),
+                Arc::default(),
                 raft::State::new(disk, Default::default()),
             ),
             limits: Default::default(),

@@ -180,7 +180,7 @@ impl World {
                 Simulated::new(self.seed, move || Duration::from_micros(now_us.load(Relaxed)));
             let timeout = Duration::from_millis(*seeds::pick(&mut self.random, &TIMEOUTS_MS));
             let mailbox = Arc::<Mailbox>::default();
-            let admitter = environment.admitter(timeout);
+            let admitter = environment.admitter(timeout, Default::default());
             let registers =
                 Registers { admitter, proposers: Some(mailbox.clone()), awaits_restore: false };
             let queues = RedisQueues::new(registers, SCRIPTS.with(Arc::clone));

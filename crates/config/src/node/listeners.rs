@@ -1,43 +1,13 @@
-//! The settings that a drop-in replacement for etcd needs beyond its deployment.
+//! Where a node listens, and under which names.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
-
-use config::EtcdOptions;
-use identity::ClusterId;
-use net::tls::Tls;
-use os::address::HttpUrl;
-
-use super::listeners::host_rule::{HostNames, is_loopback};
-
-/// Replaces the listeners, certificates and users of a deployment.
-#[derive(Clone, Debug, Default)]
-pub struct EtcdFront {
-    /// How the v3 API behaves.
-    pub options: Arc<EtcdOptions>,
-    /// Where the node listens.
-    pub listeners: Listeners,
-    /// The certificates of the client, metrics and dashboard listeners that use TLS.
-    pub client_tls: Option<Tls>,
-    /// The certificates of the peer listeners that use TLS.
-    pub peer_tls: Option<Tls>,
-    /// The JSON record of the cluster's bootstrap, for initial members that start later, or null.
-    pub charter: serde_json::Value,
-    /// The cluster that this member has bootstrapped, if that cluster began without data.
-    pub empty_cluster: Option<ClusterId>,
-    /// Instructions for replacing this member, for error messages.
-    pub replacement: String,
-    /// A line for the log, for whenever the member loses its quorum.
-    pub advice_without_quorum: Option<String>,
-    /// One peer URL for each member that `--initial-cluster` is known to list.
-    pub initial_urls: Vec<HttpUrl>,
-}
 
 /// The addresses of a node, and the rules for requests there.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listeners {
-    /// The addresses to listen on, without duplicates.
+    /// The addresses to listen on, without duplicates. If there are any, they take the place of the
+    /// deployment's listeners, certificates and users.
     pub endpoints: Vec<Endpoint>,
     /// Whether client listeners serve the JSON gateway.
     pub has_gateway: bool,
@@ -45,6 +15,15 @@ pub struct Listeners {
     pub hosts: HostNames,
     /// Whether a peer must connect from a host that its certificate names.
     pub checks_peer_hosts: bool,
+}
+
+/// The host names that a node's settings mention.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HostNames {
+    /// The entries of `--host-whitelist`, if it is set.
+    pub whitelist: Vec<String>,
+    /// The node's name, and the hosts that it advertises.
+    pub own: Vec<String>,
 }
 
 /// One address that the node listens on.
@@ -93,7 +72,7 @@ impl Serves {
     }
 
     /// The listener's name in logs and errors.
-    pub(super) fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Serves::Peers => "peer",
             Serves::Clients | Serves::Grpc | Serves::Http => "client",
@@ -101,4 +80,9 @@ impl Serves {
             Serves::Dashboard => "dashboard",
         }
     }
+}
+
+/// Whether only this machine can reach the address.
+pub fn is_loopback(address: SocketAddr) -> bool {
+    address.ip().to_canonical().is_loopback()
 }

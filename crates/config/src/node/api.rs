@@ -1,15 +1,27 @@
-//! Settings of the v3 API that only `gryadka-etcd` can change.
+//! How a node serves etcd's API.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::ReportedVersion;
 
-/// How a node serves etcd's API. `gryadka` and `raftkvd` use the defaults.
+/// How a node serves etcd's API. The defaults are those of `gryadka` and `raftkvd`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EtcdOptions {
-    /// Whether the node runs as a drop-in replacement for etcd.
-    pub is_etcd: bool,
+pub struct ApiConfig {
+    /// Whether the dashboard presents the node as a member of etcd.
+    pub etcd_dashboard: bool,
+    /// Whether `/metrics` also has etcd's metric names.
+    pub etcd_metrics: bool,
+    /// Whether the health probes respond as etcd's do, even without etcd's query parameters.
+    pub etcd_probes: bool,
+    /// Whether `Maintenance.Snapshot` streams a database file of etcd, and not a backup.
+    pub etcd_snapshots: bool,
+    /// Whether new members get random 64-bit IDs, shown in hexadecimal, and not the lowest free ID.
+    pub long_member_ids: bool,
+    /// Whether gRPC calls are rejected until the member has caught up with a leader once.
+    pub awaits_joining: bool,
+    /// The index of a cluster that has never been written to.
+    pub first_index: u64,
     /// The size of the data above which writes are rejected.
     pub quota_bytes: Option<u64>,
     /// Replaces the default limit on the size of a request.
@@ -39,7 +51,7 @@ pub struct EtcdOptions {
     pub bcrypt_cost: u32,
     /// Whether the common name of a client certificate identifies a user.
     pub client_cert_auth: bool,
-    /// Whether a node that replaces etcd also serves the v2 API.
+    /// Whether the node serves the v2 API.
     pub serves_v2: bool,
     /// The file with root's initial password. If set, only root is served until auth is enabled.
     pub root_password_file: Option<PathBuf>,
@@ -47,10 +59,16 @@ pub struct EtcdOptions {
     pub reported_version: Option<ReportedVersion>,
 }
 
-impl Default for EtcdOptions {
+impl Default for ApiConfig {
     fn default() -> Self {
-        EtcdOptions {
-            is_etcd: false,
+        ApiConfig {
+            etcd_dashboard: false,
+            etcd_metrics: false,
+            etcd_probes: false,
+            etcd_snapshots: false,
+            long_member_ids: false,
+            awaits_joining: false,
+            first_index: 0,
             quota_bytes: None,
             max_request_bytes: None,
             max_txn_ops: None,
@@ -64,8 +82,8 @@ impl Default for EtcdOptions {
             extensive_metrics: false,
             auth_token_ttl: Duration::from_secs(300),
             bcrypt_cost: 10,
-            client_cert_auth: false,
-            serves_v2: false,
+            client_cert_auth: true,
+            serves_v2: true,
             root_password_file: None,
             reported_version: None,
         }
