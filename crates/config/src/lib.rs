@@ -20,15 +20,16 @@
 //!    obey the same rules, in `expand.rs` and `replicas.rs`.
 //!
 //! So a loaded [`Deployment`] or [`Cluster`] has passed all three. The command line of `raftkvd`
-//! becomes a deployment by the same rules ([`raftkv`]).
+//! becomes a deployment by the same rules ([`raftkv`]), and [`etcd`] reads etcd's settings.
 //!
 //! This crate uses the ID and quorum types of [`caspaxos`] and [`identity`], but must not depend on
-//! what the actors do with them. Its only I/O is reading and writing these files.
+//! what the actors do with them. Its only I/O is on these files, and on certificates.
 
 mod address;
 mod cluster;
 mod deployment;
 mod error;
+pub mod etcd;
 mod gryadka_js;
 mod json;
 mod load;

@@ -4,11 +4,10 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::time::SystemTime;
 
+use config::etcd::raw_settings::{RawSettings, invalid};
 use gryadka::process::{LIBRARY_LOG_FILTER, LogWriter, log_target, log_tracing_events, lost};
 use log::{LevelFilter, Record};
 use serde_json::Value;
-
-use crate::flags::raw_settings::{RawSettings, invalid};
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Logging {

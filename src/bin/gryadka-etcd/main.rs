@@ -1,25 +1,22 @@
-//! A Raft member that takes etcd's flags, variables and configuration file. The raw settings
-//! (`RawSettings`) are translated into a node's settings (`Plan`). Start reading at `serve` below.
+//! A Raft member that takes etcd's flags, variables and configuration file. `config::etcd` reads
+//! and translates them. Start reading at `serve` below.
 //!
-//! | file | job |
+//! | file or folder | job |
 //! |---|---|
-//! | `settings`, `values` | the table of etcd's settings, and Go's notation for values |
-//! | `sources`, `yaml`, `given` | reading the operator's settings |
-//! | `plan`, `addresses`, `certificates`, `bootstrap`, `gates`, `logging` | translating them |
-//! | `layout`, `identity`, `survey` | the data directory, the member's ID, and inspecting both |
-//! | `conversion` | building a store from etcd's files |
-//! | `bootstrapping` | the calls by which a majority [agrees on a new cluster](etcd_bootstrap) |
-//! | `start` | preparing the data directory before the replica starts |
-//! | `forced_recovery` | `--force-new-cluster` |
-//! | `action`, `check`, `snapshots` | `--check`, `snapshot save` and `snapshot restore` |
-//! | `undo` | `undo-conversion` |
-//! | `help` | `--help` and `--version` |
+//! | `action` | the subcommands, and `--check` |
+//! | `plan`, `initial_cluster`, `logging` | what this program derives from the settings |
+//! | `data_directory` | inspecting, converting and recovering the data before the replica starts |
+//! | `bootstrap` | the calls by which a majority agrees on a new cluster |
+//! | `check` | `--check` |
+//! | `snapshots` | `snapshot save` and `snapshot restore` |
 
+mod action;
 mod bootstrap;
 mod check;
 mod data_directory;
-mod flags;
+mod initial_cluster;
 mod logging;
+mod plan;
 mod snapshots;
 #[cfg(test)]
 mod tests;
@@ -33,16 +30,17 @@ use std::path::Path;
 use std::sync::Arc;
 
 use config::EXIT_BAD_CONFIG;
+use config::etcd::certificates::Certificates;
+use config::etcd::raw_settings::RawSettings;
+use config::etcd::sources::Request;
+use config::etcd::{help, sources};
 use gryadka::node::{self, StartError};
 use gryadka::process;
 use identity::ReplicaId;
 use os::address::HttpUrl;
 
-use self::flags::action::Action;
-use self::flags::certificates::Certificates;
-use self::flags::plan::Plan;
-use self::flags::raw_settings::RawSettings;
-use self::flags::sources::Request;
+use self::action::Action;
+use self::plan::Plan;
 
 #[global_allocator]
 static ALLOCATOR: os::allocator::Allocator = os::allocator::Allocator;
@@ -81,9 +79,9 @@ fn fail(status: i32, why: impl Display) -> ! {
 fn read_arguments() -> Result<(Action, RawSettings), String> {
     let mut words = Vec::from_iter(env::args_os().skip(1));
     let action = Action::take(&mut words)?;
-    match flags::sources::read(words, env::vars_os(), read_file)? {
-        Request::Help => process::show(&flags::help::help()),
-        Request::Version(reported) => process::show(&flags::help::version(reported)),
+    match sources::read(words, env::vars_os(), read_file)? {
+        Request::Help => process::show(&help::help()),
+        Request::Version(reported) => process::show(&help::version(reported, &process::version())),
         Request::Serve(given) => Ok((action, given)),
     }
 }
@@ -100,12 +98,12 @@ fn run(plan: Plan) {
 }
 
 fn read_file(path: &Path) -> Result<String, String> {
-    let mut text = String::new();
-    let read =
-        File::open(path).and_then(|it| it.take(MAX_FILE_BYTES + 1).read_to_string(&mut text));
-    match read.map_err(|error| format!("cannot be read: {error}"))? as u64 > MAX_FILE_BYTES {
+    let unreadable = |error| format!("cannot be read: {error}");
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|it| it.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes));
+    match read.map_err(unreadable)? as u64 > MAX_FILE_BYTES {
         true => Err("is larger than the limit of 1 MiB".into()),
-        false => Ok(text),
+        false => Ok(os::text::decode(&bytes).map_err(unreadable)?.into()),
     }
 }
 

@@ -7,6 +7,8 @@ mod report;
 use std::io::ErrorKind;
 use std::path::Path;
 
+use config::etcd::certificates::{Authorities, Certificates};
+use config::etcd::raw_settings::RawSettings;
 use config::{Endpoint, Listeners};
 use gryadka::node::{self, StartError};
 use net::tls::Tls;
@@ -16,9 +18,7 @@ use rustix::fs::{Access, access, statvfs};
 use self::report::Report;
 use crate::data_directory::conversion::{Source, discard};
 use crate::data_directory::inspection::{explain, survey};
-use crate::flags::certificates::{Authorities, Certificates};
-use crate::flags::plan::Plan;
-use crate::flags::raw_settings::RawSettings;
+use crate::plan::Plan;
 
 /// The store's overhead per version of a key, including the space reserved for deleting it.
 const RECORD_BYTES: u64 = 100;

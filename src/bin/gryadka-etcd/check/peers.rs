@@ -17,7 +17,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, rustls};
 
 use super::report::Report;
 use crate::data_directory::conversion::Source;
-use crate::flags::plan::Plan;
+use crate::plan::Plan;
 
 /// The path at which etcd's peer listener returns a hash of its keys up to a revision.
 const HASH_PATH: &str = "/members/hashkv";

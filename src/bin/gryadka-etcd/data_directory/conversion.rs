@@ -18,7 +18,7 @@ use storage::{Disk, ReplicaIdentity, StoreError, claim};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
 use crate::data_directory::layout::Layout;
-use crate::flags::plan::{CLUSTER, SKIP_V2};
+use crate::plan::{CLUSTER, SKIP_V2};
 
 /// The free space required after the conversion. `Disk::has_space_for` adds a margin, and the two
 /// together are a little more than the space that the store keeps in reserve.

@@ -25,8 +25,8 @@ use crate::data_directory::conversion::{Source, open_store};
 use crate::data_directory::identity::STORE;
 use crate::data_directory::inspection::survey;
 use crate::data_directory::layout::{Layout, failed};
-use crate::flags::initial_cluster::is_among;
-use crate::flags::plan::Member;
+use crate::initial_cluster::is_among;
+use crate::plan::Member;
 
 /// The path at which etcd's peer listener lists the members.
 const ETCD_MEMBERS_PATH: &str = "/members";

@@ -15,7 +15,7 @@ use crate::data_directory::conversion::{Source, discard};
 use crate::data_directory::identity;
 use crate::data_directory::identity::{JOINED, STORE};
 use crate::data_directory::layout::{Layout, failed};
-use crate::flags::plan::Member;
+use crate::plan::Member;
 
 pub const RECORD: &str = "founding.json";
 pub const CONVERTED: &str = "converted.json";

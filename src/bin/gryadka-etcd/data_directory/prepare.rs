@@ -25,8 +25,8 @@ use crate::data_directory::identity::STORE;
 use crate::data_directory::inspection::{CONVERTED, RECORD, explain, inspect, read_facts};
 use crate::data_directory::layout::{Layout, create_private, failed, remove, rename};
 use crate::data_directory::{identity, inspection};
-use crate::flags::initial_cluster::Bootstrap;
-use crate::flags::plan::Plan;
+use crate::initial_cluster::Bootstrap;
+use crate::plan::Plan;
 
 /// The file to which the [`Record`] is renamed once the member has its identity.
 const FOUNDED: &str = "founded.json";

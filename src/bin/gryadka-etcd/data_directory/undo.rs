@@ -7,7 +7,7 @@ use raft::bootstrap::etcd::directory::{Undo, undo};
 
 use crate::data_directory::inspection::{has_served, read_facts};
 use crate::data_directory::layout::{free_name, remove, rename};
-use crate::flags::plan::Member;
+use crate::plan::Member;
 use crate::snapshots::as_owner;
 
 const SET_ASIDE: &str = "gryadka-undone";

@@ -28,7 +28,7 @@ use crate::data_directory::layout::{
     Layout, create_private, failed, files, free_name, last_numbered, remove, rename,
 };
 use crate::data_directory::{identity, inspection};
-use crate::flags::plan::Member;
+use crate::plan::Member;
 
 const SET_ASIDE: &str = "gryadka-before-restore";
 /// The staging directory's name, in both `snap/` and `wal/`.

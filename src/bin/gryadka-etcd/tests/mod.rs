@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use config::AutoCompaction;
 use config::Serves;
+use config::etcd::raw_settings::RawSettings;
+use config::etcd::sources;
+use config::etcd::sources::Request;
+use config::etcd::table::{SETTINGS, Treatment};
+use config::etcd::values::Kind;
 
-use crate::flags::initial_cluster::Bootstrap;
-use crate::flags::plan::Plan;
-use crate::flags::raw_settings::RawSettings;
-use crate::flags::sources;
-use crate::flags::sources::Request;
-use crate::flags::table::{SETTINGS, Treatment};
-use crate::flags::values::Kind;
+use crate::initial_cluster::Bootstrap;
+use crate::plan::Plan;
 
 const HTTPS: &str = "--listen-client-urls https://[::]:1 --advertise-client-urls https://h:1";
 
@@ -282,7 +282,7 @@ fn flags_variables_and_files_say_the_same() {
 fn what_is_ignored_is_logged_without_its_value() {
     let file = given("ETCD_NAME=x --config-file=f --enable-v2", "colour: red").unwrap();
     let file = Plan::new(&file).unwrap();
-    assert_eq!((file.member.name.as_str(), file.api.serves_v2), ("default", false));
+    assert_eq!((file.member.name.as_str(), file.node.api.serves_v2), ("default", false));
     let expected = [
         "ignoring the unknown key \"colour\"",
         "the configuration file replaces --enable-v2, ETCD_NAME",

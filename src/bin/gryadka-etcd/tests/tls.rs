@@ -1,10 +1,10 @@
 //! The TLS settings of clients and peers.
 
+use config::etcd::certificates::Authorities;
 use net::tls::{ClientCertificates, Versions};
 
 use super::{HTTPS, error, given, notes, plan};
-use crate::flags::certificates::Authorities;
-use crate::flags::plan::Plan;
+use crate::plan::Plan;
 
 const PEER_HTTPS: &str =
     "--listen-peer-urls https://10.0.0.1:2 --initial-advertise-peer-urls https://10.0.0.1:2";

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use log::Level;
 
-use crate::flags::raw_settings::{Note, RawSettings, invalid};
-use crate::flags::table::NEEDLESS_GATES;
-use crate::flags::values;
+use crate::etcd::raw_settings::{Note, RawSettings, invalid};
+use crate::etcd::table::NEEDLESS_GATES;
+use crate::parse_flag;
 
 const FLAG: &str = "feature-gates";
 const COMPACT_HASH_CHECK: &str = "CompactHashCheck";
@@ -27,7 +27,7 @@ pub fn compact_hash_check(given: &RawSettings, notes: &mut Vec<Note>) -> Result<
             return Err(invalid(FLAG, format!("unknown gate {name:?}")));
         }
         let malformed = || invalid(FLAG, format!("{gate:?} is not NAME=true or NAME=false"));
-        gates.insert(name, values::boolean(value.trim()).ok_or_else(malformed)?);
+        gates.insert(name, parse_flag(value.trim()).ok_or_else(malformed)?);
     }
     Ok(gates.get(COMPACT_HASH_CHECK).or(gates.get(ALL_ALPHA)) == Some(&true))
 }

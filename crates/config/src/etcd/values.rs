@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::parse_flag;
+
 /// The type of a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -16,7 +18,7 @@ impl Kind {
     /// Checks a value, and returns its plain form: `true`, decimal digits, or nanoseconds.
     pub fn normalize(self, text: &str) -> Result<String, String> {
         let (plain, expected) = match self {
-            Kind::Bool => (boolean(text).map(|it| it.to_string()), "true or false"),
+            Kind::Bool => (parse_flag(text).map(|it| it.to_string()), "true or false"),
             Kind::Count => (
                 integer(text).and_then(|it| u64::try_from(it).ok()).map(|it| it.to_string()),
                 "a whole number, 0 or more",
@@ -32,15 +34,6 @@ impl Kind {
             Kind::Text => return Ok(text.to_owned()),
         };
         plain.ok_or_else(|| format!("invalid value {text:?}; expected {expected}"))
-    }
-}
-
-/// Parses a boolean as Go's `strconv.ParseBool` does.
-pub fn boolean(text: &str) -> Option<bool> {
-    match text {
-        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
-        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
-        _ => None,
     }
 }
 

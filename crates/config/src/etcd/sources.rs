@@ -9,12 +9,12 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 
-use config::{ReportedVersion, Threads};
+use crate::{ReportedVersion, Threads, parse_flag};
 
-use crate::flags::raw_settings::{RawSettings, invalid};
-use crate::flags::table::{Setting, WITHOUT_FLAG};
-use crate::flags::values::{Kind, boolean};
-use crate::flags::yaml;
+use crate::etcd::raw_settings::{RawSettings, invalid};
+use crate::etcd::table::{Setting, WITHOUT_FLAG};
+use crate::etcd::values::Kind;
+use crate::etcd::yaml;
 
 /// The `GRYADKA_` variables that a member ignores without a warning: those of the command-line
 /// tools, and `STAY_DOWN`, which installed systemd units may set.
@@ -140,7 +140,7 @@ fn read_flags(
         let Some(flag) = word.strip_prefix("--").or(word.strip_prefix('-')) else {
             return Err(match word.as_str() {
                 "gateway" | "grpc-proxy" => format!("there is no {word}; keep using etcd's"),
-                _ if boolean(&word).is_some() => {
+                _ if parse_flag(&word).is_some() => {
                     format!("{word:?} is not a flag; write a boolean as --FLAG={word}")
                 }
                 _ => format!("{word:?} is not a flag; see --help"),

@@ -2,10 +2,10 @@
 
 use std::fmt::Write;
 
-use config::ReportedVersion;
+use crate::ReportedVersion;
 
-use crate::flags::table::{NO_DISCOVERY, SETTINGS, Treatment};
-use crate::flags::values::Kind;
+use crate::etcd::table::{NO_DISCOVERY, SETTINGS, Treatment};
+use crate::etcd::values::Kind;
 
 const INTRODUCTION: &str = "\
 Run a member of a Raft cluster with etcd's settings and data directory.
@@ -48,8 +48,8 @@ EXIT CODES:
     74  disk failure";
 
 /// The text of `--version`. Deployment tools read the first line to learn which API they get.
-pub fn version(reported: ReportedVersion) -> String {
-    format!("etcd Version: {reported}\ngryadka Version: {}", gryadka::process::version())
+pub fn version(reported: ReportedVersion, own: &str) -> String {
+    format!("etcd Version: {reported}\ngryadka Version: {own}")
 }
 
 pub fn help() -> String {

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use config::etcd::addresses::peer_url;
+use config::etcd::raw_settings::{RawSettings, invalid};
+use config::etcd::table::{NO_DISCOVERY, Treatment};
 use identity::ReplicaId;
 use os::address::HttpUrl;
 use raft::bootstrap::cluster_match::InitialCluster;
 use sha1::{Digest, Sha1};
-
-use crate::flags::addresses::peer_url;
-use crate::flags::raw_settings::{RawSettings, invalid};
-use crate::flags::table::{NO_DISCOVERY, Treatment};
 
 const CLUSTER: &str = "initial-cluster";
 /// The most URLs in `--initial-cluster`. A deployment file has the same limit on members.

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::flags::table::{Setting, Treatment};
-use crate::flags::values::Kind;
+use crate::etcd::table::{Setting, Treatment};
+use crate::etcd::values::Kind;
 
 /// The settings that the operator gave, by flag name. Getters fall back to etcd's defaults.
 #[derive(Default)]
@@ -26,7 +26,6 @@ pub struct RawSettings {
     /// Security settings from sources that have no effect: the source, the setting and its value.
     ignored_protections: Vec<(String, &'static str, String)>,
     /// The names of the settings that were read, so a test can prove that all supported ones are.
-    #[cfg(test)]
     pub read: std::cell::RefCell<std::collections::BTreeSet<&'static str>>,
 }
 
@@ -133,7 +132,6 @@ impl RawSettings {
         let Treatment::Honoured { default, .. } = setting.treatment else {
             panic!("{name} is not honoured")
         };
-        #[cfg(test)]
         self.read.borrow_mut().insert(setting.name);
         self.values.get(name).filter(|value| !value.is_empty()).map_or(default, String::as_str)
     }
@@ -167,7 +165,7 @@ impl RawSettings {
     /// Returns a duration setting, or `None` if it is zero.
     pub fn duration(&self, name: &str) -> Option<Duration> {
         // A given value is in nanoseconds, and a default is written as the help shows it.
-        let duration = crate::flags::values::duration(self.text(name));
+        let duration = crate::etcd::values::duration(self.text(name));
         duration.or(Some(Duration::from_nanos(self.number(name)))).filter(|it| !it.is_zero())
     }
 

@@ -2,7 +2,7 @@
 
 use Kind::{Bool, Count, Signed, Text, Time};
 
-use crate::flags::values::Kind;
+use crate::etcd::values::Kind;
 
 /// One flag. Its variable and its key in a configuration file follow from its name.
 pub struct Setting {

@@ -7,8 +7,8 @@ use log::Level;
 use net::tls;
 use net::tls::{ClientCertificates, Files, Policy, Tls, Versions};
 
-use crate::flags::addresses::Url;
-use crate::flags::raw_settings::{Note, RawSettings, invalid};
+use crate::etcd::addresses::Url;
+use crate::etcd::raw_settings::{Note, RawSettings, invalid};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use self::tree::Node;
-use crate::flags::raw_settings::RawSettings;
-use crate::flags::table::Setting;
-use crate::flags::values::Kind;
+use crate::etcd::raw_settings::RawSettings;
+use crate::etcd::table::Setting;
+use crate::etcd::values::Kind;
 
 const SECTIONS: [&str; 2] = ["client-transport-security", "peer-transport-security"];
 
@@ -32,7 +32,7 @@ const ADMISSION: [&str; 13] = [
 
 /// Parses the settings in a file.
 pub fn read(text: &str) -> Result<RawSettings, String> {
-    let entries = match tree::parse(text.trim_start_matches('\u{feff}'))? {
+    let entries = match tree::parse(text)? {
         Node::Null => return Ok(RawSettings::default()),
         Node::Map(entries) => entries,
         Node::Scalar(_) | Node::List(_) => return Err("expected lines of KEY: VALUE".into()),

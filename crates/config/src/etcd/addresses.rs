@@ -2,10 +2,10 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use config::{Endpoint, HostNames, Listeners, Serves};
+use crate::{Endpoint, HostNames, Listeners, Serves};
 use os::address::HttpUrl;
 
-use crate::flags::raw_settings::{RawSettings, invalid};
+use crate::etcd::raw_settings::{RawSettings, invalid};
 
 const DASHBOARD: &str = "listen-dashboard-urls";
 
