@@ -9,14 +9,14 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::address::{self, RedisAddress};
+use super::deployment::actors::{
+    AcceptorLocation, AcceptorRef, Actors, ProposerActor, QuorumSizes,
+};
 use super::deployment::garbage_collection::CollectionSettings;
 use super::deployment::listen::Listen;
 use super::deployment::names::RawProposerId;
 use super::deployment::validation::{check_acceptors, check_quorum};
-use super::deployment::{
-    AcceptorLocation, AcceptorRef, Actors, Deployment, ORIGINAL_CLUSTER, ProposerActor,
-    QuorumSizes, names,
-};
+use super::deployment::{Deployment, ORIGINAL_CLUSTER, names};
 use super::error::Problem;
 use super::json;
 

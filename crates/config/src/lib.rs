@@ -45,6 +45,10 @@ pub use address::RedisAddress;
 pub use cluster::Cluster;
 pub use cluster::deploy::{DeployError, write_deployment};
 pub use cluster::validation::check_together;
+pub use deployment::actors::{
+    AcceptorActor, AcceptorLocation, AcceptorRef, Actors, LoadActor, LoadFormat, LocalStorage,
+    ProposerActor, QuorumSizes,
+};
 pub use deployment::auto_compaction::AutoCompaction;
 pub use deployment::chaos::ChaosAccess;
 pub use deployment::garbage_collection::CollectionSettings;
@@ -55,10 +59,7 @@ pub use deployment::raft::{ElectionTimes, RaftActor, RaftSettings, ReadDefault};
 pub use deployment::redis_order::RedisOrder;
 pub use deployment::reported_version::ReportedVersion;
 pub use deployment::threads::Threads;
-pub use deployment::{
-    AcceptorActor, AcceptorLocation, AcceptorRef, Actors, ChaosNode, Deployment, LoadActor,
-    LoadFormat, LocalStorage, ProposerActor, QuorumSizes, Serving, TlsFiles,
-};
+pub use deployment::{ChaosNode, Deployment, Serving, TlsFiles};
 pub use error::{ConfigError, EXIT_BAD_CONFIG};
 pub use json::wrong_beginning;
 pub use load::ConfigFile;

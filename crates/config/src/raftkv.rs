@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 use identity::ReplicaId;
 use os::address::{BadUrl, HttpUrl};
 
+use super::deployment::actors::Actors;
 use super::deployment::listen::Listen;
 use super::deployment::raft::{RaftActor, RaftSettings, parse_replica_id};
-use super::deployment::{Actors, Deployment, RAFTKV_CLUSTER, TlsFiles};
+use super::deployment::{Deployment, RAFTKV_CLUSTER, TlsFiles};
 use super::error::{ConfigError, Problem, listed};
 
 /// Parses `--id`. As with the other parsers here, the error says what is wrong.

@@ -17,15 +17,15 @@ use super::nodes::{Deployments, Paths, known_node};
 use super::replicas::place_replicas;
 use super::validation::{check_directories, check_proposers};
 use crate::address::RedisAddress;
+use crate::deployment::actors::{
+    AcceptorActor, AcceptorLocation, AcceptorRef, LoadActor, LocalStorage, ProposerActor,
+};
 use crate::deployment::chaos::ChaosAccess;
 use crate::deployment::garbage_collection::CollectionSettings;
 use crate::deployment::listen::Listen;
 use crate::deployment::validation::raft::check_settings;
 use crate::deployment::validation::{check_shards, claim};
-use crate::deployment::{
-    AcceptorActor, AcceptorLocation, AcceptorRef, ChaosNode, Deployment, LoadActor, LocalStorage,
-    ProposerActor, TlsFiles, names,
-};
+use crate::deployment::{ChaosNode, Deployment, TlsFiles, names};
 use crate::error::{Problem, listed};
 use crate::gryadka_js::DEFAULT_HOST;
 

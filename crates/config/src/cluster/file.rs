@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use crate::address::Port;
+use crate::deployment::actors::{AcceptorLocation, LoadFormat, QuorumSizes, Storage, one};
 use crate::deployment::chaos::ChaosAccess;
 use crate::deployment::garbage_collection::CollectionSettings;
 use crate::deployment::listen::Listen;
@@ -18,9 +19,7 @@ use crate::deployment::names::RawProposerId;
 use crate::deployment::raft::{RaftSettings, RaftSettingsFields};
 use crate::deployment::redis_order::RedisOrder;
 use crate::deployment::threads::Threads;
-use crate::deployment::{
-    AcceptorLocation, LoadFormat, QuorumSizes, Serving, Storage, names, on, one,
-};
+use crate::deployment::{Serving, names, on};
 use crate::{address, gryadka_js};
 
 /// A cluster file as it was parsed, before the consistency checks.

@@ -16,7 +16,8 @@ use expand::expand;
 use file::{ClusterFile, ProposerFields, ProposerLocation};
 
 use super::address::RedisAddress;
-use super::deployment::{AcceptorLocation, Deployment};
+use super::deployment::Deployment;
+use super::deployment::actors::AcceptorLocation;
 use super::error::{ConfigError, Problem};
 use super::json;
 

@@ -4,7 +4,8 @@ use std::fmt::Write;
 use std::path::PathBuf;
 
 use super::nodes::{Deployments, Paths};
-use crate::deployment::{Deployment, ProposerActor};
+use crate::deployment::Deployment;
+use crate::deployment::actors::ProposerActor;
 use crate::error::{ConfigError, Problem, listed};
 
 /// Checks that deployment files with the same cluster name agree on the proposers' configuration,

@@ -10,10 +10,8 @@ use std::num::NonZeroU32;
 use caspaxos::{Configuration, MAX_ACCEPTORS, UnsafeConfiguration};
 use os::address::HttpUrl;
 
-use super::{
-    AcceptorLocation, AcceptorRef, Deployment, LoadActor, ProposerActor, QuorumSizes, Serving,
-    names,
-};
+use super::actors::{AcceptorLocation, AcceptorRef, LoadActor, ProposerActor, QuorumSizes};
+use super::{Deployment, Serving, names};
 use crate::error::{Problem, listed};
 
 impl Deployment {
