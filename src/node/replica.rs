@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use actix::{AsyncContext, Recipient};
-use config::{ApiConfig, Deployment, NodeConfig, PeerSchemes, RaftActor, ReadDefault};
+use config::{Deployment, NodeConfig, PeerSchemes, RaftActor, ReadDefault};
 use identity::start::Flags;
 use identity::{ClusterId, Nonce, OwnCluster};
 use kv::Consistency;
@@ -15,8 +15,8 @@ use os::address::HttpUrl;
 use os::{lock, spawn_background};
 use peer::{OtherReplicas, ServeReplica, raised};
 use raft::{
-    Blocking, DistrustReason, Jobs, Options, Profile, Replica, ReplicaId, SelfRepair, Settings,
-    Snapshots, Store,
+    Blocking, DistrustReason, Jobs, Profile, Replica, ReplicaId, SelfRepair, Settings, Snapshots,
+    Store,
 };
 use serde_json::json;
 use service::consensus::raft_loop::RaftLoop;
@@ -76,16 +76,7 @@ pub async fn start_replica(
         None => open(disk)?.0,
     };
     let (record, repair) = (repair.record(), self_repair.then_some(repair));
-    let mut settings = settings(deployment, actor, api);
-
-    let extra = Options {
-        ignores_address: member.ignores_address,
-        can_be_called: deployment.listen.peer.is_some(),
-        trusts_callers: !deployment.has_default_name(),
-        priority: actor.settings.priority,
-        awaits_restore: deployment.await_restore,
-        empty_cluster: member.empty_cluster,
-        lists_others: member.initial_urls.as_ref().map_or(actor.members.len(), Vec::len) > 1,
+    let mut settings = Settings {
         self_repair: match (&repair, member.accepts_copies) {
             (Some(_), _) => SelfRepair::On,
             (None, true) => SelfRepair::Copies,
@@ -93,14 +84,14 @@ pub async fn start_replica(
         },
         // A doubt is a reason not to trust the store until it has been checked or repaired.
         doubt: DistrustReason::in_mode(mode),
-        ..Options::default()
+        ..settings(&context.config, actor)
     };
-    if extra.doubt.is_some() {
+    if settings.doubt.is_some() {
         // The initial members may have left, so add those from the repair record.
         settings.members.extend(record.members.into_iter().filter(|(other, _)| *other != id));
     }
     let cluster =
-        OwnCluster::new(store.cluster().or(record.cluster.filter(|_| extra.doubt.is_some())));
+        OwnCluster::new(store.cluster().or(record.cluster.filter(|_| settings.doubt.is_some())));
     let snapshots = Snapshots::new(cluster.clone(), Blocking::OnThreads);
     let store_cluster = store.cluster();
     let (state, log) = (store.state().clone(), store.log().clone());
@@ -115,7 +106,7 @@ pub async fn start_replica(
 
     let others = Arc::new(OtherReplicas::start(context, id, chaos.clone()));
     let own = cluster.clone();
-    let started = Replica::start(settings, own, (state, log), jobs, snapshots, others, extra);
+    let started = Replica::start(settings, own, (state, log), jobs, snapshots, others);
     let replica = started.await.map_err(|error| StartError::Replica { id, error })?;
     if let Some(repair) = repair.clone() {
         spawn_background(repair.follow(id, replica.clone(), cluster.clone()));
@@ -208,7 +199,8 @@ fn open_store(
     Ok((store, is_member))
 }
 
-fn settings(deployment: &Deployment, actor: &RaftActor, api: &ApiConfig) -> Settings {
+fn settings(config: &NodeConfig, actor: &RaftActor) -> Settings {
+    let NodeConfig { deployment, api, member, .. } = config;
     let members = actor.members.iter().map(|(id, url)| (*id, url.to_string()));
     let given = &actor.settings;
     let client_url = match &api.client_urls[..] {
@@ -228,7 +220,14 @@ fn settings(deployment: &Deployment, actor: &RaftActor, api: &ApiConfig) -> Sett
         keep_entries: given.keep_entries,
         keep_bytes: given.keep_bytes,
         seed: rand::random(),
-        bug: None,
+        ignores_address: member.ignores_address,
+        can_be_called: deployment.listen.peer.is_some(),
+        trusts_callers: !deployment.has_default_name(),
+        priority: actor.settings.priority,
+        awaits_restore: deployment.await_restore,
+        empty_cluster: member.empty_cluster,
+        lists_others: member.initial_urls.as_ref().map_or(actor.members.len(), Vec::len) > 1,
+        ..Settings::default()
     }
 }
 

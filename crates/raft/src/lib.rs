@@ -153,7 +153,7 @@ pub use repair::reports::{
     Comparison, DistrustReason, KnownMembership, RepairCall, RepairReply, Report, SelfRepair,
 };
 pub use replica::Replica;
-pub use replica::settings::{Options, Settings};
+pub use replica::settings::Settings;
 pub use replica::startup::StartError;
 pub use replication::progress::Lag;
 pub use serving::clients::to_event;

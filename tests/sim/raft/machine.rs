@@ -11,8 +11,8 @@ use acceptor_store::StoreError;
 use identity::generation::Generation;
 use identity::{ClusterId, Nonce, OwnCluster};
 use raft::{
-    Blocking, Clock, DistrustReason, End, Job, Jobs, Options, Profile, ReplicaGenerations,
-    ReplicaId, SelfRepair, Settings, SharedLog, Snapshots, State, Store, Syncer,
+    Blocking, Clock, DistrustReason, End, Job, Jobs, Profile, ReplicaGenerations, ReplicaId,
+    SelfRepair, Settings, SharedLog, Snapshots, State, Store, Syncer,
 };
 use rand::Rng;
 use seeds::volume::Volume;
@@ -174,19 +174,12 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
         machine.volume.start(flags, |_| opened.insert(open(&machine.files)).1.cluster().is_some());
     let mode = mode.unwrap_or_else(|why| panic!("{id} cannot start: {why}"));
     let (disk, mut store) = opened.unwrap_or_else(|| open(&SimulatedDirectory::default()));
-    let mut options = Options::default();
-    let repairs = world.repairs.get() && !machine.accepts_torn_tail;
-    options.self_repair = if repairs { SelfRepair::On } else { SelfRepair::Off };
-    options.priority = world.priorities.borrow().get(&id).copied();
-    options.asserts_log_growth = !world.repairs.get();
-    options.fixed_time = Some(std::time::UNIX_EPOCH);
-    // Nobody can call at the first start, where listening would only use up the period of faults.
-    options.can_be_called = machine.lives > 1;
+
     world.count(|counts| counts.torn_tails += u64::from(disk.log().was_torn()));
     let number = machine.lives;
-    options.doubt = DistrustReason::in_mode(mode);
+    let doubt = DistrustReason::in_mode(mode);
     let record =
-        Some(machine.volume.record.clone()).filter(|_| options.doubt.is_some()).unwrap_or_default();
+        Some(machine.volume.record.clone()).filter(|_| doubt.is_some()).unwrap_or_default();
     let watcher = Watcher::new(store.state().clone(), world.leases.clone(), id.is_multiple_of(2));
     // The watcher replaces this feed as the observer, because no simulated client watches v2 keys.
     let v2 = Feed::attach(admitter.context.clone(), &mut store);
@@ -219,23 +212,21 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     life.spawn(write(world.clone(), caller, store, storage, queue));
     let line = Line { from: caller, network: world.calls.clone() };
     let mut settings = settings(world, machine.runs_as.unwrap_or(id), machine.founders.clone());
+    settings.doubt = doubt;
+    let repairs = world.repairs.get() && !machine.accepts_torn_tail;
+    settings.self_repair = if repairs { SelfRepair::On } else { SelfRepair::Off };
+    settings.priority = world.priorities.borrow().get(&id).copied();
+    settings.asserts_log_growth = !world.repairs.get();
+    settings.fixed_time = Some(std::time::UNIX_EPOCH);
+    // Nobody can call at the first start, where listening would only use up the period of faults.
+    settings.can_be_called = machine.lives > 1;
     settings.members.extend(record.members.into_iter().filter(|(other, _)| *other != id));
     world.note(|| format!("{id} starts, life {}", life.number));
     let starting = {
         // What it does must not keep it: a life is over when its machine drops it.
         let (world, life) = (world.clone(), Rc::downgrade(&life));
         async move {
-            match Replica::start(
-                settings,
-                cluster,
-                shared,
-                jobs,
-                snapshots,
-                Arc::new(line),
-                options,
-            )
-            .await
-            {
+            match Replica::start(settings, cluster, shared, jobs, snapshots, Arc::new(line)).await {
                 Ok(replica) => {
                     if let Some(life) = life.upgrade() {
                         let _ = life.replica.set(replica.clone());
@@ -296,6 +287,7 @@ fn settings(
         keep_bytes: world.parameters.keep_bytes,
         seed: world.random().random(),
         bug: world.bug,
+        ..Settings::default()
     }
 }
 

@@ -139,7 +139,7 @@ impl Replica {
         let members: BTreeMap<ReplicaId, Member> =
             self.settings.members.iter().map(member).collect();
         // Bootstrapping starts an election, so a member with priority 0 lets the others go first.
-        if self.options.priority() == 0 && members.len() > 1 {
+        if self.settings.priority() == 0 && members.len() > 1 {
             let has_leader = self.consensus.until_elected(|leader| leader.is_some());
             let _ = timeout(3 * self.settings.election.1, has_leader).await;
         }
@@ -175,7 +175,7 @@ impl Replica {
     /// Learns from a rejected call that names a cluster: that the cluster exists and, from an
     /// announcement, who its members are. A cluster already found to be unrelated is ignored.
     pub(crate) fn note_caller(&self, from: ReplicaId, cluster: ClusterId, call: &Call) {
-        if self.options.awaits_restore
+        if self.settings.awaits_restore
             || self.discovery.foreign(Instant::now()) == Some(cluster)
             || ShortcutBug::IgnoresCallers.is_planted()
         {
@@ -224,7 +224,7 @@ impl Replica {
     pub(crate) fn has_bootstrapped_empty(&self, cluster: ClusterId) -> bool {
         let is_initial =
             lock(&self.log).belonging.as_ref().is_some_and(|own| !own.founders.is_empty());
-        (is_initial || self.options.empty_cluster == Some(cluster))
+        (is_initial || self.settings.empty_cluster == Some(cluster))
             && self.state.restore_mark() == RestoreMark::default()
     }
 
@@ -264,9 +264,9 @@ impl Replica {
         let flags = Flags {
             self_repair: self.repairs_itself(),
             is_alone: answers.is_empty(),
-            can_be_called: self.options.can_be_called,
+            can_be_called: self.settings.can_be_called,
             joins: self.settings.joins,
-            replaces_cluster: self.options.awaits_restore,
+            replaces_cluster: self.settings.awaits_restore,
         };
         let signs = self.discovery.signs();
         let peers = Peers { responses, signs: &signs, listened: self.started.elapsed() };
@@ -391,7 +391,7 @@ impl Replica {
     }
 
     fn repairs_itself(&self) -> bool {
-        self.options.self_repair == SelfRepair::On
+        self.settings.self_repair == SelfRepair::On
     }
 
     /// Returns the cluster of the other members, and the members that reported it.

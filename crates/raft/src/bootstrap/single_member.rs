@@ -45,12 +45,12 @@ impl Replica {
     /// Whether this member rejects writes because it is alone while its settings list others.
     pub fn is_wrongly_alone(&self) -> bool {
         let applied = self.state.members();
-        if !self.options.lists_others || applied.nonces.len() > 1 {
+        if !self.settings.lists_others || applied.nonces.len() > 1 {
             return false;
         }
         let log = lock(&self.log);
         let began_empty = log.belonging.as_ref().is_some_and(|it| {
-            !it.founders.is_empty() || self.options.empty_cluster == Some(it.cluster)
+            !it.founders.is_empty() || self.settings.empty_cluster == Some(it.cluster)
         });
         let founders = log.belonging.iter().flat_map(|it| it.founders.keys());
         let heard = &founders.chain(log.generations.known.keys()).copied().collect();

@@ -23,7 +23,7 @@ impl Replica {
         let announced = self.discovery.announced();
         let is_given = |id: &ReplicaId| given.get(id) == asked.get(id);
         // With `--join`, the flags do not list the initial members, so there is nothing to compare.
-        if self.options.trusts_callers
+        if self.settings.trusts_callers
             || self.settings.joins
             || self.peers.cluster().get().is_some()
             || ShortcutBug::TrustsAnyCaller.is_planted()

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
 
-use crate::replica::settings::{Options, Settings};
+use crate::replica::settings::Settings;
 
 /// Fails if the settings contradict each other.
-pub fn config(settings: &Settings, options: Options) -> Result<Config, String> {
+pub fn config(settings: &Settings) -> Result<Config, String> {
     let (election_min, election_max) = settings.election;
     let config = Config {
         cluster_name: String::new(),
@@ -29,7 +29,7 @@ pub fn config(settings: &Settings, options: Options) -> Result<Config, String> {
         install_snapshot_timeout: Duration::from_secs(3600).as_millis() as u64,
         // A repaired member's log is shorter than what it acknowledged before the repair. Allow
         // that on every leader, since a leader cannot know which members have self-repair enabled.
-        allow_log_reversion: Some(!options.asserts_log_growth),
+        allow_log_reversion: Some(!settings.asserts_log_growth),
         ..Config::default()
     };
     let config = config.validate().map_err(|error| error.to_string())?;

@@ -79,7 +79,7 @@ impl Replica {
                 continue;
             }
             let is_waiting_for_disk = is_alone && standing.is_candidate;
-            let is_reluctant = self.options.priority() == 0 || !self.quorum.may_campaign();
+            let is_reluctant = self.settings.priority() == 0 || !self.quorum.may_campaign();
             if is_reluctant && !is_alone && skipped < SKIPPED_CAMPAIGNS {
                 // Keep `random`: a new one could postpone `first_due`, which would reset `skipped`.
                 skipped += u32::from(self.takes_part());

@@ -288,7 +288,7 @@ impl Replica {
             Some(_) if member.peer_url == peer_url => return Ok(Ok(Changed::Done)),
             Some(_) | None => {}
         }
-        let must_learn_it = !self.options.ignores_address && members.nonces.contains_key(&id);
+        let must_learn_it = !self.settings.ignores_address && members.nonces.contains_key(&id);
         // A member whose URL was mistyped gets no entries, so also probe it at the new URL.
         if must_learn_it
             && self.count_alive(&[id].into(), deadline).await == 0
@@ -304,7 +304,7 @@ impl Replica {
         // With two voters, moving either loses the quorum, and etcd's procedure accepts that
         // outage. The change itself commits, because the leader uses the old address until a call
         // fails.
-        let is_pair = self.options.ignores_address && voters == 2 && rest.len() == 1;
+        let is_pair = self.settings.ignores_address && voters == 2 && rest.len() == 1;
         let needed = if is_pair { membership.voter_ids().collect() } else { rest };
         // A member that has just been given a new URL still gets entries at the previous one, so it
         // looks alive even if it has yet to move. Hence the members are also probed at their URLs.

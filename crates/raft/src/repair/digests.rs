@@ -92,7 +92,7 @@ impl Replica {
         while began.elapsed() < RETRY_TIMEOUT {
             let (roster, reports) = self.gather_reports(cluster).await;
             if let Some(result) = comparison(digest, &roster, &reports) {
-                if result == Comparison::Differs && self.options.self_repair == SelfRepair::On {
+                if result == Comparison::Differs && self.settings.self_repair == SelfRepair::On {
                     return self.repair.handle(Event::Diverged(Cause::StateDiffers { index }));
                 }
                 self.repair.set_comparison(index, result);

@@ -211,7 +211,7 @@ impl Replica {
         };
         // A distinctive cluster name (`trusts_callers`) is enough, except for `gryadka-etcd`
         // (`ignores_address`), whose clusters all have the same name.
-        let has_own_name = self.options.trusts_callers && !self.options.ignores_address;
+        let has_own_name = self.settings.trusts_callers && !self.settings.ignores_address;
         let is_related = has_own_name || given.len() == 1 || given.iter().any(is_listed);
         if !is_meant || !is_related || !self.has_bootstrapped_empty(own) {
             return;

@@ -237,7 +237,7 @@ impl Replica {
         // Waits, with an empty job, until the storage thread has finished its queued jobs.
         self.jobs.run(|done| Job::Note(Vec::new(), done)).await.map_err(|it| it.to_string())?;
         let disk = self.state.disk().clone();
-        let doubt = doubt.map(|doubt| match (doubt, self.options.self_repair) {
+        let doubt = doubt.map(|doubt| match (doubt, self.settings.self_repair) {
             (DistrustReason::Emptied, _) => StoredDistrustReason::Emptied,
             (_, SelfRepair::Copies) => StoredDistrustReason::Resumed,
             (_, _) => StoredDistrustReason::Torn,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use identity::ReplicaId;
 use kv::RequestError;
 use os::{Throttle, lock};
-use settings::{Options, Settings};
+use settings::Settings;
 use tokio::time::{Instant, sleep};
 
 use super::bootstrap::discovery::Discovery;
@@ -47,7 +47,6 @@ pub struct Replica(pub(super) Arc<Inner>);
 /// extend one of them instead of adding a lock here.
 pub struct Inner {
     pub(super) settings: Settings,
-    pub(super) options: Options,
     pub(super) started: Instant,
     pub(super) blocking: Blocking,
     pub(super) consensus: Consensus,

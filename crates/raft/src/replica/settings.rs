@@ -11,7 +11,7 @@ use crate::repair::reports::{DistrustReason, SelfRepair};
 use crate::types::Profile;
 
 /// The configuration of a replica.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Settings {
     /// The replica's ID, which is unique in its cluster and never reused after a removal.
     pub id: ReplicaId,
@@ -38,11 +38,6 @@ pub struct Settings {
     pub seed: u64,
     /// A bug that a test has planted.
     pub bug: Option<Bug>,
-}
-
-/// The settings that have a default.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Options {
     /// Skips the check that the configured peer URL matches the membership. As in etcd, a member's
     /// URL can then be changed while it is down. All members must agree on this setting.
     pub ignores_address: bool,
@@ -69,7 +64,7 @@ pub struct Options {
     pub fixed_time: Option<std::time::SystemTime>,
 }
 
-impl Options {
+impl Settings {
     pub(crate) fn priority(&self) -> u32 {
         self.priority.unwrap_or(DEFAULT_PRIORITY)
     }

@@ -12,7 +12,7 @@ use rand::{Rng, SeedableRng};
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep};
 
-use super::settings::{Options, Settings};
+use super::settings::Settings;
 use super::{Inner, Replica};
 use crate::consensus::{Consensus, config};
 use crate::leadership::failover::Failover;
@@ -83,13 +83,12 @@ impl Replica {
         jobs: Jobs,
         snapshots: Snapshots,
         peers: Arc<dyn Peers>,
-        options: Options,
     ) -> LocalBoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
-            let config = config(&settings, options).map_err(StartError::Settings)?;
+            let config = config(&settings).map_err(StartError::Settings)?;
             let first_last = lock(&log).last.map(crate::types::position_of);
             let stored = lock(&log).belonging.as_ref().map(|belonging| belonging.cluster);
-            let initial = first_condition(state.disk(), options, stored, first_last);
+            let initial = first_condition(state.disk(), &settings, stored, first_last);
             let initial = initial.map_err(|error| StartError::Raft(error.to_string()))?;
             // Forwarded writes need a sender ID that is unique to this run. The store's tag is
             // random, and the replica ID distinguishes members with equal seeds.
@@ -101,7 +100,7 @@ impl Replica {
             let log_store = LogStore::new(log.clone(), jobs.clone());
             let network = Network::new(&settings, peers.clone(), &state, &log_store, &snapshots);
             let machine = StateMachine::new(state.clone(), jobs.clone(), snapshots.clone());
-            let (id, priority) = (settings.id, options.priority());
+            let (id, priority) = (settings.id, settings.priority());
             let term = lock(&log).vote.map_or(0, |vote| vote.leader_id.term);
             let consensus = Consensus::start(id, config, network.clone(), log_store, machine, term);
             let consensus = Runtime::scope(settings.seed, consensus).await;
@@ -110,7 +109,7 @@ impl Replica {
             let leader_contact = Arc::new(LeaderContact::starting_now());
             let participation = Arc::new(Participation::new(id));
             let repair =
-                Repair::new(id, options.self_repair, initial, &network, participation.clone());
+                Repair::new(id, settings.self_repair, initial, &network, participation.clone());
             let failover =
                 Failover::new(&settings, priority, &consensus, &network, &log, &leader_contact);
             let replica = Replica(Arc::new(Inner {
@@ -119,7 +118,6 @@ impl Replica {
                 placement: Placement::new(&settings, priority, &consensus, &network, &log),
                 incoming: Incoming::new(state.clone(), snapshots.blocking),
                 settings,
-                options,
                 started: Instant::now(),
                 blocking: snapshots.blocking,
                 consensus,
@@ -140,7 +138,7 @@ impl Replica {
                 changing: Default::default(),
                 warnings: Default::default(),
             }));
-            if !options.ignores_address {
+            if !replica.settings.ignores_address {
                 replica.check_address().await?;
             }
             replica.spawn_tasks(receivers);

@@ -22,7 +22,7 @@ impl Replica {
             && self.state.feature_level() >= LEVEL_6
             && !self.queues.last_time().is_some_and(is_recent);
         is_due.then(|| {
-            let time = self.options.fixed_time.unwrap_or_else(SystemTime::now);
+            let time = self.settings.fixed_time.unwrap_or_else(SystemTime::now);
             let time_ms =
                 time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis();
             let time = mvcc::Command::Time(time_ms as i64);

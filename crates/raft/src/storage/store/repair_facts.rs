@@ -12,19 +12,19 @@ use crate::planted::ShortcutBug;
 use crate::repair::cause::Cause;
 use crate::repair::condition::{Condition, InitialCondition, StoredDistrustReason};
 use crate::repair::reports::{Position, SelfRepair};
-use crate::replica::settings::Options;
+use crate::replica::settings::Settings;
 
 /// Determines whether a starting replica trusts its store, whose log ends at `first_last`. A new
 /// reason for distrust, such as a partly written ("torn") end of the store, is made durable.
 pub fn first_condition(
     disk: &Disk,
-    options: Options,
+    settings: &Settings,
     cluster: Option<ClusterId>,
     first_last: Option<Position>,
 ) -> Result<InitialCondition, StoreError> {
     let admission: Option<Position> = read_fact(&disk.view(), fact::ADMISSION)?;
     let heeds_tails =
-        options.self_repair == SelfRepair::On && !ShortcutBug::TrustsTornTail.is_planted();
+        settings.self_repair == SelfRepair::On && !ShortcutBug::TrustsTornTail.is_planted();
     let stored: Option<StoredDistrustReason> = read_fact(&disk.view(), fact::DOUBT)?;
     let is_torn = disk.log().was_torn() && disk.feature_level()? >= REPAIR_LEVEL;
     let has_admission = admission.is_some() && first_last >= admission;
@@ -37,7 +37,7 @@ pub fn first_condition(
         write_doubt(disk, next, None, None)?;
     }
     let doubt =
-        next.map(StoredDistrustReason::doubt).or(options.doubt.filter(|_| cluster.is_none()));
+        next.map(StoredDistrustReason::doubt).or(settings.doubt.filter(|_| cluster.is_none()));
     if heeds_tails {
         disk.log().guard_tail();
     }
@@ -106,7 +106,7 @@ mod tests {
             write_doubt(&disk, Some(StoredDistrustReason::Emptied), None, admission).unwrap();
             let repair = first_condition(
                 &disk,
-                Options { self_repair, ..Options::default() },
+                &Settings { self_repair, ..Settings::default() },
                 ClusterId::new(1),
                 last,
             );
