@@ -247,11 +247,13 @@ pub fn decode_path(text: &str) -> Result<String, ApiError> {
 }
 
 /// Parses the URL in a body, ignoring surrounding whitespace and a trailing slash.
-pub fn peer_url(body: &[u8]) -> Result<String, ApiError> {
+pub fn peer_url(context: &Context, body: &[u8]) -> Result<String, ApiError> {
     let text = String::from_utf8_lossy(body);
     let text = text.trim();
     let url: Result<HttpUrl, _> = text.strip_suffix('/').unwrap_or(text).parse();
-    url.map(|url| url.to_string()).map_err(|bad| ApiError::Malformed(format!("the body: {bad}")))
+    let url = if context.config.api.unix_peer_urls { url } else { url.and_then(HttpUrl::over_tcp) };
+    url.map(|url| peer::peer_url(context, &url.to_string()))
+        .map_err(|bad| ApiError::Malformed(format!("the body: {bad}")))
 }
 
 #[cfg(test)]

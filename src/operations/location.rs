@@ -62,7 +62,8 @@ impl FromStr for Location {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let Some(server) = text.strip_prefix(REDIS) else {
-            return text.parse().map(Location::Peer).map_err(|error| format!("{error}"));
+            let url = text.parse().and_then(HttpUrl::over_tcp);
+            return url.map(Location::Peer).map_err(|error| format!("{error}"));
         };
         let transient = server.strip_suffix(TRANSIENT);
         let server = transient.unwrap_or(server);

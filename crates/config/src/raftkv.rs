@@ -112,7 +112,10 @@ fn members(cluster: &str) -> Result<BTreeMap<ReplicaId, HttpUrl>, Problem> {
             Some((id, url)) => (parse_replica_id(id).map_err(bad)?, url),
             None => (position, text),
         };
-        let url = url.parse().map_err(|error: BadUrl| bad(error.to_string()))?;
+        let url = url
+            .parse()
+            .and_then(HttpUrl::over_tcp)
+            .map_err(|error: BadUrl| bad(error.to_string()))?;
         if members.insert(id, url).is_some() {
             return Err(bad(format!("member {id} is there twice; give each member its own id")));
         }

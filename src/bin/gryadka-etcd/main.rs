@@ -37,7 +37,6 @@ use config::etcd::{help, sources};
 use gryadka::node::{self, StartError};
 use gryadka::process;
 use identity::ReplicaId;
-use os::address::HttpUrl;
 
 use self::action::Action;
 use self::plan::Plan;
@@ -50,7 +49,6 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 fn main() {
     gryadka::process::end_on_panic();
 
-    HttpUrl::allow_unix();
     let (action, given) = read_arguments().unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
 
     let plan = || Plan::new(&given).unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));

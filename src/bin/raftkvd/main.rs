@@ -15,7 +15,7 @@ use config::{
 };
 use gryadka::node::preflight;
 use gryadka::process;
-use os::address::HttpUrl;
+use os::address::{BadUrl, HttpUrl};
 use structopt::StructOpt;
 
 #[global_allocator]
@@ -80,7 +80,7 @@ struct Arguments {
     join: bool,
     /// Delete this member's data, replace it in the cluster with a new member ID, and start as
     /// that member. URL is another member's client URL
-    #[structopt(long, value_name = "URL")]
+    #[structopt(long, value_name = "URL", parse(try_from_str = tcp_url))]
     rebuild: Option<HttpUrl>,
     /// After permanent quorum loss, create a single-member cluster from this member's data and
     /// exit. Then restart without this flag
@@ -223,6 +223,10 @@ fn dashboard_address(listen: &Listen, port: NonZeroU16) -> Result<SocketAddr, St
         true => Err(format!("--dashboard-port: this member uses {address}; use another port")),
         false => Ok(address),
     }
+}
+
+fn tcp_url(text: &str) -> Result<HttpUrl, BadUrl> {
+    text.parse().and_then(HttpUrl::over_tcp)
 }
 
 fn main() {

@@ -199,8 +199,9 @@ fn checked_urls(call: &Call, urls: &[String]) -> Result<Vec<String>> {
         return Err(Error::MemberBadUrls);
     }
     let checked = |url: &String| {
-        let url = peer_url(url.as_bytes()).ok().filter(|_| url.len() <= MAX_URL_BYTES);
-        Ok(peer::peer_url(call.context(), &url.ok_or(Error::MemberBadUrls)?))
+        let url =
+            peer_url(call.context(), url.as_bytes()).ok().filter(|_| url.len() <= MAX_URL_BYTES);
+        url.ok_or(Error::MemberBadUrls)
     };
     urls.iter().map(checked).collect()
 }

@@ -109,7 +109,9 @@ impl PostedNode {
     ) -> Result<(AcceptorId, Option<AcceptorAddress>), String> {
         let location = match (self.host, self.port, self.peer) {
             (None, None, None) => None,
-            (None, None, Some(url)) => Some(Location::Peer(url)),
+            (None, None, Some(url)) => {
+                Some(Location::Peer(url.over_tcp().map_err(|bad| bad.to_string())?))
+            }
             (Some(host), Some(port), None) => {
                 let address = RedisAddress::checked(&host, port)?;
                 Some(Location::Redis { address, is_transient: self.is_transient })

@@ -87,7 +87,7 @@ fn parse_address(state: &ClientState, request: &HttpRequest, body: &[u8]) -> Api
     cross_site::check_json(request.headers())?;
     let malformed = |error| ApiError::Malformed(format!("send {{\"peerURLs\":[URL]}}: {error}"));
     match &serde_json::from_slice::<Addresses>(body).map_err(malformed)?.peer_urls[..] {
-        [url] => Ok(peer::peer_url(state.context(), &peer_url(url.as_bytes())?)),
+        [url] => peer_url(state.context(), url.as_bytes()),
         _ => Err(ApiError::Malformed("a member has exactly one peer URL".into())),
     }
 }

@@ -60,7 +60,7 @@ pub async fn add(
     let id = member_id(name)?;
     let body = body::read(state.context(), payload, MAX_URL_BYTES).await?;
     write_options::check_unconditional(request)?;
-    let peer_url = peer::peer_url(state.context(), &peer_url(&body)?);
+    let peer_url = peer_url(state.context(), &body)?;
     change(MemberChange::Add { id, peer_url }, id, state).await
 }
 
@@ -190,7 +190,7 @@ mod tests {
             ("http://node-4.example:1/\n", "http://node-4.example:1"),
             ("http://[::1]:42379", "http://[::1]:42379"),
         ] {
-            assert_eq!(peer_url(body.as_bytes()).unwrap(), url);
+            assert_eq!(peer_url(&Default::default(), body.as_bytes()).unwrap(), url);
         }
         for body in [
             "",
@@ -204,9 +204,10 @@ mod tests {
             "http://me@127.0.0.1:42379",
             "http://:42379",
         ] {
-            let error = peer_url(body.as_bytes()).unwrap_err().to_string();
+            let error = peer_url(&Default::default(), body.as_bytes()).unwrap_err().to_string();
             assert!(error.contains("is not http://HOST:PORT"), "{body}: {error}");
         }
-        assert!(peer_url(b"http://\xff:1").is_err());
+        assert!(peer_url(&Default::default(), b"http://\xff:1").is_err());
+        assert!(peer_url(&Default::default(), b"unix://localhost:1").is_err());
     }
 }

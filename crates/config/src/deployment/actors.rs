@@ -1,7 +1,7 @@
 //! The actors that a deployment file may list. The Raft replica's are in `raft.rs`.
 
 use std::collections::BTreeMap;
-use std::num::NonZeroU32;
+use std::num::{NonZeroU32, NonZeroU64};
 use std::str::FromStr;
 
 use caspaxos::{AcceptorId, Configuration, Epoch, ProposerId};

@@ -125,6 +125,7 @@ fn api(given: &RawSettings, notes: &mut Vec<Note>) -> Result<ApiConfig, String> 
         etcd_probes: true,
         etcd_snapshots: true,
         long_member_ids: true,
+        unix_peer_urls: true,
         awaits_joining: true,
         first_index: 1,
         root_password_file: given.path("root-password-file"),

@@ -18,6 +18,8 @@ pub struct ApiConfig {
     pub etcd_snapshots: bool,
     /// Whether new members get random 64-bit IDs, shown in hexadecimal, and not the lowest free ID.
     pub long_member_ids: bool,
+    /// Whether a member may be added with a peer URL of etcd's scheme `unix` or `unixs`.
+    pub unix_peer_urls: bool,
     /// Whether gRPC calls are rejected until the member has caught up with a leader once.
     pub awaits_joining: bool,
     /// The index of a cluster that has never been written to.
@@ -67,6 +69,7 @@ impl Default for ApiConfig {
             etcd_probes: false,
             etcd_snapshots: false,
             long_member_ids: false,
+            unix_peer_urls: false,
             awaits_joining: false,
             first_index: 0,
             quota_bytes: None,

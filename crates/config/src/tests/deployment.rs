@@ -46,6 +46,20 @@ pub(super) fn check_messages(base: &str, table: &[(&[Edit], &str)]) {
 }
 
 #[test]
+fn no_url_names_a_unix_socket() {
+    let url = "unix://localhost:1";
+    for (pointer, value, path) in [
+        ("/peers/p2", json!(url), "peers.p2"),
+        ("/clients", json!({ "p2": url }), "clients.p2"),
+        ("/actors/load/endpoints/p1", json!(url), "actors.load.endpoints.p1"),
+        ("/chaos_nodes", json!([{ "name": "p1", "admin": url }]), "chaos_nodes[0].admin"),
+    ] {
+        let expected = format!("{path}: {url:?} is not http://HOST:PORT…");
+        check_messages(GOOD, &[(&[(pointer, Some(value))], &expected)]);
+    }
+}
+
+#[test]
 fn a_good_file_says_what_it_says() {
     let node = good(GOOD);
     assert_eq!((node.cluster.as_str(), node.node.as_str()), ("demo", "p1"));

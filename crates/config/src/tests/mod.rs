@@ -9,6 +9,7 @@ mod raftkv;
 mod redis_listener;
 mod security;
 mod threads;
+mod variables;
 
 use serde_json::Value;
 

@@ -3,7 +3,6 @@
 use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Serialize};
 
@@ -14,13 +13,11 @@ use super::Address;
 #[serde(try_from = "String", into = "String")]
 pub struct HttpUrl {
     is_tls: bool,
-    /// Whether `HOST:PORT` names a Unix socket in the working directory ([`HttpUrl::allow_unix`]).
+    /// Whether `HOST:PORT` names a Unix socket in the working directory (etcd's `unix://`).
     is_unix: bool,
     host: String,
     port: u16,
 }
-
-static ALLOWS_UNIX: AtomicBool = AtomicBool::new(false);
 
 /// The error for a string that is not an [`HttpUrl`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -40,7 +37,7 @@ fn parse_url(text: &str) -> Option<HttpUrl> {
     let (is_tls, is_unix) = match scheme.as_str() {
         "http" => (false, false),
         "https" => (true, false),
-        "unix" | "unixs" if ALLOWS_UNIX.load(Ordering::Relaxed) => (scheme == "unixs", true),
+        "unix" | "unixs" => (scheme == "unixs", true),
         _ => return None,
     };
     (port != 0 && check_host(&host).is_ok()).then_some(HttpUrl { is_tls, is_unix, host, port })
@@ -51,9 +48,9 @@ impl HttpUrl {
         HttpUrl { is_tls, is_unix: false, host, port }
     }
 
-    /// From now on, this process also accepts etcd's schemes `unix` and `unixs`.
-    pub fn allow_unix() {
-        ALLOWS_UNIX.store(true, Ordering::Relaxed);
+    /// Rejects etcd's schemes `unix` and `unixs`, which only `gryadka-etcd` takes from its users.
+    pub fn over_tcp(self) -> Result<HttpUrl, BadUrl> {
+        if self.is_unix { Err(BadUrl(self.into())) } else { Ok(self) }
     }
 
     /// The name or address of its host.

@@ -10,7 +10,7 @@ use std::num::NonZeroU32;
 use caspaxos::{Configuration, MAX_ACCEPTORS, UnsafeConfiguration};
 use os::address::HttpUrl;
 
-use super::actors::{AcceptorLocation, AcceptorRef, LoadActor, ProposerActor, QuorumSizes};
+use super::actors::{AcceptorLocation, AcceptorRef, Actors, LoadActor, ProposerActor, QuorumSizes};
 use super::{Deployment, Serving, names};
 use crate::error::{Problem, listed};
 
@@ -20,6 +20,7 @@ impl Deployment {
     pub(crate) fn check(&self) -> Result<(), Problem> {
         self.check_actors()?;
         self.check_serves()?;
+        self.check_schemes()?;
         self.check_listeners()?;
         self.check_exposed()?;
         self.check_peers()?;
@@ -137,6 +138,25 @@ impl Deployment {
             return Err(Problem::at(path, message));
         }
         Ok(())
+    }
+
+    /// Checks that no URL names a Unix socket.
+    fn check_schemes(&self) -> Result<(), Problem> {
+        let Actors { raft, load, .. } = &self.actors;
+        let mut urls = Vec::new();
+        let endpoints = load.as_ref().map(|it| ("actors.load.endpoints", &it.endpoints));
+        for (path, map) in
+            [("peers", &self.peers), ("clients", &self.clients)].into_iter().chain(endpoints)
+        {
+            urls.extend(map.iter().map(|(name, url)| (format!("{path}.{name}"), url)));
+        }
+        let members = raft.iter().flat_map(|it| &it.members);
+        urls.extend(members.map(|(id, url)| (format!("actors.raft.members.{id}"), url)));
+        let admins = self.chaos_nodes.iter().enumerate();
+        urls.extend(admins.map(|(at, it)| (format!("chaos_nodes[{at}].admin"), &it.admin)));
+        urls.into_iter().try_for_each(|(path, url)| {
+            url.clone().over_tcp().map(drop).map_err(|bad| Problem::at(path, bad.to_string()))
+        })
     }
 
     /// Checks that an https URL comes with a CA to trust.
