@@ -264,7 +264,8 @@ fn other_requests_keep_their_bytes_and_only_a_repair_is_a_log_command() {
 
 #[test]
 fn an_envelope_that_cannot_be_opened_survives_its_batch() {
-    for content in [vec![6], vec![99, 1, 2], vec![0, 9, 1], Vec::new(), vec![0; (256 << 10) + 1]] {
+    for content in [vec![6_u8], vec![99, 1, 2], vec![0, 9, 1], Vec::new(), vec![0; (256 << 10) + 1]]
+    {
         let sealed = postcard::to_stdvec(&content).unwrap();
         let request = PeerRequest::Unknown(postcard::from_bytes(&sealed).unwrap());
         assert_encodes(request, &[&[13], &sealed[..]].concat(), false);
