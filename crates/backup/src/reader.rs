@@ -11,7 +11,6 @@ use crate::item::Format;
 use crate::trailer::Check;
 
 const NEWEST_FORMAT: u32 = Format::WithAuth as u32;
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Why a backup cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -169,9 +168,9 @@ impl<R: BufRead> Reader<R> {
     fn line(&mut self) -> Result<Vec<u8>, BackupError> {
         loop {
             let mut line = self.any_line()?;
-            // Editors may add a byte order mark, which ends up mid-file if files are joined.
-            if self.seen.is_some() && line.starts_with(BYTE_ORDER_MARK) {
-                line.drain(..BYTE_ORDER_MARK.len());
+            // Plain lines may come from several files that were joined.
+            if self.seen.is_some() {
+                line = os::text::without_mark(&String::from_utf8_lossy(&line)).into();
             }
             if line.is_empty() || !line.trim_ascii().is_empty() {
                 return Ok(line);
@@ -190,7 +189,10 @@ impl<R: BufRead> Reader<R> {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 Err(BackupError::CutOff(self.line - 1))
             }
-            // An error that does not come from the OS comes from decompression.
+            Err(error) if self.seen.is_some() && error.kind() == io::ErrorKind::InvalidData => {
+                Err(BackupError::BadLine { line: self.line, why: error.to_string() })
+            }
+            // Any other error that does not come from the OS comes from decompression.
             Err(error) if error.raw_os_error().is_none() => Err(self.damaged()),
             Err(error) => Err(error.into()),
         }

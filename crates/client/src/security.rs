@@ -59,7 +59,7 @@ struct Prepared {
 impl From<Security> for Prepared {
     fn from(Security { tls, token }: Security) -> Self {
         // A token read from a file may have a line end or a byte order mark.
-        let token = token.map(|token| token.trim_start_matches('\u{feff}').trim().to_owned());
+        let token = token.map(|token| os::text::without_mark(&token).trim().to_owned());
         let token = token.filter(|token| !token.is_empty());
         Prepared { tls: tls.as_ref().map(Tls::client), source: tls, token }
     }

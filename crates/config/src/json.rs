@@ -13,7 +13,7 @@ use super::error::Problem;
 
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
-/// Reads a whole file, unless it is unreasonably large.
+/// Reads a whole file as UTF-8, unless it is unreasonably large.
 pub(super) fn read(file: &Path) -> Result<Vec<u8>, Problem> {
     let unreadable = |error: std::io::Error| {
         Problem::at("", format!("cannot be read: {error}; check the path and its permissions"))
@@ -24,27 +24,13 @@ pub(super) fn read(file: &Path) -> Result<Vec<u8>, Problem> {
     if text.len() as u64 > MAX_FILE_BYTES {
         return Err(Problem::at("", "is larger than 1 MiB; a configuration file is smaller"));
     }
-    Ok(text)
-}
-
-/// The marks that editors may prepend, and that JSON forbids (RFC 8259, section 8.1).
-const BYTE_ORDER_MARKS: [(&[u8], &str); 3] =
-    [(b"\xef\xbb\xbf", "UTF-8"), (b"\xff\xfe", "UTF-16"), (b"\xfe\xff", "UTF-16")];
-
-/// Returns an error message if the text begins with a byte order mark.
-pub fn wrong_beginning(text: &[u8]) -> Option<String> {
-    let mark = BYTE_ORDER_MARKS.iter().find(|(mark, _)| text.starts_with(mark));
-    mark.map(|(_, encoding)| {
-        format!("begins with a byte order mark of {encoding}; save it as UTF-8 without one")
-    })
+    let text = os::text::decode(&text).map_err(|error| Problem::at("", error.to_string()))?;
+    Ok(text.as_bytes().into())
 }
 
 /// The first validation pass: the document is JSON, and no object has a duplicate key (serde's maps
 /// would silently keep the last). Returns the top-level keys, which are empty for a non-object.
 pub(super) fn top_level_keys(text: &[u8]) -> Result<BTreeSet<String>, Problem> {
-    if let Some(why) = wrong_beginning(text) {
-        return Err(Problem::at("", why));
-    }
     parse::<OuterKeys>(text).map(|keys| keys.0)
 }
 
@@ -168,7 +154,6 @@ mod tests {
             ("{\n  \"a\" 1\n}", "line 2, column 7: not JSON: expected `:`"),
             ("", "line 1, column 0: not JSON: EOF while parsing a value"),
             ("{} x", "line 1, column 4: not JSON: trailing characters"),
-            ("\u{feff}{}", "begins with a byte order mark of UTF-8; save it as UTF-8 without one"),
         ] {
             assert_eq!(shape_error(text), expected, "{text:?}");
         }

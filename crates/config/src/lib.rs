@@ -61,7 +61,6 @@ pub use deployment::reported_version::ReportedVersion;
 pub use deployment::threads::Threads;
 pub use deployment::{ChaosNode, Deployment, Serving, TlsFiles};
 pub use error::{ConfigError, EXIT_BAD_CONFIG};
-pub use json::wrong_beginning;
 pub use load::ConfigFile;
 pub use node::api::ApiConfig;
 pub use node::listeners::{Endpoint, HostNames, Listeners, Serves, is_loopback};

@@ -108,7 +108,6 @@ impl Users {
     }
 
     fn read(text: &[u8]) -> Result<Users, Problem> {
-        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
         json::top_level_keys(text)?;
         let users: Users = json::parse(text)?;
         users.sense()?;

@@ -22,8 +22,7 @@ fn read(file: &Path) -> Result<History, Box<dyn Error>> {
     {
         return Err("the file is larger than 1 GiB; split it by key".into());
     }
-    let text = String::from_utf8(bytes).map_err(|error| format!("{error}; save it as UTF-8"))?;
-    let history = jepsen::read(&text)?;
+    let history = jepsen::read(&os::text::decode(&bytes)?)?;
     if !history.operations().iter().any(|it| matches!(it.end, End::Returned { .. })) {
         return Err("nothing to check: no operation completed with :ok".into());
     }

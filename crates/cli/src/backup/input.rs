@@ -1,7 +1,7 @@
 //! Reads backups from files and pipes.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, Write};
+use std::io::{self, BufRead, Read, Seek};
 use std::path::{Path, PathBuf};
 
 use backup::etcd::is_snapshot;
@@ -14,7 +14,7 @@ use crate::output::spinner;
 use crate::v3_data::selection::Selection;
 use crate::v3_data::sorter::Sorter;
 use crate::v3_data::spool::explain;
-const UTF8_MARK: &[u8] = "\u{feff}".as_bytes();
+
 /// The highest v2 index and v3 revision that a backup's source is known to have reached, even
 /// after the backup was taken.
 #[derive(Clone, Copy, Default)]
@@ -43,12 +43,8 @@ impl Input {
         };
         let convert = |mut file: File| {
             file.rewind()?;
-            let start = start_of(&file)?;
-            match utf16_order(&start) {
-                Some(order) if are_lines => from_utf16(file, order),
-                _ if !are_lines && is_snapshot(&start) => to_backup(&file, "etcd"),
-                _ => Ok(file),
-            }
+            let is_etcds = !are_lines && is_snapshot(&start_of(&file)?);
+            if is_etcds { to_backup(&file, "etcd") } else { Ok(file) }
         };
         let file = open().and_then(convert).map_err(|error| bad(path, error.into()))?;
         Ok(Input { name: path.into(), file, are_lines })
@@ -58,7 +54,10 @@ impl Input {
     pub(crate) fn entries(&mut self) -> Result<Entries<'_>, ControlError> {
         let begin = || {
             let lines = decompressed(&self.file)?;
-            if self.are_lines { Ok(Reader::of_lines(lines)) } else { Reader::begin(lines) }
+            match self.are_lines {
+                true => Ok(Reader::of_lines(Box::new(os::text::reader(lines)) as _)),
+                false => Reader::begin(lines),
+            }
         };
         Ok(Entries { name: &self.name, reader: begin().map_err(|error| bad(&self.name, error))? })
     }
@@ -127,43 +126,11 @@ fn start_of(input: impl Read) -> io::Result<Vec<u8>> {
     input.take(20).read_to_end(&mut start).map(|_| start)
 }
 
-/// Returns the decoder of code units if the text starts with a UTF-16 byte order mark.
-fn utf16_order(start: &[u8]) -> Option<fn([u8; 2]) -> u16> {
-    match start {
-        [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
-        _ => None,
-    }
-}
-
-/// Converts UTF-16, which Windows PowerShell's `>` writes, into a temporary UTF-8 file.
-fn from_utf16(mut file: File, order: fn([u8; 2]) -> u16) -> io::Result<File> {
-    file.rewind()?;
-    let (mut left_bytes, mut failure) = (file.metadata()?.len(), None);
-    let (mut input, mut output) = (BufReader::new(file), BufWriter::new(tempfile::tempfile()?));
-    let units = std::iter::from_fn(|| {
-        left_bytes = left_bytes.checked_sub(2)?;
-        let mut unit = [0; 2];
-        failure = input.read_exact(&mut unit).err();
-        failure.is_none().then(|| order(unit))
-    });
-    let invalid = || io::Error::other("it is not valid UTF-16; save it as UTF-8");
-    for character in char::decode_utf16(units) {
-        write!(output, "{}", character.map_err(|_| invalid())?)?;
-    }
-    match failure {
-        Some(error) => Err(error),
-        None if left_bytes > 0 => Err(invalid()),
-        None => Ok(output.into_inner()?),
-    }
-}
-
 fn spool(mut pipe: impl Read) -> io::Result<File> {
     let start = start_of(&mut pipe)?;
     // Check the first bytes before copying, so that input like /dev/zero cannot fill the disk.
-    let is_start = |byte: &u8| byte.is_ascii_whitespace() || [b'{', ZSTD_MAGIC[0]].contains(byte);
-    let has_mark = start.starts_with(UTF8_MARK) || utf16_order(&start).is_some();
-    if !start.first().is_none_or(is_start) && !has_mark && !is_snapshot(&start) {
+    let is_start = |it: char| it.is_ascii_whitespace() || ['{', ZSTD_MAGIC[0].into()].contains(&it);
+    if !os::text::decode_lossy(&start).chars().next().is_none_or(is_start) && !is_snapshot(&start) {
         return Err(io::Error::other("it is neither JSON nor Zstandard, nor an etcd snapshot"));
     }
     let mut pipe = start.chain(pipe);

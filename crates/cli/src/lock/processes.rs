@@ -7,12 +7,8 @@ use std::os::unix::process::CommandExt;
 use std::{fs, process};
 
 use nix::sys::signal::Signal as NamedSignal;
+use procfs::process::{Process, Stat, all_processes};
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, set_child_subreaper, wait};
-
-/// Fields of `/proc/PID/stat`, counted from the one after the name.
-const PARENT: usize = 1;
-const GROUP: usize = 2;
-const FOREGROUND_GROUP: usize = 5;
 
 /// How a process ends.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -49,7 +45,7 @@ pub fn path_of(pipe: &PipeReader) -> String {
 
 /// Whether Ctrl-C on a terminal reaches this process.
 pub fn is_in_foreground() -> bool {
-    stat("self", GROUP).is_some_and(|group| stat("self", FOREGROUND_GROUP) == Some(group))
+    own_stat().is_some_and(|stat| stat.pgrp == stat.tpgid)
 }
 
 /// Makes this process the parent of orphaned descendants, so that none escapes by daemonizing.
@@ -63,13 +59,8 @@ pub fn adopt_orphans() -> io::Result<()> {
 /// Signals all descendants, parents first.
 pub fn signal_descendants(signal: Signal) {
     let mut children: HashMap<i32, Vec<Pid>> = HashMap::new();
-    for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
-        let name = entry.file_name().to_string_lossy().into_owned();
-        if let Some(pid) = name.parse().ok().and_then(Pid::from_raw)
-            && let Some(parent) = stat(&name, PARENT)
-        {
-            children.entry(parent).or_default().push(pid);
-        }
+    for stat in all_processes().into_iter().flatten().flat_map(|process| process?.stat()) {
+        children.entry(stat.ppid).or_default().extend(Pid::from_raw(stat.pid));
     }
     let mut parents = vec![getpid()];
     while let Some(parent) = parents.pop() {
@@ -95,8 +86,6 @@ pub fn reap(mut exited: impl FnMut(Pid, Exit)) -> bool {
     }
 }
 
-fn stat(pid: &str, field: usize) -> Option<i32> {
-    let line = fs::read(format!("/proc/{pid}/stat")).ok()?;
-    // Split at the last parenthesis, because the process name may contain any bytes.
-    String::from_utf8_lossy(&line).rsplit_once(") ")?.1.split(' ').nth(field)?.parse().ok()
+pub fn own_stat() -> Option<Stat> {
+    Process::myself().and_then(|process| process.stat()).ok()
 }

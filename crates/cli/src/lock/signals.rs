@@ -5,7 +5,7 @@
 
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
-use std::{fs, io, process};
+use std::{io, process};
 
 use nix::sys::signal::{SigSet, Signal, raise};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
@@ -13,7 +13,7 @@ use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use tokio::net::unix::pipe;
 use tokio::signal::unix::{self, SignalKind};
 
-use super::processes::{Exit, is_in_foreground, this_program};
+use super::processes::{Exit, is_in_foreground, own_stat, this_program};
 
 /// The `argv[0]` that makes the binary die of SIGINT.
 pub const INTERRUPTED: &str = "gryadka-interrupted";
@@ -30,9 +30,7 @@ const FORWARDED: [Signal; 7] = [
 
 /// Whether a signal is forwarded. Ignored signals are not, so `nohup` applies to the command too.
 pub fn is_forwarded(signal: Signal) -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let ignored = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);
+    let ignored = own_stat().map_or(0, |stat| stat.sigignore);
     FORWARDED.contains(&signal) && ignored & (1 << (signal as i32 - 1)) == 0
 }
 

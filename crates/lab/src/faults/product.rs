@@ -71,9 +71,10 @@ impl Product {
     /// Reads a product's JSON file.
     pub fn read(path: &Path) -> Result<Product, LabError> {
         let failed = |why: String| LabError::File { path: path.to_path_buf(), why };
-        let text = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
+        let bytes = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
+        let text = os::text::decode(&bytes).map_err(|error| failed(error.to_string()))?;
         let product: Product =
-            serde_json::from_slice(&text).map_err(|error| failed(error.to_string()))?;
+            serde_json::from_str(&text).map_err(|error| failed(error.to_string()))?;
         let is_name = |it: char| it.is_ascii_alphanumeric() || it == '-' || it == '.';
         match !product.name.is_empty() && product.name.chars().all(is_name) {
             true => Ok(product),

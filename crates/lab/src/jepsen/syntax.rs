@@ -16,7 +16,6 @@ pub(super) fn for_each_event(
     text: &str,
     mut take: impl FnMut(&Edn<'_>) -> Result<(), HistoryError>,
 ) -> Result<(), HistoryError> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let mut take_all = |form: &Edn<'_>| match form {
         Edn::Vector(events) | Edn::List(events) => events.iter().try_for_each(&mut take),
         event => take(event),

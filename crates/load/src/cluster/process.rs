@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+
 use super::ClusterError;
 
 /// A restartable child process with a log file. Dropping it kills its whole process group.
@@ -63,10 +65,20 @@ impl Process {
         self.child.is_some() && self.ended().is_none()
     }
 
-    /// Sends the process a signal by name, such as `TERM`.
+    /// Sends the process a signal by name, such as `TERM`, unless the process is gone.
     pub fn signal(&self, name: &str) {
-        if let Some(id) = self.id() {
-            send(name, &id.to_string());
+        let signal = match name {
+            "CONT" => Signal::CONT,
+            "HUP" => Signal::HUP,
+            "INT" => Signal::INT,
+            "KILL" => Signal::KILL,
+            "STOP" => Signal::STOP,
+            "TERM" => Signal::TERM,
+            "USR1" => Signal::USR1,
+            _ => panic!("SIG{name} is not supported"),
+        };
+        if let Some(child) = &self.child {
+            let _ = kill_process(Pid::from_child(child), signal);
         }
     }
 
@@ -80,7 +92,7 @@ impl Process {
         if let Some(mut child) = self.child.take() {
             // Ignore errors, which mean that the process is already gone.
             let _ = child.kill();
-            send("KILL", &format!("-{}", child.id()));
+            let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
             let _ = child.wait();
         }
     }
@@ -104,34 +116,19 @@ impl Process {
 
     /// The resident memory in bytes; 0 if the process is not running.
     pub fn memory_bytes(&self) -> u64 {
-        let status = self.read("status").unwrap_or_default();
-        let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-        let kib = resident.and_then(|it| it.split_whitespace().next()?.parse::<u64>().ok());
-        kib.unwrap_or(0) * 1024
+        let pages = self.procfs().and_then(|it| it.statm().ok()).map_or(0, |it| it.resident);
+        pages * procfs::page_size()
     }
 
     /// The user and system CPU time since the process was started.
     pub fn processor_time(&self) -> Duration {
-        let Some(stat) = self.read("stat") else { return Duration::ZERO };
-        // utime and stime are fields 14 and 15, in hundredths of a second. They follow the name,
-        // which may contain any character.
-        let rest = stat.rsplit(')').next().unwrap_or_default();
-        let ticks = rest.split_whitespace().skip(11).take(2).map(|it| it.parse().unwrap_or(0));
-        Duration::from_millis(10 * ticks.sum::<u64>())
+        let ticks = self.procfs().and_then(|it| it.stat().ok()).map_or(0, |it| it.utime + it.stime);
+        Duration::from_millis(1000 * ticks / procfs::ticks_per_second())
     }
 
-    fn read(&self, file: &str) -> Option<String> {
-        fs::read_to_string(format!("/proc/{}/{file}", self.id()?)).ok()
-    }
-}
-
-/// Signals a process, or a group if `target` starts with `-`, and ignores a missing target. It
-/// uses a shell, because the standard library cannot send arbitrary signals.
-fn send(signal: &str, target: &str) {
-    let mut kill = Command::new("/bin/sh");
-    kill.args(["-c", r#"kill -"$0" "$1""#, signal, target]).stderr(Stdio::null());
-    if let Err(error) = kill.status() {
-        log::error!("{target} gets no SIG{signal}: sh: {error}");
+    /// What the kernel reports about the process, if it is running.
+    pub fn procfs(&self) -> Option<procfs::process::Process> {
+        procfs::process::Process::new(self.id()? as i32).ok()
     }
 }
 

@@ -61,8 +61,10 @@ pub(crate) fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsErro
 
 /// Reads a file without its indentation and byte order marks, which would hide a certificate.
 fn read(path: &Path) -> Result<String, TlsError> {
-    let text = String::from_utf8_lossy(&read_bytes(path)?).replace('\u{feff}', "");
-    Ok(text.lines().flat_map(|line| [line.trim(), "\n"]).collect())
+    let bytes = read_bytes(path)?;
+    // Text between the blocks may have any encoding, and a bundle is made of several files.
+    let text = os::text::decode_lossy(&bytes);
+    Ok(text.lines().flat_map(|line| [os::text::without_mark(line.trim()).trim(), "\n"]).collect())
 }
 
 fn read_bytes(path: &Path) -> Result<Vec<u8>, TlsError> {

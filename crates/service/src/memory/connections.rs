@@ -5,7 +5,7 @@
 //! still about to run out of memory, that client's heaviest connections are closed.
 
 use std::collections::{BinaryHeap, HashMap};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
 use os::lock;
 
@@ -161,25 +161,13 @@ fn heaviest(open: Vec<(Holder, u64)>, mut excess_bytes: u64) -> Vec<u64> {
 
 /// The unsent and the unread bytes of each TCP socket, by its remote address. See proc_net(5).
 fn socket_queues() -> HashMap<SocketAddr, (u64, u64)> {
-    let tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"].map(std::fs::read_to_string);
-    tables.iter().flatten().flat_map(|table| table.lines()).filter_map(socket_queue).collect()
-}
-
-fn socket_queue(line: &str) -> Option<(SocketAddr, (u64, u64))> {
-    let mut fields = line.split_whitespace();
-    let (address, port) = fields.nth(2)?.split_once(':')?;
-    let (unsent, unread) = fields.nth(1)?.split_once(':')?;
-    let hex = |digits| u32::from_str_radix(digits, 16).ok();
-    // An address is printed as words in the machine's byte order.
-    let mut octets = Vec::new();
-    for start in (0..address.len()).step_by(8) {
-        octets.extend(hex(address.get(start..start + 8)?)?.to_ne_bytes());
-    }
-    let address = match <[u8; 4]>::try_from(octets) {
-        Ok(octets) => IpAddr::from(octets),
-        Err(octets) => IpAddr::from(<[u8; 16]>::try_from(octets).ok()?).to_canonical(),
-    };
-    Some(((address, hex(port)? as u16).into(), (hex(unsent)?.into(), hex(unread)?.into())))
+    let Ok(process) = procfs::process::Process::myself() else { return HashMap::new() };
+    let sockets = [process.tcp(), process.tcp6()].into_iter().flatten().flatten();
+    let queues = sockets.map(|socket| {
+        let (ip, port) = (socket.remote_address.ip(), socket.remote_address.port());
+        ((ip.to_canonical(), port).into(), (socket.tx_queue.into(), socket.rx_queue.into()))
+    });
+    queues.collect()
 }
 
 #[cfg(test)]
@@ -277,10 +265,5 @@ mod tests {
         socket.peek(&mut [0]).unwrap();
         // The table can omit a socket while others come and go.
         assert!((0..100).any(|_| socket_queues().get(&peer) == Some(&(0, 1000))));
-
-        let word = |octets| format!("{:08X}", u32::from_ne_bytes(octets));
-        let mapped = [[0; 4], [0; 4], [0, 0, 255, 255], [10, 0, 0, 1]].map(word).concat();
-        let line = format!("  4: {mapped}:094B {mapped}:C000 01 00000100:00000002 00:00000000");
-        assert_eq!(socket_queue(&line), Some((([10, 0, 0, 1], 0xC000).into(), (256, 2))));
     }
 }

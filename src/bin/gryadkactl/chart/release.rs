@@ -107,7 +107,9 @@ impl Release {
 
     /// Reads a password from the Secret, without a byte order mark or line ends.
     pub fn password(&self, key: &str) -> Result<String> {
-        match secret_text(&self.verbatim_password(key)) {
+        let path = self.passwords().join(key);
+        let bytes = fs::read(&path).unwrap_or_default();
+        match secret_text(&os::text::decode(&bytes).map_err(failed(&path))?) {
             "" => Err(format!("the Secret in auth.existingSecret has no key {key}")),
             password => Ok(password.into()),
         }
@@ -115,7 +117,8 @@ impl Release {
 
     /// The password as releases up to 0.6.0 set it, with any byte order mark or carriage return.
     pub fn verbatim_password(&self, key: &str) -> String {
-        let text = fs::read_to_string(self.passwords().join(key)).unwrap_or_default();
+        let text = fs::read_to_string(self.passwords().join(key));
+        let text = text.or_else(|_| self.password(key)).unwrap_or_default();
         text.trim_end_matches('\n').into()
     }
 

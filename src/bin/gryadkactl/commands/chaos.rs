@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use cli::{ControlError, explain_login, say};
 use client::OperatorError;
-use config::{ChaosNode, Cluster, wrong_beginning};
+use config::{ChaosNode, Cluster};
 use gryadka::operations::chaos::{self, ChaosControl};
 use gryadka::process::input_path;
 use structopt::StructOpt;
@@ -196,8 +196,5 @@ fn read(file: &Path) -> Result<String, ControlError> {
     if text.len() as u64 > MAX_FILE_BYTES {
         return Err(wrong("is larger than the limit of 1 MiB".into()));
     }
-    match wrong_beginning(&text) {
-        Some(why) => Err(wrong(why)),
-        None => String::from_utf8(text).map_err(|_| wrong("is not UTF-8".into())),
-    }
+    os::text::decode(&text).map(String::from).map_err(|error| wrong(error.to_string()))
 }

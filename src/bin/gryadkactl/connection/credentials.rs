@@ -177,7 +177,7 @@ impl Credentials {
         let is_name = self.user.is_some()
             && self.password.as_ref().is_some_and(|it| !user.ends_with(&format!(":{it}")));
         let count = if is_name { 1 } else { 2 };
-        let mut parts = user.trim_start_matches('\u{feff}').splitn(count, ':');
+        let mut parts = os::text::without_mark(&user).splitn(count, ':');
         let name = parts.next().unwrap_or_default();
         let password = self.password.clone().or_else(|| parts.next().map(str::to_owned));
         let password = match password.or_else(|| etcdctls("ETCDCTL_PASSWORD")) {

@@ -69,7 +69,7 @@ async fn too_high_a_request_limit_is_lowered_and_errors_name_the_real_one() {
 fn a_member_is_ready_only_once_its_password_file_is_usable_which_may_come_from_windows() {
     let site = Site::new();
     let file = site.dir.path().join("password");
-    fs::write(&file, b"\xff\xfea\0").unwrap();
+    fs::write(&file, b"caf\xe9").unwrap();
     let member = site.start(1, PROTECTED);
     wait_for_log(&member, "save it as UTF-8");
     wait_until("it has joined", || {

@@ -73,6 +73,11 @@ fn lines_are_read_as_people_save_them() {
             gryadkactl get a; gryadkactl v3 get b; gryadkactl del a; gryadkactl v3 del b";
         assert_eq!(run(&cluster, line, 0).0, "2 keys written\nя\n2\nOK\nOK\n");
     }
+    // Half of a surrogate pair must not become a replacement character.
+    let broken = utf16.chunks(2).flat_map(|unit| if unit == b"2\0" { b"\0\xd8" } else { unit });
+    fs::write(cluster.dir.path().join("lines"), Vec::from_iter(broken.copied())).unwrap();
+    let error = run(&cluster, "gryadkactl restore --lines lines", 2).1;
+    assert!(error.contains("line 3: the text is not valid UTF-16LE"), "{error}");
     let misspelled = r#"echo '{"key":"a","value":"on","TTL":600}' | gryadkactl restore --lines -"#;
     assert!(run(&cluster, misspelled, 2).1.contains("line 1: unknown field `TTL`"));
     run(&cluster, "gryadkactl get a", 3);

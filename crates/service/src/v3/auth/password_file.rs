@@ -8,7 +8,11 @@ use std::path::Path;
 const MAX_FILE_BYTES: u64 = 4096;
 
 /// The contents of `--root-password-file`.
-pub struct PasswordFile(String);
+pub struct PasswordFile {
+    text: String,
+    /// The text with its byte order mark, if it is UTF-8.
+    verbatim: Option<String>,
+}
 
 impl PasswordFile {
     pub(crate) fn read(path: &Path) -> Result<PasswordFile, String> {
@@ -20,21 +24,19 @@ impl PasswordFile {
         if bytes.len() as u64 > MAX_FILE_BYTES {
             return Err(format!("{name} is too large; it must hold only the password"));
         }
-        match String::from_utf8(bytes).map(PasswordFile) {
-            Ok(file) if file.password().is_empty() => Err(format!("{name} is empty")),
-            Ok(file) => Ok(file),
-            Err(_) => Err(format!("{name} has another encoding than UTF-8; save it as UTF-8")),
-        }
+        let text = os::text::decode(&bytes).map_err(|error| format!("{name}: {error}"))?.into();
+        let file = PasswordFile { text, verbatim: String::from_utf8(bytes).ok() };
+        if file.password().is_empty() { Err(format!("{name} is empty")) } else { Ok(file) }
     }
 
     /// The password, without a byte order mark or line ends.
     pub fn password(&self) -> &str {
-        config::secret_text(&self.0)
+        config::secret_text(&self.text)
     }
 
     /// Returns the password in two forms: cleaned, and as release 0.6.0 read it, with any carriage
     /// return and byte order mark left in.
     pub fn readings(&self) -> [&str; 2] {
-        [self.password(), self.0.trim_end_matches('\n')]
+        [self.password(), self.verbatim.as_ref().unwrap_or(&self.text).trim_end_matches('\n')]
     }
 }
