@@ -297,9 +297,10 @@ async fn respond(
         requires_leader: route.requires_leader,
         deadline: route.deadline,
     };
+    let (node, shape) = (&client.server.context, route.endpoint.method.shape);
     let turn = tokio::select! {
         biased;
-        turn = client.turns.take(&client.server.context, route.endpoint.method.shape, route.deadline) => turn,
+        turn = client.turns.take(node, shape, route.deadline) => turn,
         reset = poll_fn(|context| response.poll_reset(context)) => return Err(reset?.into()),
     };
     let _turn = match turn {
@@ -318,11 +319,11 @@ async fn respond(
             reset = poll_fn(|context| response.poll_reset(context)) => return Err(reset?.into()),
         }
     };
-    if let Some(inbox) = inbox.filter(|_| route.endpoint.method.shape == Shape::Unary) {
+    if let Some(inbox) = inbox.filter(|_| shape == Shape::Unary) {
         inbox.release_message();
     }
     match result {
-        Ok(reply) => send_reply(&client.server.context, response, reply, &client.unsent).await,
+        Ok(reply) => send_reply(node, response, reply, &client.unsent).await,
         Err(error) => send_error(response, &error),
     }
 }

@@ -1,8 +1,8 @@
 //! All settings of one node, as one immutable value.
 //!
 //! `gryadka` and `raftkvd` translate a file or flags into a [`Deployment`], and add their variables
-//! with [`NodeConfig::with_variables`]. `gryadka-etcd` also fills in what only etcd's flags can say.
-//! A running node reads nothing else.
+//! with [`NodeConfig::with_variables`]. `gryadka-etcd` also fills in what only etcd's flags can
+//! say.
 
 pub(crate) mod api;
 pub(crate) mod listeners;
@@ -74,7 +74,7 @@ pub enum PeerSchemes {
 pub struct MemberConfig {
     /// Whether the replica starts even if the membership lists another peer URL for it.
     pub ignores_address: bool,
-    /// Whether, without self-repair, the replica starts if the whole cluster was restored from copies.
+    /// Whether, without self-repair, the replica starts if all members were restored from copies.
     pub accepts_copies: bool,
     /// The JSON record of the cluster's bootstrap, for initial members that start later, or null.
     pub bootstrap_record: serde_json::Value,
