@@ -9,7 +9,7 @@
 //! | `dispatch` | begins TLS and chooses the protocol |
 //! | `http1` | the HTTP/1 server and its checks |
 //! | `relay` | forwards non-gRPC requests from HTTP/2 to that server |
-//! | `front`, `hosts` | the listeners of `gryadka-etcd` |
+//! | `etcd`, `hosts` | the listeners of `gryadka-etcd` |
 
 mod accept;
 mod caps;
