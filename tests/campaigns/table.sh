@@ -424,10 +424,9 @@ campaign_switch() {
 # three minutes.
 campaign_training() {
   read_arguments 0 0 -- "$@"
-  server=$(binary gryadka)
+  bench=$(binary gryadka-bench)
   directory=$(mktemp -d)
-  cargo run --release --manifest-path "$root/Cargo.toml" --package training -- \
-    "$(dirname "$server")" "$directory"
+  "$bench" train --directory "$directory"
   rm -r "$directory"
 }
 

@@ -1,20 +1,15 @@
 //! `gryadka-bench`: benchmarks the server against a real etcd. This file parses the arguments and
 //! writes the results; start at `main`. The benchmarks are in `crates/lab/src/bench/mod.rs`.
 
-use std::future::Future;
 use std::io::{Write, stderr, stdout};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
-use std::str::FromStr;
 use std::time::Duration;
 
 use cli::{FileKind, is_stream};
 use gryadka::process::{self, LogFormat, fail, named_path, parse_duration, start_log};
-use lab::bench::{
-    Accumulation, BenchError, Dimension, GrowthOptions, Options, Place, RowResults, Scale,
-    Selection, SoakOptions, Subject, boxed,
-};
-use serde::Serialize;
+use lab::bench::suites::{self, growth, rows, training};
+use lab::bench::{Options, Result, Subject, Suite, file_error};
 use structopt::StructOpt;
 use structopt::clap::AppSettings;
 
@@ -116,7 +111,7 @@ enum Instead {
         /// Comma-separated dimensions to vary: connections, keys, value-bytes, nodes, shards,
         /// leases, watchers, versions, deletes (default: all). The last four run once, on raft
         #[structopt(long, use_delimiter = true, value_name = "DIMENSIONS")]
-        dimensions: Vec<Varied>,
+        dimensions: Vec<String>,
         /// Comma-separated systems to benchmark: caspaxos, raft, caspaxos-on-redis, etcd-v2
         #[structopt(
             long,
@@ -151,6 +146,14 @@ enum Instead {
         #[structopt(flatten)]
         files: Files,
     },
+    /// Run the workloads from which bin/optimize takes its profile, on free ports
+    Train {
+        /// Duration of each workload
+        #[structopt(long, default_value = "1500ms", parse(try_from_str = parse_duration), value_name = "TIME")]
+        duration: Duration,
+        #[structopt(flatten)]
+        files: Files,
+    },
 }
 
 /// Measure selected workloads, including the v3 API over gRPC
@@ -164,7 +167,7 @@ struct Rows {
     /// pipeline-one-incr, pipeline-one-incr-expire. Others: watch, memory, compaction,
     /// large-store, idle, large-values, increments
     #[structopt(name = "WORKLOADS", default_value = "all")]
-    workloads: Vec<Selection>,
+    workloads: Vec<String>,
     /// Also run the groups grpc, v2 and redis with these comma-separated numbers of connection
     /// threads
     #[structopt(long, require_delimiter = true, value_name = "N")]
@@ -206,72 +209,9 @@ struct Rows {
     files: Files,
 }
 
-impl Rows {
-    /// Measures the workloads and prints the results, even if they are partial because one failed.
-    async fn measure(self) -> Result<(), BenchError> {
-        let Rows { rounds, duration, subjects, files, mut threads, .. } = self;
-        threads.sort_unstable();
-        threads.dedup();
-        let place = files.place(self.compared)?;
-        let options = Options { rounds, duration, subjects, many_keys: self.keys, place };
-        let data_bytes = u64::from(self.megabytes) * 1_000_000;
-        let scale = Scale::new(self.connections.get(), self.watchers.get(), data_bytes)
-            .with_sync_delay(Duration::from_millis(self.sync_ms.into()));
-        let mut results = RowResults::default();
-        let outcome = async {
-            for selection in &self.workloads {
-                boxed::add_rows(&mut results, selection, &options, scale, &threads).await?;
-            }
-            Ok(())
-        };
-        let outcome = outcome.await;
-        files.write_json(&results)?;
-        files.print(&results.markdown()).and(outcome)
-    }
-}
-
-/// A value of `growth --dimensions`.
-enum Varied {
-    Dimension(Dimension),
-    Accumulation(Accumulation),
-}
-
-impl FromStr for Varied {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let dimension = |_| text.parse().map(Varied::Dimension);
-        let varied = text.parse().map(Varied::Accumulation).or_else(dimension);
-        varied.map_err(|error| format!("{error}, `leases`, `watchers`, `versions`, `deletes`"))
-    }
-}
-
-impl Varied {
-    /// Splits `--dimensions` into throughput benchmarks and CPU time benchmarks (`Accumulation`).
-    /// An empty list selects all that apply to the benchmarked systems.
-    fn split(selected: Vec<Varied>, subjects: &[Subject]) -> (Vec<Dimension>, Vec<Accumulation>) {
-        let has_raft = subjects.contains(&Subject::Raft);
-        if selected.is_empty() {
-            let accumulations = if has_raft { Accumulation::ALL } else { &[] };
-            return (Dimension::ALL.into(), accumulations.into());
-        }
-        let (mut dimensions, mut accumulations) = (Vec::new(), Vec::new());
-        for varied in selected {
-            match varied {
-                Varied::Dimension(dimension) => dimensions.push(dimension),
-                Varied::Accumulation(it) if has_raft => accumulations.push(it),
-                Varied::Accumulation(it) => {
-                    fail(2, format!("error: {it} needs raft in --subjects"))
-                }
-            }
-        }
-        (dimensions, accumulations)
-    }
-}
-
 /// Parses a system to benchmark, and rejects those that cannot be preloaded over the v2 API.
 fn parse_filled(text: &str) -> Result<Subject, String> {
-    match text.parse()? {
+    match text.parse::<Subject>().map_err(|error| error.to_string())? {
         Subject::EtcdV3 | Subject::Limits => {
             Err("this benchmark supports caspaxos, raft, caspaxos-on-redis and etcd-v2".into())
         }
@@ -279,105 +219,149 @@ fn parse_filled(text: &str) -> Result<Subject, String> {
     }
 }
 
-impl Files {
-    /// Creates the working directory, and returns it and `before` as absolute paths. Exits now if
-    /// the `--json` file could not be written later.
-    fn place(&self, Compared { before }: Compared) -> Result<Place, BenchError> {
-        if let Some(path) = &self.json {
-            FileKind::Results.check(path).unwrap_or_else(|error| fail(2, error));
+/// What a command measures, and where its results go.
+struct Plan {
+    suites: Vec<Suite>,
+    options: Options,
+    json: Option<PathBuf>,
+    svg: Option<PathBuf>,
+}
+
+impl Plan {
+    /// Translates the arguments. An error means that they are invalid.
+    fn of(arguments: Arguments) -> Result<Plan> {
+        let Arguments { rounds, duration, keys, subjects, compared, files, instead } = arguments;
+        Ok(match instead {
+            None => {
+                Plan::new(suites::main(keys), subjects, (rounds, duration), compared.before, files)?
+            }
+            Some(Instead::Rows(mut it)) => {
+                let Rows { connections, watchers, keys, megabytes, rounds, duration, .. } = it;
+                let scale = rows::Scale { connections, watchers, keys, megabytes };
+                let suites = rows::select(&it.workloads, scale, &it.threads)?;
+                it.subjects
+                    .extend(it.subjects.contains(&Subject::Caspaxos).then_some(Subject::Redis));
+                let mut plan = Plan::new(
+                    suites,
+                    it.subjects,
+                    (rounds, duration),
+                    it.compared.before,
+                    it.files,
+                )?;
+                plan.options.sync_delay = Duration::from_millis(it.sync_ms.into());
+                plan
+            }
+            Some(Instead::Growth {
+                rounds,
+                duration,
+                dimensions,
+                subjects,
+                svg,
+                compared,
+                files,
+            }) => {
+                let suites = growth::select(&dimensions, subjects.contains(&Subject::Raft))?;
+                let has_plot =
+                    dimensions.is_empty() || dimensions.iter().any(|it| growth::is_plotted(it));
+                if svg.is_some() && !has_plot {
+                    return Err("--svg plots PUT/s, which none of these dimensions measures".into());
+                }
+                Plan {
+                    svg,
+                    ..Plan::new(suites, subjects, (rounds, duration), compared.before, files)?
+                }
+            }
+            Some(Instead::Soak { subject, windows, window, keys, files }) => {
+                Plan::new(suites::soak(windows, keys), vec![subject], (1, window), None, files)?
+            }
+            Some(Instead::Train { duration, files }) => {
+                let mut plan = Plan::new(Vec::new(), Vec::new(), (1, duration), None, files)?;
+                plan.suites.push(training::suite(&mut plan.options)?);
+                plan
+            }
+        })
+    }
+
+    fn new(
+        suites: Vec<Suite>,
+        subjects: Vec<Subject>,
+        (rounds, duration): (usize, Duration),
+        before: Option<PathBuf>,
+        Files { directory, json }: Files,
+    ) -> Result<Plan> {
+        let options = Options {
+            subjects,
+            rounds,
+            duration,
+            directory: std::path::absolute(directory)?,
+            programs: std::env::current_exe()?.with_file_name(""),
+            before: before.map(std::path::absolute).transpose()?,
+            sync_delay: Duration::ZERO,
+            base_port: 28_000,
+            is_isolated: false,
+        };
+        Ok(Plan { suites, options, json, svg: None })
+    }
+
+    /// Fails now if a file could not be written later.
+    fn checked(self) -> Result<Plan> {
+        self.json.iter().try_for_each(|path| FileKind::Results.check(path))?;
+        self.svg.iter().try_for_each(|path| FileKind::Plot.check(path))?;
+        match self.streamed_files() {
+            2 => Err("only one of --svg and --json can use standard output".into()),
+            _ => Ok(self),
         }
-        let directory = &self.directory;
-        std::fs::create_dir_all(directory).map_err(BenchError::of_file(directory))?;
-        let absolute = |path| std::path::absolute(path).map_err(BenchError::of_file(path));
-        let before = before.as_ref().map(absolute).transpose()?;
-        Ok(Place { directory: absolute(directory)?, before })
     }
 
-    fn is_streamed(&self) -> bool {
-        self.json.as_deref().is_some_and(is_stream)
+    fn streamed_files(&self) -> usize {
+        self.json.iter().chain(&self.svg).filter(|path| is_stream(path)).count()
     }
 
-    fn print(&self, markdown: &str) -> Result<(), BenchError> {
-        print(markdown, self.is_streamed())
-    }
-
-    fn write_json(&self, figures: &impl Serialize) -> Result<(), BenchError> {
-        let text = serde_json::to_string_pretty(figures).expect("numbers and names");
-        self.json.as_deref().map_or(Ok(()), |path| write(path, &text))
+    /// Measures and writes the results, even if they are partial because a measurement failed.
+    async fn run(&self) -> Result {
+        let directory = &self.options.directory;
+        std::fs::create_dir_all(directory).map_err(file_error(directory))?;
+        let results = lab::bench::run(&self.suites, &self.options).await;
+        if let Some(path) = &self.json {
+            write(path, &serde_json::to_string_pretty(&results)?)?;
+        }
+        if let Some(path) = &self.svg {
+            write(path, &growth::svg(&results)?)?;
+        }
+        print(&results.markdown(), self.streamed_files() > 0)?;
+        results.check()
     }
 }
 
-fn write(path: &Path, text: &str) -> Result<(), BenchError> {
+fn write(path: &Path, text: &str) -> Result {
     if is_stream(path) {
         return print(text, false);
     }
-    std::fs::write(path, text).map_err(BenchError::of_file(path))
+    Ok(std::fs::write(path, text).map_err(file_error(path))?)
 }
 
 /// Prints the results. Call it last, so that the files are saved even if the pipe is closed.
-fn print(text: &str, uses_stderr: bool) -> Result<(), BenchError> {
+fn print(text: &str, uses_stderr: bool) -> Result {
     let output: &mut dyn Write = if uses_stderr { &mut stderr() } else { &mut stdout() };
     let written = output.write_all(text.as_bytes()).and_then(|()| output.flush());
-    written.map_err(BenchError::of_file("standard output"))
+    Ok(written.map_err(|error| format!("standard output: {error}"))?)
 }
 
 fn main() {
-    gryadka::process::end_on_panic();
+    process::end_on_panic();
     start_log(LogFormat::Text);
-    let arguments: Arguments = process::arguments();
-    let Arguments { rounds, duration, keys, subjects, compared, files, instead } = arguments;
-    match instead {
-        None => run(async {
-            let place = files.place(compared)?;
-            let options = Options { rounds, duration, subjects, many_keys: keys, place };
-            let table = boxed::measure(&options).await?;
-            files.write_json(&table)?;
-            files.print(&table.markdown())
-        }),
-        Some(Instead::Rows(rows)) => run(rows.measure()),
-        Some(Instead::Growth { rounds, duration, dimensions, subjects, svg, compared, files }) => {
-            run(async {
-                let (dimensions, accumulations) = Varied::split(dimensions, &subjects);
-                if svg.is_some() && dimensions.is_empty() {
-                    fail(2, "error: --svg plots PUT/s, which none of these dimensions measures");
-                }
-                if let Some(path) = &svg {
-                    FileKind::Plot.check(path).unwrap_or_else(|error| fail(2, error));
-                }
-                let is_plot_streamed = svg.as_deref().is_some_and(is_stream);
-                if is_plot_streamed && files.is_streamed() {
-                    fail(2, "error: only one of --svg and --json can use standard output");
-                }
-                let place = files.place(compared)?;
-                let options = GrowthOptions { rounds, duration, dimensions, subjects, place };
-                let growth = boxed::measure_growth(&options, accumulations).await;
-                if let Some(path) = svg {
-                    write(&path, &growth.svg()?)?;
-                }
-                files.write_json(&growth)?;
-                print(&growth.markdown(), is_plot_streamed || files.is_streamed())?;
-                growth.check()
-            })
-        }
-        Some(Instead::Soak { subject, windows, window, keys, files }) => run(async {
-            let place = files.place(Compared { before: None })?;
-            let soak = boxed::soak(&SoakOptions { subject, windows, window, keys, place }).await?;
-            files.write_json(&soak)?;
-            files.print(&soak.markdown())
-        }),
-    }
-}
-
-fn run(work: impl Future<Output = Result<(), BenchError>>) {
+    let plan = Plan::of(process::arguments()).and_then(Plan::checked);
+    let plan = plan.unwrap_or_else(|error| fail(2, format!("error: {error}")));
+    // An interruption drops the run, which kills its servers.
     let result = actix::System::new().block_on(async {
         tokio::select! {
-            result = work => result.map(|()| true),
-            _ = gryadka::process::told_to_stop(false) => Ok(false),
+            result = plan.run() => Some(result),
+            _ = process::told_to_stop(false) => None,
         }
     });
     match result {
-        Ok(true) => {}
-        Ok(false) => fail(130, "interrupted"),
-        Err(error) => fail(1, error),
+        Some(Ok(())) => {}
+        Some(Err(error)) => fail(1, error),
+        None => fail(130, "interrupted"),
     }
 }

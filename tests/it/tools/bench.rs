@@ -16,19 +16,27 @@ fn a_round_measures_each_work_and_leaves_nothing() {
     let subjects = "caspaxos,etcd-v2,limits";
     let arguments = ["--rounds", "1", "--duration", "1s", "--keys", "500", "--subjects", subjects];
     let (table, cells) = measured(&arguments, directory.path());
-    let row = table.lines().find(|line| line.starts_with("| PUT/s, 64"));
+    let row = table.lines().find(|line| line.starts_with("| http-put | CASPaxos | per second"));
     let row: Vec<&str> = row.expect("a row").split(" | ").collect();
-    assert!(row[4].ends_with('x') && row[4] != "0.00x", "{table}");
-    let cells = cells.as_array().expect("cells");
-    let figures = |metric: &str| cells.iter().filter(|cell| cell["metric"] == metric).count();
-    for (metric, subjects) in
-        [("put", 3), ("v2-put", 1), ("get", 2), ("increments", 2), ("hot-errors", 1), ("start", 1)]
-    {
-        assert_eq!(figures(metric), subjects, "{metric}: {cells:#?}");
+    assert!(row[5].ends_with('x') && row[5] != "0.000x", "{table}");
+    for (workload, metric, subjects) in [
+        ("http-put", "per_second", 3),
+        ("v2-put", "per_second", 2),
+        ("http-get", "per_second", 2),
+        ("increments", "per_second", 2),
+        ("http-put-hot", "failed", 1),
+        ("many-keys", "restart_seconds", 1),
+    ] {
+        assert_eq!(figures(&cells, workload, metric).len(), subjects, "{workload}: {table}");
     }
-    let left = fs::read_dir(directory.path().join("cluster")).unwrap().flatten();
-    let left: Vec<_> = left.map(|entry| entry.file_name()).collect();
-    assert_eq!(left, ["wrk.lua"], "{left:?}");
+    assert_eq!(fs::read_dir(directory.path().join("cluster")).unwrap().count(), 0);
+}
+
+/// The first round's value of a metric on each server.
+fn figures(results: &Value, workload: &str, metric: &str) -> Vec<f64> {
+    let all = results.as_array().expect("series").iter();
+    let selected = all.filter(|it| it["workload"] == workload && it["metric"] == metric);
+    selected.map(|it| it["figures"][0].as_f64().expect("a number")).collect()
 }
 
 #[test]
@@ -36,8 +44,8 @@ fn a_selected_workload_is_measured_over_grpc() {
     let directory = crate::support::directory();
     let arguments = ["rows", "memory", "--keys", "100", "--duration", "10ms", "--connections", "2"];
     let (table, _) = measured(&arguments, directory.path());
-    let [_, _, row] = table.lines().collect::<Vec<_>>()[..] else { panic!("{table}") };
-    assert!(row.contains("v3 keys") && row.contains("x | <= 1x |"), "{table}");
+    let row = table.lines().last().unwrap();
+    assert!(row.starts_with("| memory | Raft | MiB") && row.contains("x | <= 1x |"), "{table}");
 }
 
 #[test]
@@ -46,13 +54,10 @@ fn random_arrivals_wait_for_delayed_syncs() {
     let directory = crate::support::directory();
     let arguments = ["rows", "put-random-arrivals", "--sync-ms=20", "--rounds=1", "--duration=1s"];
     let (table, samples) = measured(&arguments, directory.path());
-    assert!(table.contains("| median over etcd's |"), "{table}");
-    let samples = samples.as_array().expect("samples");
-    assert_eq!(samples.len(), 2, "{samples:#?}");
+    assert!(table.contains("| put-random-arrivals | Raft | median, ms |"), "{table}");
+    let medians = figures(&samples, "put-random-arrivals", "median_ms");
     // On any machine, a write takes at least one sync.
-    for sample in samples {
-        assert!(sample["median_ms"].as_f64().is_some_and(|ms| ms >= 20.0), "{sample}");
-    }
+    assert!(medians.len() == 2 && medians.iter().all(|ms| *ms >= 20.0), "{table}");
 }
 
 /// The ports of its clusters are always the same.
@@ -93,11 +98,10 @@ fn growth_is_measured_and_drawn() {
         programs,
     ];
     let (table, growth) = measured(&arguments, directory.path());
-    for shards in ["| 1 |", "| 2 |"] {
-        assert!(table.lines().any(|line| line.starts_with(shards)), "{table}");
+    for shards in ["shards-1", "shards-2"] {
+        assert!(table.contains(&format!("| {shards} | CASPaxos before |")), "{table}");
+        assert_eq!(figures(&growth, shards, "per_second").len(), 2, "{table}");
     }
-    assert!(table.contains("| shards | CASPaxos before PUT/s |"), "{table}");
-    assert_eq!(growth["points"].as_array().map(Vec::len), Some(4), "{growth}");
     let svg = fs::read_to_string(svg).unwrap();
     assert!(svg.contains("PUT/s by shards") && svg.contains("CASPaxos"), "{svg}");
 }
@@ -116,7 +120,7 @@ fn a_curve_that_breaks_off_leaves_the_others_alone() {
         assert!(said.contains(&format!("{subject} by nodes broke off: ")), "{said}");
     }
     let complaint = String::from_utf8_lossy(&complaint);
-    assert!(complaint.contains("3 of the curves broke off"), "{complaint}");
+    assert!(complaint.contains("3 of the measurements broke off"), "{complaint}");
     assert_eq!(output.status.code(), Some(1));
 }
 
@@ -127,26 +131,24 @@ fn a_soak_tells_of_each_window(protocol: Protocol) {
     let directory = crate::support::directory();
     let arguments = ["soak", subject, "--windows", "3", "--window", "1s", "--keys", "100"];
     let (table, soak) = measured(&arguments, directory.path());
-    let windows = soak["windows"].as_array().expect("windows");
-    assert_eq!(windows.len(), 3, "{soak}");
-    let ratio = |field| windows[2][field].as_f64().unwrap() / windows[1][field].as_f64().unwrap();
-    let (memory, disk) = (ratio("memory_bytes"), ratio("disk_bytes"));
-    assert!(table.contains(&format!("PUT/s, {memory:.2}x memory, {disk:.2}x disk.")), "{table}");
-    for window in windows {
-        let is_there = |field: &Value| field.as_u64().is_some_and(|number| number > 0);
-        assert!(is_there(&window["memory_bytes"]) && is_there(&window["disk_bytes"]), "{window}");
+    for metric in ["per_second", "memory_mib", "disk_mib"] {
+        let [first, second, last] =
+            ["window-1", "window-2", "last-window"].map(|it| figures(&soak, it, metric)[0]);
+        assert!(first > 0.0 && second > 0.0 && last > 0.0, "{table}");
+        assert!(table.contains(&format!("| {:.3}x | - | - |", last / second)), "{table}");
     }
 }
 
 #[test]
 fn bad_arguments_are_refused() {
     for (arguments, needle) in [
-        (["growth", "--dimensions=mass"], "unknown variant `mass`"),
+        (["growth", "--dimensions=mass"], "there is no dimension \"mass\""),
+        (["rows", "put,mass"], "there is no workload \"mass\""),
         (["soak", "mysql"], "unknown variant `mysql`"),
         (["soak", "limits"], "caspaxos, raft, caspaxos-on-redis and etcd-v2"),
         (["--rounds=1", "growth"], "growth"),
         (["--subjects", "mysql"], "unknown variant `mysql`"),
-        (["--subjects", "raft-before"], "--before DIR measures"),
+        (["--subjects", "raft-before"], "unknown variant `raft-before`"),
         (["--duration", "soon"], "soon"),
         (["rows", "--sync-ms=x"], "invalid digit"),
         (["--rounds", "x"], "invalid digit"),

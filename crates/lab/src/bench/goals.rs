@@ -1,221 +1,150 @@
 //! The benchmark goals: the baseline that each result is divided by, and the required ratio.
 //!
-//! A goal checks a claim in the manual, independently of the machine's speed. Other results are
-//! shown without a goal.
+//! A goal checks a claim in the manual, independently of the machine's speed.
 
-use self::Beside::{Nothing, Number, Other, Own, Same};
-use self::Goal::{AtLeast, AtMost};
-use super::Subject::{self, Caspaxos, CaspaxosOnRedis, EtcdV2, EtcdV3, Limits, Raft};
-use super::table::Metric::{self, *};
-use super::table::Table;
-use crate::numbers::short;
+use self::Baseline::*;
+use self::Bound::{AtLeast, AtMost, Shown};
+use super::results::Metric::{self, *};
+use super::server::Server;
+use super::server::Subject::{
+    self, Caspaxos, CaspaxosOnRedis, EtcdV2, EtcdV3, Limits, Raft, Redis,
+};
 
-impl Table {
-    /// Formats each result with its baseline and its goal, as a Markdown table.
-    pub fn markdown(&self) -> String {
-        let has_before = OURS.iter().any(|subject| self.before(Increments, *subject) != "-");
-        let [head, line] = if has_before { [" before, ratio |", "---|"] } else { ["", ""] };
-        let mut lines = vec![
-            format!(
-                "| work | subject | median (least to most) | beside | ratio | goal | reached \
-                 |{head} limit |"
-            ),
-            format!("|---|---|---|---|---|---|---|{line}---|"),
-        ];
-        for &(work, metric, beside, subjects, goal) in ROWS {
-            for &subject in subjects {
-                let Some(median) = self.median(metric, subject) else { continue };
-                let own = (metric, subject);
-                let (other, ratio) = match beside {
-                    Same(other) => (self.show(metric, other), self.ratio(own, (metric, other))),
-                    Other(of, other) => (self.show(of, other), self.ratio(own, (of, other))),
-                    Own(of) => {
-                        let other = self.median(of, subject).map_or("-".into(), short);
-                        (other, self.ratio(own, (of, subject)))
-                    }
-                    Number(number) => (short(number), Some(median / number)),
-                    Nothing => (String::new(), None),
-                };
-                let verdict = match beside {
-                    Nothing => goal.cells("", Some(median)),
-                    _ => goal.cells("x", ratio),
-                };
-                let figure = self.show(metric, subject);
-                let ratio = ratio.map_or(String::new(), |ratio| format!("{ratio:.2}x"));
-                let before = match has_before {
-                    true => format!(" {} |", self.before(metric, subject)),
-                    false => String::new(),
-                };
-                let limit = limit(metric, beside, subject);
-                lines.push(format!(
-                    "| {work} | {subject} | {figure} | {other} | {ratio} | {verdict} |{before} \
-                     {limit} |"
-                ));
-            }
-        }
-        lines.join("\n") + "\n"
-    }
-
-    /// Formats the earlier build's result, and the ratio of the current result to it.
-    fn before(&self, metric: Metric, subject: Subject) -> String {
-        let before = subject.before().and_then(|before| {
-            let ratio = self.ratio((metric, subject), (metric, before))?;
-            Some((short(self.median(metric, before)?), ratio))
-        });
-        match before {
-            Some((figure, ratio)) if ratio.is_finite() => format!("{figure}, {ratio:.2}x"),
-            Some((figure, _)) => figure,
-            None => "-".into(),
-        }
-    }
-}
-
-/// The required ratio to etcd's rate with many clients: the README's 3x, less a third for variance.
-pub(super) const WELL_AHEAD: f64 = 2.0;
-
-pub(super) const ONE_CLIENT: &str = "a lone client waits for as many round trips as in etcd";
-pub(super) const SHARED_CORES: &str = "the nodes and the client share this machine's cores";
-
-/// Describes what limits a result, other than the speed of our code.
-fn limit(metric: Metric, beside: Beside, subject: Subject) -> &'static str {
-    match (metric, beside, subject) {
-        // Two thirds of the keys were last written through another node, and so take two round
-        // trips. The rate is therefore 1 / (1 + 2/3) of the baseline.
-        (SpreadPut, Own(_), Caspaxos) => {
-            "about 0.6x: two writes in three need a second round trip; less on shared cores"
-        }
-        (SpreadPut, Own(_), _) => "below 1x: two writes in three are forwarded, on shared cores",
-        (SpreadPut, _, Caspaxos) => "two writes in three need a second round trip",
-        (OnePutP50, ..) => ONE_CLIENT,
-        (Increments, Same(_), _) => SHARED_CORES,
-        (LargePut, ..) => "the nodes share this machine's cores and disk",
-        (IdleCpu, ..) => "our default heartbeats are more frequent than etcd's",
-        _ => "-",
-    }
-}
-
-/// Increments per second of the upstream program on Redis with `appendfsync always`, as measured
-/// on a similar machine.
-const ORIGINAL: Beside = Number(1_300.0);
-
-/// The baseline that a result is divided by.
+/// What a result is divided by. Whatever a variant does not name is the same as in the result.
 #[derive(Clone, Copy)]
-enum Beside {
-    /// The same metric of another subject.
-    Same(Subject),
-    /// Another metric of another subject.
-    Other(Metric, Subject),
-    /// Another metric of the same subject.
+pub enum Baseline {
+    /// The result of another subject, or of the same one with its default threads.
+    On(Subject),
+    /// The result with one connection thread.
+    OneThread,
+    /// The result of the earlier build.
+    Earlier,
+    /// The result in another workload.
+    In(&'static str),
+    /// The result in the first workload of the group.
+    First,
+    /// Another metric.
     Own(Metric),
+    /// The CPU time of all threads of another subject.
+    CpuOf(Subject),
     /// A constant that was measured elsewhere.
     Number(f64),
-    /// No baseline: the goal applies to the result itself.
+    /// No baseline: the bound applies to the result itself.
     Nothing,
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Goal {
+pub enum Bound {
     AtLeast(f64),
     AtMost(f64),
     /// The result is shown for information.
-    None,
+    Shown,
 }
 
-impl Goal {
-    /// The Markdown cells "goal" and "reached" for a result, if there is one.
-    pub(super) fn cells(self, unit: &str, result: Option<f64>) -> String {
-        let (goal, is_met) = match self {
-            AtLeast(least) => (format!(">= {least}{unit}"), result.map(|result| result >= least)),
-            AtMost(most) => (format!("<= {most}{unit}"), result.map(|result| result <= most)),
-            Goal::None => ("-".into(), None),
-        };
-        format!("{goal} | {}", is_met.map_or("-", |is_met| if is_met { "yes" } else { "no" }))
-    }
-}
+/// Selects the servers that a goal applies to. Goals never apply to the earlier build.
+type Servers = fn(Server) -> bool;
 
-/// The label, the metric, its baseline, the subjects, and their goal.
-type Row = (&'static str, Metric, Beside, &'static [Subject], Goal);
+const RAFT: Servers = |it| it == Server::of(Raft);
+const CASPAXOS: Servers = |it| it == Server::of(Caspaxos);
+const BOTH: Servers = |it| RAFT(it) || CASPAXOS(it);
+const ANY_CASPAXOS: Servers = |it| CASPAXOS(it) || it == Server::of(CaspaxosOnRedis);
+const THREADED: Servers = |it| it.threads.is_some();
+const RAFT_4: Servers = |it| (it.subject, it.threads) == (Raft, Some(4));
+const CASPAXOS_4: Servers = |it| (it.subject, it.threads) == (Caspaxos, Some(4));
+const OURS: Servers = |it| it.subject.is_ours();
+const ALL: Servers = |_| true;
 
-const BOTH: &[Subject] = &[Caspaxos, Raft];
-const OURS: &[Subject] = &[Caspaxos, Raft, CaspaxosOnRedis];
+/// The required ratio to etcd's rate with many clients: the README's 3x, less a third for variance.
+const WELL_AHEAD: Bound = AtLeast(2.0);
+
+const ONE_CLIENT: &str = "a lone client waits for as many round trips as in etcd";
+const SHARED_CORES: &str = "the nodes and the client share this machine's cores";
+const FORWARDED: &str = "two writes in three are forwarded, on shared cores";
+const SECOND_TRIP: &str = "two writes in three need a second round trip";
+const COLD_KEY: &str = "a key that was not written recently needs a second round trip";
+const ONE_COPY: &str = "three replicas share the cores, and Redis has one copy";
+
+/// The names of workloads or groups, the metric, its baseline, the servers, the bound, and what
+/// limits the result other than the speed of our code.
+pub type Goal = (&'static str, Metric, Baseline, Servers, Bound, &'static str);
 
 #[rustfmt::skip]
-const ROWS: &[Row] = &[
-    ("PUT/s, 64 connections, one node; beside etcd v2", Put, Same(EtcdV2), BOTH, AtLeast(WELL_AHEAD)),
-    ("its p99, ms; beside etcd v2", PutP99, Same(EtcdV2), BOTH, AtMost(0.5)),
-    ("v2 PUT/s, the same requests; beside etcd v2", V2Put, Other(Put, EtcdV2), BOTH, AtLeast(WELL_AHEAD)),
-    ("linearizable GET/s; beside etcd v3 range", Get, Same(EtcdV3), BOTH, AtLeast(WELL_AHEAD)),
-    ("stale GET/s; beside the bare HTTP library", StaleGet, Same(Limits), &[Raft], Goal::None),
-    ("PUT/s over all three nodes; beside one node", SpreadPut, Own(Put), BOTH, Goal::None),
-    ("the same; beside etcd v2 over three nodes", SpreadPut, Same(EtcdV2), BOTH, AtLeast(1.0)),
-    ("PUT p50 over one connection, ms; beside etcd v2", OnePutP50, Same(EtcdV2), BOTH, AtMost(1.0)),
-    ("increments/s, 30 connections, three nodes; beside etcd v2", Increments, Same(EtcdV2), BOTH, AtLeast(WELL_AHEAD)),
-    ("the same; beside the original on Redis (1,300/s, read elsewhere)", Increments, ORIGINAL, &[Caspaxos, CaspaxosOnRedis], Goal::None),
-    ("PUT/s of 9 keys over all three nodes; beside 1,000 keys", HotPut, Own(SpreadPut), BOTH, AtLeast(0.5)),
-    ("failed requests of that", HotErrors, Nothing, BOTH, AtMost(0.0)),
-    ("MiB of a node with 1,000,000 keys", Memory, Nothing, BOTH, AtMost(250.0)),
-    ("seconds to serve them after a kill", Start, Nothing, BOTH, Goal::None),
-    ("gRPC put/s, 64 clients; beside etcd v3", GrpcPut, Same(EtcdV3), OURS, AtLeast(2.0)),
-    ("gRPC put p99, ms; beside etcd v3", GrpcPutP99, Same(EtcdV3), OURS, AtMost(0.5)),
-    ("server CPU per put, µs; beside etcd v3", GrpcPutCpu, Same(EtcdV3), OURS, AtMost(0.333)),
-    ("gRPC linearizable range/s; beside etcd v3", GrpcRange, Same(EtcdV3), OURS, AtLeast(1.5)),
-    ("gRPC range p99, ms; beside etcd v3", GrpcRangeP99, Same(EtcdV3), OURS, AtMost(0.5)),
-    ("server CPU per range, µs; beside etcd v3", GrpcRangeCpu, Same(EtcdV3), OURS, AtMost(0.333)),
-    ("failed puts or ranges", GrpcErrors, Nothing, OURS, AtMost(0.0)),
-    ("v3 watch events/s; beside etcd v3", Events, Same(EtcdV3), OURS, AtLeast(2.0)),
-    ("server CPU per event, µs; beside etcd v3", EventCpu, Same(EtcdV3), OURS, Goal::None),
-    ("MiB of a node with many v3 keys; beside etcd v3", V3Memory, Same(EtcdV3), OURS, AtMost(1.0)),
-    ("elections while filling and compacting", CompactionElections, Nothing, OURS, AtMost(0.0)),
-    ("failed puts during compaction", CompactionErrors, Nothing, OURS, AtMost(0.0)),
-    ("put p99 during compaction, ms", CompactionP99, Nothing, OURS, Goal::None),
-    ("seconds until the space is free", CompactionSeconds, Nothing, OURS, Goal::None),
-    ("share of disk use left with a quarter of the data", CompactionDisk, Nothing, OURS, AtMost(0.6)),
-    ("seconds until a follower has caught up with 400 MB; beside etcd v3", ReturnSeconds, Same(EtcdV3), OURS, AtMost(0.5)),
-    ("longest put meanwhile, ms; beside etcd v3", ReturnStall, Same(EtcdV3), OURS, AtMost(0.15)),
-    ("disk use after Defragment, times the live data; beside etcd v3", DefragmentedDisk, Same(EtcdV3), OURS, AtMost(0.55)),
-    ("three idle nodes, % of a core; beside etcd v3", IdleCpu, Same(EtcdV3), OURS, Goal::None),
-    ("PUT/s of 64 KiB values; beside etcd v2", LargePut, Same(EtcdV2), OURS, AtLeast(1.0)),
-    ("bytes written to a disk per byte of those values", WriteAmplification, Nothing, OURS, AtMost(1.2)),
+pub const GOALS: &[Goal] = &[
+    ("http-put v2-put v2-get", PerSecond, On(EtcdV2), BOTH, WELL_AHEAD, ""),
+    ("http-put", P99Ms, On(EtcdV2), BOTH, AtMost(0.5), ""),
+    ("http-get", PerSecond, On(EtcdV3), BOTH, WELL_AHEAD, ""),
+    ("http-stale-get", PerSecond, On(Limits), RAFT, Shown, ""),
+    // Two thirds of the keys were last written through another node, so the rate is 1 / (1 + 2/3).
+    ("http-put-all-members", PerSecond, In("http-put"), CASPAXOS, Shown, "about 0.6x, or less on shared cores"),
+    ("http-put-all-members", PerSecond, In("http-put"), RAFT, Shown, FORWARDED),
+    ("http-put-all-members", PerSecond, On(EtcdV2), CASPAXOS, AtLeast(1.0), SECOND_TRIP),
+    ("http-put-all-members", PerSecond, On(EtcdV2), RAFT, AtLeast(1.0), FORWARDED),
+    ("http-put-one-client", MedianMs, On(EtcdV2), BOTH, AtMost(1.0), ONE_CLIENT),
+    ("http-put-hot", PerSecond, In("http-put-all-members"), BOTH, AtLeast(0.5), ""),
+    ("increments", PerSecond, On(EtcdV2), BOTH, WELL_AHEAD, SHARED_CORES),
+    // The upstream program on Redis with `appendfsync always`, as measured on a similar machine.
+    ("increments", PerSecond, Number(1_300.0), ANY_CASPAXOS, Shown, "the original on Redis, read elsewhere"),
+    ("many-keys", MemoryMib, Nothing, BOTH, AtMost(250.0), ""),
+
+    ("put", PerSecond, On(EtcdV3), RAFT, AtLeast(3.5), ""),
+    ("range", PerSecond, On(EtcdV3), RAFT, AtLeast(2.2), ""),
+    ("put range", P99Ms, On(EtcdV3), RAFT, AtMost(0.5), ""),
+    ("put range", CpuUs, On(EtcdV3), RAFT, AtMost(0.333), ""),
+    ("put-1000-in-flight range-all-members kube-list-page", PerSecond, On(EtcdV3), RAFT, WELL_AHEAD, ""),
+    ("put-all-members kube-update", PerSecond, On(EtcdV3), RAFT, WELL_AHEAD, FORWARDED),
+    ("put-one-client put-one-client-follower range-one-client", PerSecond, On(EtcdV3), RAFT, AtLeast(1.0), ONE_CLIENT),
+    // At a fixed rate, only latency distinguishes servers.
+    ("put-random-arrivals", MedianMs, On(EtcdV3), OURS, Shown, ""),
+    ("put-random-arrivals", P99Ms, On(EtcdV3), OURS, Shown, ""),
+    ("grpc", PerSecond, On(EtcdV3), THREADED, Shown, SHARED_CORES),
+    // A thread within this limit keeps up with an etcd that saturates eight cores.
+    ("put range kube-update", BusiestThreadUs, CpuOf(EtcdV3), RAFT_4, AtMost(1.0 / 8.0), ""),
+    ("range", MainThreadUs, CpuOf(EtcdV3), RAFT_4, Shown, ""),
+    ("grpc v2", CpuUs, On(Raft), RAFT_4, Shown, ""),
+    ("v2", PerSecond, On(EtcdV2), THREADED, Shown, SHARED_CORES),
+    ("v2", BusiestThreadUs, OneThread, CASPAXOS_4, Shown, ""),
+    ("v2", BusiestThreadUs, Earlier, CASPAXOS_4, Shown, ""),
+    ("v2 redis pipeline", CpuUs, On(Caspaxos), CASPAXOS_4, Shown, ""),
+
+    ("redis pipeline-one-incr pipeline-one-incr-expire", PerSecond, On(Redis), OURS, Shown, ONE_COPY),
+    // These two have no bound, because each pair uses different load generators.
+    ("redis-set", PerSecond, In("v2-put"), CASPAXOS, Shown, ""),
+    ("redis-get", PerSecond, In("v2-get"), CASPAXOS, Shown, ""),
+    ("redis-incr-hot", PerSecond, In("redis-incr"), CASPAXOS, AtLeast(0.5), ""),
+    ("pipeline-incr", PerSecond, On(Redis), CASPAXOS, AtLeast(0.25), ""),
+    ("pipeline-renewal", P99Ms, On(Redis), CASPAXOS, AtMost(3.0), ""),
+    // Both commands must share one commit. Two commits would halve the rate.
+    ("pipeline-one-incr-expire", PerSecond, In("pipeline-one-incr"), CASPAXOS, AtLeast(0.8), ""),
+
+    ("watch", PerSecond, On(EtcdV3), RAFT, WELL_AHEAD, ""),
+    ("watch", CpuUs, On(EtcdV3), RAFT, Shown, ""),
+    ("memory", MemoryMib, On(EtcdV3), RAFT, AtMost(1.0), ""),
+    ("compaction", Elections, Nothing, RAFT, AtMost(0.0), ""),
+    ("compaction", DiskShare, Nothing, RAFT, AtMost(0.6), ""),
+    ("large-store", CatchUpSeconds, On(EtcdV3), RAFT, AtMost(0.5), ""),
+    ("large-store", StallMs, On(EtcdV3), RAFT, AtMost(0.15), ""),
+    ("large-store", DefragmentedDisk, On(EtcdV3), RAFT, AtMost(0.55), ""),
+    ("idle", CpuPercent, On(EtcdV3), RAFT, Shown, "our default heartbeats are more frequent than etcd's"),
+    ("large-values", PerSecond, On(EtcdV2), RAFT, AtLeast(1.0), "the nodes share this machine's cores and disk"),
+    ("large-values", Written, Nothing, RAFT, AtMost(1.2), ""),
+
+    ("keys-100000 keys-1000000", PerSecond, On(EtcdV2), CASPAXOS, AtLeast(1.0), COLD_KEY),
+    ("keys-100000 keys-1000000", PerSecond, On(EtcdV2), RAFT, WELL_AHEAD, ""),
+    ("keys-100000 keys-1000000", PerSecond, First, CASPAXOS, Shown, COLD_KEY),
+    ("keys-100000 keys-1000000", PerSecond, First, RAFT, AtLeast(0.7), ""),
+    ("value-bytes-1024", PerSecond, On(EtcdV2), BOTH, WELL_AHEAD, SHARED_CORES),
+    ("value-bytes-65536", PerSecond, On(EtcdV2), BOTH, AtLeast(1.0), SHARED_CORES),
+    // At ten times the size, a linear cost gives 10, and a quadratic one 100.
+    ("leases watchers versions deletes", CpuSeconds, First, RAFT, AtMost(20.0), ""),
+    ("leases watchers versions deletes", RestartCpuSeconds, First, RAFT, AtMost(20.0), ""),
+
+    ("soak", P999Ms, Own(MedianMs), ALL, AtMost(5.0), ""),
+    // The first window is the warm-up.
+    ("last-window", PerSecond, In("window-2"), ALL, Shown, ""),
+    ("last-window", MemoryMib, In("window-2"), ALL, Shown, ""),
+    ("last-window", DiskMib, In("window-2"), ALL, Shown, ""),
+
+    ("grpc v2 redis pipeline", PerSecond, Earlier, BOTH, AtLeast(0.95), ""),
+    ("keys-100000 keys-1000000 value-bytes-1024 value-bytes-65536", PerSecond, Earlier, BOTH, AtLeast(0.95), ""),
+    ("grpc v2 redis pipeline http-put-hot compaction", Failed, Nothing, OURS, AtMost(0.0), ""),
 ];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_row_has_the_ratio_of_medians() {
-        let mut table = Table::default();
-        for figure in [30_000.0, 10.0, 40_000.0] {
-            table.note(Metric::Put, Subject::Raft, figure);
-        }
-        table.note(Metric::Put, Subject::EtcdV2, 10_000.0);
-        let row = "| PUT/s, 64 connections, one node; beside etcd v2 | Raft | 30,000 (10.0 to \
-                   40,000) | 10,000 | 3.00x | >= 2x | yes | - |";
-        assert!(table.markdown().contains(row), "{}", table.markdown());
-    }
-
-    #[test]
-    fn writes_through_all_nodes_show_their_limit_and_must_keep_up_with_etcd() {
-        let mut table = Table::default();
-        table.note(Put, Caspaxos, 2_000.0);
-        table.note(SpreadPut, Caspaxos, 1_000.0);
-        table.note(SpreadPut, EtcdV2, 1_250.0);
-        let rows = table.markdown();
-        assert!(rows.contains("| 0.50x | - | - | about 0.6x: two writes in three"), "{rows}");
-        assert!(rows.contains("| 0.80x | >= 1x | no |"), "{rows}");
-    }
-
-    #[test]
-    fn what_was_read_in_pairs_is_compared_in_pairs() {
-        let mut table = Table::default();
-        // The machine became slower by half.
-        for (now, before) in [(2_000.0, 1_000.0), (1_000.0, 500.0), (900.0, 500.0)] {
-            table.note(Metric::Increments, Subject::Raft, now);
-            table.note(Metric::Increments, Subject::RaftBefore, before);
-        }
-        let rows = table.markdown();
-        assert!(
-            rows.contains("| 1,000 (900.0 to 2,000) | - |") && rows.contains("| 500.0, 2.00x |")
-        );
-    }
-}

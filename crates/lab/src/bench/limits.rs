@@ -1,12 +1,12 @@
 //! The upper bound that the HTTP library sets on this machine: a server whose reads return a
 //! constant, and whose writes pass through one no-op actor.
 
+use std::io;
+
 use actix::{Actor, Addr, Context, Handler, Message};
 use actix_web::dev::ServerHandle;
 use actix_web::{App, HttpResponse, HttpServer, web};
 use bytes::Bytes;
-
-use super::BenchError;
 
 /// A no-op HTTP server in this process.
 pub struct Limits {
@@ -33,30 +33,31 @@ impl Handler<Write> for Nothing {
     }
 }
 
-const PORT: u16 = 28_900;
 /// The number of HTTP worker threads. The measured bound is therefore for a single thread.
 const WORKERS: usize = 1;
 
 impl Limits {
     /// Starts the server. GET returns 100 bytes, and PUT sends the body to an actor.
-    pub fn start() -> Result<Limits, BenchError> {
+    pub fn start() -> io::Result<Limits> {
         let actor = web::Data::new(Nothing.start());
         let server = HttpServer::new(move || {
             App::new().app_data(actor.clone()).service(
                 web::resource("/{key}").route(web::get().to(get)).route(web::put().to(put)),
             )
         });
-        let server = server.workers(WORKERS).disable_signals().bind(("127.0.0.1", PORT));
-        let server = server.map_err(BenchError::of_file(format!("port {PORT}")))?;
+        let server = server.workers(WORKERS).disable_signals().bind(("127.0.0.1", 0))?;
+        let url = format!("http://{}", server.addrs()[0]);
         let server = server.run();
         let handle = server.handle();
         actix::spawn(async { drop(server.await) });
-        Ok(Limits { handle, url: format!("http://127.0.0.1:{PORT}") })
+        Ok(Limits { handle, url })
     }
+}
 
-    /// Stops the server.
-    pub async fn stop(self) {
-        self.handle.stop(false).await;
+impl Drop for Limits {
+    fn drop(&mut self) {
+        // The command is sent immediately, and the future only waits for its completion.
+        drop(self.handle.stop(false));
     }
 }
 

@@ -1,31 +1,30 @@
-//! Benchmarks gryadka against a real etcd on the same machine, with clusters of real processes. The
-//! main table's load comes from `wrk` and the `load` crate, and the same run measures a no-op
-//! server as an upper bound. Results are checked only against the benchmarks' own goals.
+//! Benchmarks gryadka against a real etcd on the same machine, with clusters of real processes, and
+//! runs the training from which `bin/optimize` takes its profile.
 //!
-//! Start with `table`, which measures each `Subject` on a `RunningCluster` and returns a `Table`.
-//! `rows` has the selectable workloads, `growth` the scaling curves, and `soak` the long runs.
+//! Each command of `gryadka-bench` is a list of [`Suite`]s, which [`suites`] defines. A suite is a
+//! list of workloads. [`run`] starts a cluster (`Testbed`) of each server, runs the workloads on it,
+//! and adds their metrics to the [`Results`]. The report compares those with the table in `goals`.
+//! The load generators are in `clients`.
 
-pub mod boxed;
-mod cluster;
-mod compaction;
+mod clients;
 mod error;
-mod fill;
 mod goals;
-mod growth;
-mod grpc;
-mod large;
+mod launch;
 mod limits;
+mod meter;
+mod options;
 pub(crate) mod plot;
-mod rows;
-mod soak;
-mod speed;
-mod table;
-mod wrk;
+mod report;
+mod results;
+mod runner;
+mod server;
+pub mod suites;
+mod testbed;
+mod workload;
 
-pub use cluster::{ClusterSize, Place, RunningCluster, Subject};
-pub use error::BenchError;
-pub use growth::{Accumulation, Dimension, Growth, GrowthOptions, measure_growth};
-pub use rows::{RowResults, Scale, Selection, Workload};
-pub use soak::{Soak, SoakOptions, soak};
-pub use table::{Options, Table, measure};
-pub use wrk::{Figure, Load, Work};
+pub use error::{Result, file_error};
+pub use options::Options;
+pub use results::Results;
+pub use runner::run;
+pub use server::Subject;
+pub use workload::Suite;

@@ -11,9 +11,11 @@ use futures::future::try_join_all;
 use tokio::io::AsyncWriteExt;
 use tokio::process::{self, Child};
 
-use super::sample::{Meter, Outcome, Usage};
-use crate::bench::table::{KEYS, VALUE_BYTES};
-use crate::bench::{BenchError, RunningCluster};
+use crate::bench::error::{Result, missing};
+use crate::bench::meter::{Outcome, Usage};
+use crate::bench::options::{CLIENTS, KEYS, VALUE};
+use crate::bench::results::Sample;
+use crate::bench::testbed::Testbed;
 
 /// The requests in a warm-up. Keys are random, so it takes this many to write each almost surely.
 const WARM_UP_REQUESTS: u64 = 20 * KEYS;
@@ -36,38 +38,23 @@ pub enum Counters {
     One,
 }
 
-pub async fn measure(
-    command: Command,
-    cluster: &RunningCluster,
-    nodes: &[usize],
-    connections: usize,
-    duration: Duration,
-) -> Result<(Outcome, Usage), BenchError> {
-    let addresses: Vec<SocketAddr> = nodes.iter().map(|it| cluster.redis_address(*it)).collect();
-    let (key, value) = (format!("k{RANDOM}"), "v".repeat(VALUE_BYTES));
+pub async fn measure(command: Command, testbed: &Testbed) -> Result<Sample> {
+    let (key, value) = (format!("k{RANDOM}"), "v".repeat(VALUE.len()));
     let set = ["SET", &key, &value];
     let measured = match command {
-        Command::Set => plain(&set, &set, cluster, addresses[0], connections, duration).await,
-        Command::Get => {
-            plain(&set, &["GET", &key], cluster, addresses[0], connections, duration).await
-        }
-        Command::Incr(it) => increments(it, cluster, &addresses, connections, duration).await,
+        Command::Set => plain(&set, &set, testbed).await,
+        Command::Get => plain(&set, &["GET", &key], testbed).await,
+        Command::Incr(counters) => increments(counters, testbed).await,
     };
-    measured.map_err(|error| BenchError::Program { program: "redis-benchmark".into(), error })
+    Ok(measured.map_err(missing("redis-benchmark"))?)
 }
 
-/// Measures the command `words` with `redis-benchmark`, after `fill` has written the keys. That
-/// program takes a request count, so a warm-up finds how many requests last for `duration`.
-async fn plain(
-    fill: &[&str],
-    words: &[&str],
-    cluster: &RunningCluster,
-    address: SocketAddr,
-    connections: usize,
-    duration: Duration,
-) -> io::Result<(Outcome, Usage)> {
+/// Measures the command `words` on the first node, after `fill` has written the keys. The program
+/// takes a request count, so a warm-up finds how many requests last for the planned duration.
+async fn plain(fill: &[&str], words: &[&str], testbed: &Testbed) -> io::Result<Sample> {
+    let address = testbed.launch.redis_address(0);
     let run = async |words: &[&str], requests: u64| {
-        let output = spawn(address, connections, requests, words)?.wait_with_output().await?;
+        let output = spawn(address, CLIENTS, requests, words)?.wait_with_output().await?;
         io::Result::Ok(outcome(&output, requests))
     };
     let mut warm_up = run(fill, WARM_UP_REQUESTS).await?;
@@ -76,42 +63,41 @@ async fn plain(
         warm_up = run(words, WARM_UP_REQUESTS).await?;
         failed += warm_up.failed;
     }
-    let requests = warm_up.succeeded as f64 * duration.div_duration_f64(warm_up.elapsed);
-    let meter = Meter::start(cluster);
+    let requests = warm_up.succeeded as f64 * testbed.duration().div_duration_f64(warm_up.elapsed);
+    let before = Usage::read(testbed);
     let outcome = run(words, KEYS.max(requests as u64)).await?;
-    Ok((Outcome { failed: failed + outcome.failed, ..outcome }, meter.stop()))
+    let outcome = Outcome { failed: failed + outcome.failed, ..outcome };
+    Ok(Usage::read(testbed).sample(&before, &outcome))
 }
 
-/// Runs one `redis-benchmark` per node, all for `duration`, so that the nodes contend until the
+/// Runs one `redis-benchmark` per node, all for the same time, so that the nodes contend until the
 /// end. The counters start absent, so their final sum is the number of successful increments.
-async fn increments(
-    counters: Counters,
-    cluster: &RunningCluster,
-    addresses: &[SocketAddr],
-    connections: usize,
-    duration: Duration,
-) -> io::Result<(Outcome, Usage)> {
+async fn increments(counters: Counters, testbed: &Testbed) -> io::Result<Sample> {
+    let addresses =
+        Vec::from_iter((0..testbed.urls.len()).map(|it| testbed.launch.redis_address(it)));
     let pattern = |node: usize| match counters {
         Counters::Shared => format!("shared{RANDOM}"),
         Counters::PerNode => format!("own{node}-{RANDOM}"),
         Counters::One => "hot".into(),
     };
     let mut patterns: Vec<String> = (0..addresses.len()).map(pattern).collect();
-    let (meter, began, mut children) = (Meter::start(cluster), Instant::now(), Vec::new());
+    let (before, began, mut children) = (Usage::read(testbed), Instant::now(), Vec::new());
     for (node, address) in addresses.iter().enumerate() {
-        let share = (connections + node) / addresses.len();
+        let share = (CLIENTS + node) / addresses.len();
         children.push(spawn(*address, share, i32::MAX as u64, &["INCR", &patterns[node]])?);
     }
-    tokio::time::sleep(duration).await;
+    tokio::time::sleep(testbed.duration()).await;
     children.iter_mut().try_for_each(Child::start_kill)?;
-    let (elapsed, usage) = (began.elapsed(), meter.stop());
+    let (elapsed, usage) = (began.elapsed(), Usage::read(testbed));
     let mut outputs = try_join_all(children.into_iter().map(Child::wait_with_output)).await?;
     outputs.retain(|output| output.status.code().is_some());
     outputs.iter().for_each(log_failure);
     patterns.dedup();
-    let sums = patterns.iter().zip(addresses).map(|(pattern, address)| sum(*address, pattern));
+    let sums = patterns.iter().zip(addresses).map(|(pattern, address)| sum(address, pattern));
     let succeeded = try_join_all(sums).await?.iter().sum();
-    Ok((Outcome { succeeded, failed: outputs.len() as u64, elapsed, ..Outcome::default() }, usage))
+    let outcome =
+        Outcome { succeeded, failed: outputs.len() as u64, elapsed, ..Outcome::default() };
+    Ok(usage.sample(&before, &outcome))
 }
 
 async fn sum(address: SocketAddr, pattern: &str) -> io::Result<u64> {
@@ -147,7 +133,7 @@ fn outcome(output: &Output, requests: u64) -> Outcome {
     };
     let elapsed = Duration::from_secs_f64(requests as f64 / per_second);
     let p99 = Some(Duration::from_secs_f64(p99_ms / 1e3));
-    Outcome { succeeded: requests, failed: 0, elapsed, median: None, p99 }
+    Outcome { succeeded: requests, failed: 0, elapsed, latencies: [None, p99, None] }
 }
 
 fn rate_and_p99(csv: &str) -> Option<(f64, f64)> {

@@ -9,8 +9,9 @@ use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, sleep_until};
 
-use super::sample::Outcome;
-use crate::bench::table::KEYS;
+use crate::bench::error::Result;
+use crate::bench::meter::Outcome;
+use crate::bench::options::KEYS;
 
 /// The interval between commands in `Load::Renewals`: 2,000 commands a second.
 const PERIOD: Duration = Duration::from_micros(500);
@@ -48,7 +49,7 @@ pub async fn drive(
     load: Load,
     depth: usize,
     duration: Duration,
-) -> io::Result<Outcome> {
+) -> Result<Outcome> {
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     let (reader, mut writer) = stream.into_split();
@@ -91,9 +92,7 @@ pub async fn drive(
             *if is_done { &mut succeeded } else { &mut failed } += 1;
             latencies.extend(sent_at.map(|at: Instant| at.elapsed()));
         }
-        latencies.sort();
-        let [median, p99] = [50, 99].map(|it| latencies.get(latencies.len() * it / 100).copied());
-        Ok(Outcome { succeeded, failed, elapsed: began.elapsed(), median, p99 })
+        Ok(Outcome { succeeded, ..Outcome::new(latencies, failed, began.elapsed()) })
     };
-    tokio::try_join!(send, receive).map(|((), outcome)| outcome)
+    Ok(tokio::try_join!(send, receive)?.1)
 }

@@ -16,9 +16,10 @@ use rand::seq::IndexedRandom;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::arrivals::Arrivals;
-use super::sample::Outcome;
-use crate::bench::BenchError;
+use super::arrivals::{self, Arrivals};
+use crate::bench::error::Result;
+use crate::bench::meter::Outcome;
+use crate::bench::testbed::TIMEOUT;
 
 // Frame types and flags, from RFC 9113, section 6.
 const DATA: u8 = 0;
@@ -36,8 +37,6 @@ const DEFAULT_WINDOW_BYTES: usize = 65_535;
 
 const RECEIVE_WINDOW_BYTES: u32 = 1 << 30;
 const READ_BYTES: usize = 256 << 10;
-/// How much longer than planned a load may take.
-const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A unary call of the KV service, whose request fits one frame.
 pub struct Call {
@@ -118,97 +117,59 @@ impl<'a> Schedule<'a> {
 }
 
 /// Keeps `depth` calls in flight on each connection. Connections go to `urls` in turn.
+///
+/// With `arrivals` per second, it instead starts a call at each arrival, and measures its latency
+/// from the scheduled time. That includes any wait for one of the connection's `depth` streams.
 pub async fn drive(
     urls: &[String],
-    connections: usize,
-    depth: usize,
+    (connections, depth): (usize, usize),
+    arrivals: Option<f64>,
     calls: &[Call],
     until: Until,
-) -> Result<Outcome, BenchError> {
+) -> Result<Outcome> {
+    let planned = if let Until::Elapsed(duration) = until { duration } else { Duration::ZERO };
+    let mut arrivals = arrivals.map_or(Vec::new(), |it| arrivals::start(it, planned, connections));
     let schedule = RefCell::new(Schedule::new(calls, until));
     let all =
-        try_join_all(urls.iter().cycle().take(connections).map(|it| run(it, depth, &schedule)));
-    outcome(all, &schedule).await
+        urls.iter().cycle().take(connections).map(|it| run(it, arrivals.pop(), depth, &schedule));
+    tokio::time::timeout(planned + TIMEOUT, try_join_all(all)).await??;
+    let Schedule { began, latencies, failed, .. } = schedule.into_inner();
+    Ok(Outcome::new(latencies, failed, began.elapsed()))
 }
 
-/// Starts a call at each arrival, and measures its latency from the scheduled time. That includes
-/// any wait for one of the connection's `depth` streams.
-pub async fn drive_open(
-    urls: &[String],
-    connections: Vec<Arrivals>,
-    depth: usize,
-    calls: &[Call],
-    duration: Duration,
-) -> Result<Outcome, BenchError> {
-    let schedule = RefCell::new(Schedule::new(calls, Until::Elapsed(duration)));
-    let all = urls.iter().cycle().zip(connections);
-    let all = all.map(|(url, arrivals)| run_open(url, arrivals, depth, &schedule));
-    outcome(try_join_all(all), &schedule).await
-}
-
-/// Waits for all connections to finish, and returns the counts and latencies of their calls.
-async fn outcome(
-    all: impl Future<Output = io::Result<Vec<()>>>,
-    schedule: &RefCell<Schedule<'_>>,
-) -> Result<Outcome, BenchError> {
-    let until = schedule.borrow().until;
-    let planned = if let Until::Elapsed(duration) = until { duration } else { Duration::ZERO };
-    let ended = tokio::time::timeout(planned + STALL_TIMEOUT, all).await;
-    ended.unwrap_or_else(|late| Err(late.into())).map_err(BenchError::of_file("gRPC"))?;
-    let Schedule { began, latencies, failed, .. } = &mut *schedule.borrow_mut();
-    let elapsed = began.elapsed();
-    latencies.sort_unstable();
-    let [median, p99] = [50, 99].map(|it| latencies.get(latencies.len() * it / 100).copied());
-    Ok(Outcome { succeeded: latencies.len() as u64, failed: *failed, elapsed, median, p99 })
-}
-
-/// Drives one connection in an open loop: a call starts at each arrival, if there is room for it.
-async fn run_open(
+async fn run(
     url: &str,
-    mut arrivals: Arrivals,
+    mut arrivals: Option<Arrivals>,
     depth: usize,
     schedule: &RefCell<Schedule<'_>>,
 ) -> io::Result<()> {
     let mut socket = TcpStream::connect(url.trim_start_matches("http://")).await?;
     socket.set_nodelay(true)?;
     let (mut connection, mut input) = (Connection::new(), BytesMut::with_capacity(2 * READ_BYTES));
-    let (calls, mut has_ended) = (schedule.borrow().calls, false);
-    while !has_ended || !connection.streams.is_empty() {
-        socket.write_all(&connection.output).await?;
-        connection.output.clear();
-        input.reserve(READ_BYTES);
-        let call = calls.choose(&mut rand::rng()).expect("a row has calls");
-        let has_room =
-            connection.streams.len() < depth && call.body.len() <= connection.send_window;
-        tokio::select! {
-            arrival = arrivals.recv(), if has_room && !has_ended => match arrival {
-                Some(due) => connection.start(call, due),
-                None => has_ended = true,
-            },
-            read = socket.read_buf(&mut input) => match read? {
-                0 => return Err(io::Error::other(format!("{url} closed a connection"))),
-                _ => connection.receive(&mut input, &mut schedule.borrow_mut()),
-            },
-        }
-    }
-    Ok(())
-}
-
-async fn run(url: &str, depth: usize, schedule: &RefCell<Schedule<'_>>) -> io::Result<()> {
-    let mut socket = TcpStream::connect(url.trim_start_matches("http://")).await?;
-    socket.set_nodelay(true)?;
-    let (mut connection, mut input) = (Connection::new(), BytesMut::with_capacity(2 * READ_BYTES));
+    let (calls, is_closed_loop) = (schedule.borrow().calls, arrivals.is_none());
     loop {
         connection.receive(&mut input, &mut schedule.borrow_mut());
-        connection.start_calls(depth, &mut schedule.borrow_mut());
-        if connection.streams.is_empty() && connection.blocked.is_none() {
+        if is_closed_loop {
+            connection.start_calls(depth, &mut schedule.borrow_mut());
+        }
+        if connection.streams.is_empty() && connection.blocked.is_none() && arrivals.is_none() {
             return Ok(());
         }
         socket.write_all(&connection.output).await?;
         connection.output.clear();
         input.reserve(READ_BYTES);
-        if socket.read_buf(&mut input).await? == 0 {
-            return Err(io::Error::other(format!("{url} closed a connection")));
+        let call = calls.choose(&mut rand::rng()).expect("a workload has calls");
+        let has_room =
+            connection.streams.len() < depth && call.body.len() <= connection.send_window;
+        let is_waiting = has_room && arrivals.is_some();
+        tokio::select! {
+            arrival = async { arrivals.as_mut()?.recv().await }, if is_waiting => match arrival {
+                Some(due) => connection.start(call, due),
+                None => arrivals = None,
+            },
+            read = socket.read_buf(&mut input) => if read? == 0 {
+                return Err(io::Error::other(format!("{url} closed a connection")));
+            },
         }
     }
 }

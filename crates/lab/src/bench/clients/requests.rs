@@ -1,4 +1,4 @@
-//! Builds the gRPC requests of the speed workloads. They are encoded before the clock starts.
+//! Builds the keys and the requests of the v3 workloads.
 
 use bytes::Bytes;
 use etcd_proto::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -7,8 +7,9 @@ use etcd_proto::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest};
 use rand::RngCore;
 
 use super::http2::Call;
-use crate::bench::table::{KEYS, VALUE_BYTES};
+use crate::bench::options::{KEYS, VALUE};
 
+pub const KEY_PREFIX: &str = "key/";
 const OBJECTS: u64 = 20_000;
 const OBJECT_BYTES: usize = 2048;
 const PAGE_OBJECTS: usize = 500;
@@ -35,24 +36,40 @@ impl Grpc {
         }
     }
 
-    /// One call for each key or page.
+    /// One call for each key or page. They are encoded before the clock starts.
     pub(crate) fn calls(self) -> Vec<Call> {
         let small = (0..KEYS).map(|number| Bytes::from(format!("k{number}")));
-        let objects = (0..OBJECTS).map(|it| Bytes::from(format!("/registry/pods/default/{it:08}")));
+        let objects = (0..OBJECTS).map(object_key);
         let write = |request: PutRequest| Call::new("Put", &request, 1..usize::MAX);
         match self {
-            Grpc::Put => small.map(|key| write(put(key, vec![b'x'; VALUE_BYTES]))).collect(),
+            Grpc::Put => small.map(|key| write(put(key, vec![b'x'; VALUE.len()]))).collect(),
             Grpc::Range => {
-                small.map(|key| Call::new("Range", &get(key), VALUE_BYTES..usize::MAX)).collect()
+                small.map(|key| Call::new("Range", &get(key), VALUE.len()..usize::MAX)).collect()
             }
             Grpc::CreateObject => objects.map(|key| write(put(key, object()))).collect(),
             // Count a large response as a failure: only a failed comparison returns the object.
-            Grpc::UpdateObject => {
-                objects.map(|key| Call::new("Txn", &update(key), 1..OBJECT_BYTES)).collect()
+            Grpc::UpdateObject => objects
+                .map(|key| Call::new("Txn", &put_if(key, CompareResult::Greater), 1..OBJECT_BYTES))
+                .collect(),
+            Grpc::ListPage => {
+                let read =
+                    |it| Call::new("Range", &page(it), PAGE_OBJECTS * OBJECT_BYTES..usize::MAX);
+                objects.step_by(PAGE_OBJECTS).map(read).collect()
             }
-            Grpc::ListPage => objects.step_by(PAGE_OBJECTS).map(page).collect(),
         }
     }
+}
+
+pub fn key(number: u64) -> String {
+    format!("{KEY_PREFIX}{number:08}")
+}
+
+pub fn random_key() -> String {
+    key(rand::random_range(0..KEYS))
+}
+
+pub fn object_key(number: u64) -> Bytes {
+    format!("/registry/pods/default/{number:08}").into()
 }
 
 fn object() -> Vec<u8> {
@@ -69,9 +86,10 @@ fn get(key: Bytes) -> RangeRequest {
     RangeRequest { key, ..Default::default() }
 }
 
-fn update(key: Bytes) -> TxnRequest {
-    let exists = Compare {
-        result: CompareResult::Greater.into(),
+/// Puts an object if the key's revision compares so with zero, and otherwise reads the key.
+pub fn put_if(key: Bytes, comparison: CompareResult) -> TxnRequest {
+    let compare = Compare {
+        result: comparison.into(),
         target: CompareTarget::Mod.into(),
         key: key.clone(),
         range_end: Bytes::new(),
@@ -79,14 +97,13 @@ fn update(key: Bytes) -> TxnRequest {
     };
     let only = |request| vec![RequestOp { request: Some(request) }];
     TxnRequest {
-        compare: vec![exists],
+        compare: vec![compare],
         success: only(Request::RequestPut(put(key.clone(), object()))),
         failure: only(Request::RequestRange(get(key))),
     }
 }
 
-fn page(first: Bytes) -> Call {
+pub fn page(first: Bytes) -> RangeRequest {
     let range_end = Bytes::from_static(b"/registry/pods0");
-    let request = RangeRequest { range_end, limit: PAGE_OBJECTS as i64, ..get(first) };
-    Call::new("Range", &request, PAGE_OBJECTS * OBJECT_BYTES..usize::MAX)
+    RangeRequest { range_end, limit: PAGE_OBJECTS as i64, ..get(first) }
 }
