@@ -169,20 +169,7 @@ fn raftkvd_knows_its_own_name_and_takes_a_whitelist() {
 /// The containers listen on all addresses, although their ports are published only on loopback.
 #[test]
 fn the_variables_of_compose_protect_listeners_on_all_addresses() {
-    const SCRIPT: &str = r#"
-        export $(sed -n 's/^ *\(GRYADKA_HOST_WHITELIST\): /\1=/p' $ROOT/configs/compose.yaml)
-        raftkvd --host 0.0.0.0 --insecure 2>raftkvd.log &
-        unset GRYADKA_HOST_WHITELIST
-        gryadka-etcd --{listen,advertise}-client-urls=http://0.0.0.0:2479 \
-          --listen-peer-urls=http://127.0.0.1:2480 --data-dir=open 2>open.log &
-        export $(sed -n 's/^ *\(ETCD_HOST_WHITELIST\): /\1=/p' $ROOT/configs/compose.yaml)
-        gryadka-etcd --{listen,advertise}-client-urls=http://0.0.0.0:2379 2>etcd.log &
-        status() { curl -s -o /dev/null -w '%{http_code}' -H "Host: $2" 127.0.0.1:$1/v2/members; }
-        for port in 9121 2379 2479; do
-          for host in localhost e1 172.18.0.2; do
-            until [[ $(status $port $host) == 200 ]]; do sleep 0.1; done
-          done
-        done
-        [[ $(for port in 9121 2379 2479; do status $port page.example; done) == 421421200 ]]"#;
+    const SCRIPT: &str =
+        include_str!("host_names/the_variables_of_compose_protect_listeners_on_all_addresses.sh");
     run_on_own_host(SCRIPT);
 }

@@ -267,19 +267,7 @@ fn an_acceptor_follows_its_redis_and_reconnects_without_dns() {
 
 #[test]
 fn status_does_not_report_the_name_of_a_removed_acceptor() {
-    run_on_own_host(
-        r#"set -x
-        echo 127.0.0.1 localhost p1 p2 p3 >hosts; mount --bind hosts /etc/hosts
-        echo 'hosts: files' >nsswitch; mount --bind nsswitch /etc/nsswitch.conf
-        sed -E 's|"data/(p.)"|&, "host": "\1"|' "$ROOT/configs/gryadka-locks-cluster.json" >c.json
-        gryadkactl deploy c.json --out .
-        for node in p1 p2 p3; do gryadka $node.json 2>$node.log & done
-        gryadkactl status --cluster c.json --wait 100s
-        gryadkactl acceptors shrink a3 --cluster c.json
-        echo 127.0.0.1 localhost p1 >hosts
-        until grep -q 'cannot resolve p3' p1.log && grep -q 'cannot resolve p2' p1.log; do sleep 1; done
-        shown=$(gryadkactl status --endpoints 127.0.0.1:8001 || true)
-        [[ $shown == *'p2 does not resolve'* && $shown != *'p3 does not resolve'* ]]
-    "#,
-    );
+    run_on_own_host(include_str!(
+        "scripts/status_does_not_report_the_name_of_a_removed_acceptor.sh"
+    ));
 }

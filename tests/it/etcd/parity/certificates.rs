@@ -5,36 +5,7 @@ use crate::support::wait_until;
 
 /// `issue NAME ISSUER KEY EXTENSIONS [OPTION...]` writes NAME.key, and NAME.pem with the
 /// intermediates. Its issuer may be itself. Without extensions it is of version 1.
-const ISSUE: &str = r#"
-issue() {
-  case $3 in
-  P-*) key="EC -pkeyopt ec_paramgen_curve:$3" ;;
-  ED25519) key=$3 ;;
-  *) key="RSA -pkeyopt rsa_keygen_bits:$3" ;;
-  esac
-  openssl genpkey -algorithm $key -out $1.key
-  signer="-CA $2.pem -CAkey $2.key"
-  [[ $1 != "$2" ]] || signer="-signkey $1.key"
-  tr ' ' '\n' <<<"$4" >extensions
-  openssl req -new -key $1.key -subj /CN=$1 |
-    openssl x509 -req $signer -set_serial 1$RANDOM -days 2 ${4:+-extfile extensions} "${@:5}" >$1.pem
-  [[ $2 != via* ]] || cat $2.pem >>$1.pem
-}
-# backdate NAME ISSUER START SECTION: signs NAME.key again, with an extension from this section.
-backdate() {
-  printf '%s\n' [own] database=$1.index rand_serial=yes policy=any [any] commonName=supplied \
-    [client] $CLIENT [issuer] $CA >$1.cnf
-  touch $1.index
-  openssl req -new -key $1.key -subj /CN=${1##*/} -out $1.csr
-  openssl ca -batch -notext -config $1.cnf -name own -cert $2.pem -keyfile $2.key -in $1.csr \
-    -out $1.pem -outdir . -md sha256 -startdate $3 -days 2 -extensions $4
-}
-trust() { issue $1 $1 "${@:2}"; cat $1.pem >>trusted.pem; }
-CA=basicConstraints=critical,CA:TRUE CLIENT=extendedKeyUsage=clientAuth
-# Otherwise curl refuses to present a weak certificate.
-printf 'openssl_conf=a\n[a]\nssl_conf=b\n[b]\nsystem_default=c\n[c]\n' >lax.cnf
-echo CipherString=DEFAULT@SECLEVEL=0 >>lax.cnf
-"#;
+const ISSUE: &str = include_str!("certificates/issue.sh");
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Verdict {
@@ -171,12 +142,8 @@ fn clients_are_admitted_as_by_etcd() {
 #[test]
 fn a_common_name_of_any_string_type_names_the_user() {
     let site = Site::new();
-    let certificates = r#"trust ca P-256 $CA; issue server ca P-256 subjectAltName=IP:HOST
-        for mask in 4 2048; do # T61String and BMPString
-          printf '[req]\nstring_mask=MASK:%s\ndistinguished_name=req\n' $mask >mask.cnf
-          OPENSSL_CONF=mask.cnf issue root ca P-256 $CLIENT
-          cat root.key root.pem >$mask.pem
-        done"#;
+    let certificates =
+        include_str!("certificates/a_common_name_of_any_string_type_names_the_user.sh");
     site.shell(&format!("{ISSUE} {certificates}")).unwrap();
     let member = site.start(1, &format!("{} --client-cert-auth --bcrypt-cost=4", https(1)));
     wait_until_ready(&member);

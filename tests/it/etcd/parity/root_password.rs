@@ -78,38 +78,14 @@ fn only_root_restores_an_awaited_backup_which_is_then_protected() {
 
 #[test]
 fn a_member_that_repairs_itself_does_not_claim_that_there_are_no_users() {
-    run_on_own_host(
-        r#"set -x
-        echo secret >password
-        member() {
-          exec gryadka-etcd --name=m$1 --root-password-file=password --bcrypt-cost=4 \
-            --{listen,advertise}-client-urls=http://127.0.0.$1:2379 \
-            --{listen,initial-advertise}-peer-urls=http://127.0.0.$1:2380 \
-            --initial-cluster=m1=http://127.0.0.1:2380,m2=http://127.0.0.2:2380,m3=http://127.0.0.3:2380
-        }
-        for n in 1 2 3; do member $n 2>$n.log & pids[n]=$!; done
-        gryadkactl status --wait 100s --user root:secret --endpoints 127.0.0.1:2379,127.0.0.2:2379,127.0.0.3:2379
-        kill -KILL "${pids[@]:2}"; wait "${pids[@]:2}" || true
-        rm -r m3.etcd
-        member 3 2>repair.log &
-        grep -m1 'clients are rejected' <(tail -Fn +1 repair.log) >line
-        grep 'until this member has caught up' line
-    "#,
-    );
+    run_on_own_host(include_str!(
+        "root_password/a_member_that_repairs_itself_does_not_claim_that_there_are_no_users.sh"
+    ));
 }
 
 #[test]
 fn variables_with_either_prefix_complete_a_configuration_file() {
-    run_on_own_host(
-        r#"set -x
-        echo secret >password; echo 'bcrypt-cost: 4' >settings
-        GRYADKA_ROOT_PASSWORD_FILE=password GRYADKA_LISTEN_DASHBOARD_URLS=http://127.0.0.1:8200 \
-          ETCD_DASHBOARD_WRITES=true GRYADKA_PORT=tcp://127.0.0.1:1 \
-          gryadka-etcd --config-file settings 2>server.log &
-        gryadkactl status --wait 100s
-        gryadkactl v3 put k v 2>&1 | grep 'a login is needed'
-        curl -fsS -u root:secret 127.0.0.1:8200/viewer | grep '"v3Writes":true'
-        grep -m1 'unknown variable.*GRYADKA_PORT' <(tail -Fn +1 server.log)
-    "#,
-    );
+    run_on_own_host(include_str!(
+        "root_password/variables_with_either_prefix_complete_a_configuration_file.sh"
+    ));
 }

@@ -16,13 +16,7 @@ const PACKAGED_SETTINGS: &str = include_str!("../../../../configs/gryadka-etcd.d
 const SETTINGS_FILE: &str = "etc/default/gryadka-etcd";
 
 /// What each shell begins with. The files of a host lie in `~/ADDRESS`.
-const PREAMBLE: &str = r#"
-ssh() { local root=~/${1#root@}; shift; local line="$*"; (eval "${line//\/etc\//$root/etc/}"); }
-chown() { :; }
-systemctl() { :; }
-if [ -d ~/cluster ]; then cd ~/cluster; fi
-if [ -f env ]; then . ./env; fi
-"#;
+const PREAMBLE: &str = include_str!("guide/preamble.sh");
 
 /// All blocks of commands in a step, with the addresses of the test's hosts.
 fn blocks<const COUNT: usize>(step: u8) -> [String; COUNT] {

@@ -87,13 +87,8 @@ fn lines_are_read_as_people_save_them() {
 fn a_writer_puts_selected_lines_back() {
     let (dir, address) = (crate::support::directory(), crate::support::own_address());
     let line = format!(
-        r#"export GRYADKA_ENDPOINTS={address}:8001 GRYADKA_TIMEOUT=100s
-        GRYADKA_TOKEN=$(gryadkactl user shop users.json --role write); export GRYADKA_TOKEN
-        raftkvd --host {address} --port 8001 --cluster http://{address}:8101 --users users.json &
-        trap "kill $!; wait" EXIT
-        gryadkactl put shop/1 spoiled
-        echo '{{"key":"shop/1","value":"saved","createdIndex":1,"modifiedIndex":1}}' >shop
-        gryadkactl restore --lines shop --merge replace; gryadkactl get shop/1"#
+        "address={address}\n{}",
+        include_str!("streams/a_writer_puts_selected_lines_back.sh")
     );
     let (output, error) = shell(dir.path(), &line, 0);
     assert_eq!(output, "OK\n1 keys written\nsaved\n");
@@ -102,21 +97,7 @@ fn a_writer_puts_selected_lines_back() {
 
 #[test]
 fn a_command_that_repeats_its_output_ends_when_its_reader_has_left() {
-    super::etcdctl::run(
-        r#"
-        gryadka-etcd --enable-v2 2>server.log &
-        gryadkactl status --wait 100s
-        gryadkactl put k v; gryadkactl v3 put k v
-        exec 3> >(:); wait $!
-        for words in 'top --every 10ms' 'status --watch 1h' 'status --watch 1h -w json' \
-            'watch k --initial' 'v3 watch k --rev 1' 'elect e --observe' 'v3 elect e --observe'; do
-          gryadkactl $words >&3
-          if gryadkactl $words >/dev/full 2>out; then exit 1; fi
-          grep 'cannot be written' out
-        done
-        perseus run --endpoints 127.0.0.1:2379 >&3
-        [[ $(gryadkactl top --every 10ms --count 3 | grep -c ^node) == 3 ]]
-        [[ $(gryadkactl status --watch 10ms | grep -cm3 ^node) == 3 ]]
-    "#,
-    );
+    super::etcdctl::run(include_str!(
+        "streams/a_command_that_repeats_its_output_ends_when_its_reader_has_left.sh"
+    ));
 }
