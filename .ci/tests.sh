@@ -14,7 +14,13 @@ if [[ $(rustc --version) != "rustc $pinned."* ]]; then
   fi
 fi
 
-export RUSTC_WRAPPER=$root/.ci/rustc CLIPPY_ARGS=-Wclippy::all
+# The process tests run the release programs. The tests themselves are a debug build, which is much
+# quicker to compile.
+# shellcheck disable=SC2034 # The scripts that source this file use it.
+release_programs=$(absolute "${CARGO_TARGET_DIR:-target}")/release
+build_programs() {
+  cargo build --release --locked --package gryadka --package migrate
+}
 
 # Prints how many process tests run at once. They mostly wait, so several run per core.
 test_threads() {

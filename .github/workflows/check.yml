@@ -19,7 +19,7 @@ jobs:
   check:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 60
     container:
       # The tests need Debian's packages, and the right to create namespaces.
       # The version is `rust-version` of Cargo.toml.
@@ -39,7 +39,7 @@ jobs:
       # It keeps the downloaded and the compiled dependencies, but none of our own crates.
       - uses: Swatinem/rust-cache@v2
         with:
-          key: ${{ hashFiles('.ci/rustc', '.ci/simulators.toml') }}
+          key: ${{ hashFiles('.ci/simulators.toml') }}
           save-if: ${{ github.ref == 'refs/heads/main' }}
           cache-on-failure: true
       - run: bin/check

@@ -1,4 +1,4 @@
-# Builds and publishes a release. The steps are in bin/release, which also runs outside GitHub.
+# Builds and publishes a release. The steps are in .ci/release, which also runs outside GitHub.
 name: release
 
 on:
@@ -34,16 +34,16 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      # Another user owns the checkout, so git would not tell bin/release the commit.
+      # Another user owns the checkout, so git would not tell .ci/release the commit.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: bin/release check "$GITHUB_REF_NAME"
+      - run: .ci/release check "$GITHUB_REF_NAME"
       # The tests are compiled by clippy, as in bin/check.
       - run: rustup component add clippy llvm-tools
-      # Unlike `bin/release programs` alone, this never falls back to a plain build.
-      - run: bin/optimize --zookeeper && GRYADKA_BIN=target/optimized/bin bin/release programs
-      - run: bin/release test
-      - run: bin/release package
-      - run: bin/release image
+      # Unlike `.ci/release programs` alone, this never falls back to a plain build.
+      - run: bin/optimize --zookeeper && GRYADKA_BIN=target/optimized/bin .ci/release programs
+      - run: .ci/release test
+      - run: .ci/release package
+      - run: .ci/release image
       - uses: actions/upload-artifact@v6
         with:
           name: dist-${{ matrix.architecture }}
@@ -75,12 +75,12 @@ jobs:
       - uses: azure/setup-helm@v5
         with:
           version: v4.2.0
-      - run: bin/release chart
-      - run: bin/release checksums
+      - run: .ci/release chart
+      - run: .ci/release checksums
       # Nothing is public before this step, and the image comes before the chart that names it.
-      - run: bin/release push
+      - run: .ci/release push
         env:
           RELEASE_LOGIN: ${{ github.actor }}:${{ github.token }}
-      - run: bin/release publish "$GITHUB_REF_NAME"
+      - run: .ci/release publish "$GITHUB_REF_NAME"
         env:
           GH_TOKEN: ${{ github.token }}

@@ -30,7 +30,9 @@ source "$root/.ci/tests.sh"
 # That variable would run the tests at full size.
 unset CAMPAIGN
 provide_test_programs
-tests=(cargo test --release --workspace --exclude sim --locked --test it --config "$(timed_runner)")
+build_programs
+export GRYADKA_BIN=$release_programs
+tests=(cargo test --workspace --exclude sim --locked --test it --config "$(timed_runner)")
 "${tests[@]}" --no-run
 
 logs=${CARGO_TARGET_DIR:-$root/target}/repeat

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lints and renders each variant of the Helm chart, and tests its alert. bin/lint runs it.
+# Lints and renders each variant of the Helm chart, and tests its alert. .ci/lint runs it.
 #
 #   tests/chart/check.sh
 #   UPDATE=1 tests/chart/check.sh    also renders configs/statefulset.yaml again

@@ -6,6 +6,7 @@
 
 #[path = "../it/support/directory.rs"]
 mod directory;
+mod build;
 mod disks;
 mod layers;
 mod openraft_suite;
@@ -14,7 +15,6 @@ mod parsers;
 mod redis_server;
 #[path = "../it/support/requirements.rs"]
 mod requirements;
-mod shared_build;
 mod snapshot_streams;
 mod stores;
 

@@ -62,7 +62,8 @@ class Campaign(unittest.TestCase):
 
     def test_repeat_stops_at_a_failed_round_and_keeps_its_output(self) -> None:
         self.script("bin/unpack.sh", "provide_test_programs() { :; }")
-        self.script(".ci/tests.sh", "test_threads() { :; }; timed_runner() { :; }")
+        stubs = "".join(f"{name}() {{ :; }}; " for name in ["test_threads", "timed_runner", "build_programs"])
+        self.script(".ci/tests.sh", f"{stubs}release_programs=.")
         self.script("bin/cargo", 'echo "test result: ok. 1" | tee -a calls; [ "$(wc -l <calls)" != "$FAILS" ]')
         self.script("tests/campaigns/repeat.sh", "")
         shutil.copy(LIB.parent / "repeat.sh", self.root / "tests/campaigns")

@@ -1,6 +1,6 @@
 //! The log on simulated files: they lose power at any moment, and are damaged.
 //!
-//! `SEEDS=100000 cargo test --release -p durable-log` runs more, `SEED=n` one alone.
+//! `SEEDS=100000 cargo test --release -p storage` runs more, `SEED=n` one alone.
 
 mod cleaning;
 mod damage;

@@ -1,24 +1,31 @@
-//! `bin/check` must reuse what `cargo run --release` has built, and a commit must rebuild nothing.
+//! What the programs and the client library are built from.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// The packages of a build, each with its features.
+/// The packages of a build.
 fn packages(selection: &str) -> BTreeSet<String> {
     let mut cargo = Command::new(env!("CARGO"));
-    cargo.args(["tree", "--frozen", "--prefix=none", "--color=never", "--format={p} {f}"]);
+    cargo.args(["tree", "--frozen", "--prefix=none", "--color=never", "--format={p}"]);
     let output = cargo.args(selection.split(' ')).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap().lines().map(|line| line.replace(" (*)", "")).collect()
 }
 
 #[test]
-fn the_tests_enable_no_further_feature_in_a_package_of_the_programs() {
-    let (programs, tests) = (packages("--edges=no-dev"), packages("--workspace --exclude=sim"));
-    let changed = Vec::from_iter(programs.difference(&tests));
-    assert!(changed.is_empty(), "enable the tests' features of these in Cargo.toml: {changed:#?}");
+fn the_servers_and_the_client_library_build_without_what_they_do_not_need() {
+    let has = |selection: &str, name: &str| {
+        let all = packages(&format!("--edges=no-dev {selection}"));
+        all.iter().any(|package| package.split(' ').next() == Some(name))
+    };
+    for name in ["cli", "lab"] {
+        assert!(has("--package=gryadka", name), "{name}");
+        assert!(!has("--package=gryadka --no-default-features", name), "{name}");
+    }
+    assert!(has("--package=gryadka", "mimalloc"));
+    assert!(!has("--package=client", "mimalloc"));
 }
 
 #[test]
