@@ -16,7 +16,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Path fragments of the code that replicates or stores data. A panic is classified by its source
 /// file, so that no assertion, `expect` or index there is overlooked, openraft's included.
-const GUARDED_SOURCES: [&str; 9] = [
+const GUARDED_SOURCES: [&str; 8] = [
     "crates/caspaxos/src/",
     "crates/raft/src/",
     "/openraft-",
@@ -24,7 +24,6 @@ const GUARDED_SOURCES: [&str; 9] = [
     "crates/kv/src/tree/",
     "crates/acceptor-store/src/",
     "crates/storage/src/",
-    "crates/storage/src/engine/",
     "crates/kv/src/packed/",
 ];
 
@@ -120,15 +119,15 @@ mod tests {
 
     #[test]
     fn every_crate_is_listed_as_guarded_or_not() {
-        let unguarded = "address backup chaos charts client config ctl etcd-bootstrap etcd-files \
-                         etcd-proto files health identity kv linearizability load migrate \
-                         node-status perseus requests resolver resp room system tls util";
+        let unguarded = "backup cli client config etcd-proto health identity lab linearizability \
+                         load migrate net os peer redis-commands service";
         let guarded = GUARDED_SOURCES.iter().filter_map(|it| it.strip_prefix("crates/"));
-        let guarded = guarded.map(|it| it.trim_end_matches("/src/"));
+        let guarded = guarded.filter_map(|it| it.split('/').next());
         let mut listed = Vec::from_iter(guarded.chain(unguarded.split(' ')));
         let crates = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("crates"));
         let mut found = Vec::from_iter(crates.unwrap().map(|it| it.unwrap().file_name()));
         listed.sort();
+        listed.dedup();
         found.sort();
         assert_eq!(found, listed);
     }

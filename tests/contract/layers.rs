@@ -1,5 +1,5 @@
-//! The layers of `src/lib.rs`: no module imports from one above it, and no files
-//! import each other in a circle.
+//! The layers of `docs/internals/architecture.md`: no crate or folder imports from a later one in
+//! its tables, and no files import each other in a circle.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -121,9 +121,6 @@ fn absolute(path: &str, module: &ItemPath, code: &str) -> ItemPath {
 /// The module that has an item, whoever else shows it; `None` when it is of no crate
 /// here.
 fn home<'a>(path: &[String], modules: &'a Modules) -> Option<&'a ItemPath> {
-    // `kv` is the crate `kv`.
-    let is_crate = path.len() > 1 && path[0] == "gryadka" && modules.contains_key(&path[1..2]);
-    let path = if is_crate { &path[1..] } else { path };
     let lengths = (1..=path.len()).rev();
     let (found, module) =
         lengths.filter_map(|length| modules.get_key_value(&path[..length])).next()?;
@@ -148,13 +145,13 @@ fn modules_import_from_below_and_never_in_a_circle() {
         let name = entry.file_name().into_string().expect("UTF-8").replace('-', "_");
         read(&entry.path().join("src"), &vec![name], &mut modules);
     }
-    let text = fs::read_to_string(root.join("src/lib.rs")).expect("the table");
-    let rows = text.lines().filter_map(|line| line.strip_prefix("//! | "));
-    let names = |(rank, row): (usize, &str)| -> Vec<(String, usize)> {
-        let names = row.split(" | ").next().unwrap_or_default().split('`').skip(1).step_by(2);
-        names.map(|name| (name.trim_start_matches("mod@").to_owned(), rank)).collect()
-    };
-    let mut ranks: BTreeMap<String, usize> = rows.enumerate().flat_map(names).collect();
+    let text = fs::read_to_string(root.join("docs/internals/architecture.md")).expect("the page");
+    let tables = text.split("## The path of a put").next().unwrap_or_default();
+    let names = tables.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
+    let mut ranks: BTreeMap<String, usize> =
+        names.map(|it| it.replace('-', "_")).zip(0..).collect();
+    let unlisted = modules.keys().filter_map(layer).filter(|name| !ranks.contains_key(*name));
+    assert_eq!(BTreeSet::from_iter(unlisted), BTreeSet::new(), "add these to the tables");
     for entry in fs::read_dir(root.join("src/bin")).expect("programs").flatten() {
         if entry.path().is_dir() {
             // The prefix tells a program from the library of the same name.
@@ -163,7 +160,6 @@ fn modules_import_from_below_and_never_in_a_circle() {
             ranks.insert(name, usize::MAX);
         }
     }
-    assert!(ranks["node"].max(ranks["http"]) < ranks["perseus"], "a node needs no laboratory");
 
     let mut wrong = BTreeSet::new();
     let mut imports: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
@@ -174,7 +170,9 @@ fn modules_import_from_below_and_never_in_a_circle() {
             imports.entry(file).or_default().insert(&modules[home].file);
             let Some(other) = layer(home) else { continue };
             if ranks.get(own) < ranks.get(other) {
-                wrong.insert(format!("{file} imports from {other}, which stands after {own} in the table of src/lib.rs"));
+                wrong.insert(format!(
+                    "{file} imports from {other}, which stands after {own} in the tables"
+                ));
             }
         }
     }

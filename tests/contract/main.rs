@@ -4,9 +4,9 @@
 //! `allocation_counter` sets this program's allocator. So it would not compile if the library chose
 //! an allocator for the programs that use it.
 
+mod build;
 #[path = "../it/support/directory.rs"]
 mod directory;
-mod build;
 mod disks;
 mod layers;
 mod openraft_suite;
