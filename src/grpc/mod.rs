@@ -3,23 +3,19 @@
 //!
 //! ```text
 //!  http2 (protobuf) ─┐
-//!                    ├─▶ server ─▶ methods ─▶ services ─▶ transport::requests::V3
+//!                    ├─▶ server ─▶ methods ─▶ services ─▶ service::V3
 //!  gateway (JSON) ───┘
 //! ```
 //!
 //! | file | job |
 //! |---|---|
-//! | `http2`, `requests`, `responses`, `gateway` | the two transports |
-//! | `socket`, `authority` | the bytes below HTTP/2 |
-//! | `turns` | bounds the calls that a connection runs at a time |
+//! | `transport`, `gateway` | gRPC over HTTP/2, and JSON over HTTP/1 |
 //! | `server` | admits a call, runs its handler and encodes the result |
 //! | `methods`, `method` | the table of methods, and the shape of a row |
 //! | `services` | the handlers, which know nothing of transports |
 //! | `call`, `identity` | a handler's context: the node, the caller and its permissions |
 //! | `interrupts` | ends streams on shutdown, leader loss or revoked access |
-//! | `deadline` | ends a call at its `grpc-timeout` |
-//! | `gzip` | compressed requests |
-//! | `codec`, `range`, `unsent` | encoding, and the memory of responses until they are sent |
+//! | `codec`, `range` | the encoding of messages |
 //! | `metrics` | counts calls by method and outcome |
 //! | `error` | maps errors shared with the HTTP APIs to gRPC codes |
 

@@ -1,4 +1,4 @@
-//! The connections of the Redis listener. [`resp`] knows the protocol and the commands, and the
+//! The connections of the Redis listener. [`redis_commands`] knows the protocol and the commands, and the
 //! per-key queues in [`actors`](crate::actors) commit them; this layer moves the bytes, checks
 //! users, and tells clients which node to use. Read `connection` first.
 //!

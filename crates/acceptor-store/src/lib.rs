@@ -10,8 +10,6 @@
 //! | [`MemoryAcceptor`](caspaxos::MemoryAcceptor) | nowhere | it is not: for tests only |
 //!
 //! `tests/contract/stores/` tests all three against the same contract.
-//!
-//! The items of the [`disk`] crate are re-exported here.
 
 mod acceptor_identity;
 mod complete_until;

@@ -1,5 +1,5 @@
 //! The backup file format: all keys of a cluster as JSON lines. Start here, at `Writer` and
-//! `Reader`.
+//! `Reader`. The module `etcd` reads and writes etcd's own files.
 //!
 //! ```text
 //! {"backup":1,"cluster":"demo","clusterId":"178273c747ff094f","protocol":"raft","index":9}

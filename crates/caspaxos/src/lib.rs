@@ -38,17 +38,12 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | `ballot`, `register`, `lineage` | the contents of a register |
-//! | `configuration`, `plan` | the lists of acceptors, their quorums, and the steps that change them |
-//! | `message`, `event`, `error` | requests and replies; the proposer's inputs, outputs and errors |
-//! | [`acceptor`], `registers` | prepare and accept (rules 1 and 2), and the storage interface |
-//! | `membership`, `fence`, `store_version` | the checks that reject foreign clusters, outdated proposers and stale stores |
-//! | `proposer` and its submodules | rounds, and cluster-wide tasks such as reconfiguration and garbage collection |
-//! | `repair`, `resumption`, `safety_copy`, `torn_tail` | self-repair of one acceptor, or of a cluster after a power cut or a restore from copies |
-//! | `readiness` | whether a node is ready |
-//! | `change_function` | commands that compute the new value from the current one |
-//! | `listing`, `page` | listing the keys with a prefix |
-//! | `annotation`, `feed`, `proposer/observer` | TTLs, expiry and watches |
+//! | `ballot`, `value` | ballots, and what a value carries: its lineage and its TTL |
+//! | `configuration` | the lists of acceptors, their quorums, and the steps that change them |
+//! | `message` | requests and replies |
+//! | [`acceptor`] | prepare and accept (rules 1 and 2), and the checks that reject foreign clusters, outdated proposers and stale stores |
+//! | `proposer` | rounds, listings, TTLs and watches, reconfiguration and garbage collection |
+//! | `repair` | self-repair of one acceptor, or of a cluster after a power cut or a restore from copies |
 //!
 //! The same code runs in the server and in the simulator (`tests/sim/caspaxos`).
 

@@ -1,23 +1,16 @@
-//! The commands of `gryadkactl`: membership changes, keys, backups, status and fault injection.
-//! Start with `cluster/mod.rs`, through which commands reach a cluster; `boxed.rs` lists the commands.
+//! What the commands of `gryadkactl` do. Their options are in `src/bin/gryadkactl/commands`. Start
+//! with `cluster`, through which commands reach a cluster; `boxed.rs` lists the commands.
 //!
-//! The nodes, not this crate, make changes of CASPaxos acceptors safe. They reject a step that
-//! could lose a value, and a proposer that missed a step learns it when the acceptors reject its
-//! requests. This crate only takes the steps in order and reports progress.
-//!
-//! - [`plan`] and [`single`] are pure: they compute the next acceptor lists from the current ones.
-//! - [`Layout`] has the addresses of acceptors and proposers, from the cluster file.
-//! - [`ChaosControl`] installs connection matrices and kills nodes.
-//! - [`Keys`] runs the v2 key commands.
-//! - [`boxed::back_up`] saves all keys to a file, and [`boxed::restore`] writes them back.
-//! - [`show_store`] shows what a stopped node has on its disk.
-//! - [`recover()`] bootstraps a new cluster from one node's data, after a majority is lost.
-//! - [`RebuildPlan`] replaces a member of a Raft cluster with an empty one.
-//! - [`Import`] copies the keys of Gryadka JS, the upstream JavaScript project.
-//! - [`AcceptorControl`] surveys the proposers, and runs configuration steps and rescans.
-//!
-//! Acceptor changes keep no state between runs. The progress of an interrupted operation is in
-//! the cluster's configuration, where the next run finds it.
+//! | module | commands |
+//! |---|---|
+//! | `v2_keys`, `v3_keys` | `get`, `put`, `watch` and the other commands on keys; v3's `history` and `revert` |
+//! | `v3_data` | reads v3's keys, changes and times for those commands and for backups |
+//! | `lock` | `lock` and `elect` |
+//! | `status` | `status`, `top`, `clients` and `debug` |
+//! | `backup`, `archive`, `restore` | single backups, continuous backups, and restores |
+//! | `capacity` | checks that the members have space for a restore or a revert |
+//! | `acceptors` | changes the members of a CASPaxos cluster |
+//! | `helm_rollout` | plans the steps of the Helm chart's hooks |
 
 pub mod acceptors;
 mod archive;

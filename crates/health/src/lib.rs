@@ -1,6 +1,6 @@
-//! Whether clients can read and write through one member, and if not, why. Internal to gryadka.
+//! A member's health, its `capacity` for more data, and the `status` in which it reports both.
 //!
-//! [`Facts::assess`] decides that for both protocols, without I/O. The probes, the alarm list, the
+//! [`Facts::assess`] decides whether clients can read and write through a member, for both protocols, without I/O. The probes, the alarm list, the
 //! metrics, `gryadkactl status`, the dashboard, systemd and the log only render its result. Another
 //! member's trouble counts only as far as it stops requests through this one. How many members may
 //! still fail is a separate value, `status::Redundancy`. Read `facts.rs` first.

@@ -5,7 +5,8 @@
 //! every replica and every test computes the same result. [`apply_once()`] adds a
 //! [`RequestTable`], so that a retried request gets its first outcome.
 //!
-//! Start reading at `apply.rs`. The `v2` module has the types of etcd's v2 API.
+//! Start reading at `apply.rs`. `v2` has the types of etcd's v2 API, and `tree` its directories.
+//! `packed` has the compact collections of which the indexes of keys are made.
 
 mod apply;
 mod apply_once;

@@ -1,7 +1,7 @@
 //! A node's durable storage, independent of the replication protocol.
 //!
 //! A node's acceptors and replicas share its [`Disk`], a set of ordered maps that change
-//! atomically. It is built on one log ([`durable_log`]), whose files are simulated in simulations
+//! atomically. It is built on one log ([`engine`]), whose files are simulated in simulations
 //! ([`Disk::simulated`]). A snapshot is streamed from one disk into another, by a
 //! [`SnapshotSource`] and a [`SnapshotSink`]. Start reading at `disk/mod.rs`.
 

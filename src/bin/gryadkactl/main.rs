@@ -1,5 +1,5 @@
-//! `gryadkactl`: the operator's tool. These files parse the command line, and the `ctl` crate does
-//! the work. Start at `Command` below; `nodes` decides which cluster a command addresses.
+//! `gryadkactl`: the operator's tool. These files parse the command line, and the `cli` crate does
+//! the work. Start at `Command` below; `connection` decides which cluster a command addresses.
 
 mod chart;
 mod commands;

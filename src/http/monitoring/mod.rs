@@ -1,4 +1,4 @@
-//! Health checks (`health`, `probes`), metrics (`figures`) and debug output. Read `debug` first: it
+//! Health checks (`health`, `probes`), `metrics` and debug output. Read `debug` first: it
 //! builds the `NodeStatus` from which most metrics are read.
 
 pub mod debug;

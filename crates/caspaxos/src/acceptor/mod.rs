@@ -293,7 +293,7 @@ impl Step {
 /// Applies a request to a register.
 ///
 /// ```
-/// use crate::acceptor::{Register, step};
+/// use caspaxos::acceptor::{Register, step};
 /// use caspaxos::{Ballot, RegisterRequest, Reply};
 ///
 /// let ballot = |counter| Ballot { counter, ..Ballot::ZERO };

@@ -72,7 +72,7 @@ pub struct Context {
     pub floor: TombstoneFloor,
     /// Whether the next `Event::MarkDue` must advance the stores' generations, as after an accept.
     pub has_written: bool,
-    /// Whether the ballot counter jumps ahead at startup ([`skipping`](super::round::ballot_floor)).
+    /// Whether the ballot counter jumps ahead at startup ([`ballot_floor`](super::round::ballot_floor)).
     pub skips_ballots: bool,
     pub cached: Cache<CachedPromise>,
     pub contests: Cache<Contention>,

@@ -11,8 +11,8 @@
 //! refused, or too late: BackingOff ─▶ starts again
 //! ```
 //!
-//! Proposers that keep writing one key take [`turns`]. If its value is large and slow to
-//! send, they let each other finish ([`yielding`]).
+//! Proposers that keep writing one key take [turns](round::fairness). If its value is large and slow to
+//! send, they let each other finish ([`round::yielding`]).
 //!
 //! Safety rests on the acceptor's step and on three rules here. A ballot is used for only one
 //! value: the counter never decreases, and a cached ballot leaves the cache before it is used
@@ -22,9 +22,9 @@
 //! [`Lineage`](super::Lineage)).
 //!
 //! Besides the rounds, there are four cluster-wide tasks ([`cluster`]): discovering or
-//! bootstrapping the cluster ([`identification`]), confirming that an acceptor's store is not a
-//! stale copy ([`confirmation`]), changing the configuration ([`reconfiguration`]), and removing
-//! deleted registers ([`sweeping`]). An optional fifth task expires keys
+//! bootstrapping the cluster ([`cluster::bootstrap`]), confirming that an acceptor's store is not a
+//! stale copy ([`cluster::confirmation`]), changing the configuration ([`cluster::reconfiguration`]), and removing
+//! deleted registers ([`garbage_collection`]). An optional fifth task expires keys
 //! and serves watches ([`observer`]).
 
 mod cluster;

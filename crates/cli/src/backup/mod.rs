@@ -1,8 +1,4 @@
-//! Saves the keys of a running cluster to a file, and restores them.
-//!
-//! `download.rs` takes a backup. `archive/recorder/mod.rs` maintains an *archive* (a continuous backup), and
-//! `archive/mod.rs` reads one. For restores, start with `restore/restorer.rs`: it scans the file (`Input`),
-//! decides what to write (`Plan`), and chooses how to write it (`Method`).
+//! Saves the keys of a running cluster to a file (`download.rs`), and reads such files (`input.rs`).
 
 pub(crate) mod download;
 pub(crate) mod etcd_snapshot;

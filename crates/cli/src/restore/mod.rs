@@ -1,4 +1,5 @@
-//! Restores a backup into a running cluster. Start at `restorer.rs`.
+//! Restores a backup into a running cluster. Start at `restorer.rs`: it scans the file (`Input`),
+//! decides what to write (`Plan`), and chooses how to write it (`Method`).
 
 pub(crate) mod access;
 mod batched;

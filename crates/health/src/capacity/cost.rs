@@ -1,7 +1,7 @@
 //! Estimates the memory and quota that a command needs, before it is admitted.
 //!
 //! The sizes are estimates of what the indexes will allocate. They serve to rank clients and to
-//! predict a shortage. Once a command is applied, the `Account` counts what it really took.
+//! predict a shortage. Once a command is applied, the `ResourceAccount` counts what it really took.
 
 use std::ops::Add;
 

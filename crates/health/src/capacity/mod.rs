@@ -1,5 +1,5 @@
-//! Decides whether a member has the memory, disk space and quota for more data. The crate does no
-//! I/O, and is internal to gryadka. Read `account.rs` first.
+//! Decides whether a member has the memory, disk space and quota for more data. The module does no
+//! I/O. Read `account.rs` first.
 //!
 //! One value, the `ResourceAccount`, holds the use and the limit of a member's memory, disk and quota. Each
 //! command states its `Cost`, and `ResourceAccount::admit` decides for clients, leaders and followers.

@@ -1,4 +1,4 @@
-//! Collections for indexes with millions of entries. They are internal to gryadka.
+//! Collections for indexes with millions of entries.
 //!
 //! Neighbors in an ordered index are mostly alike. These collections group them into leaves, and
 //! store what a leaf's entries share only once. The compression is lossless, and no operation

@@ -1,4 +1,4 @@
-//! Name resolution for all outgoing connections of a process. It is internal to gryadka.
+//! Name resolution for all outgoing connections of a process.
 //!
 //! The system's resolver blocks, sometimes for many seconds, so lookups run on threads of their
 //! own and outlive the connection attempt that started them. The addresses of a name are kept

@@ -1,7 +1,7 @@
 //! How a running replica handles requests from clients and other replicas.
 //!
 //! Most files add methods to `Replica`. Read `clients.rs` first. A write then passes through
-//! `batches.rs`, `leader.rs` and `write/entries.rs`, and a read through `reads.rs`. Messages from other
+//! the module `write`, and a read through `reads.rs`. Messages from other
 //! replicas arrive in `dispatch.rs`.
 
 pub mod clients;

@@ -5,7 +5,7 @@
 //! feature level it needs, and whether it may use a full disk's reserve (`write/admission.rs`).
 //!
 //! A state machine is a pure crate that reaches its rows through traits, which `transaction`
-//! implements for writes and `reading` for reads. It can rely on this:
+//! implements for writes and `reads` for reads. It can rely on this:
 //!
 //! - A command may change many rows and clear ranges of any size. Readers and crashes see all
 //!   of it or none.

@@ -1,5 +1,5 @@
 //! A deterministic runtime and small utilities. Read `runtime.rs` first: it and `watch.rs` make
-//! simulations reproducible. `Clock` times TTLs, and `feature_levels.rs` lists the feature levels.
+//! simulations reproducible. `Clock` times TTLs.
 
 pub mod clock;
 pub mod recent;

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `scheduler` | decides who is served, who waits and who is rejected; no I/O |
 //! | `limit` | a shared limit, built on the scheduler |
-//! | `crowd` | chooses the connections to close when too many are open; no I/O |
+//! | `eviction` | chooses the connections to close when too many are open; no I/O |
 //! | `registry` | the clients and connections of a node |
 //! | `report` | each client's usage as JSON, for the operator |
 //! | `usage` | one client's rates, leases and busiest prefixes; no I/O |
@@ -15,7 +15,7 @@
 //! | `transfer` | whether a connection sends or reads its large messages slowly |
 //! | `current` | the client and the keys of the request that is being served |
 //! | `audit` | the audit log |
-//! | `repeats` | which rejections the audit log only counts; no I/O |
+//! | `audit_sampling` | which rejections the audit log only counts; no I/O |
 //! | `slow_log`, `warnings` | the latest slow Redis commands, and log lines about limits |
 
 pub mod audit;

@@ -1,12 +1,11 @@
 //! How connection threads send requests to the consensus loop (the thread that runs Raft or the
-//! CASPaxos proposer), and read local state without it. Read `raft_loop.rs` first.
+//! CASPaxos proposer). Read `raft_loop.rs` first.
 //!
 //! | module | job |
 //! |---|---|
 //! | `handoff` | carries messages to the consensus loop of either protocol, in batches |
 //! | `raft_loop` | the messages to the replica actor |
 //! | `failed_proposals` | counts failed writes |
-//! | `local_view` | reads the local replica without a message |
 
 pub(crate) mod failed_proposals;
 pub mod handoff;

@@ -5,7 +5,7 @@
 //! | `context` | holds all per-node state, including its limits; read it first |
 //! | `environment` | supplies clocks, randomness and threads; a simulator has its own |
 //! | `quorum_monitor`, `health_facts` | whether the node has a quorum; its other health inputs |
-//! | `clocks`, `distances`, `pauses` | peers' clocks, round-trip times and process pauses |
+//! | `clocks`, `round_trips`, `pauses` | peers' clocks, round-trip times and process pauses |
 //! | `warning` | reports an unreachable peer at a limited rate |
 
 pub mod clocks;

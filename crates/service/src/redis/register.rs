@@ -1,4 +1,4 @@
-//! Implements `resp`'s `Register` trait for a CASPaxos register.
+//! Implements `redis_commands::Register` for a CASPaxos register.
 
 use kv::{Key, RequestError};
 use redis_commands::{Batch, Evaluation, Register, State, Swap, Write};

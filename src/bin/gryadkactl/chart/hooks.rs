@@ -1,7 +1,7 @@
 //! The Helm hooks, which are jobs. `prepare` runs before a change: it rejects an unsafe one, and
 //! removes members whose pods the change would delete. `apply` runs after it, and makes the members
 //! match the Helm values. Both use `Hook::run`, a loop that reads the cluster's state (a *survey*)
-//! and executes the step that [`rollout`] chooses. A `Release` is the Helm release. In
+//! and executes the step that [`helm_rollout`] chooses. A `Release` is the Helm release. In
 //! `finished_release` and in a pod's `version`, the word means a version of gryadka.
 
 use std::collections::BTreeMap;

@@ -7,7 +7,7 @@
 //!
 //! A *session* follows one node until something fails. Each session finds its position in the
 //! archive's files, so a lost connection and a crash of this process are the same case. Start at
-//! `follow`. `recording` writes the segments, and `fulls` takes the full backups, also
+//! `follow`. `recording` writes the segments, and `full_backups` takes the full backups, also
 //! whenever `users` has noticed a change.
 
 mod cautious_clock;
