@@ -26,6 +26,6 @@ pub use acceptor_admin::{AcceptorAdmin, RescanError, WipeError};
 pub use garbage_collector::{Collector, CollectorView};
 pub use keyspace::ProposerKeyspace;
 pub use location::Location;
-pub(crate) use replica_status::replica_status;
+pub use replica_status::replica_status;
 pub(crate) use standby::track_learner;
 pub(crate) use upgrade::Upgrader;
