@@ -72,7 +72,8 @@ impl Acceptor {
         match self.store.serve(&calls) {
             Ok(replies) => {
                 self.unreachable.end(&self.name);
-                if let Some(what) = replies.iter().find_map(|reply| refusal(reply, &*self.store)) {
+                if let Some(what) = replies.iter().find_map(|reply| rejection(reply, &*self.store))
+                {
                     self.refused.say(&format_args!("{} refuses {what}", self.name));
                 }
                 let mut replies = replies.into_iter();
@@ -119,7 +120,7 @@ impl Handler<ServeAcceptor> for Acceptor {
 }
 
 /// The log message for a rejected call, or `None` if the reply is a normal part of the protocol.
-fn refusal(reply: &Reply, store: &dyn AcceptorStore) -> Option<String> {
+fn rejection(reply: &Reply, store: &dyn AcceptorStore) -> Option<String> {
     match reply {
         Reply::OtherCluster { held } => Some(format!(
             "calls from a proposer of another cluster; this acceptor belongs to cluster {held}: \

@@ -196,7 +196,8 @@ impl ConfigurationKeeper {
         self.then(move || {
             match replace_json_in(&directory, Self::FILE, &kept) {
                 Ok(()) => {}
-                // A full disk or a deleted directory is not fatal: acceptors know the configuration.
+                // A full disk or a deleted directory is not fatal: acceptors know the
+                // configuration.
                 Err(error)
                     if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::NotFound) =>
                 {

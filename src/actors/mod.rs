@@ -1,4 +1,5 @@
-//! The actors of a node, and their messages. Start reading at `proposer/mod.rs` or `replica/mod.rs`.
+//! The actors of a node, and their messages. Start reading at `proposer/mod.rs` or
+//! `replica/mod.rs`.
 //!
 //! | actor | from clients | from other nodes | from operators |
 //! |---|---|---|---|

@@ -92,7 +92,8 @@ pub(crate) async fn stream_etcd(
 ) -> Result<(SnapshotMetadata, Parts), ApiError> {
     let (turn, state, is_current) =
         (take_turn(&local.context)?, local.replica.state().clone(), local.is_current);
-    let ((mut lines, parts), (announce, heading)) = (mpsc::channel(MAX_PARTS), oneshot::channel());
+    let ((mut lines, parts), (announce, first_line)) =
+        (mpsc::channel(MAX_PARTS), oneshot::channel());
     let cluster = local.cluster;
     let mut out = BufWriter::with_capacity(ETCD_PART_BYTES, Sending(lines.clone()));
     let write = move || {
@@ -120,8 +121,8 @@ pub(crate) async fn stream_etcd(
             let _ = lines.send(Err(why)).await;
         }
     });
-    let heading = heading.await.map_err(|_| failed("this member cannot read its data"))?;
-    Ok((heading, parts))
+    let first_line = first_line.await.map_err(|_| failed("this member cannot read its data"))?;
+    Ok((first_line, parts))
 }
 
 /// Describes the state of a cluster up to the entry `last`, for a snapshot in etcd's format.
@@ -189,7 +190,7 @@ pub(crate) async fn stream(
         _ if is_raised => Format::Extended,
         _ => Format::Plain,
     };
-    let (writer, heading) = Writer::begin(
+    let (writer, first_line) = Writer::begin(
         &state.cluster,
         cluster_id.to_string(),
         protocol,
@@ -199,7 +200,7 @@ pub(crate) async fn stream(
     );
     let (mut lines, body) = mpsc::channel(MAX_PARTS);
     spawn_background(async move {
-        let written = match (lines.send(Ok(heading.into())).await, local) {
+        let written = match (lines.send(Ok(first_line.into())).await, local) {
             (Ok(()), None) => write(&state, writer, lines.clone()).await,
             (Ok(()), Some(local)) => of_local(local.replica, writer, lines.clone()).await,
             (Err(_), _) => Ok(()),

@@ -147,7 +147,7 @@ impl From<ChangeError> for ApiError {
         match error {
             ChangeError::Conflict(why) => ApiError::Conflict(why),
             ChangeError::NotFound(why) => ApiError::NotFound(why),
-            ChangeError::Refused(refusal) => refusal.into(),
+            ChangeError::Refused(rejection) => rejection.into(),
         }
     }
 }
@@ -158,7 +158,7 @@ impl From<Failure> for ApiError {
             Failure::Rejected(error) => {
                 ApiError::Conflict(format!("{:?}: {}", error.code, error.cause))
             }
-            Failure::Refused(refusal) => refusal.into(),
+            Failure::Refused(rejection) => rejection.into(),
         }
     }
 }

@@ -141,8 +141,8 @@ impl ClientState {
     /// Fails if a restore is running. Call this after a request completes, because a lagging node
     /// may have learned of the restore only while serving the request.
     pub(crate) fn check_no_restore_began(&self, is_read: bool) -> Result<(), RequestError> {
-        let refusal = if is_read { RequestError::Blocked } else { RequestError::Unknown };
-        self.check_mark(self.service.restore_mark()).map_err(refusal)
+        let rejection = if is_read { RequestError::Blocked } else { RequestError::Unknown };
+        self.check_mark(self.service.restore_mark()).map_err(rejection)
     }
 
     fn check_mark(&self, mark: RestoreMark) -> Result<(), String> {

@@ -10,7 +10,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 pub fn api_error(error: impl Into<ApiError>) -> Error {
     let error = error.into();
     let code = match error {
-        ApiError::Refused(refusal) => return v3_error(refusal),
+        ApiError::Refused(rejection) => return v3_error(rejection),
         ApiError::Malformed(_)
         | ApiError::MediaType(_)
         | ApiError::TooLarge(_)

@@ -237,10 +237,10 @@ impl Endpoint {
         // Fail if a restore began meanwhile. The outcome is unknown, as even a method with read
         // access, such as `Txn`, may have written.
         if let Access::Keys(_) = self.method.access
-            && let Err(refusal) = call.state().check_no_restore_began(false)
+            && let Err(rejection) = call.state().check_no_restore_began(false)
             && !self.watches_emptied_store()
         {
-            return Err(api_error(refusal));
+            return Err(api_error(rejection));
         }
         let mut output = Output::default();
         Ok(match responses {
@@ -314,10 +314,10 @@ impl Endpoint {
             Access::Keys(role) => {
                 call.require_role(role)?;
                 call.state().require_keyspace().await.map_err(api_error)?;
-                if let Err(refusal) = call.state().check_not_restoring().await
+                if let Err(rejection) = call.state().check_not_restoring().await
                     && !self.watches_emptied_store()
                 {
-                    return Err(api_error(refusal));
+                    return Err(api_error(rejection));
                 }
             }
         }

@@ -34,7 +34,12 @@ struct EtcdMember {
 }
 
 /// Adds the routes to a peer listener.
-pub fn add(config: &mut web::ServiceConfig, replica: Replica, cluster: OwnCluster, charter: Value) {
+pub fn add(
+    config: &mut web::ServiceConfig,
+    replica: Replica,
+    cluster: OwnCluster,
+    bootstrap_record: Value,
+) {
     config.service(readable(MEMBERS_PATH, list).app_data(web::Data::new(replica.clone())));
     let parts = (replica.clone(), cluster.clone());
     config.service(readable("/members", move || {
@@ -45,10 +50,10 @@ pub fn add(config: &mut web::ServiceConfig, replica: Replica, cluster: OwnCluste
         let name = |id| members.profiles.get(id).map(|it| it.name.clone()).unwrap_or_default();
         let listed =
             members.membership.nodes().map(|(id, it)| (*id, (name(id), it.peer_url.clone())));
-        let roster = MemberList { members: listed.collect(), removed: members.retired.clone() };
+        let member_list = MemberList { members: listed.collect(), removed: members.retired.clone() };
         let (cluster, nonces) = (cluster.get(), &members.nonces);
         let running =
-            json!({ "cluster": cluster, "nonces": nonces, "charter": charter, "roster": roster });
+            json!({ "cluster": cluster, "nonces": nonces, "charter": bootstrap_record, "roster": member_list });
         std::future::ready(HttpResponse::Ok().json(json!({ "Running": running })))
     }));
 }

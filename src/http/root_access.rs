@@ -86,8 +86,8 @@ async fn readmit(client: V3, response: ServiceResponse) -> ServiceResponse {
         true => rejection(error),
         false => RequestError::Unknown(why.into()).into(),
     };
-    let refusal = refuse(response.request().path(), error);
-    response.into_response(refusal)
+    let rejection = refuse(response.request().path(), error);
+    response.into_response(rejection)
 }
 
 fn is_read(request: &HttpRequest) -> bool {

@@ -94,7 +94,8 @@ pub fn start_own_acceptor(
             let heeds_callers = deployment.listen.peer.is_some() && !deployment.await_restore;
             let guard = heeds_callers.then(Default::default);
             let copies = SafetyCopies::new(acceptor.clone(), &disk.data);
-            // `SafetyCopyStore` saves safety copies, and `MonitoredStore` keeps the repair record current.
+            // `SafetyCopyStore` saves safety copies, and `MonitoredStore` keeps the repair record
+            // current.
             Box::new(MonitoredStore::new(
                 context.clone(),
                 SafetyCopyStore::new(acceptor.clone(), opened, copies),

@@ -205,7 +205,7 @@ impl Node {
                     end = replica.ended() => {
                         self.services.iter().for_each(Service::close);
                         let replacement = &context.config.member.replacement;
-                        let end = match (replica.refusal(), &self.repair, replacement) {
+                        let end = match (replica.rejection(), &self.repair, replacement) {
                             (Some((cause, Some(remedy))), Some((repair, cluster)), _) => {
                                 log::error!("{name}: {cause}");
                                 repair.restart_after(remedy.response(*cluster))

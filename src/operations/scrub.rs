@@ -184,7 +184,7 @@ pub(crate) fn describe(context: &Context, v3: Option<&V3>) -> Repair {
     let (fetched, total) = replica.and_then(|it| it.snapshot_progress()).unzip();
     let (index, result) = replica.and_then(|it| it.comparison()).unzip();
     Repair {
-        is_under_way: doubt.is_some(),
+        is_in_progress: doubt.is_some(),
         store: doubt.map(|it| format!("{it:?}").to_lowercase()),
         waits_for: waits_for.flatten(),
         fetched_bytes: fetched.unwrap_or(0),

@@ -57,8 +57,8 @@ pub enum RebuildError {
 type Members = BTreeMap<ReplicaId, String>;
 
 /// Replaces a member with an empty one: removes the member, deletes its data, and adds a member
-/// with an unused ID at the same URL. A caller can check the new member before it executes the plan,
-/// and a new plan resumes an interrupted one.
+/// with an unused ID at the same URL. A caller can check the new member before it executes the
+/// plan, and a new plan resumes an interrupted one.
 pub struct RebuildPlan {
     old_id: ReplicaId,
     url: String,

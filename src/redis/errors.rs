@@ -9,8 +9,8 @@ pub(super) const REVOKED: &str = "NOAUTH this connection's user was removed or i
 
 /// Maps a failure to a Redis error. Some clients resend a command after `TRYAGAIN`, `READONLY`,
 /// `LOADING` or `CLUSTERDOWN`, so a command that may have run gets `UNKNOWN`, which none retries.
-pub(super) fn explain(refusal: &RequestError) -> (Outcome, Reply) {
-    let (outcome, code) = match refusal {
+pub(super) fn explain(rejection: &RequestError) -> (Outcome, Reply) {
+    let (outcome, code) = match rejection {
         RequestError::Unknown(_) | RequestError::Superseded => {
             (Outcome::Unknown, "UNKNOWN the command may or may not take effect:")
         }
@@ -22,5 +22,5 @@ pub(super) fn explain(refusal: &RequestError) -> (Outcome, Reply) {
         | RequestError::Full(_) => (Outcome::Failed, "TRYAGAIN"),
         RequestError::TooLarge(_) | RequestError::IdReused => (Outcome::Refused, "ERR"),
     };
-    (outcome, Reply::error(format!("{code} {refusal}")))
+    (outcome, Reply::error(format!("{code} {rejection}")))
 }

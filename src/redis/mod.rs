@@ -1,6 +1,6 @@
-//! The connections of the Redis listener. [`redis_commands`] knows the protocol and the commands, and the
-//! per-key queues in [`actors`](crate::actors) commit them; this layer moves the bytes, checks
-//! users, and tells clients which node to use. Read `connection` first.
+//! The connections of the Redis listener. [`redis_commands`] knows the protocol and the commands,
+//! and the per-key queues in [`actors`](crate::actors) commit them; this layer moves the bytes,
+//! checks users, and tells clients which node to use. Read `connection` first.
 //!
 //! | file | what it has |
 //! |---|---|

@@ -35,8 +35,8 @@ impl Cursors {
     /// another node's cursor is not mistaken for one, and stay below 2^53 for JavaScript clients.
     fn remember(&mut self, after: String, owner: ConnectionAttributes) -> u64 {
         if self.0.len() >= MAX_CURSORS {
-            let crowd = DominantGroup::among(self.0.values().map(|(_, owner)| *owner), owner);
-            let first = self.0.iter().find(|(_, (_, owner))| !crowd.spares(*owner));
+            let dominant = DominantGroup::among(self.0.values().map(|(_, owner)| *owner), owner);
+            let first = self.0.iter().find(|(_, (_, owner))| !dominant.spares(*owner));
             let first = *first.expect("there are cursors").0;
             self.0.remove(&first);
         }
@@ -97,7 +97,7 @@ impl Scans {
         };
         match self.service.page(request, Consistency::Linearizable, select).await {
             Ok(page) => Ok(page.value),
-            Err(Failure::Refused(refusal)) => Err(refusal),
+            Err(Failure::Refused(rejection)) => Err(rejection),
             Err(Failure::Rejected(error)) => Err(RequestError::Failed(error.cause)),
         }
     }

@@ -34,7 +34,7 @@ enum Intent {
 struct Member {
     candidate: Candidate,
     intent: Intent,
-    lookout: PeerDiscovery,
+    peer_discovery: PeerDiscovery,
     entered: Option<BootstrapRecord>,
 }
 
@@ -61,8 +61,8 @@ fn survivor(size: usize) -> PeerStatus {
     PeerStatus::Running {
         cluster: ClusterId::new(1),
         nonces,
-        charter: None,
-        roster: MemberList::default(),
+        bootstrap_record: None,
+        member_list: MemberList::default(),
     }
 }
 
@@ -75,7 +75,7 @@ impl World {
         let member = |id| Member {
             candidate: Candidate::new(id as u64, Nonce(random.random()), origin.clone()),
             intent: Intent::None,
-            lookout: PeerDiscovery::default(),
+            peer_discovery: PeerDiscovery::default(),
             entered: None,
         };
         let members = (1..=size - usize::from(survivor.is_some())).map(member).collect();
@@ -103,40 +103,41 @@ impl World {
     fn ask(&mut self, at: usize, peer: usize, responds: bool) {
         let status = match self.members.get(peer - 1) {
             None => self.survivor.clone(),
-            Some(Member { entered: Some(charter), .. }) => Some(PeerStatus::Running {
-                cluster: Some(charter.cluster),
-                nonces: charter.founders.clone(),
-                charter: Some(charter.clone().into()),
-                roster: MemberList::default(),
+            Some(Member { entered: Some(bootstrap_record), .. }) => Some(PeerStatus::Running {
+                cluster: Some(bootstrap_record.cluster),
+                nonces: bootstrap_record.founders.clone(),
+                bootstrap_record: Some(bootstrap_record.clone().into()),
+                member_list: MemberList::default(),
             }),
             Some(other) => Some(PeerStatus::Candidate(other.candidate.clone().into())),
         };
-        let (lookout, responds) = (&mut self.members[at].lookout, responds && status.is_some());
+        let (peer_discovery, responds) =
+            (&mut self.members[at].peer_discovery, responds && status.is_some());
         if !responds {
-            lookout.observe(&url(peer), Observation::Absent);
+            peer_discovery.observe(&url(peer), Observation::Absent);
         }
-        lookout.note_response(&url(peer), status.filter(|_| responds), Duration::ZERO);
+        peer_discovery.note_response(&url(peer), status.filter(|_| responds), Duration::ZERO);
     }
 
     fn restart(&mut self, at: usize) {
-        let Member { candidate, intent, lookout, .. } = &mut self.members[at];
+        let Member { candidate, intent, peer_discovery, .. } = &mut self.members[at];
         let flags = Flags { replaces_cluster: *intent != Intent::None, ..self.flags };
-        lookout.awaits_restore = *intent == Intent::AwaitRestore;
-        let urls = lookout.urls_to_remember(candidate, flags);
+        peer_discovery.awaits_restore = *intent == Intent::AwaitRestore;
+        let urls = peer_discovery.urls_to_remember(candidate, flags);
         let forgets = self.flaw == Some(Flaw::BootstrapForgetsSigns);
-        *lookout = PeerDiscovery::remembering(if forgets { &[] } else { &urls });
+        *peer_discovery = PeerDiscovery::remembering(if forgets { &[] } else { &urls });
         if self.flaw == Some(Flaw::BootstrapNotDurable) {
             (candidate.promise, candidate.accepted) = ((0, 0), None);
         }
     }
 
     fn step(&mut self, at: usize, is_settled: bool) {
-        let Member { candidate, intent, lookout, entered } = &mut self.members[at];
+        let Member { candidate, intent, peer_discovery, entered } = &mut self.members[at];
         let flags = Flags { replaces_cluster: *intent != Intent::None, ..self.flags };
-        lookout.awaits_restore = *intent == Intent::AwaitRestore;
+        peer_discovery.awaits_restore = *intent == Intent::AwaitRestore;
         if entered.is_none() {
-            match lookout.next(candidate, flags, Duration::from_secs(2), is_settled) {
-                Step::Enter(charter) => *entered = Some(charter),
+            match peer_discovery.next(candidate, flags, Duration::from_secs(2), is_settled) {
+                Step::Enter(bootstrap_record) => *entered = Some(bootstrap_record),
                 step => candidate.take(step),
             }
         }

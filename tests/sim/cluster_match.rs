@@ -72,11 +72,11 @@ impl Case {
         };
         let hashed = |id| if self.is_own { id } else { id + 100 };
         let member = |(id, url)| (hashed(id), (format!("m{}", hashed(id)), url));
-        let roster = MemberList {
+        let member_list = MemberList {
             members: urls(self.members).into_iter().map(member).collect(),
             removed: self.removed().map(hashed).collect(),
         };
-        flags.classify(&parsed(self.members[1].1), &roster) == Match::Own
+        flags.classify(&parsed(self.members[1].1), &member_list) == Match::Own
     }
 
     /// Whether the acceptor declines to bootstrap just after a call.

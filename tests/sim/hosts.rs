@@ -62,8 +62,11 @@ impl Host {
     }
 
     pub fn used_bytes(&self, account: &ResourceAccount) -> u64 {
-        let holdings = account.memory.holdings;
-        BASE_BYTES + holdings.live_bytes() + holdings.history_bytes + self.response_bytes.get()
+        let data_memory = account.memory.data_memory;
+        BASE_BYTES
+            + data_memory.live_bytes()
+            + data_memory.history_bytes
+            + self.response_bytes.get()
     }
 
     /// Lets the node measure itself, after it has counted its data. Fails where a kernel would
@@ -88,7 +91,7 @@ impl Host {
     pub fn change_limit(&self, random: &mut SmallRng, account: &ResourceAccount) {
         let bytes = self.usual_bytes * random.random_range(80..125) / 100;
         let promised_bytes =
-            account.memory.counted_bytes() + account.memory.holdings.set_aside_bytes;
+            account.memory.counted_bytes() + account.memory.data_memory.set_aside_bytes;
         if bytes > self.limit_bytes.get() || promised_bytes < bytes / 10 * 9 {
             self.limit_bytes.set(bytes);
         }

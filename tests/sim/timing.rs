@@ -155,8 +155,10 @@ impl World {
     }
 
     /// The proposer on an acceptor's node hears what others ask it for.
-    fn tell_neighbour(&mut self, now: Duration, asker: usize, acceptor: usize, call: &Call) {
-        let Some((key, by)) = call.request.promise().filter(|_| asker != acceptor) else { return };
+    fn tell_neighbour(&mut self, now: Duration, requester: usize, acceptor: usize, call: &Call) {
+        let Some((key, by)) = call.request.promise().filter(|_| requester != acceptor) else {
+            return;
+        };
         if let Some(neighbour) = self.proposers.get_mut(acceptor).filter(|_| self.overhears) {
             let bytes = match &call.request {
                 Request::Register(_, RegisterRequest::Accept { value, .. }) => {

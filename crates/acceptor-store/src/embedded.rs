@@ -78,7 +78,7 @@ impl EmbeddedStore {
         membership.id = id;
         membership.open(drawn);
         let mut registers = DiskRegisters {
-            known: Cache::new(disk.ledger().cache_bytes(KNOWN_BYTES)),
+            known: Cache::new(disk.shared_account().cache_bytes(KNOWN_BYTES)),
             disk,
             directory: directory.into(),
             writes: Writes::default(),
@@ -90,8 +90,9 @@ impl EmbeddedStore {
         Ok(EmbeddedStore { acceptor: Acceptor::new(membership, registers), broken: None })
     }
 
-    /// Durably records whether opening the store has discarded a torn tail, after which the acceptor
-    /// waits to be readmitted ([`Membership::note_tail`]). Call it before the store serves.
+    /// Durably records whether opening the store has discarded a torn tail, after which the
+    /// acceptor waits to be readmitted ([`Membership::note_tail`]). Call it before the store
+    /// serves.
     pub fn note_tail(&mut self, self_repair: bool) -> Result<(), StoreError> {
         let is_torn = self.disk().log().was_torn();
         if is_torn || self.membership().is_torn() {
@@ -260,7 +261,7 @@ impl DiskRegisters {
             self.disk.stamp(level, &mut self.writes)?;
         }
         self.is_durable = durability == Durability::Now;
-        self.known.resize(self.disk.ledger().cache_bytes(KNOWN_BYTES));
+        self.known.resize(self.disk.shared_account().cache_bytes(KNOWN_BYTES));
         self.disk.commit(std::mem::take(&mut self.writes), durability)
     }
 }

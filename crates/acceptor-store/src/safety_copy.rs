@@ -1,4 +1,5 @@
-//! A store that saves a [safety copy](caspaxos::repair::safety_copy) before self-repair overwrites it.
+//! A store that saves a [safety copy](caspaxos::repair::safety_copy) before self-repair overwrites
+//! it.
 
 use caspaxos::repair::safety_copy::{Cause, announced_by, cause};
 use caspaxos::{AcceptorId, Call, Planted, Reply, Request, StoreClaim};

@@ -81,14 +81,15 @@ impl<R: BufRead> Reader<R> {
     pub fn begin(input: R) -> Result<Reader<R>, BackupError> {
         let mut reader = Reader { seen: None, ..Reader::of_lines(input) };
         let first = reader.line()?;
-        let heading: Header = serde_json::from_slice(&first).map_err(|_| BackupError::Foreign)?;
-        if !(1..=NEWEST_FORMAT).contains(&heading.backup) {
-            return Err(BackupError::OtherFormat(heading.backup));
+        let first_line: Header =
+            serde_json::from_slice(&first).map_err(|_| BackupError::Foreign)?;
+        if !(1..=NEWEST_FORMAT).contains(&first_line.backup) {
+            return Err(BackupError::OtherFormat(first_line.backup));
         }
-        reader.origin.cluster_id = Some(heading.cluster_id);
-        reader.origin.highest_index = heading.index.unwrap_or(0);
-        reader.origin.is_protected = heading.protected;
-        reader.origin.is_etcd = heading.protocol == "etcd";
+        reader.origin.cluster_id = Some(first_line.cluster_id);
+        reader.origin.highest_index = first_line.index.unwrap_or(0);
+        reader.origin.is_protected = first_line.protected;
+        reader.origin.is_etcd = first_line.protocol == "etcd";
         reader.checksum.update(&first);
         Ok(reader)
     }

@@ -1,9 +1,9 @@
 //! A segment: the file in a continuous backup (archive) with the v3 changes of a revision range.
 //!
-//! A *part* is the line `gryadka-changes 1`, a [`Segment`] as protobuf, and the XXH3 of both in eight
-//! big-endian bytes. In format 1, an uncompressed file is one part. In format 2, it is a series of
-//! parts, each after its length in four big-endian bytes. A revision may span several parts, so
-//! neither the writer nor a reader has to hold all of it.
+//! A *part* is the line `gryadka-changes 1`, a [`Segment`] as protobuf, and the XXH3 of both in
+//! eight big-endian bytes. In format 1, an uncompressed file is one part. In format 2, it is a
+//! series of parts, each after its length in four big-endian bytes. A revision may span several
+//! parts, so neither the writer nor a reader has to hold all of it.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};

@@ -28,9 +28,9 @@ impl Writer {
         protected: bool,
     ) -> (Writer, Vec<u8>) {
         let (backup, cluster, protocol) = (format as u32, cluster.to_owned(), protocol.to_owned());
-        let heading = Header { backup, cluster, cluster_id, protocol, index, protected };
+        let first_line = Header { backup, cluster, cluster_id, protocol, index, protected };
         let mut writer = Writer { checksum: Xxh3::new(), keys: 0, format };
-        let line = writer.line(&heading);
+        let line = writer.line(&first_line);
         (writer, line)
     }
 

@@ -25,8 +25,9 @@
 //! # The cluster
 //!
 //! The set of acceptors changes in steps while the cluster serves ([`Event::Reconfigure`], §2.3).
-//! Garbage collection removes deleted registers from all acceptors (`proposer/garbage_collection/mod.rs`, §3.1).
-//! Both rely on the [`Fence`], with which an acceptor rejects proposers that missed such a step.
+//! Garbage collection removes deleted registers from all acceptors
+//! (`proposer/garbage_collection/mod.rs`, §3.1). Both rely on the [`Fence`], with which an acceptor
+//! rejects proposers that missed such a step.
 //!
 //! The paper assumes that acceptors never lose data. Here an acceptor serves only after two
 //! checks: it must belong to this cluster, and no responding member may know a later version of

@@ -62,8 +62,8 @@ impl From<WrongClock> for ControlError {
 }
 
 impl From<PlanError> for ControlError {
-    fn from(refusal: PlanError) -> Self {
-        ControlError::Refused(refusal.to_string())
+    fn from(rejection: PlanError) -> Self {
+        ControlError::Refused(rejection.to_string())
     }
 }
 

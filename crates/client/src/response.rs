@@ -113,15 +113,15 @@ impl RawResponse<'_> {
             let before = done.prev_node.map(|node| node.node(expects_directory)).transpose()?;
             return Ok(Written::Done { before, after: done.node.node(expects_directory)? });
         }
-        let refusal: ErrorResponse = serde_json::from_slice(self.body).unwrap_or_default();
-        let reason = match (self.status, refusal.error_code) {
-            (404, Some(KEY_NOT_FOUND)) => return Ok(Written::NotFound { index: refusal.index }),
+        let rejection: ErrorResponse = serde_json::from_slice(self.body).unwrap_or_default();
+        let reason = match (self.status, rejection.error_code) {
+            (404, Some(KEY_NOT_FOUND)) => return Ok(Written::NotFound { index: rejection.index }),
             (412, Some(COMPARE_FAILED)) => ConflictReason::CompareFailed,
             (412, Some(KEY_EXISTS)) => ConflictReason::Exists,
-            _ => return Err(self.error(refusal)),
+            _ => return Err(self.error(rejection)),
         };
-        let cause = refusal.cause.unwrap_or_default();
-        Ok(Written::Conflict(Conflict { reason, cause, index: refusal.index }))
+        let cause = rejection.cause.unwrap_or_default();
+        Ok(Written::Conflict(Conflict { reason, cause, index: rejection.index }))
     }
 
     /// The error of a response that is not a success.
@@ -129,17 +129,17 @@ impl RawResponse<'_> {
         self.error(serde_json::from_slice(self.body).unwrap_or_default())
     }
 
-    fn error(&self, refusal: ErrorResponse) -> ErrorKind {
-        let words = [refusal.message, refusal.cause];
+    fn error(&self, rejection: ErrorResponse) -> ErrorKind {
+        let words = [rejection.message, rejection.cause];
         let words: Vec<String> = words.into_iter().flatten().collect();
         ErrorKind::Status {
             status: self.status,
-            outcome: match refusal.outcome.as_deref() {
+            outcome: match rejection.outcome.as_deref() {
                 Some("failed") => Some(StatedOutcome::Failed),
                 Some("unknown") => Some(StatedOutcome::Unknown),
                 _ => None,
             },
-            error_code: refusal.error_code,
+            error_code: rejection.error_code,
             message: words.join(": "),
         }
     }

@@ -16,8 +16,8 @@
 //! 2. *fields*: each field has its type, and leaves such as addresses and
 //!    names are well formed; no field is unknown;
 //! 3. *consistency*: quorums intersect, names resolve, and no address is used twice. The rules of
-//!    one node are in `deployment/validation/mod.rs` and `deployment/validation/raft.rs`; a cluster is expanded into its nodes, which
-//!    obey the same rules, in `expand.rs` and `replicas.rs`.
+//!    one node are in `deployment/validation/mod.rs` and `deployment/validation/raft.rs`; a cluster
+//!    is expanded into its nodes, which obey the same rules, in `expand.rs` and `replicas.rs`.
 //!
 //! So a loaded [`Deployment`] or [`Cluster`] has passed all three. The command line of `raftkvd`
 //! becomes a deployment by the same rules ([`raftkv`]), and [`etcd`] reads etcd's settings.

@@ -25,8 +25,9 @@ packages!(authpb, mvccpb, etcdserverpb, v3lockpb, v3electionpb);
 
 pub use error::{Code, Error};
 
-/// The etcd release that a server reports by default. Clients act on it: etcd's Go client can reject
-/// a server that is two minor releases behind, and Kubernetes trusts watch progress from 3.5.13 on.
+/// The etcd release that a server reports by default. Clients act on it: etcd's Go client can
+/// reject a server that is two minor releases behind, and Kubernetes trusts watch progress from
+/// 3.5.13 on.
 pub const SERVER_VERSION: &str = "3.7.4";
 
 /// The cluster version that goes with [`SERVER_VERSION`].

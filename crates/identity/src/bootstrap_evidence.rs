@@ -105,11 +105,11 @@ mod tests {
             (&[Empty, Unresponsive], Some(BootstrapObstacle::Unresponsive(&2))),
             (&[Unresponsive, Absent], None),
         ] {
-            let mut signs = ClusterEvidence::default();
-            observations.iter().for_each(|seen| signs.observe(2, *seen));
-            assert_eq!(signs.obstacle(false, Duration::ZERO), expected, "{observations:?}");
-            assert_eq!(signs.obstacle(true, LISTEN_TIME), expected, "{observations:?}");
-            assert!(signs.obstacle(true, LISTEN_TIME / 2).is_some());
+            let mut evidence = ClusterEvidence::default();
+            observations.iter().for_each(|seen| evidence.observe(2, *seen));
+            assert_eq!(evidence.obstacle(false, Duration::ZERO), expected, "{observations:?}");
+            assert_eq!(evidence.obstacle(true, LISTEN_TIME), expected, "{observations:?}");
+            assert!(evidence.obstacle(true, LISTEN_TIME / 2).is_some());
         }
     }
 }

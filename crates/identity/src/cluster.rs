@@ -1,10 +1,10 @@
 //! Cluster IDs, which are derived when a cluster is bootstrapped.
 //!
 //! People choose and reuse cluster names, but an ID is unique. It is a hash of the settings that
-//! the initial members share (the [`ClusterIdBuilder`]) and of each member's [`Nonce`], a random number
-//! generated with its store. So every member that knows all nonces computes the same ID, with no
-//! need for consensus. A member whose store was wiped has a new nonce and computes a different ID,
-//! which the other members reject.
+//! the initial members share (the [`ClusterIdBuilder`]) and of each member's [`Nonce`], a random
+//! number generated with its store. So every member that knows all nonces computes the same ID,
+//! with no need for consensus. A member whose store was wiped has a new nonce and computes a
+//! different ID, which the other members reject.
 //!
 //! Bootstrapping needs all initial members. If a majority were enough, two empty members could
 //! bootstrap a second cluster while a third still holds the data of the first.

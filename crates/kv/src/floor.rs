@@ -31,7 +31,8 @@ pub enum Counter {
 pub struct WrongClock;
 
 /// Returns the floor for a counter that is known to have reached `highest`. `bump` is the value of
-/// `--bump-index`: 0 keeps the counter, and any other value but the default skips at least that many.
+/// `--bump-index`: 0 keeps the counter, and any other value but the default skips at least that
+/// many.
 pub fn floor(
     counter: Counter,
     highest: u64,

@@ -32,8 +32,8 @@ pub struct KeyResponse {
 pub struct KeyListing {
     /// Each live key with its record, in key order.
     pub records: Vec<(Key, Record)>,
-    /// The highest modified index that the listing could see, as in [`KeyResponse`]. If the protocol
-    /// orders each key independently, it is the highest modified index among the records.
+    /// The highest modified index that the listing could see, as in [`KeyResponse`]. If the
+    /// protocol orders each key independently, it is the highest modified index among the records.
     pub index: u64,
     /// The replica's position in the Raft log. `None` if the protocol has no log.
     pub position: Option<LogPosition>,

@@ -1,5 +1,5 @@
-//! Batched calls between nodes, for both Raft and CASPaxos. Read `link/mod.rs` first, then `client.rs`
-//! for the transport and `batch/mod.rs` for the wire format. A call takes this path:
+//! Batched calls between nodes, for both Raft and CASPaxos. Read `link/mod.rs` first, then
+//! `client.rs` for the transport and `batch/mod.rs` for the wire format. A call takes this path:
 //!
 //! 1. An actor passes a *call* (one request), and an ID for its reply, to the [`Link`] for the
 //!    call's destination.

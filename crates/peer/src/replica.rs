@@ -209,7 +209,7 @@ impl Actor for ReplicaLinks {
     fn started(&mut self, ctx: &mut actix::Context<Self>) {
         ctx.run_interval(IDLE, |links, _| {
             links.links.retain(|_, link| {
-                link.last_used.elapsed() < IDLE || link.link.load().batches_under_way > 0
+                link.last_used.elapsed() < IDLE || link.link.load().batches_in_flight > 0
             });
         });
     }

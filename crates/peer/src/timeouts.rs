@@ -37,8 +37,8 @@ pub const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// The lowest round-trip estimate for resending a batch. Scheduling delays alone vary this much.
 pub const MIN_ROUND_TRIP: Duration = Duration::from_micros(7500);
 
-/// How long connecting to a nearby node may take. TCP would retry only after 1, 3 and 7 s, whereas a
-/// new attempt succeeds as soon as the network does.
+/// How long connecting to a nearby node may take. TCP would retry only after 1, 3 and 7 s, whereas
+/// a new attempt succeeds as soon as the network does.
 const CONNECT: Duration = Duration::from_millis(200);
 
 /// How long an acceptor may take for each byte of a batch.

@@ -73,8 +73,8 @@
 //! Each of these optimizations depends on the behavior of the pinned release of openraft, so check
 //! them when you upgrade it. Each has planted bugs, which the tests in `tests/sim/raft/` find.
 //!
-//! 1. **A follower treats the leader's reply as a commit notice** (`replication/commit_notice.rs`). The
-//!    reply to a forwarded write proves that its entry is committed. The follower then passes
+//! 1. **A follower treats the leader's reply as a commit notice** (`replication/commit_notice.rs`).
+//!    The reply to a forwarded write proves that its entry is committed. The follower then passes
 //!    openraft a synthetic heartbeat, and openraft commits by log position. The follower has the
 //!    same entry at that position if its log comes from the leader of the entry's term, and it has
 //!    not left that term (§5.3). A read index proves a commit only after an entry of its term has
@@ -93,10 +93,10 @@
 //! 5. **A follower ends the lease of a dead leader** (`failover.rs`). It passes openraft a
 //!    synthetic leadership transfer to another member. openraft then never renews that lease, so
 //!    the follower rejects pre-votes itself if the leader returns. Bug: `TrustsOneWitness`.
-//! 6. **A snapshot that the log covers is treated as a commit notice** (`replication/install_snapshot.rs`).
-//!    The follower passes openraft a synthetic heartbeat that names the snapshot's last entry. If
-//!    that entry matches, so do all before it (§5.3), and the follower keeps its state and its log.
-//!    Bug: `SkipsSnapshot`.
+//! 6. **A snapshot that the log covers is treated as a commit notice**
+//!    (`replication/install_snapshot.rs`). The follower passes openraft a synthetic heartbeat that
+//!    names the snapshot's last entry. If that entry matches, so do all before it (§5.3), and the
+//!    follower keeps its state and its log. Bug: `SkipsSnapshot`.
 //! 7. **A distant leader confirms reads with its own heartbeats** (`serving/reads.rs`). They name
 //!    no entry and no commit index, so a follower only compares the vote. A quorum that accepts it
 //!    after the read began shows that no later leader existed then. Bug: `CountsAnyReply`.

@@ -6,8 +6,9 @@
 //! [`commit()`] stores the result with one write. Read `session/mod.rs` first.
 //!
 //! Replies and errors are those of Redis 7.0. Only strings exist, and a command, script or
-//! transaction touches at most one key. Nothing here opens a socket. Only a session that is not given
-//! its clocks reads the system's, to convert an absolute deadline to a TTL or to limit a script.
+//! transaction touches at most one key. Nothing here opens a socket. Only a session that is not
+//! given its clocks reads the system's, to convert an absolute deadline to a TTL or to limit a
+//! script.
 
 pub mod command;
 mod execution;

@@ -1,4 +1,5 @@
-//! Request handling between a node's sockets and its consensus protocol. Read `service/mod.rs` first.
+//! Request handling between a node's sockets and its consensus protocol. Read `service/mod.rs`
+//! first.
 //!
 //! The crate opens no socket, and takes its limits, time and randomness from a node's `Context`.
 //! So the simulators run several nodes of it on one thread.

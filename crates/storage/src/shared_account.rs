@@ -1,5 +1,5 @@
-//! `SharedAccount` shares a node's latest memory and disk usage (an `ResourceAccount`) among its threads, and
-//! derives the sizes of buffers, caches and listings from it.
+//! `SharedAccount` shares a node's latest memory and disk usage (an `ResourceAccount`) among its
+//! threads, and derives the sizes of buffers, caches and listings from it.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};

@@ -95,7 +95,7 @@ impl Proposer {
     }
 
     /// Warns if the reply shows that an acceptor no longer serves this proposer.
-    pub(super) fn note_refusal(&mut self, id: &AcceptorId, reply: &Reply) {
+    pub(super) fn note_rejection(&mut self, id: &AcceptorId, reply: &Reply) {
         let (why, remedy) = match reply {
             Reply::NotAMember => (
                 "is not admitted, so it has lost its data (was its data directory removed?)".into(),
@@ -232,7 +232,7 @@ impl Handler<Describe> for Proposer {
             let load = link.load();
             let shown = AcceptorLink {
                 queued: load.queued,
-                batches_under_way: load.batches_under_way,
+                batches_in_flight: load.batches_in_flight,
                 round_trip_ms: load.round_trip.as_secs_f64() * 1000.0,
                 problem: self.view.store_problems.current(id),
                 silent_ms: load.silence.as_secs_f64() * 1000.0,

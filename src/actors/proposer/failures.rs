@@ -52,7 +52,7 @@ impl Proposer {
     fn explain_no_quorum(
         &self,
         failure: &Failure,
-        refusal: fn(String) -> RequestError,
+        rejection: fn(String) -> RequestError,
     ) -> RequestError {
         let (mut parts, mut others) = (vec![failure.to_string()], Vec::new());
         for (id, link) in self.links.iter().filter(|(id, _)| self.is_member(id)) {
@@ -61,7 +61,7 @@ impl Proposer {
                 None => others.push((id, link.load().silence)),
             }
         }
-        refusal(parts.join("; ")).naming_silent("acceptor", others)
+        rejection(parts.join("; ")).naming_silent("acceptor", others)
     }
 
     /// Joins the error that each acceptor's store gave, and a `generic` message for the others.

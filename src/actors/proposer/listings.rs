@@ -27,21 +27,21 @@ impl Proposer {
         }
     }
 
-    fn start_listing(&mut self, under_way: ListingInFlight, ctx: &mut Context<Self>) {
+    fn start_listing(&mut self, in_flight: ListingInFlight, ctx: &mut Context<Self>) {
         let id = self.next_serial();
-        for acceptor in under_way.listing.acceptors() {
-            self.ask_for_page(acceptor, id, under_way.listing.request(None));
+        for acceptor in in_flight.listing.acceptors() {
+            self.ask_for_page(acceptor, id, in_flight.listing.request(None));
         }
-        self.set_timer(under_way.deadline, CallId::Listing(id), ctx);
-        self.listings.insert(id, ListingInFlight { retries_at: None, ..under_way });
+        self.set_timer(in_flight.deadline, CallId::Listing(id), ctx);
+        self.listings.insert(id, ListingInFlight { retries_at: None, ..in_flight });
     }
 
     /// Restarts the listing if the proposer has learned of a newer configuration or garbage
     /// collection since it began. Returns false if there is none to restart with.
     pub(super) fn restart_listing(&mut self, id: u64, ctx: &mut Context<Self>) -> bool {
-        let Some(under_way) = self.listings.get(&id) else { return true };
+        let Some(in_flight) = self.listings.get(&id) else { return true };
         let (caller, configuration) = (self.core.caller(), self.core.configuration());
-        let listing = under_way.listing.begun_anew(caller, configuration);
+        let listing = in_flight.listing.restarted(caller, configuration);
         let Some(listing) = listing else { return false };
         if let Some(old) = self.listings.remove(&id) {
             self.start_listing(ListingInFlight { listing, ..old }, ctx);
@@ -52,14 +52,14 @@ impl Proposer {
     /// Restarts a listing whose retry is due, or fails a listing whose next page is overdue.
     pub(super) fn on_listing_timer(&mut self, id: u64, now: Duration, ctx: &mut Context<Self>) {
         match self.listings.get(&id) {
-            Some(under_way) if under_way.retries_at.is_some_and(|at| at <= now) => {
+            Some(in_flight) if in_flight.retries_at.is_some_and(|at| at <= now) => {
                 let (caller, configuration) = (self.core.caller(), self.core.configuration());
-                let listing = under_way.listing.again(caller, configuration);
+                let listing = in_flight.listing.again(caller, configuration);
                 let old = self.listings.remove(&id).expect("it was there a line ago");
                 self.start_listing(ListingInFlight { listing, ..old }, ctx);
             }
-            Some(under_way) if under_way.deadline > now => {
-                self.timers.set(under_way.deadline, CallId::Listing(id));
+            Some(in_flight) if in_flight.deadline > now => {
+                self.timers.set(in_flight.deadline, CallId::Listing(id));
             }
             Some(_) => self.end_listing(id, ListingError::NoQuorum),
             None => {}
@@ -67,8 +67,8 @@ impl Proposer {
     }
 
     fn end_listing(&mut self, id: u64, error: ListingError) {
-        if let Some(under_way) = self.listings.remove(&id) {
-            self.respond_to_lister(under_way.answer, Err(error.into()));
+        if let Some(in_flight) = self.listings.remove(&id) {
+            self.respond_to_lister(in_flight.answer, Err(error.into()));
         }
     }
 
@@ -80,8 +80,8 @@ impl Proposer {
         ctx: &mut Context<Self>,
     ) {
         let now = self.now();
-        let Some(under_way) = self.listings.get_mut(&id) else { return };
-        if under_way.retries_at.is_some() {
+        let Some(in_flight) = self.listings.get_mut(&id) else { return };
+        if in_flight.retries_at.is_some() {
             return;
         }
         // Any other reply counts as no response.
@@ -90,22 +90,22 @@ impl Proposer {
             Some(Reply::Observed(Observed::Scanned(page, all))) => (Some(page), all),
             _ => (None, Vec::new()),
         };
-        match under_way.listing.on_scanned(from.clone(), page, annotations) {
+        match in_flight.listing.on_scanned(from.clone(), page, annotations) {
             // Retry, since a node may come back or a configuration step may finish soon.
-            Err(ListingError::NoQuorum) if now + RETRY_AFTER < under_way.retries_until => {
+            Err(ListingError::NoQuorum) if now + RETRY_AFTER < in_flight.retries_until => {
                 let retries_at = now + RETRY_AFTER;
-                under_way.retries_at = Some(retries_at);
+                in_flight.retries_at = Some(retries_at);
                 self.set_timer(retries_at, CallId::Listing(id), ctx);
             }
             Err(error) => self.end_listing(id, error),
-            Ok(_) if under_way.listing.is_complete() => {
+            Ok(_) if in_flight.listing.is_complete() => {
                 let Some(done) = self.listings.remove(&id) else { return };
                 self.respond_to_lister(done.answer, Ok(done.listing));
             }
             // The client has disconnected.
-            Ok(_) if under_way.answer.is_closed() => drop(self.listings.remove(&id)),
+            Ok(_) if in_flight.answer.is_closed() => drop(self.listings.remove(&id)),
             Ok(Some(call)) => {
-                (under_way.page_at, under_way.deadline) = (now, now + under_way.timeout);
+                (in_flight.page_at, in_flight.deadline) = (now, now + in_flight.timeout);
                 self.ask_for_page(from, id, call);
             }
             Ok(None) => {}
@@ -152,8 +152,9 @@ impl Proposer {
     ) {
         let deadline = self.now() + timeout;
         let (retries_until, retries_at) = (deadline, None);
-        let under_way = ListingInFlight {
-            listing: listing.with_limit(self.context.accountant.ledger.largest_listing_bytes()),
+        let in_flight = ListingInFlight {
+            listing: listing
+                .with_limit(self.context.accountant.shared_account.largest_listing_bytes()),
             answer,
             timeout,
             deadline,
@@ -162,7 +163,7 @@ impl Proposer {
             retries_at,
             permit,
         };
-        self.start_listing(under_way, ctx);
+        self.start_listing(in_flight, ctx);
     }
 }
 

@@ -138,7 +138,7 @@ pub type LinkTo =
 /// Scales one shard's cache by as much as the current memory limit shrinks the node's whole cache.
 fn fitted_cache_bytes(context: &NodeContext, shard_bytes: usize) -> usize {
     let whole_bytes = Settings::default().cached_bytes;
-    let fitted_bytes = context.accountant.ledger.cache_bytes(whole_bytes);
+    let fitted_bytes = context.accountant.shared_account.cache_bytes(whole_bytes);
     (shard_bytes as u64 * fitted_bytes as u64 / whole_bytes as u64) as usize
 }
 
@@ -288,9 +288,9 @@ impl Proposer {
         self.effects = effects;
         self.publish(ctx);
         // Drop the timers of finished rounds, which would wake the node for nothing.
-        self.task_timers.drop_while(|token| !self.core.is_under_way(token));
+        self.task_timers.drop_while(|token| !self.core.is_in_progress(token));
         self.timers.drop_while(
-            |call_id| matches!(call_id, CallId::Round(token) if !self.core.is_under_way(token)),
+            |call_id| matches!(call_id, CallId::Round(token) if !self.core.is_in_progress(token)),
         );
     }
 
@@ -381,7 +381,7 @@ impl Handler<Replies> for Proposer {
             match call_id {
                 CallId::Round(token) => {
                     if let Some(reply) = &reply {
-                        self.note_refusal(&from, reply);
+                        self.note_rejection(&from, reply);
                         self.stalls.note_reply(&from, reply);
                     }
                     events.push(Event::Replied { token, from: from.clone(), reply });

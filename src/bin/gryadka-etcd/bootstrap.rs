@@ -1,6 +1,7 @@
 //! The network side of the [bootstrap](etcd_bootstrap) of a cluster; start at `agree`. A
 //! *candidate* is a member that has no cluster yet, and the *charter* is the initial state on which
-//! a majority of candidates agrees. A `PeerDiscovery` collects the peers' reports and chooses each step.
+//! a majority of candidates agrees. A `PeerDiscovery` collects the peers' reports and chooses each
+//! step.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -89,9 +90,9 @@ impl Bootstrapping<'_> {
         shown: &watch::Sender<String>,
         mut calls: mpsc::Receiver<ClusterCall>,
     ) -> Result<Outcome, String> {
-        let lookout = Rc::new(RefCell::new(PeerDiscovery::remembering(&self.member_urls)));
-        lookout.borrow_mut().awaits_restore = self.awaits_restore;
-        lookout.borrow_mut().initial =
+        let peer_discovery = Rc::new(RefCell::new(PeerDiscovery::remembering(&self.member_urls)));
+        peer_discovery.borrow_mut().awaits_restore = self.awaits_restore;
+        peer_discovery.borrow_mut().initial =
             Some(self.initial.clone()).filter(|it| self.heeds_signs(me) && it.own == me.id);
         let (inquirer, mut saved) =
             (Rc::new(DiscoveryClient::new(self.context)), self.member_urls.clone());
@@ -103,7 +104,7 @@ impl Bootstrapping<'_> {
         shown.send_replace(json(&PeerStatus::Candidate(me.clone().into())));
         loop {
             let (step, members) = {
-                let seen = &mut *lookout.borrow_mut();
+                let seen = &mut *peer_discovery.borrow_mut();
                 while let Ok(call) = calls.try_recv() {
                     seen.note_call(me, call);
                 }
@@ -113,7 +114,7 @@ impl Bootstrapping<'_> {
                         actix::spawn(keep_asking(
                             url,
                             inquirer.clone(),
-                            lookout.clone(),
+                            peer_discovery.clone(),
                             self.max_wait(),
                             began,
                         ));
@@ -133,17 +134,19 @@ impl Bootstrapping<'_> {
                 saved = members;
             }
             if matches!(step, Some(Step::Wait(_) | Step::Exit(_)))
-                && let Some(identity) = self.find_itself(me, &lookout).await
+                && let Some(identity) = self.find_itself(me, &peer_discovery).await
             {
                 return Ok(Outcome::Rejoin(identity));
             }
             match step {
-                Some(Step::Enter(charter)) => return Ok(Outcome::Bootstrap(charter.into())),
+                Some(Step::Enter(bootstrap_record)) => {
+                    return Ok(Outcome::Bootstrap(bootstrap_record.into()));
+                }
                 Some(step @ (Step::Promise(_) | Step::Accept(..))) => me.take(step),
                 Some(Step::Exit(why)) => {
                     // Wait before exiting, so the others see this member and log the reason too.
                     sleep(MIN_WAIT).await;
-                    return Err(refusal(me, &why));
+                    return Err(rejection(me, &why));
                 }
                 Some(Step::Wait(why)) if began.elapsed() >= self.max_wait() => {
                     let why = format!("no cluster yet: {why}");
@@ -180,11 +183,11 @@ impl Bootstrapping<'_> {
     async fn find_itself(
         &self,
         me: &Candidate,
-        lookout: &RefCell<PeerDiscovery>,
+        peer_discovery: &RefCell<PeerDiscovery>,
     ) -> Option<Identity> {
         // Ask only the peers that have responded, because the rest may belong to another cluster.
-        let mut peers = lookout.borrow().member_urls();
-        peers.retain(|url| lookout.borrow().heard.contains_key(url));
+        let mut peers = peer_discovery.borrow().member_urls();
+        peers.retain(|url| peer_discovery.borrow().heard.contains_key(url));
         if !self.flags.self_repair || me.origin.data.is_some() || peers.is_empty() {
             return None;
         }
@@ -195,7 +198,8 @@ impl Bootstrapping<'_> {
             // The lookup fails without a leader, or if the URL is spelled differently. If a peer
             // shows that this member has lost its data, take the identity from the flags.
             Err(_)
-                if me.origin.members.len() > 1 && me.has_lost_its_data(&lookout.borrow().heard) =>
+                if me.origin.members.len() > 1
+                    && me.has_lost_its_data(&peer_discovery.borrow().heard) =>
             {
                 let first = |(id, urls): (&u64, &Vec<HttpUrl>)| Some((*id, urls.first()?.clone()));
                 (me.id, me.origin.members.iter().filter_map(first).collect())
@@ -207,7 +211,7 @@ impl Bootstrapping<'_> {
         };
         // Rejoin only if the cluster has recorded another nonce (a store's random ID) for this
         // member. An initial member that merely starts late has lost nothing, and bootstraps.
-        lookout.borrow().knows_other_store(id, me.nonce).then_some(Identity {
+        peer_discovery.borrow().knows_other_store(id, me.nonce).then_some(Identity {
             id,
             members,
             join: true,
@@ -253,11 +257,11 @@ async fn announce_wait(inquirer: DiscoveryClient, mut waits: watch::Receiver<Opt
 async fn keep_asking(
     url: HttpUrl,
     inquirer: Rc<DiscoveryClient>,
-    lookout: Rc<RefCell<PeerDiscovery>>,
+    peer_discovery: Rc<RefCell<PeerDiscovery>>,
     max_wait: Duration,
     started: Instant,
 ) {
-    let observe = |seen| lookout.borrow_mut().observe(&url, seen);
+    let observe = |seen| peer_discovery.borrow_mut().observe(&url, seen);
     loop {
         // A peer is not absent just because the name server is slow.
         let resolve = || net::dns::resolve(url.host(), url.port(), SILENCE_PAUSE);
@@ -280,7 +284,7 @@ async fn keep_asking(
             observe(Observation::Absent);
         }
         let pause = if status.is_some() { ASK_PAUSE } else { SILENCE_PAUSE };
-        lookout.borrow_mut().note_response(&url, status, started.elapsed());
+        peer_discovery.borrow_mut().note_response(&url, status, started.elapsed());
         sleep(pause).await;
     }
 }
@@ -300,7 +304,7 @@ fn json(status: &PeerStatus) -> String {
     serde_json::to_string(status).expect("numbers and text")
 }
 
-fn refusal(Candidate { id, origin, .. }: &Candidate, why: &str) -> String {
+fn rejection(Candidate { id, origin, .. }: &Candidate, why: &str) -> String {
     let first = match origin.data {
         None => "restore its data directory, start it with self-repair on",
         Some(_) => "stop all members and restore one snapshot on each",

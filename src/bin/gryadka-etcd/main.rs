@@ -147,10 +147,11 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     }
     let (mut identity, has_data) =
         data_directory::prepare::prepare(plan, &context, forces_new_cluster)?;
-    let (id, charter) = (identity.id, data_directory::prepare::charter(layout));
-    config.member.bootstrap_record = serde_json::to_value(&charter)?;
-    let began_empty = charter.filter(|charter| charter.origin.data.is_none());
-    config.member.empty_cluster = began_empty.map(|charter| charter.cluster);
+    let (id, bootstrap_record) = (identity.id, data_directory::prepare::bootstrap_record(layout));
+    config.member.bootstrap_record = serde_json::to_value(&bootstrap_record)?;
+    let began_empty =
+        bootstrap_record.filter(|bootstrap_record| bootstrap_record.origin.data.is_none());
+    config.member.empty_cluster = began_empty.map(|bootstrap_record| bootstrap_record.cluster);
     config.member.replacement = Some(bootstrap::replacement(id));
     // Use the URL from the flags, because the directory may come from another member.
     identity.members.insert(id, member.peer_url.clone());

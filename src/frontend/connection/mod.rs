@@ -1,7 +1,7 @@
 //! Client connections: their limit, fair reading, and responses in flight.
 //!
-//! `Connections` enforces the limit, `Activity` holds one connection's state, and `ChunkedReader` reads
-//! its socket. Read `connections.rs` first.
+//! `Connections` enforces the limit, `Activity` holds one connection's state, and `ChunkedReader`
+//! reads its socket. Read `connections.rs` first.
 
 pub mod activity;
 pub mod chunked_reads;

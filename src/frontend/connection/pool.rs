@@ -102,10 +102,10 @@ impl Members {
         }
         let now = Instant::now();
         let members = Vec::from_iter(self.by_number.iter().map(|(n, it)| (*n, it, it.traits(now))));
-        let crowd = DominantGroup::among(members.iter().map(|(.., traits)| *traits), newcomer);
-        let idle = members.iter().filter(|(.., traits)| !crowd.spares(*traits));
+        let dominant = DominantGroup::among(members.iter().map(|(.., traits)| *traits), newcomer);
+        let idle = members.iter().filter(|(.., traits)| !dominant.spares(*traits));
         let idle = idle.filter_map(|(number, it, traits)| {
-            let priority = (Reverse(crowd.likeness(*traits)), it.is_active(now));
+            let priority = (Reverse(dominant.likeness(*traits)), it.is_active(now));
             Some((priority, it.idleness.rank()?, *number))
         });
         let mut idle = BinaryHeap::from_iter(idle.map(Reverse));
@@ -118,7 +118,7 @@ impl Members {
             self.plan = Plan { newcomer, stale_at: self.joined + 2 * count as u64, victims };
             return self.evict_planned();
         }
-        let mut newest = members.iter().rev().filter(|(.., traits)| crowd.must_yield(*traits));
+        let mut newest = members.iter().rev().filter(|(.., traits)| dominant.must_yield(*traits));
         let (number, session) =
             newest.find_map(|(n, it, _)| Some((*n, it.session.as_ref()?.id)))?;
         registry.end_connection(session, "most connections are like it");
@@ -228,12 +228,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_new_connection_ends_no_busy_one_of_its_address_and_a_flood_spares_users() {
-        for (crowd, is_admitted) in [(("", ""), false), (("bob", "k"), true)] {
+        for (dominant, is_admitted) in [(("", ""), false), (("bob", "k"), true)] {
             let pool = Pool::default();
             let (_, idle) = join(&pool, ("ann", "lock"), Some(1)).await.unwrap();
             let mut busy = Vec::new();
             for _ in 0..3 {
-                busy.extend(join(&pool, crowd, None).await);
+                busy.extend(join(&pool, dominant, None).await);
             }
             assert_eq!(join(&pool, ("", ""), None).await.is_some(), is_admitted);
             assert!(idle.is_dismissed() == is_admitted && busy.iter().all(|it| !it.0.has_ended()));

@@ -12,9 +12,9 @@ use std::rc::Rc;
 use std::task::{Poll, Waker};
 
 /// The bytes that one turn may read. A read may exceed this if the buffer has room.
-pub const PORTION_BYTES: usize = 16 << 10;
+pub const CHUNK_BYTES: usize = 16 << 10;
 /// The lines that one turn may read.
-pub const PORTION_LINES: usize = 32;
+pub const CHUNK_LINES: usize = 32;
 
 thread_local! {
     static WAITING: RefCell<VecDeque<(Rc<Cell<bool>>, Waker)>> = RefCell::default();
@@ -80,7 +80,7 @@ pub struct Turn {
 impl Turn {
     /// A turn that has used up its allowance.
     pub fn over() -> Self {
-        Turn { lines: PORTION_LINES, ..Turn::default() }
+        Turn { lines: CHUNK_LINES, ..Turn::default() }
     }
 
     /// Starts a new turn.
@@ -90,7 +90,7 @@ impl Turn {
 
     /// Whether the turn has used up its allowance.
     pub fn is_over(&self) -> bool {
-        self.bytes >= PORTION_BYTES || self.lines >= PORTION_LINES
+        self.bytes >= CHUNK_BYTES || self.lines >= CHUNK_LINES
     }
 
     /// Whether the next byte begins a line.
@@ -108,10 +108,10 @@ impl Turn {
             length += end + 1;
             self.lines += 1;
             if is_head && self.is_blank {
-                self.lines = self.lines.max(PORTION_LINES - 1);
+                self.lines = self.lines.max(CHUNK_LINES - 1);
             }
             self.is_blank = true;
-            if self.lines >= PORTION_LINES {
+            if self.lines >= CHUNK_LINES {
                 self.bytes += length;
                 return length;
             }

@@ -33,9 +33,10 @@ pub async fn snapshot(call: Call, _: SnapshotRequest) -> Result<Messages<Snapsho
 }
 
 async fn of_etcd(call: Call, local: Local) -> Result<Messages<SnapshotResponse>> {
-    let (heading, parts) = stream_etcd(local, call.users().is_some()).await.map_err(unavailable)?;
-    let (mut header, mut remaining_bytes) = (call.header(), heading.size_bytes);
-    header.revision = heading.revision;
+    let (first_line, parts) =
+        stream_etcd(local, call.users().is_some()).await.map_err(unavailable)?;
+    let (mut header, mut remaining_bytes) = (call.header(), first_line.size_bytes);
+    header.revision = first_line.revision;
     let responses = parts.map_ok(move |blob| {
         remaining_bytes = remaining_bytes.saturating_sub(blob.len() as u64);
         SnapshotResponse { header: Some(header), remaining_bytes, blob }

@@ -1,7 +1,7 @@
 //! `GET /v2/admin/backup`: all keys, as lines of a [backup].
 //!
-//! With `?format=etcd`, the response is an [`backup::SnapshotMetadata`] as a JSON line, followed by a
-//! snapshot in etcd's format. `?format=etcd-stale` is the same, but also works without a quorum.
+//! With `?format=etcd`, the response is an [`backup::SnapshotMetadata`] as a JSON line, followed by
+//! a snapshot in etcd's format. `?format=etcd-stale` is the same, but also works without a quorum.
 
 use actix_web::{HttpRequest, HttpResponse};
 use futures::{StreamExt, stream};
@@ -24,9 +24,9 @@ pub async fn all(state: State, request: HttpRequest) -> ApiResult {
         Some("etcd-stale") => true,
         Some(_) => return Err(ApiError::Malformed("format must be etcd or etcd-stale".into())),
     };
-    let (heading, parts) =
+    let (first_line, parts) =
         stream_etcd(Local::of(&state, accepts_stale).await?, has_users_file).await?;
-    let mut line = serde_json::to_vec(&heading).expect("numbers and flags");
+    let mut line = serde_json::to_vec(&first_line).expect("numbers and flags");
     line.push(b'\n');
     let body = stream::iter([Ok(line.into())]).chain(parts);
     Ok(HttpResponse::Ok().content_type("application/octet-stream").streaming(body))

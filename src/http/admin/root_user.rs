@@ -57,7 +57,7 @@ impl ClientState {
     async fn enable_authentication(&self, v3: &V3) -> Result<(), String> {
         let file = v3.root_password().map_err(|why| format!("--root-password-file: {why}"))?;
         let text = |error: Error| error.to_string();
-        self.check_not_restoring().await.map_err(|refusal| refusal.to_string())?;
+        self.check_not_restoring().await.map_err(|rejection| rejection.to_string())?;
         self.upgrader().require(AUTH_LEVEL).await.map_err(|error| error.to_string())?;
         let hash = v3.password_hash(file.password().into(), Vec::new()).await.map_err(text)?;
         let mut is_set = false;

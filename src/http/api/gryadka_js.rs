@@ -125,17 +125,17 @@ pub async fn change(request: HttpRequest, payload: web::Payload, state: State) -
             | RequestError::Full(why),
         ) => Ok(refuse(StatusCode::BAD_REQUEST, "PrepareError", why)),
         Err(RequestError::Unknown(why)) => Ok(refuse(StatusCode::BAD_REQUEST, "CommitError", why)),
-        Err(refusal @ RequestError::Overloaded) => {
-            Ok(refuse(StatusCode::BAD_REQUEST, "ConcurrentRequestError", refusal))
+        Err(rejection @ RequestError::Overloaded) => {
+            Ok(refuse(StatusCode::BAD_REQUEST, "ConcurrentRequestError", rejection))
         }
-        Err(refusal @ RequestError::Stopping) => {
-            Ok(refuse(StatusCode::INTERNAL_SERVER_ERROR, "ProposerIsOff", refusal))
+        Err(rejection @ RequestError::Stopping) => {
+            Ok(refuse(StatusCode::INTERNAL_SERVER_ERROR, "ProposerIsOff", rejection))
         }
         Err(
-            refusal @ (RequestError::TooLarge(_)
+            rejection @ (RequestError::TooLarge(_)
             | RequestError::IdReused
             | RequestError::Superseded),
-        ) => Err(refusal.into()),
+        ) => Err(rejection.into()),
     }
 }
 

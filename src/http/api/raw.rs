@@ -87,7 +87,7 @@ async fn put_with_ttl(state: &ClientState, write: Write) -> ApiResult {
             let tag = Some(written.value.node.modified_index);
             return Ok(tagged(StatusCode::NO_CONTENT, (&written).into(), tag).finish());
         }
-        Err(Failure::Refused(refusal)) => return Err(refusal.into()),
+        Err(Failure::Refused(rejection)) => return Err(rejection.into()),
         Err(Failure::Rejected(error)) => error,
     };
     let why = match error.code {

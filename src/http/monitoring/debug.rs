@@ -106,7 +106,7 @@ async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStat
         uptime_seconds: Some(state.metrics.age().as_secs()),
         processor_seconds: processor_time().as_secs_f64(),
         killed: state.chaos.is_cut(),
-        chaos_in_force: state.chaos.is_in_force(),
+        chaos_in_force: state.chaos.is_active(),
         restoring: state.is_restoring(),
         in_flight: state.service.in_flight(),
         address_problems: net::dns::problems(),

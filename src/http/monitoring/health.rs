@@ -60,7 +60,7 @@ async fn checks(
     if state.context().accountant.is_memory_full() {
         lines.push("[-]memory full: new data is rejected".into());
     }
-    if state.chaos.is_in_force() {
+    if state.chaos.is_active() {
         lines.push("[-]chaos in force: messages are dropped or delayed on purpose".into());
     }
     if let Some(Redundancy { kind, members, fault_tolerance: Some(fault_tolerance) }) =
@@ -92,7 +92,7 @@ fn with_troubles(mut shown: Value, state: &ClientState) -> Value {
     if state.context().accountant.is_memory_full() {
         shown["memory"] = "full".into();
     }
-    if chaos.is_in_force() {
+    if chaos.is_active() {
         let matrix = chaos.matrix().ok().flatten();
         let version = matrix.map(|(matrix, _)| matrix.version);
         shown["chaos"] = json!({ "killed": chaos.is_cut(), "matrixVersion": version });

@@ -77,19 +77,20 @@ struct Accepted {
 /// server.
 pub fn start(
     listener: Socket,
-    entrance: ListenerSettings,
+    listener_settings: ListenerSettings,
     pool: &Pool,
     build: impl Fn() -> LocalBoxFuture<'static, Server> + Send + Sync + 'static,
 ) -> AcceptLoop {
-    let entrance = Arc::new(entrance);
-    let shared = entrance.clone();
+    let listener_settings = Arc::new(listener_settings);
+    let shared = listener_settings.clone();
     let queues =
         pool.spawn_on_each(QUEUED_SOCKETS, move |queue| serve(shared.clone(), build(), queue));
     let (balancer, is_local) = (pool.balancer(), pool.size() == 0);
     let (closing, closed) = (CancellationToken::new(), CancellationToken::new());
-    let (stop, is_open, cap) = (closing.clone(), closed.clone().drop_guard(), entrance.cap.clone());
+    let (stop, is_open, cap) =
+        (closing.clone(), closed.clone().drop_guard(), listener_settings.cap.clone());
     let task = spawn_background(async move {
-        let mut handshakes = Handshakes::for_cap(entrance.cap.connections.cap());
+        let mut handshakes = Handshakes::for_cap(listener_settings.cap.connections.cap());
         let mut counted_at = Instant::now();
         let mut accept = async || {
             let (socket, peer) = tokio::select! {
@@ -98,7 +99,7 @@ pub fn start(
                 () = stop.cancelled() => return Ok(()),
             };
             let counted = loop {
-                match entrance.cap.count_socket() {
+                match listener_settings.cap.count_socket() {
                     Some(counted) => break counted,
                     None if counted_at.elapsed() < DISPLACE_TIME => sleep(DISPLACE_POLL).await,
                     None => return Ok(()),
@@ -107,7 +108,7 @@ pub fn start(
             counted_at = Instant::now();
             let socket =
                 if is_local { Either::Left(socket) } else { Either::Right(socket.into_std()?) };
-            let displaced = entrance.tls.is_some().then(|| handshakes.begin(peer.ip()));
+            let displaced = listener_settings.tls.is_some().then(|| handshakes.begin(peer.ip()));
             let placement = balancer.place();
             let queue = &queues[placement.thread()];
             let accepted = Accepted { socket, peer, displaced, counted: (counted, placement) };
@@ -120,7 +121,10 @@ pub fn start(
                 Ok(()) => yield_now().await,
                 // Pause: if the process is out of file descriptors, others must close first.
                 Err(error) => {
-                    log::debug!("{}: a connection was not accepted: {error}", entrance.name);
+                    log::debug!(
+                        "{}: a connection was not accepted: {error}",
+                        listener_settings.name
+                    );
                     sleep(ACCEPT_PAUSE).await;
                 }
             }
@@ -134,7 +138,7 @@ pub fn start(
 
 /// Serves one thread's share of a listener's connections, until the queue closes.
 async fn serve(
-    entrance: Arc<ListenerSettings>,
+    listener_settings: Arc<ListenerSettings>,
     server: LocalBoxFuture<'static, Server>,
     mut queue: mpsc::Receiver<Accepted>,
 ) {
@@ -143,7 +147,7 @@ async fn serve(
         tokio::select! {
             accepted = queue.recv() => {
                 let Some(accepted) = accepted else { return };
-                connections.spawn_local(serve_one(entrance.clone(), server.clone(), accepted));
+                connections.spawn_local(serve_one(listener_settings.clone(), server.clone(), accepted));
                 // Lets established connections run between two new ones.
                 yield_now().await;
             }
@@ -152,15 +156,19 @@ async fn serve(
     }
 }
 
-async fn serve_one(entrance: Arc<ListenerSettings>, server: Rc<Server>, accepted: Accepted) {
+async fn serve_one(
+    listener_settings: Arc<ListenerSettings>,
+    server: Rc<Server>,
+    accepted: Accepted,
+) {
     let Accepted { socket, peer, displaced, counted: _counted } = accepted;
     let socket = match socket {
         Either::Left(socket) => Ok(socket),
         Either::Right(socket) => TcpStream::from_std(socket),
     };
     match socket {
-        Ok(socket) => entrance.serve(&server, socket, peer, displaced).await,
-        Err(error) => log::debug!("{}: {peer} cannot be served: {error}", entrance.name),
+        Ok(socket) => listener_settings.serve(&server, socket, peer, displaced).await,
+        Err(error) => log::debug!("{}: {peer} cannot be served: {error}", listener_settings.name),
     }
 }
 
@@ -187,9 +195,9 @@ impl Handshakes {
         if self.in_progress.len() >= self.most {
             let mut all =
                 self.in_progress.iter().map(|(it, _)| ConnectionAttributes::of_address(*it));
-            let crowd =
+            let dominant =
                 DominantGroup::among(all.clone(), ConnectionAttributes::of_address(address));
-            let oldest = all.position(|it| crowd.likeness(it) > 0);
+            let oldest = all.position(|it| dominant.likeness(it) > 0);
             // Dropping the sender ends the handshake.
             self.in_progress.remove(oldest.unwrap_or(0));
         }

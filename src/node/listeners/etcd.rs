@@ -62,12 +62,12 @@ pub fn listen_as_etcd(
             Serves::Dashboard => (&clients.cap, &local),
             Serves::Clients | Serves::Grpc | Serves::Http => (&clients.cap, clients.pool),
         };
-        let mut entrance = entrance(config, endpoint, cap.clone());
-        entrance.has_joined = Some(has_joined.clone());
+        let mut listener_settings = listener_settings(config, endpoint, cap.clone());
+        listener_settings.has_joined = Some(has_joined.clone());
         let site = site(config, endpoint, clients, &peer_parts);
         let socket = bind_endpoint(endpoint)?;
         log::info!("{}: {} listener at {}", clients.state.node, serves.name(), socket.url(is_tls));
-        let listener = serve(socket, entrance, site, pool);
+        let listener = serve(socket, listener_settings, site, pool);
         Ok(if serves == Serves::Peers { listener } else { clients.drained(listener) })
     };
     config.listeners.endpoints.iter().map(listen).collect()
@@ -122,8 +122,8 @@ pub fn listen_for_bootstrap(
             }));
         }));
         let site = HttpSettings { names_callers: false, ..bare_site(config, endpoint, routes) };
-        let entrance = entrance(config, endpoint, cap.clone());
-        Ok(serve(bind_endpoint(endpoint)?, entrance, site, &Pool::local()))
+        let listener_settings = listener_settings(config, endpoint, cap.clone());
+        Ok(serve(bind_endpoint(endpoint)?, listener_settings, site, &Pool::local()))
     };
     let endpoints = config.listeners.endpoints.iter();
     let endpoints = endpoints.filter(|it| matches!(it.serves, Serves::Peers | Serves::Metrics));
@@ -168,15 +168,16 @@ async fn watch_isolation(replica: &Replica, is_alone: &watch::Sender<bool>) -> I
     }
 }
 
-fn entrance(config: &NodeConfig, endpoint: &Endpoint, cap: Cap) -> ListenerSettings {
+fn listener_settings(config: &NodeConfig, endpoint: &Endpoint, cap: Cap) -> ListenerSettings {
     let Endpoint { serves, is_tls, is_also_plain, .. } = *endpoint;
     let tls = if serves == Serves::Peers { &config.peer_tls } else { &config.client_tls };
     let tls = is_tls.then(|| (tls.clone().expect("https has certificates"), Callers::All));
-    let mut entrance = ListenerSettings::new(serves.name(), tls, cap);
-    entrance.rules.checks_hosts = serves == Serves::Peers && config.listeners.checks_peer_hosts;
-    entrance.rules.is_grpc_only = serves == Serves::Grpc;
-    entrance.rules.is_also_plain = is_also_plain;
-    entrance
+    let mut listener_settings = ListenerSettings::new(serves.name(), tls, cap);
+    listener_settings.rules.checks_hosts =
+        serves == Serves::Peers && config.listeners.checks_peer_hosts;
+    listener_settings.rules.is_grpc_only = serves == Serves::Grpc;
+    listener_settings.rules.is_also_plain = is_also_plain;
+    listener_settings
 }
 
 /// Returns a site with the endpoint's rule for `Host`, and without the v3 API.
@@ -198,11 +199,16 @@ fn site(
     match serves {
         Serves::Peers => {
             let (state, disk, replica) = peer_parts.clone();
-            let (cluster, charter) =
+            let (cluster, bootstrap_record) =
                 (clients.state.cluster_id.clone(), config.member.bootstrap_record.clone());
             let routes = Routes::Peers(Box::new(move |config| {
                 config.app_data(state.clone()).app_data(disk.clone()).app_data(replica.clone());
-                member_list::add(config, replica.clone(), cluster.clone(), charter.clone());
+                member_list::add(
+                    config,
+                    replica.clone(),
+                    cluster.clone(),
+                    bootstrap_record.clone(),
+                );
                 http::peer_routes(config);
                 http::peer::inquiries::add_room(config);
             }));

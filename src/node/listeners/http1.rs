@@ -1,5 +1,5 @@
-//! The HTTP/1 server of one listener on one thread. A `HttpSettings` describes what the listener serves,
-//! `build` creates the server, and `Checks::respond` wraps every request.
+//! The HTTP/1 server of one listener on one thread. A `HttpSettings` describes what the listener
+//! serves, `build` creates the server, and `Checks::respond` wraps every request.
 
 use std::cell::RefCell;
 use std::net::SocketAddr;
@@ -256,7 +256,7 @@ fn writes_keys(head: &RequestHead, is_v3: bool) -> bool {
 /// Builds the servers of a site for the calling thread.
 pub fn build(
     site: Arc<HttpSettings>,
-    entrance: &ListenerSettings,
+    listener_settings: &ListenerSettings,
 ) -> LocalBoxFuture<'static, Server> {
     let checks = Rc::new(Checks::new(site.clone()));
     let grpc = checks.apis.as_ref().filter(|_| site.has_grpc).map(|apis| apis.grpc.clone());
@@ -266,8 +266,10 @@ pub fn build(
         .wrap(from_fn(move |request, routes| require_root(gate.clone(), request, routes)))
         .wrap_fn(move |request, routes| checks.clone().respond(request, routes))
         .configure(|config| site.configure(config));
-    let callers = entrance.tls.as_ref().filter(|_| site.names_callers).map(|(tls, _)| tls.clone());
-    let (connections, chaos) = (entrance.cap.connections.clone(), entrance.chaos.clone());
+    let callers =
+        listener_settings.tls.as_ref().filter(|_| site.names_callers).map(|(tls, _)| tls.clone());
+    let (connections, chaos) =
+        (listener_settings.cap.connections.clone(), listener_settings.chaos.clone());
     let server = HttpService::build()
         .on_connect_ext(move |stream: &ChunkedReader, extensions| {
             if let Some(caller) = callers.as_ref().and_then(|tls| tls.caller(stream.certificates()))

@@ -76,9 +76,9 @@ pub fn listen_for_peers(
     let tls = security.tls.clone().map(|tls| (tls, Callers::Certified));
     let hosts = HostRule::new(&context.config.listeners.hosts, is_loopback(address), false);
     let site = HttpSettings::new(address, tls.is_some(), hosts, routes);
-    let entrance =
+    let listener_settings =
         ListenerSettings::new("peer", tls, Descriptors::available(context, pool.size()).cap());
-    Ok(Some(serve(bind_named("peer", address)?, entrance, site, &Pool::local())))
+    Ok(Some(serve(bind_named("peer", address)?, listener_settings, site, &Pool::local())))
 }
 
 /// The state that the listeners for clients and operators share.
@@ -140,16 +140,21 @@ impl<'a> Clients<'a> {
                 ..site(address, http::CLIENT_ROUTES)
             };
             let socket = bind_named("client", address)?;
-            listeners.push(self.drained(serve(socket, self.entrance("client"), site, self.pool)));
+            listeners.push(self.drained(serve(
+                socket,
+                self.listener_settings("client"),
+                site,
+                self.pool,
+            )));
             log::info!("{node}: clients at {scheme}://{address}");
         }
         if let Some(address) = *admin {
             let site = HttpSettings { is_dashboard: true, ..site(address, http::ADMIN_ROUTES) };
             let descriptors = Descriptors::available(self.state.context(), self.pool.size());
             let cap = descriptors.cap_with_watchers(*chaos != Default::default(), None);
-            let entrance = ListenerSettings::new("admin", self.tls(), cap);
+            let listener_settings = ListenerSettings::new("admin", self.tls(), cap);
             let socket = bind_named("admin", address)?;
-            listeners.push(self.drained(serve(socket, entrance, site, &Pool::local())));
+            listeners.push(self.drained(serve(socket, listener_settings, site, &Pool::local())));
             log::info!("{node}: admin API and dashboard at {scheme}://{address}");
         }
         Ok(listeners)
@@ -163,7 +168,7 @@ impl<'a> Clients<'a> {
         let api = redis::Api::start(&self.state, identity, self.deployment.redis_order);
         let shared = api.clone();
         let (socket, apis) = (bind_named("redis", address)?, self.apis.clone());
-        let task = accept::start(socket, self.entrance("redis"), self.pool, move || {
+        let task = accept::start(socket, self.listener_settings("redis"), self.pool, move || {
             let server = redis::Server::new(shared.clone(), apis.get().users.clone());
             let handler: Handler = Box::new(move |Client { stream, connection, caller }| {
                 Box::pin(redis::serve(server.clone(), stream, connection, caller))
@@ -178,10 +183,10 @@ impl<'a> Clients<'a> {
         self.tls.clone().map(|tls| (tls, Callers::All))
     }
 
-    fn entrance(&self, name: &'static str) -> ListenerSettings {
-        let mut entrance = ListenerSettings::new(name, self.tls(), self.cap.clone());
-        entrance.chaos = self.state.chaos.clone();
-        entrance
+    fn listener_settings(&self, name: &'static str) -> ListenerSettings {
+        let mut listener_settings = ListenerSettings::new(name, self.tls(), self.cap.clone());
+        listener_settings.chaos = self.state.chaos.clone();
+        listener_settings
     }
 
     /// Attaches the v3 API to `listener`, so that `Listener::drain` stops that API too.
@@ -218,15 +223,22 @@ impl Listener {
     }
 }
 
-/// Starts an HTTP server on `socket`, under the TLS settings and connection limit of `entrance`.
+/// Starts an HTTP server on `socket`, under the TLS settings and connection limit of
+/// `listener_settings`.
 ///
 /// It accepts on the caller's event loop, and serves on the loops of `pool`. With `Pool::local`, a
 /// request never waits for another thread to wake up, which on a small machine takes longer than
 /// the request itself. actix-web's own server is not used, because it cannot serve on the caller's
 /// loop, and balances its threads only by their number of connections.
-fn serve(socket: Socket, entrance: ListenerSettings, site: HttpSettings, pool: &Pool) -> Listener {
-    let (site, shared) = (Arc::new(site), entrance.clone());
-    let task = accept::start(socket, entrance, pool, move || http1::build(site.clone(), &shared));
+fn serve(
+    socket: Socket,
+    listener_settings: ListenerSettings,
+    site: HttpSettings,
+    pool: &Pool,
+) -> Listener {
+    let (site, shared) = (Arc::new(site), listener_settings.clone());
+    let task =
+        accept::start(socket, listener_settings, pool, move || http1::build(site.clone(), &shared));
     Listener { task, grpc: None, redis: None }
 }
 

@@ -2,8 +2,8 @@
 //! wiped and refilled (see [the protocol](caspaxos::repair)).
 //!
 //! If the store is corrupt, `CorruptStore` replies in its place until a proposer orders a wipe.
-//! Otherwise `MonitoredStore` wraps the store. It rejects calls that would create a second cluster, keeps
-//! `repair.json` current, and reports suspected corruption in its status replies.
+//! Otherwise `MonitoredStore` wraps the store. It rejects calls that would create a second cluster,
+//! keeps `repair.json` current, and reports suspected corruption in its status replies.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use std::time::Instant;
 use acceptor_store::{AcceptorStore, EmbeddedStore, SafetyCopyStore, StoreError};
 use caspaxos::acceptor::bootstrap_guard::BootstrapGuard;
 use caspaxos::repair::readiness::counts_in;
-use caspaxos::repair::{SUSPECT, stand_in, whole_in};
+use caspaxos::repair::{SUSPECT, substitute, whole_in};
 use caspaxos::{Call, Epoch, Reply};
 use identity::Nonce;
 use identity::bootstrap_evidence::BootstrapObstacle;
@@ -32,7 +32,7 @@ impl AcceptorStore for CorruptStore {
     fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, StoreError> {
         let held = self.0.record().cluster;
         let reply = |call| {
-            stand_in(held, self.1, call)
+            substitute(held, self.1, call)
                 .unwrap_or_else(|| self.0.restart_after(Response::QuorumConfirmed(None)))
         };
         Ok(calls.iter().map(reply).collect())

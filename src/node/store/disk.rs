@@ -39,8 +39,8 @@ impl NodeDisk {
         match &self.disk {
             Some(disk) => Ok(disk.clone()),
             None => {
-                let ledger = self.context.accountant.ledger.clone();
-                let disk = Disk::open_in(self.data.store()?)?.with_ledger(ledger);
+                let shared_account = self.context.accountant.shared_account.clone();
+                let disk = Disk::open_in(self.data.store()?)?.with_shared_account(shared_account);
                 let corruption = self.corruption.clone();
                 disk.on_failure(move |error| corruption.exit("store", error));
                 Ok(self.disk.insert(disk).clone())
@@ -49,7 +49,7 @@ impl NodeDisk {
     }
 
     /// Replaces the disk with an empty in-memory one, on which the node runs until it is repaired.
-    pub fn use_stand_in(&mut self) {
+    pub fn use_substitute(&mut self) {
         self.had_data = true;
         self.disk = Some(Disk::simulated(&SimulatedDirectory::default(), 64 << 10));
     }

@@ -78,7 +78,7 @@ impl Repair {
                 }),
                 Ok(Some(Action::Run(Mode::StandIn))) => {
                     store.err().inspect(|error| log::error!("{}: {}", self.name, error.cause()));
-                    disk.use_stand_in();
+                    disk.use_substitute();
                     if let Err(error @ OpenError::InUse { .. }) = self.lock_unusable() {
                         return Err(unopened(error));
                     }
@@ -223,7 +223,8 @@ impl Repair {
     fn guard(&self, disk: Disk, corruption: &CorruptionHandler) {
         let repair = self.clone();
         corruption.set_repair(move |is_certain| {
-            // A scrub misses deleted files too. A restart would then lose what may be the only copy.
+            // A scrub misses deleted files too. A restart would then lose what may be the only
+            // copy.
             let is_displaced = matches!(disk.log().is_in_place(), Ok(false));
             if !is_displaced && (is_certain || disk.log().is_damaged()) {
                 repair.handle(Response::Corrupt);

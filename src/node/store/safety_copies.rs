@@ -1,6 +1,6 @@
-//! Saves [safety copies](caspaxos::repair::safety_copy): backups of an acceptor's data, taken before
-//! a repair or a recovery from copies changes it, so that the operator can roll back. An embedded
-//! store is copied as a data directory, and a Redis server as a file of commands.
+//! Saves [safety copies](caspaxos::repair::safety_copy): backups of an acceptor's data, taken
+//! before a repair or a recovery from copies changes it, so that the operator can roll back. An
+//! embedded store is copied as a data directory, and a Redis server as a file of commands.
 
 use std::error::Error;
 use std::fs;

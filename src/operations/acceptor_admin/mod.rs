@@ -239,7 +239,7 @@ impl AcceptorAdmin {
     ) -> AcceptorPage {
         match self.ask(id.clone(), address, Request::List(request), Self::TIMEOUT).await {
             Some(Reply::Listed(page)) => Ok(page),
-            Some(other) => Err(refusal(&id, &other)),
+            Some(other) => Err(rejection(&id, &other)),
             None => Err(format!("acceptor {id} does not answer")),
         }
     }
@@ -282,7 +282,7 @@ impl AcceptorAdmin {
         match reply {
             Some(Reply::Wiped) => Ok(()),
             _ if is_member => Err(WipeError::Member(id)),
-            Some(other) => Err(WipeError::Refused(refusal(&id, &other))),
+            Some(other) => Err(WipeError::Refused(rejection(&id, &other))),
             None => Err(WipeError::Silent(id)),
         }
     }
@@ -352,7 +352,7 @@ impl AcceptorAdmin {
             }
             match submit(Command::Get).await {
                 Ok(answer) => Ok((key, answer.outcome.after)),
-                Err(refusal) => Err(RescanError::Refused(key, refusal)),
+                Err(rejection) => Err(RescanError::Refused(key, rejection)),
             }
         });
         futures::stream::iter(reads).buffered(Self::KEYS_AT_ONCE).try_collect().await
@@ -462,7 +462,7 @@ impl AcceptorAdmin {
     }
 }
 
-fn refusal(id: &AcceptorId, reply: &Reply) -> String {
+fn rejection(id: &AcceptorId, reply: &Reply) -> String {
     match reply {
         Reply::Fenced(fence) => {
             format!("acceptor {id} has moved on to configuration {}; try again", fence.epoch.0)

@@ -47,7 +47,7 @@ impl AcceptorAdmin {
         }
         let reads = stream::iter(undecided).map(async |key| {
             let read = self.shards().get(key.clone(), None).await;
-            read.map(|read| read.value).map_err(|refusal| RescanError::Refused(key, refusal))
+            read.map(|read| read.value).map_err(|rejection| RescanError::Refused(key, rejection))
         });
         nodes.extend(reads.buffered(Self::KEYS_AT_ONCE).try_collect::<Vec<_>>().await?);
         nodes.sort_by(|one, other| one.key.cmp(&other.key));

@@ -25,7 +25,8 @@ impl AcceptorAdmin {
     }
 
     /// Keeps asking the peers whether they can call this node's acceptor. Stops once
-    /// `Reachability::after`, which weighs their objections and the time passed, returns `Reach::Settled`.
+    /// `Reachability::after`, which weighs their objections and the time passed, returns
+    /// `Reach::Settled`.
     pub(crate) fn await_reach<Peers: Fn(&Configuration) -> Vec<InquiryClient>>(
         &self,
         peers: Peers,

@@ -215,7 +215,7 @@ fn describe(now: &Configuration, next: &Next, fetched: Option<u64>, keys: u64) -
     let waits_for = if let Next::Wait(why) | Next::Halt(why) = next { Some(why) } else { None };
     let target = now.repairing();
     (target.is_some() || waits_for.is_some()).then(|| Repair {
-        is_under_way: true,
+        is_in_progress: true,
         acceptor: Some(target.as_ref().map(|it| it.id.to_string())),
         waits_for: waits_for.cloned(),
         fetched_keys: fetched.unwrap_or(0),

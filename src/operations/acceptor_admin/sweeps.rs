@@ -1,4 +1,5 @@
-//! The garbage collector's requests to the proposer. `operations/garbage_collector.rs` defines the terms.
+//! The garbage collector's requests to the proposer. `operations/garbage_collector.rs` defines the
+//! terms.
 
 use std::time::Duration;
 

@@ -79,7 +79,7 @@ impl ProposerKeyspace {
             }
             Ok(()) => match self.admit_delete(&key, &admission).await {
                 Ok(()) => self.shards().write(&write, None, &admission).await,
-                Err(refusal) => Err(refusal.into()),
+                Err(rejection) => Err(rejection.into()),
             },
             Err(failure) => Err(failure),
         };

@@ -179,7 +179,7 @@ impl Client {
             Ok(reply) if reply == WITHDRAWN => (Outcome::Failed, reply),
             Ok(reply) if reply.is_error() => (Outcome::Refused, reply),
             Ok(reply) => (Outcome::Done, reply),
-            Err(refusal) => explain(&refusal),
+            Err(rejection) => explain(&rejection),
         };
         self.outages.record(matches!(outcome, Outcome::Failed | Outcome::Unknown));
         subject.note_key();

@@ -39,8 +39,8 @@ impl InFlight {
         self.attempts.push((number, receiver));
     }
 
-    /// Waits for the result of the oldest group or of any attempt, or forever if there is no request.
-    /// Cancel-safe.
+    /// Waits for the result of the oldest group or of any attempt, or forever if there is no
+    /// request. Cancel-safe.
     pub async fn next(&mut self) -> (u64, Delivery) {
         poll_fn(|context| {
             let mut poll = |(number, receiver): &mut Pending| match receiver.poll_unpin(context) {

@@ -171,8 +171,8 @@ impl Client {
         }
     }
 
-    /// Reads input that has already arrived, since it may add to the open group or hold a renewal. If
-    /// there is none, starts to commit the next group.
+    /// Reads input that has already arrived, since it may add to the open group or hold a renewal.
+    /// If there is none, starts to commit the next group.
     async fn advance(&mut self) -> io::Result<Next> {
         let parsed_bytes = self.parsed_bytes() + self.pipeline.open_bytes();
         if !self.socket.read_now(parsed_bytes) {
@@ -212,7 +212,7 @@ impl Client {
         let holds_memory = is_authenticated
             && match self.socket.reserve_input(parsed_bytes).await {
                 Ok(holds_memory) => holds_memory,
-                Err(refusal) => return Ok(self.close_with(explain(&refusal).1).await),
+                Err(rejection) => return Ok(self.close_with(explain(&rejection).1).await),
             };
         // The timeout runs only while the client has yet to log in or to complete a request.
         let is_awaited = is_incomplete || holds_memory || !is_authenticated;

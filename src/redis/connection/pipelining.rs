@@ -1,9 +1,10 @@
-//! Drives a connection's [`Pipeline`](redis_commands::pipeline::Pipeline): commits the requests that it
-//! starts, and writes its replies.
+//! Drives a connection's [`Pipeline`](redis_commands::pipeline::Pipeline): commits the requests
+//! that it starts, and writes its replies.
 //!
 //! A *group* is a run of consecutive commands on one key, which commits as one request. The *open*
-//! group is the one that still accepts commands. With `redis_order` set to `connection`, this task commits
-//! one group at a time. Between two groups it reads ahead, and hands possible renewals to other tasks.
+//! group is the one that still accepts commands. With `redis_order` set to `connection`, this task
+//! commits one group at a time. Between two groups it reads ahead, and hands possible renewals to
+//! other tasks.
 
 use std::future::pending;
 use std::io;
@@ -90,8 +91,8 @@ impl Client {
         Ok(())
     }
 
-    /// Starts committing the next group, which must exist. With `redis_order` set to `connection`, it
-    /// also waits for the result.
+    /// Starts committing the next group, which must exist. With `redis_order` set to `connection`,
+    /// it also waits for the result.
     pub(super) async fn start_group(&mut self) -> io::Result<()> {
         self.start_attempts();
         while !self.pipeline.has_room() {
@@ -116,7 +117,7 @@ impl Client {
             Some(Start::Concurrent(number, request, turn)) => {
                 match self.server.api.queues.submit(request, turn) {
                     Ok(receiver) => self.in_flight.push(number, receiver),
-                    Err(refusal) => self.pipeline.on_ended(number, Err(refusal).into()),
+                    Err(rejection) => self.pipeline.on_ended(number, Err(rejection).into()),
                 }
             }
         }
@@ -132,7 +133,7 @@ impl Client {
         while let Some((number, request)) = self.pipeline.next_attempt() {
             match self.server.api.queues.submit(request, None) {
                 Ok(receiver) => self.in_flight.push_attempt(number, receiver),
-                Err(refusal) => self.pipeline.on_ended(number, Err(refusal).into()),
+                Err(rejection) => self.pipeline.on_ended(number, Err(rejection).into()),
             }
         }
     }
@@ -156,7 +157,8 @@ impl Client {
         self.pipeline.on_ended(number, result.into());
     }
 
-    /// Waits for the end of the first group or of an attempt, and appends the replies that are then complete.
+    /// Waits for the end of the first group or of an attempt, and appends the replies that are then
+    /// complete.
     async fn await_replies(&mut self) -> io::Result<()> {
         if let Some(ended) = self.in_flight.next().now_or_never() {
             return self.write_replies(Some(ended)).await;

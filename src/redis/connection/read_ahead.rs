@@ -8,8 +8,8 @@ use service::node::context::Context;
 pub(super) struct ReadAhead(Option<Reservation>);
 
 impl ReadAhead {
-    /// Reserves `bytes` in all, if they are free. Reading ahead is optional, so it leaves half of the
-    /// share to other messages. Of the rest, a connection leaves as much to others as it takes.
+    /// Reserves `bytes` in all, if they are free. Reading ahead is optional, so it leaves half of
+    /// the share to other messages. Of the rest, a connection leaves as much to others as it takes.
     pub fn try_grow_to(&mut self, context: &Context, bytes: usize) -> bool {
         let share = &context.memory().backlog;
         share.used_bytes() + bytes <= share.limit_bytes() / 2

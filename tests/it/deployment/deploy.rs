@@ -26,7 +26,7 @@ fn stdout(output: &Output) -> String {
 }
 
 /// The message of a run that was refused.
-fn refusal(output: &Output) -> String {
+fn rejection(output: &Output) -> String {
     assert_eq!(output.status.code(), Some(2), "{output:?}");
     assert!(output.stdout.is_empty(), "{output:?}");
     String::from_utf8(output.stderr.clone()).unwrap()
@@ -98,21 +98,21 @@ fn redis_acceptors_get_their_settings_and_names_choose() {
 fn mistakes_end_with_status_2_and_write_nothing() {
     let dir = TempDir::new().unwrap();
     let file = config("gryadka-cluster.json");
-    let unknown = refusal(&gryadkactl(dir.path(), &["deploy", &file, "p1", "p9"]));
+    let unknown = rejection(&gryadkactl(dir.path(), &["deploy", &file, "p1", "p9"]));
     let known = "there is no node or acceptor \"p9\"; there are a1, a2, a3, p1, p2, p3";
     assert_eq!(unknown, format!("{file}: {known}\n"));
 
     let text = fs::read_to_string(&file).unwrap().replacen("\"read\": 2", "\"read\": 5", 1);
     fs::write(dir.path().join("bad.json"), text).unwrap();
     assert_eq!(
-        refusal(&gryadkactl(dir.path(), &["deploy", "bad.json"])),
+        rejection(&gryadkactl(dir.path(), &["deploy", "bad.json"])),
         "bad.json: proposers.p1.quorum.read: 5 is more than the 3 acceptors; use 1 to 3\n"
     );
 
-    let missing = refusal(&gryadkactl(dir.path(), &["deploy", "none.json"]));
+    let missing = rejection(&gryadkactl(dir.path(), &["deploy", "none.json"]));
     assert!(missing.starts_with("none.json: cannot be read: "), "{missing}");
     for args in [&[][..], &["deploy"], &["depoly", "x"], &["deploy", "x", "--ou", "y"]] {
-        refusal(&gryadkactl(dir.path(), args));
+        rejection(&gryadkactl(dir.path(), args));
     }
     assert_eq!(files(dir.path()), [dir.path().join("bad.json")]);
 }
@@ -251,10 +251,10 @@ fn scripts_run_from_any_directory() {
     let embedded = script(root, "init-redis.sh", &["a1", cluster]);
     assert_eq!(embedded.status.code(), Some(2), "{embedded:?}");
     let unknown = script(root, "init-redis.sh", &["a9"]);
-    assert!(refusal(&unknown).contains("there is no node or acceptor \"a9\""));
+    assert!(rejection(&unknown).contains("there is no node or acceptor \"a9\""));
     for name in ["init-redis.sh", "init-proposer.sh"] {
         let expected = format!("usage: bin/{name} ");
-        assert!(refusal(&script(root, name, &[])).contains(&expected));
+        assert!(rejection(&script(root, name, &[])).contains(&expected));
     }
 }
 
@@ -277,11 +277,11 @@ fn raftkvd_explains_its_command_line() {
     let root = repository.path();
     let three = "http://127.0.0.1:12379,http://127.0.0.1:22379,http://127.0.0.1:32379";
     for name in ["raftkvd", "raftexample"] {
-        let message = refusal(&script(root, name, &["--id", "9", "--cluster", three]));
+        let message = rejection(&script(root, name, &["--id", "9", "--cluster", three]));
         let expected = "--id: 9 is not among the members of --cluster, 1, 2, 3; add its URL there";
         assert_eq!(message, format!("{name}: {expected}\n"));
         for args in [&["--id"][..], &["--id", "one"], &["--port", "0"], &["--host", "h"], &["x"]] {
-            refusal(&script(root, name, args));
+            rejection(&script(root, name, args));
         }
         assert!(stdout(&script(root, name, &["--help"])).contains("EXAMPLES:\n    raftkvd\n"));
     }
@@ -316,7 +316,7 @@ fn every_script_helps_and_refuses_what_it_does_not_know() {
             "init-redis.sh" | "init-proposer.sh" | "node-control.sh" => &["dump", "--frob"],
             _ => &["--frob"],
         };
-        let message = refusal(&run(name, words));
+        let message = rejection(&run(name, words));
         assert!(message.contains("--frob"), "{name}: {message}");
     }
     assert_eq!(files(&root.join("elsewhere")), [] as [PathBuf; 0]);
@@ -330,7 +330,7 @@ fn every_script_helps_and_refuses_what_it_does_not_know() {
         ("campaign", &["jump"], "\"jump\""),
         ("gryadka", &[], "no deployment file"),
     ] {
-        let message = refusal(&run(name, args));
+        let message = rejection(&run(name, args));
         assert!(message.contains(expected), "{name}: {message}");
         assert!(message.contains(&format!("usage: bin/{name}")), "{name}: {message}");
     }

@@ -167,7 +167,7 @@ fn web_pages_change_and_see_nothing(protocol: Protocol) {
     let before = state(&cluster);
     let other_port = format!("http://{}:80", cluster.address);
     let rebound = [("host", "evil.example"), ("origin", "http://evil.example")];
-    let signs: [(&[(&str, &str)], u16); 8] = [
+    let evidence: [(&[(&str, &str)], u16); 8] = [
         (&[("origin", "http://evil.example")], 403),
         (&[("origin", "null")], 403),
         (&[("origin", &other_port)], 403),
@@ -178,7 +178,7 @@ fn web_pages_change_and_see_nothing(protocol: Protocol) {
         (&rebound, 421),
     ];
     for mut route in routes(&cluster) {
-        for (headers, expected) in signs {
+        for (headers, expected) in evidence {
             let answer = route.send(&cluster, headers);
             let what = format!("{} {} with {headers:?}", route.method, route.path);
             assert_eq!(answer.status, expected, "{what}: {answer:?}");
@@ -206,7 +206,7 @@ fn web_pages_change_and_see_nothing(protocol: Protocol) {
             }
         }
     }
-    for (headers, _) in &signs[..6] {
+    for (headers, _) in &evidence[..6] {
         for path in ["/health", "/readyz", "/livez", "/version"] {
             let url = format!("{}{path}", cluster.url(0));
             assert_eq!(request_with("GET", &url, headers, None).unwrap().status, 200, "{path}");

@@ -8,7 +8,7 @@
 use std::path::Path;
 
 use acceptor_store::{AcceptorIdentity, AcceptorStore, EmbeddedStore};
-use caspaxos::repair::{stand_in, whole_in};
+use caspaxos::repair::{substitute, whole_in};
 use caspaxos::{AcceptorId, Bug, Call, MembershipRequest, RegisterRequest, Reply, Request, Token};
 use identity::start::{Flags, Mode, Response, Stage};
 use kv::Key;
@@ -21,7 +21,7 @@ use super::stored::Stored;
 /// A call and where its answer goes.
 #[derive(Clone, Debug)]
 pub struct PendingCall {
-    pub asker: usize,
+    pub requester: usize,
     /// The life of the asker.
     pub life: u64,
     pub token: Token,
@@ -233,7 +233,7 @@ impl SimAcceptor {
     pub fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, String> {
         if self.has_stand_in {
             let replies = Vec::from_iter(
-                calls.iter().map(|call| stand_in(None, self.stored.membership.nonce, call)),
+                calls.iter().map(|call| substitute(None, self.stored.membership.nonce, call)),
             );
             if replies.contains(&None) {
                 self.volume.handle(FLAGS, Response::QuorumConfirmed(None))?;
@@ -293,21 +293,21 @@ impl SimAcceptor {
 
     /// Cuts the power, in the middle of the group if there is one. Tells of how many calls
     /// that is.
-    pub fn crash(&mut self, dice: Dice<'_>) -> usize {
+    pub fn crash(&mut self, random_source: Dice<'_>) -> usize {
         let interrupted = std::mem::take(&mut self.group);
         self.next_group.clear();
         self.life += 1;
         if let Some((store, _)) =
             self.running.as_mut().filter(|_| !interrupted.is_empty() && !self.has_stand_in)
         {
-            self.files.fail_after(dice(4) as u64, false);
+            self.files.fail_after(random_source(4) as u64, false);
             let calls: Vec<Call> = interrupted.iter().map(|pending| pending.call.clone()).collect();
             self.may_be_wiped = calls.iter().any(|call| call.request.is_wipe());
             // Nobody is answered any more.
             let _ = store.serve(&calls);
         }
         self.running = None;
-        self.files = self.files.cut_power(dice);
+        self.files = self.files.cut_power(random_source);
         interrupted.len()
     }
 

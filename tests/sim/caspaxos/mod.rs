@@ -180,22 +180,22 @@ fn a_seed_repeats_itself() {
 }
 
 /// A seed must show the flaw by one of the signs, and the same run without it must be clean.
-fn shows(flaw: Flaw, signs: &[&str]) {
+fn shows(flaw: Flaw, evidence: &[&str]) {
     let run = |seed, planted| run_quietly(seed, flaw.focus(), planted);
-    let seed = seeds::assert_shows(flaw, SEEDS, signs, |seed| run(seed, flaw));
+    let seed = seeds::assert_shows(flaw, SEEDS, evidence, |seed| run(seed, flaw));
     assert_eq!(run(seed, Flaw::Nothing).1, Ok(()), "seed {seed} fails without the bug");
 }
 
 /// The flaw must break a promise, and not just hold somebody up.
 fn is_found(flaw: Flaw) {
-    let signs = [
+    let evidence = [
         "alarm",
         "not linearizable",
         "an index goes back",
         "have one index",
         "a stranger has changed",
     ];
-    shows(flaw, &signs);
+    shows(flaw, &evidence);
 }
 
 /// No seed of the first ones may fail.

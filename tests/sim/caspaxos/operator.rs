@@ -43,7 +43,7 @@ fn draw_operation(
     let members = &lists.prepare.acceptors;
     let grows = wanted > members.len();
     let id = match lists.accept.acceptors.iter().find(|id| !members.contains(id)) {
-        Some(under_way) => under_way,
+        Some(in_flight) => in_flight,
         // Repeating a command finishes its last rescan.
         None if wanted == members.len() => return Operation::Grow(members[0].clone()),
         None => all.iter().filter(|id| lists.has(id) != grows).choose(random).expect("one is left"),

@@ -46,14 +46,14 @@ use watching::Watcher;
 enum Happening {
     /// The asker is a proposer or, behind these, the operator.
     Request {
-        asker: usize,
+        requester: usize,
         life: u64,
         acceptor: usize,
         token: Token,
         call: Call,
     },
     Reply {
-        asker: usize,
+        requester: usize,
         life: u64,
         acceptor: usize,
         token: Token,
@@ -379,14 +379,14 @@ impl World {
         self.set_redis_clocks();
         let happening = *self.happenings.remove(&number).expect("it was planned");
         match happening {
-            Happening::Request { asker, life, acceptor, token, call } => {
-                self.on_request(asker, life, acceptor, token, call)
+            Happening::Request { requester, life, acceptor, token, call } => {
+                self.on_request(requester, life, acceptor, token, call)
             }
-            Happening::Reply { asker, life, acceptor, token, reply } => {
+            Happening::Reply { requester, life, acceptor, token, reply } => {
                 let from = self.names[acceptor].clone();
-                match asker == self.operator_index() {
+                match requester == self.operator_index() {
                     true => self.on_operator_reply(from, &token, reply),
-                    false => self.give(asker, life, Event::Replied { token, from, reply }),
+                    false => self.give(requester, life, Event::Replied { token, from, reply }),
                 }
             }
             Happening::Event { proposer, life, event } => self.give(proposer, life, event),

@@ -86,7 +86,7 @@ pub async fn submit(
     world.count(|counts| counts.operations += 1);
     let mut result = ask_once(world, client, id, &key, &submission, timeout).await;
     let mut retries = 0;
-    while result.as_ref().is_err_and(|refusal| retries > 0 || is_unknown(refusal))
+    while result.as_ref().is_err_and(|rejection| retries > 0 || is_unknown(rejection))
         && submission.id_to_remember().is_some()
         && retries < MAX_RETRIES
         && world.random().random_bool(0.8)
@@ -117,7 +117,7 @@ pub async fn submit(
             (End::Returned { at: world.tick(), observation }, Some(outcome.after.clone()))
         }
         // A retry that has failed tells nothing of the tries before.
-        Err(refusal) if retries > 0 || is_unknown(&refusal) => {
+        Err(rejection) if retries > 0 || is_unknown(&rejection) => {
             world.count(|counts| counts.unknown += 1);
             (End::Unknown, None)
         }
@@ -159,15 +159,16 @@ async fn ask_once(
     if Instant::now() > deadline + LATE {
         world.fail(format!("replica {id} answers client {client} long after its deadline"));
     }
-    if let Ok(Err(refusal @ (RequestError::IdReused | RequestError::Superseded))) = &answer {
-        world.fail(format!("replica {id} rejects the request ID of client {client}: {refusal:?}"));
+    if let Ok(Err(rejection @ (RequestError::IdReused | RequestError::Superseded))) = &answer {
+        world
+            .fail(format!("replica {id} rejects the request ID of client {client}: {rejection:?}"));
     }
     world.observe(id);
     answer.unwrap_or_else(|_| Err(RequestError::Unknown("it has crashed".into())))
 }
 
-fn is_unknown(refusal: &RequestError) -> bool {
-    matches!(refusal, RequestError::Unknown(_))
+fn is_unknown(rejection: &RequestError) -> bool {
+    matches!(rejection, RequestError::Unknown(_))
 }
 
 /// By the value only, as the model's indices are not those of the replicas.

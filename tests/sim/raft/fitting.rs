@@ -43,7 +43,7 @@ async fn put_batch(world: &World, first: usize, key_count: usize) -> Option<i64>
 }
 
 /// Lets another program take nearly all that a member leaves of its host.
-fn crowd(world: &World, id: ReplicaId) {
+fn dominant(world: &World, id: ReplicaId) {
     let (host, Some(account)) = (host(world, id), account(world, id)) else { return };
     let left_bytes = host.used_bytes(&account) * 5 / 4 + (64 << 10);
     host.others_bytes.set(host.limit_bytes.get().saturating_sub(left_bytes));
@@ -75,7 +75,7 @@ async fn script(world: &Rc<World>) -> Result<(), String> {
         match fault {
             0 => restart(world, id).await,
             1 => drop(execute(world, Command::Floor(revision + 1_000_000_000)).await),
-            2 => crowd(world, id),
+            2 => dominant(world, id),
             _ => {}
         }
         let batches = world.random().random_range(0..80);

@@ -113,7 +113,7 @@ pub fn start(world: &Rc<World>, id: ReplicaId, life: &Life) {
 pub fn check(world: &World, id: ReplicaId, state: &State) {
     let Some(host) = world.hosts.borrow().get(&id).cloned() else { return };
     let mut account = state.disk().account();
-    account.memory.holdings = state.holdings();
+    account.memory.data_memory = state.data_memory();
     if host.used_bytes(&account) + host.others_bytes.get() > host.limit_bytes.get() {
         world.fail(format!("member {id} has passed its limit: {account:?}"));
     }

@@ -42,7 +42,7 @@ impl Limit {
 /// Whether the rejection of a member's newest store is a [`Limit::AmbiguousCopy`].
 pub fn is_mistaken_for_copy(world: &World, id: ReplicaId) -> bool {
     let machines = world.machines.borrow();
-    let refusal = machines[&id].replica().and_then(|it| it.refusal());
-    let Some((Cause::OlderCopy { witness, known, own }, _)) = refusal else { return false };
+    let rejection = machines[&id].replica().and_then(|it| it.rejection());
+    let Some((Cause::OlderCopy { witness, known, own }, _)) = rejection else { return false };
     known == own && machines[&id].other_generations.contains(&machines[&witness].generations.of(id))
 }

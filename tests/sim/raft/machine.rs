@@ -164,8 +164,9 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     let environment = Simulated::new(nonce.0, move || started.elapsed());
     let admitter = environment.admitter(api::TIMEOUT, world.settings.get().options());
     let open = |files: &SimulatedDirectory| {
-        let ledger = admitter.context.accountant.ledger.clone();
-        let disk = Disk::simulated(files, world.segment_bytes.get()).with_ledger(ledger);
+        let shared_account = admitter.context.accountant.shared_account.clone();
+        let disk =
+            Disk::simulated(files, world.segment_bytes.get()).with_shared_account(shared_account);
         let store = Store::open_with_clock(disk.clone(), nonce, world.bug, clock);
         (disk, store.expect("a disk is right after a crash"))
     };
@@ -237,11 +238,12 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
                     }
                     match replica.ended().await {
                         End::Removed => leave(&world, id),
-                        End::Refused(why) => match replica.refusal().and_then(|(_, remedy)| remedy)
-                        {
-                            Some(remedy) => directories::apply(&world, id, remedy),
-                            None => refuse(&world, id, &why),
-                        },
+                        End::Refused(why) => {
+                            match replica.rejection().and_then(|(_, remedy)| remedy) {
+                                Some(remedy) => directories::apply(&world, id, remedy),
+                                None => refuse(&world, id, &why),
+                            }
+                        }
                         // What still runs when the power is cut finds no storage.
                         End::Broken(_) if !world.lives(caller) => {}
                         End::Broken(why) => world.fail(format!("replica {id} is broken: {why}")),

@@ -166,10 +166,10 @@ fn a_seed_repeats_itself() {
 const SEARCHED_SEEDS: u64 = 200;
 
 /// The bug must be found as what it is, and the same run without it must be clean.
-fn is_found(bug: impl Plant, focus: Focus, signs: &[&str]) {
+fn is_found(bug: impl Plant, focus: Focus, evidence: &[&str]) {
     assert!(Focus::NARROW.contains(&focus), "{focus:?} must also run clean");
     let run = |seed, is_planted| run_quietly(seed, focus, bug.plant(is_planted));
-    let seed = seeds::assert_shows(bug, SEARCHED_SEEDS, signs, |seed| run(seed, true));
+    let seed = seeds::assert_shows(bug, SEARCHED_SEEDS, evidence, |seed| run(seed, true));
     assert_eq!(run(seed, false).1, Ok(()), "seed {seed} fails without the bug");
 }
 
@@ -269,8 +269,8 @@ fn finds_emptied_members_that_are_let_in() {
 #[test]
 fn finds_members_of_an_earlier_cluster_that_are_served() {
     // Or the member's own data is refused, since that of the other was noted.
-    let signs = [&SIGNS_OF_OTHER_DATA[..], &["is refused"]].concat();
-    is_found(Bug::OtherClusterIsServed, Focus::OtherDisks(OtherDisk::Earlier), &signs);
+    let evidence = [&SIGNS_OF_OTHER_DATA[..], &["is refused"]].concat();
+    is_found(Bug::OtherClusterIsServed, Focus::OtherDisks(OtherDisk::Earlier), &evidence);
 }
 
 #[test]

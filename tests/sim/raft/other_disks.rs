@@ -135,13 +135,13 @@ fn earlier_files(world: &World) -> SimulatedDirectory {
     }
     disk.commit(writes, Durability::Now).expect("there is room");
     let cluster = ClusterId::new(world.random().random_range(1..=u64::MAX));
-    let belonging = ClusterRecord { cluster: cluster.expect("not 0"), founders };
+    let cluster_record = ClusterRecord { cluster: cluster.expect("not 0"), founders };
     for _ in 0..EARLIER_STARTS {
         let drawn = Nonce(world.random().random());
         let mut store = Store::open(disk.clone(), drawn, None).expect("a disk without faults");
         store.log().lock().expect("no panic").generations.is_mark_due = true;
         let jobs = vec![
-            Job::Belong(belonging.clone(), oneshot::channel().0),
+            Job::Belong(cluster_record.clone(), oneshot::channel().0),
             Job::SaveVote(Vote::new(EARLIER_TERM, 1), oneshot::channel().0),
         ];
         store.run(jobs).expect("a disk without faults");

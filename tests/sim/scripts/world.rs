@@ -48,7 +48,7 @@ pub struct World {
     copies: BTreeMap<AcceptorId, MemoryAcceptor>,
     /// Those whose disks have no space left.
     full: BTreeSet<AcceptorId>,
-    under_way: VecDeque<Message>,
+    in_flight: VecDeque<Message>,
     /// What people have asked, by the id of the command.
     asked: Vec<String>,
     transcript: Vec<Line>,
@@ -75,7 +75,7 @@ impl World {
             acceptors: BTreeMap::new(),
             copies: BTreeMap::new(),
             full: BTreeSet::new(),
-            under_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             asked: Vec::new(),
             transcript: Vec::new(),
         };
@@ -104,13 +104,13 @@ impl World {
             ["refuse", ref route @ ..] => self.deliver(&Route::parse(route), true),
             ["drop", ref route @ ..] => {
                 let route = Route::parse(route);
-                self.under_way.retain(|message| !route.has(message));
+                self.in_flight.retain(|message| !route.has(message));
             }
             ["repeat", ref route @ ..] => {
                 let route = Route::parse(route);
-                let again = self.under_way.iter().filter(|message| route.has(message)).cloned();
+                let again = self.in_flight.iter().filter(|message| route.has(message)).cloned();
                 let again: Vec<Message> = again.collect();
-                self.under_way.extend(again);
+                self.in_flight.extend(again);
             }
             ["timer", proposer] => self.fire_next_timer(proposer),
             ["wait", time] => self.wait(time),
@@ -215,7 +215,7 @@ impl World {
 
     /// A proposer makes sure of its cluster, as each does when its process begins.
     fn begin(&mut self, name: &str) {
-        self.under_way.retain(|message| message.proposer != name);
+        self.in_flight.retain(|message| message.proposer != name);
         self.node(name).core.confirm_cluster();
         self.give(name, Event::Started);
     }
@@ -280,7 +280,7 @@ impl World {
                     let shown = if *may_wait { format!("({to})") } else { to.to_string() };
                     let text = format!("{name} -> {{}}: {}", words::request(&call.request));
                     self.tell_of(shown, token.round, text);
-                    self.under_way.push_back(Message {
+                    self.in_flight.push_back(Message {
                         proposer: name.into(),
                         acceptor: to.clone(),
                         token: token.clone(),
@@ -390,8 +390,8 @@ impl World {
     /// Delivers messages; for each that is refused its proposer learns that no reply
     /// will come.
     fn deliver(&mut self, route: &Route, is_refused: bool) {
-        while let Some(next) = self.under_way.iter().position(|message| route.has(message)) {
-            let message = self.under_way.remove(next).expect("it was found");
+        while let Some(next) = self.in_flight.iter().position(|message| route.has(message)) {
+            let message = self.in_flight.remove(next).expect("it was found");
             let Message { proposer, acceptor, token, content } = message;
             let reply = match content {
                 Content::Reply(reply) => {
@@ -405,15 +405,15 @@ impl World {
                 }
             };
             let content = Content::Reply(reply);
-            self.under_way.push_back(Message { proposer, acceptor, token, content });
+            self.in_flight.push_back(Message { proposer, acceptor, token, content });
         }
     }
 
     /// The proposer on the node of an acceptor hears which ballots others ask it for.
-    fn tell_neighbours(&mut self, asker: &str, acceptor: &AcceptorId, call: &Call) {
+    fn tell_neighbours(&mut self, requester: &str, acceptor: &AcceptorId, call: &Call) {
         let Some((key, by)) = call.request.promise() else { return };
         let of_it = |(name, node): &(&String, &Node)| {
-            *name != asker && node.neighbour.as_ref() == Some(acceptor)
+            *name != requester && node.neighbour.as_ref() == Some(acceptor)
         };
         let names: Vec<String> =
             self.proposers.iter().filter(of_it).map(|(name, _)| name.clone()).collect();

@@ -67,19 +67,19 @@ pub fn run_count<S: Default + AddAssign + Display + Send>(
 pub fn assert_shows<S: Default + AddAssign + Send>(
     bug: impl Debug,
     seeds: u64,
-    signs: &[&str],
+    evidence: &[&str],
     run: impl Fn(u64) -> Run<S> + Sync,
 ) -> u64 {
-    find_witness(&bug, seeds, signs, &run)
+    find_witness(&bug, seeds, evidence, &run)
 }
 
 fn find_witness<S: Default + AddAssign + Send>(
     bug: &dyn Debug,
     seeds: u64,
-    signs: &[&str],
+    evidence: &[&str],
     run: &(dyn Fn(u64) -> Run<S> + Sync),
 ) -> u64 {
-    let has_sign = |why: &String| signs.iter().any(|sign| why.contains(sign));
+    let has_sign = |why: &String| evidence.iter().any(|sign| why.contains(sign));
     let show = |seed| {
         // A planted bug may trip a production assertion before it shows its sign.
         let Ok((statistics, result)) = catch_unwind(AssertUnwindSafe(|| run(seed))) else {

@@ -1,4 +1,5 @@
-//! Exports an acceptor's keys as Redis commands, which `redis-cli --pipe` loads into an empty server.
+//! Exports an acceptor's keys as Redis commands, which `redis-cli --pipe` loads into an empty
+//! server.
 
 use std::collections::BTreeMap;
 use std::error::Error;

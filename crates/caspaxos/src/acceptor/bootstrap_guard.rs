@@ -2,8 +2,8 @@
 //!
 //! A bootstrapping proposer asks only the acceptors in its deployment file, but the existing
 //! cluster may have gained others since. That cluster's proposers still call this acceptor, under a
-//! later epoch (configuration version). Such calls are [evidence](identity::bootstrap_evidence) that the cluster
-//! exists, so the acceptor rejects requests to bootstrap.
+//! later epoch (configuration version). Such calls are [evidence](identity::bootstrap_evidence)
+//! that the cluster exists, so the acceptor rejects requests to bootstrap.
 //!
 //! If the new cluster has several acceptors, the evidence expires when the calls stop. A call does
 //! not name its sender, which may just be the last of their own nodes to be wiped.
@@ -27,7 +27,7 @@ const POLLS: u32 = 3;
 /// Tracks the calls that an acceptor has received from other clusters since its process started.
 #[derive(Default)]
 pub struct BootstrapGuard {
-    signs: ClusterEvidence<ClusterId>,
+    evidence: ClusterEvidence<ClusterId>,
     called_at: Duration,
     /// The number of different seconds in which a status poll arrived, and the latest such second.
     polls: (u32, Option<u64>),
@@ -49,10 +49,10 @@ impl BootstrapGuard {
         let is_poll = matches!(call.request, Request::Status);
         if own.cluster == Some(cluster) {
             let is_superseded = self.polls.0 >= POLLS && !is_poll;
-            return self.signs.obstacle(false, now).filter(|_| is_superseded);
+            return self.evidence.obstacle(false, now).filter(|_| is_superseded);
         }
         if call.epoch > Epoch::FOUNDING {
-            self.signs.observe(cluster, Observation::Member);
+            self.evidence.observe(cluster, Observation::Member);
             if self.polls.0 < POLLS && now > self.called_at + QUIET_TIME {
                 self.polls.0 = 0;
             }
@@ -68,8 +68,8 @@ impl BootstrapGuard {
             ) if own.cluster.is_none()
                 && (is_alone(fence) || now < self.called_at + QUIET_TIME) =>
             {
-                self.signs.observe(cluster, Observation::Empty);
-                self.signs.obstacle(is_alone(fence), now)
+                self.evidence.observe(cluster, Observation::Empty);
+                self.evidence.obstacle(is_alone(fence), now)
             }
             _ => None,
         }

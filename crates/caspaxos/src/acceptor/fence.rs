@@ -82,8 +82,9 @@ pub struct Fence {
     pub collected: CollectedKeys,
 }
 
-/// What raised the age: a watermark (see `proposer/garbage_collection/mod.rs`), or else something that may have
-/// removed any key. Stores of releases up to 0.3.0 can hold a list of key hashes here.
+/// What raised the age: a watermark (see `proposer/garbage_collection/mod.rs`), or else something
+/// that may have removed any key. Stores of releases up to 0.3.0 can hold a list of key hashes
+/// here.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct CollectedKeys(pub Vec<u64>);
 

@@ -100,7 +100,7 @@ impl<R: Registers> Acceptor<R> {
         address: AcceptorAddress,
         index_floor: u64,
     ) -> Result<Configuration, R::Error> {
-        let configuration = self.membership.found_anew(cluster, own, address, index_floor);
+        let configuration = self.membership.bootstrap_again(cluster, own, address, index_floor);
         let text = serde_json::to_vec(&configuration).expect("a configuration can be written");
         self.registers.set_membership(&self.membership);
         self.registers.update(&Key::configuration(), |register| {
@@ -133,7 +133,7 @@ impl<R: Registers> Acceptor<R> {
     /// Checks a call against the membership and the free space, and executes it if it passes.
     pub fn serve(&mut self, call: &Call) -> Result<Served, R::Error> {
         let reply = match self.check(call) {
-            Some(refusal) => refusal,
+            Some(rejection) => rejection,
             None if !self.has_space_for(&call.request)? => Reply::Full,
             None => match &call.request {
                 Request::Register(key, request) => {

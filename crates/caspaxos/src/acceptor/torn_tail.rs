@@ -10,8 +10,9 @@
 //! 2. The second step follows a rescan, which leaves each value on an accept quorum of the others.
 //!    A torn store that sees this step is like one that has merely been down, and is confirmed.
 //!
-//! Otherwise the cluster [resumes](crate::repair::resumption) once all acceptors respond, because each
-//! chosen value is still on one of them. If all that held it have lost it, waiting does not help.
+//! Otherwise the cluster [resumes](crate::repair::resumption) once all acceptors respond, because
+//! each chosen value is still on one of them. If all that held it have lost it, waiting does not
+//! help.
 //!
 //! An operator who cannot wait accepts the risk by starting the acceptor without self-repair. The
 //! acceptor keeps its store and its place in the lists throughout, so that works until

@@ -10,8 +10,8 @@ use identity::{FeatureLevel, Raise, RestoreMark};
 
 use super::{AcceptorAddress, AcceptorId, Configuration, ConfigurationStep};
 
-/// The name of the feature level's entry. The scripts in `crates/acceptor-store/src/redis/lua` read it too, and
-/// the index floor.
+/// The name of the feature level's entry. The scripts in `crates/acceptor-store/src/redis/lua` read
+/// it too, and the index floor.
 const FEATURE_LEVEL: &str = "#feature-level";
 const INDEX_FLOOR: &str = "#index-floor";
 const RESTORE: &str = "#restore";

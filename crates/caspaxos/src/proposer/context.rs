@@ -17,8 +17,9 @@ use crate::{
     Instant, Leases, Quorum, RegisterValue, Request, Settings, Token, TombstoneFloor, Version,
 };
 
-/// A *watermark* is a bound on ballots that garbage collection raises (`garbage_collection/mod.rs`). The
-/// tombstones below one may be removed once this many further watermarks are complete.
+/// A *watermark* is a bound on ballots that garbage collection raises
+/// (`garbage_collection/mod.rs`). The tombstones below one may be removed once this many further
+/// watermarks are complete.
 pub const GRACE_WATERMARKS: u64 = 3;
 /// Ballot counters from here on are ignored as bogus: at a million a second, this is 146,000 years.
 const MAX_COUNTER: u64 = 1 << 62;
@@ -72,7 +73,8 @@ pub struct Context {
     pub floor: TombstoneFloor,
     /// Whether the next `Event::MarkDue` must advance the stores' generations, as after an accept.
     pub has_written: bool,
-    /// Whether the ballot counter jumps ahead at startup ([`ballot_floor`](super::round::ballot_floor)).
+    /// Whether the ballot counter jumps ahead at startup
+    /// ([`ballot_floor`](super::round::ballot_floor)).
     pub skips_ballots: bool,
     pub cached: Cache<CachedPromise>,
     pub contests: Cache<Contention>,

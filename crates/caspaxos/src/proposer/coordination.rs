@@ -1,6 +1,7 @@
 //! The proposer's interface for TTLs, watches and restores, and for commands that a function
 //! computes. Most methods forward to the observer, the task that expires keys and serves watches
-//! (`observer/mod.rs`). A *lease* is one key's TTL. All of this needs the cluster's feature level 2.
+//! (`observer/mod.rs`). A *lease* is one key's TTL. All of this needs the cluster's feature level
+//! 2.
 
 use std::time::Duration;
 

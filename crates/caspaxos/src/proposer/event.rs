@@ -90,13 +90,13 @@ pub enum Event {
 impl Event {
     /// Returns a `TurnedAway` event if the proposer must act on a reply to a call made for it.
     pub fn lesson_of(by: &AcceptorId, reply: &Reply) -> Option<Event> {
-        let is_refusal = match reply {
+        let is_rejection = match reply {
             Reply::Fenced(_) | Reply::Behind | Reply::Unconfirmed(_) => true,
             // An unconfirmed acceptor rejects reads and writes.
             Reply::Status(status) => !status.is_confirmed,
             _ => false,
         };
-        is_refusal.then(|| Event::TurnedAway { by: by.clone(), reply: reply.clone() })
+        is_rejection.then(|| Event::TurnedAway { by: by.clone(), reply: reply.clone() })
     }
 }
 

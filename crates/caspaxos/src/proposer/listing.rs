@@ -109,7 +109,7 @@ impl Listing {
 
     /// Returns the listing restarted from its beginning, if `caller` knows a newer configuration
     /// (epoch) or garbage collection (age) than the listing does. Otherwise it returns `None`.
-    pub fn begun_anew(&self, caller: Caller, configuration: &Configuration) -> Option<Listing> {
+    pub fn restarted(&self, caller: Caller, configuration: &Configuration) -> Option<Listing> {
         let is_newer = caller.epoch > self.caller.epoch || caller.age > self.caller.age;
         is_newer.then(|| self.again(caller, configuration))
     }

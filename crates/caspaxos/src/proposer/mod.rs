@@ -11,8 +11,8 @@
 //! refused, or too late: BackingOff ─▶ starts again
 //! ```
 //!
-//! Proposers that keep writing one key take [turns](round::fairness). If its value is large and slow to
-//! send, they let each other finish ([`round::yielding`]).
+//! Proposers that keep writing one key take [turns](round::fairness). If its value is large and
+//! slow to send, they let each other finish ([`round::yielding`]).
 //!
 //! Safety rests on the acceptor's step and on three rules here. A ballot is used for only one
 //! value: the counter never decreases, and a cached ballot leaves the cache before it is used
@@ -23,9 +23,9 @@
 //!
 //! Besides the rounds, there are four cluster-wide tasks ([`cluster`]): discovering or
 //! bootstrapping the cluster ([`cluster::bootstrap`]), confirming that an acceptor's store is not a
-//! stale copy ([`cluster::confirmation`]), changing the configuration ([`cluster::reconfiguration`]), and removing
-//! deleted registers ([`garbage_collection`]). An optional fifth task expires keys
-//! and serves watches ([`observer`]).
+//! stale copy ([`cluster::confirmation`]), changing the configuration
+//! ([`cluster::reconfiguration`]), and removing deleted registers ([`garbage_collection`]). An
+//! optional fifth task expires keys and serves watches ([`observer`]).
 
 mod cluster;
 mod context;
@@ -239,7 +239,7 @@ impl Proposer {
 
     /// Whether a token's round or task is still in progress. If not, it never resumes, and its
     /// timers may be dropped.
-    pub fn is_under_way(&self, token: &Token) -> bool {
+    pub fn is_in_progress(&self, token: &Token) -> bool {
         self.is_round(token) || self.task_of(token).is_some()
     }
 

@@ -195,18 +195,18 @@ fn is_half(now: &Configuration, acceptors: &[AcceptorId]) -> bool {
 /// The next action if half or more of the acceptors are stale, if torn stores leave no quorum that
 /// could rescan without them, or if a resumption is in progress.
 fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option<Next> {
-    let (fence, under_way) = (newest_fence(&copies), now.resumption());
+    let (fence, in_flight) = (newest_fence(&copies), now.resumption());
     let torn = Vec::from_iter(copies.iter().filter(|it| it.1.is_torn()).map(|it| it.0.clone()));
     let trusted = copies.keys().filter(|id| !stale.contains(id) && !torn.contains(id));
     let needs_torn = !torn.is_empty() && !now.is_quorum(trusted);
-    if !is_half(now, stale) && !needs_torn && under_way.is_none() {
+    if !is_half(now, stale) && !needs_torn && in_flight.is_none() {
         return None;
     }
     let is_from_copies =
-        !stale.is_empty() || under_way.as_ref().is_some_and(|it| it.is_from_copies());
+        !stale.is_empty() || in_flight.as_ref().is_some_and(|it| it.is_from_copies());
     let missing = Vec::from_iter(now.acceptors().filter(|id| !copies.contains_key(*id)));
     let wait = |why: &str| {
-        Next::Wait(if needs_torn && !is_half(now, stale) && under_way.is_none() {
+        Next::Wait(if needs_torn && !is_half(now, stale) && in_flight.is_none() {
             explain_wait(&torn, why)
         } else {
             let event = if is_from_copies { "copies" } else { "a power cut" };
@@ -216,7 +216,7 @@ fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option
             )
         })
     };
-    Some(match under_way {
+    Some(match in_flight {
         _ if fence.epoch > now.epoch => Next::Nothing,
         _ if !missing.is_empty() => {
             wait(&format!("acceptors {missing:?} do not respond, or have lost their data"))
@@ -230,7 +230,8 @@ fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option
                 false => Next::Nothing,
             }
         }
-        // The next poll shows whether more stores are stale, which may need a safety copy or a halt.
+        // The next poll shows whether more stores are stale, which may need a safety copy or a
+        // halt.
         _ if refuted_by(copies.values(), &copies) != stale => Next::Nothing,
         _ => resumption::begin(&copies, is_from_copies)
             .map_or_else(wait, |fence| Next::Resume(fence, first_to_resume(&copies))),
@@ -371,7 +372,7 @@ pub fn rewrite() -> Command {
 ///
 /// The status reports one register, so that the store is not bootstrapped or admitted before a
 /// wipe. `held` is the cluster of that store, if that is known.
-pub fn stand_in(held: Option<ClusterId>, nonce: Nonce, call: &Call) -> Option<Reply> {
+pub fn substitute(held: Option<ClusterId>, nonce: Nonce, call: &Call) -> Option<Reply> {
     match (&call.request, held) {
         (Request::Status, _) => {
             let cluster = held.filter(|held| call.cluster.is_some_and(|it| it != *held));

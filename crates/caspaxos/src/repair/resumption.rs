@@ -9,8 +9,9 @@
 //!    raises every fence to it. No quorum could decide it, so its epoch skips far ahead. Its
 //!    prepare quorum is all acceptors, so the newest value of any copy counts. Ballots and indices
 //!    skip ahead too.
-//! 2. An acceptor saves a [safety copy](crate::repair::safety_copy), and adopts that epoch as its admission
-//!    epoch. Its store then no longer looks stale, and it is confirmed as after a restart.
+//! 2. An acceptor saves a [safety copy](crate::repair::safety_copy), and adopts that epoch as its
+//!    admission epoch. Its store then no longer looks stale, and it is confirmed as after a
+//!    restart.
 //! 3. After a rescan, an ordinary step returns to the former prepare quorum.
 //!
 //! Volumes that were reverted by mistake look the same, except that another acceptor is still

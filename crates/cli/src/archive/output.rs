@@ -21,10 +21,10 @@ pub struct Output {
 
 impl Output {
     pub fn new(cluster_id: String, is_protected: bool) -> io::Result<Output> {
-        let (writer, heading) =
+        let (writer, first_line) =
             Writer::begin("archive", cluster_id, "raft", None, Format::WithAuth, is_protected);
         let mut file = zstd::Encoder::new(tempfile::tempfile()?, COMPRESSION)?;
-        file.write_all(&heading).map(|()| Output { file, writer, part: Vec::new() })
+        file.write_all(&first_line).map(|()| Output { file, writer, part: Vec::new() })
     }
 
     pub fn push(&mut self, entry: Entry) -> io::Result<()> {

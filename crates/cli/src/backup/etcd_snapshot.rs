@@ -26,13 +26,13 @@ pub fn to_backup(snapshot: &File, cluster_id: &str) -> io::Result<File> {
     let (auth, leases) = (database.auth()?, database.leases()?);
     let format = if auth.is_empty() { Format::Extended } else { Format::WithAuth };
     let is_protected = database.provenance()?.is_some_and(|it| it.protected);
-    let (mut writer, heading) =
+    let (mut writer, first_line) =
         Writer::begin("etcd", cluster_id.into(), "etcd", None, format, is_protected);
     let spooled = |error: io::Error| {
         io::Error::new(error.kind(), format!("writing to $TMPDIR failed: {error}"))
     };
     let mut file = zstd::Encoder::new(tempfile::tempfile().map_err(spooled)?, COMPRESSION)?;
-    file.write_all(&heading).map_err(spooled)?;
+    file.write_all(&first_line).map_err(spooled)?;
     let mut write = |part: Vec<Entry>| file.write_all(&writer.entries(part)).map_err(spooled);
     let lease = |(&id, &ttl_seconds)| Entry::Lease { id, ttl_seconds };
     write(Entry::of_auth(auth).chain(leases.iter().map(lease)).collect())?;

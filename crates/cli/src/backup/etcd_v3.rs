@@ -210,9 +210,9 @@ impl EtcdSource {
     ) -> Result<Copied, ControlError> {
         let is_protected = is_v3_protected(&self.client).await.map_err(failed(&self.name))?;
         let cluster_id = format!("{cluster_id:x}");
-        let (mut writer, heading) =
+        let (mut writer, first_line) =
             Writer::begin("etcd", cluster_id, "etcd", None, Format::Extended, is_protected);
-        write(&[heading, writer.entries([Entry::Revision(revision)])].concat())?;
+        write(&[first_line, writer.entries([Entry::Revision(revision)])].concat())?;
         let (directory, mut leases) = (std::env::temp_dir(), Leases::new());
         let mut keys = sorter.finish().map_err(unwritten(&directory))?.peekable();
         let (mut part, mut bytes) = (Vec::new(), 0);

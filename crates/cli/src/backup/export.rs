@@ -43,12 +43,12 @@ async fn save(
     path: &Path,
 ) -> io::Result<Result<i64, OperatorError>> {
     let mut file = Replacement::begin(path, 0o600)?;
-    let heading = download(node, accepts_stale, &mut file).await?;
-    if let Ok(heading) = &heading {
+    let first_line = download(node, accepts_stale, &mut file).await?;
+    if let Ok(first_line) = &first_line {
         commit_backup(file)?;
-        report(heading, node.url());
+        report(first_line, node.url());
     }
-    Ok(heading.map(|it| it.revision))
+    Ok(first_line.map(|it| it.revision))
 }
 
 /// Downloads a snapshot. The outer error is local, so trying another node would not help.
@@ -57,15 +57,15 @@ async fn download(
     accepts_stale: bool,
     file: &mut Replacement,
 ) -> io::Result<Result<SnapshotMetadata, OperatorError>> {
-    let (mut line, mut heading, mut written) = (Vec::new(), None, Ok(()));
+    let (mut line, mut first_line, mut written) = (Vec::new(), None, Ok(()));
     let mut is_foreign = false;
     let take = |mut bytes: &[u8]| {
-        if heading.is_none() {
+        if first_line.is_none() {
             let end = bytes.iter().position(|byte| *byte == b'\n').map(|at| at + 1);
             let (start, rest) = bytes.split_at(end.unwrap_or(bytes.len()));
             line.extend_from_slice(start);
-            heading = end.and_then(|_| serde_json::from_slice::<SnapshotMetadata>(&line).ok());
-            is_foreign = heading.is_none() && (end.is_some() || line.len() > MAX_HEADING_BYTES);
+            first_line = end.and_then(|_| serde_json::from_slice::<SnapshotMetadata>(&line).ok());
+            is_foreign = first_line.is_none() && (end.is_some() || line.len() > MAX_HEADING_BYTES);
             bytes = rest;
         }
         written = file.write_all(bytes);
@@ -82,7 +82,7 @@ async fn download(
     }
     let saved = File::open(file.staged_path())?;
     let size_bytes = saved.metadata()?.len();
-    Ok(match (sent, heading) {
+    Ok(match (sent, first_line) {
         (Err(error), _) => Err(error),
         (_, Some(it)) if it.size_bytes == size_bytes && matches!(verify_hash(&saved), Ok(true)) => {
             Ok(it)
@@ -91,11 +91,11 @@ async fn download(
     })
 }
 
-fn report(heading: &SnapshotMetadata, url: &str) {
-    if !heading.is_current {
+fn report(first_line: &SnapshotMetadata, url: &str) {
+    if !first_line.is_current {
         warn(format!("warning: {url} has no quorum, so the snapshot may lack writes"));
     }
-    if heading.has_v2_keys {
+    if first_line.has_v2_keys {
         warn(
             "warning: the keys of the raw and v2 APIs are left out; `gryadkactl backup` saves them",
         );

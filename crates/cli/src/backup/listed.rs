@@ -61,9 +61,9 @@ pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, Con
     let format = first.iter().map(Item::format).fold(least, Format::max);
     let cluster_id = server.cluster_id(TIMEOUT).await?.unwrap_or_default();
     let index = reached_index(&server).await?;
-    let (mut writer, heading) =
+    let (mut writer, first_line) =
         Writer::begin(endpoint.name(), cluster_id, "etcd", index, format, is_protected);
-    backup.write(&[heading, writer.items(first)].concat())?;
+    backup.write(&[first_line, writer.items(first)].concat())?;
     while let Some(items) = listing.next().await? {
         backup.write(&writer.items(items))?;
     }

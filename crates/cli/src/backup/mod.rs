@@ -1,4 +1,5 @@
-//! Saves the keys of a running cluster to a file (`download.rs`), and reads such files (`input.rs`).
+//! Saves the keys of a running cluster to a file (`download.rs`), and reads such files
+//! (`input.rs`).
 
 pub(crate) mod download;
 pub(crate) mod etcd_snapshot;

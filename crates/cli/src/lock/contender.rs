@@ -12,7 +12,7 @@ pub(crate) trait Contender {
     /// Waits until the lock is acquired, through any outage.
     async fn acquire(&mut self) -> Result<Lease, KeyError>;
 
-    fn tenure(&mut self) -> &mut LeaseKeeper;
+    fn lease_keeper(&mut self) -> &mut LeaseKeeper;
 
     /// Additional environment variables for the command.
     fn variables(&self) -> Vec<(&'static str, String)> {
@@ -37,8 +37,8 @@ impl Contender for Lock {
         }
     }
 
-    fn tenure(&mut self) -> &mut LeaseKeeper {
-        Lock::tenure(self)
+    fn lease_keeper(&mut self) -> &mut LeaseKeeper {
+        Lock::lease_keeper(self)
     }
 
     async fn release(self) -> Option<bool> {

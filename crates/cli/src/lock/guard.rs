@@ -199,8 +199,8 @@ async fn receive(messages: &mut Lines<BufReader<pipe::Receiver>>) -> Option<Mess
 struct Job {
     /// The command's PID; `None` once it is reaped, because the PID may then be reused.
     command: Option<Pid>,
-    /// The caller's process group, which the command may leave. It is 0 if its leader is outside the
-    /// PID namespace, which rustix's type cannot hold.
+    /// The caller's process group, which the command may leave. It is 0 if its leader is outside
+    /// the PID namespace, which rustix's type cannot hold.
     group: unistd::Pid,
     deadlines: Deadlines,
     /// The exit status, which is decided when stopping begins.

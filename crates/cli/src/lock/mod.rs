@@ -128,7 +128,7 @@ async fn hold(
     if command.is_empty() {
         say(&lease.token.to_string());
         return tokio::select! {
-            _ = lock.tenure().lost() => Ok(EXIT_LOST),
+            _ = lock.lease_keeper().lost() => Ok(EXIT_LOST),
             signal = signals.next() => Ok(match signal.map_err(failed)? {
                 Signal::SIGINT if is_in_foreground() => Exit::Signal(Signal::SIGINT),
                 _ => Exit::Code(0),
@@ -140,7 +140,7 @@ async fn hold(
     // The witness process detects signals that were sent to the whole process group. Start it last,
     // so that any signal that it sees has also reached the guard or the command.
     let mut witness = Witness::spawn();
-    let exit = supervise(lock.tenure(), guard, signals, &mut witness).await;
+    let exit = supervise(lock.lease_keeper(), guard, signals, &mut witness).await;
     witness.stop().await;
     exit.map_err(failed)
 }
@@ -158,7 +158,7 @@ async fn acquire(
 }
 
 async fn supervise(
-    tenure: &mut LeaseKeeper,
+    lease_keeper: &mut LeaseKeeper,
     mut guard: Guard,
     signals: &mut Signals,
     witness: &mut Witness,
@@ -181,7 +181,7 @@ async fn supervise(
             Some((signal, has_reached_group)) = arrivals.next() => {
                 guard.forward(signal as i32, has_reached_group);
             }
-            renewed = tenure.renewed() => match renewed {
+            renewed = lease_keeper.renewed() => match renewed {
                 Ok(lease) => guard.extend(lease),
                 // The guard has the same deadline, and stops the command itself.
                 Err(LockLost::NotRenewed) => return guard.wait().await,
@@ -199,7 +199,7 @@ async fn release(
     mut lock: impl Contender,
     signals: &mut Signals,
 ) -> Result<Option<Signal>, LockLost> {
-    let lease = lock.tenure().lease();
+    let lease = lock.lease_keeper().lease();
     if let Err(lost) = &lease
         && *lost != LockLost::NotAcquired
     {

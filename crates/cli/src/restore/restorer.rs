@@ -48,7 +48,8 @@ pub struct RestoreOptions {
 /// Restores all keys of a backup file, or of an archive directory as of `at` (default: its end).
 /// Returns the number written. The cluster must be empty unless the options ask for a merge.
 /// Nothing is written if the backup is corrupt. With `are_lines`, the file has only key lines,
-/// without checksums. If the cluster rejects some keys, they are printed and the result is an error.
+/// without checksums. If the cluster rejects some keys, they are printed and the result is an
+/// error.
 pub async fn restore(
     path: &Path,
     are_lines: bool,
@@ -173,7 +174,8 @@ impl Restore<'_> {
         Ok(())
     }
 
-    /// Fails if no client could read some keys, or if everybody could read keys that needed a login.
+    /// Fails if no client could read some keys, or if everybody could read keys that needed a
+    /// login.
     async fn check_access(&self) -> Result<(), ControlError> {
         let Restore { target, status, plan, options, .. } = self;
         let v2_keys = plan.v2_keys;

@@ -48,14 +48,14 @@ impl Draft {
     /// is stored as the index in the file's header.
     pub fn new(cluster_id: String, revision: i64, reached: i64) -> io::Result<Draft> {
         let index = Some(reached.unsigned_abs());
-        let (writer, heading) =
+        let (writer, first_line) =
             Writer::begin("revert", cluster_id, "raft", index, Format::Extended, false);
         let file = tempfile::tempfile().or_else(|error| {
             let directory = state_directory().filter(|it| create(it).is_ok());
             tempfile::tempfile_in(directory.ok_or(error)?)
         });
         let mut file = zstd::Encoder::new(file?, COMPRESSION)?;
-        file.write_all(&heading)?;
+        file.write_all(&first_line)?;
         let part = vec![Entry::Revision(revision)];
         Ok(Draft { file, writer, part, part_bytes: 0, leases: HashSet::from([0]) })
     }

@@ -49,7 +49,8 @@ impl Users {
     }
 
     /// Drops the users and roles, with a warning, unless the target accepts them. Unless
-    /// `allows_open`, it fails if they have authentication enabled and the target cannot store them.
+    /// `allows_open`, it fails if they have authentication enabled and the target cannot store
+    /// them.
     pub(crate) fn fit(
         &mut self,
         target: Option<Authentication>,

@@ -125,7 +125,7 @@ fn from_metrics(metrics: &Metrics, role: Option<&str>) -> NodeStatus {
     disk.written_bytes = count("gryadka_log_written_bytes");
     disk.free_bytes = count("gryadka_disk_free_bytes");
     disk.is_full = is_set("gryadka_disk_full");
-    repair.is_under_way = is_set("gryadka_repair_under_way");
+    repair.is_in_progress = is_set("gryadka_repair_under_way");
     repair.waits_for = metrics.all("gryadka_repair_wait").find_map(Sample::only_label);
     repair.fetched_bytes = count("gryadka_snapshot_received_bytes").unwrap_or(0);
     repair.total_bytes = count("gryadka_snapshot_total_bytes").unwrap_or(0);

@@ -48,8 +48,8 @@ pub struct StatusOptions {
     pub timeout: Duration,
 }
 
-/// Prints the status of each node in a cluster file. Fails if a node is not ready or rejects writes,
-/// or if the nodes belong to different clusters.
+/// Prints the status of each node in a cluster file. Fails if a node is not ready or rejects
+/// writes, or if the nodes belong to different clusters.
 pub async fn show_status_of(cluster: &Cluster, options: StatusOptions) -> Result<(), ControlError> {
     let nodes: Vec<&Deployment> = cluster.in_order().collect();
     let survey = async || {
@@ -88,7 +88,7 @@ async fn show(
         // corruption. A failed check may get a node stopped that still serves and the quorum needs.
         let is_health_check = statuses.len() == 1 && within.is_zero();
         let mut checked = statuses.iter().filter(|_| !is_health_check);
-        let is_repairing = checked.clone().any(|it| it.status.repair.is_under_way);
+        let is_repairing = checked.clone().any(|it| it.status.repair.is_in_progress);
         let damaged = checked.find(|it| it.status.repair.scrub.damage.is_some()).map(|it| &it.node);
         let is_healing = is_settling || is_repairing || damaged.is_some();
         let prints_summary_once = has_summary && watch.is_none() && matches!(format, Format::Table);

@@ -10,9 +10,9 @@ pub(crate) fn trouble(state: &Repair) -> Option<String> {
         let who =
             acceptor.clone().flatten().map_or("an acceptor".into(), |id| format!("acceptor {id}"));
         Some(format!("{who} is being repaired, and holds {fetched_keys} of {keys} keys"))
-    } else if state.is_under_way && state.total_bytes == 0 {
+    } else if state.is_in_progress && state.total_bytes == 0 {
         Some("a repair is awaited or under way; see its log".into())
-    } else if state.is_under_way {
+    } else if state.is_in_progress {
         let [fetched, total] = [state.fetched_bytes, state.total_bytes].map(|it| it / 1_000_000);
         Some(format!("it is being repaired, and has fetched {fetched} of {total} MB"))
     } else {

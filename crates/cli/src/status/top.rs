@@ -27,8 +27,8 @@ struct NodeMetrics {
     connections: f64,
 }
 
-/// Prints a line for each node at the interval `every`, `count` times or forever. All nodes' metrics
-/// come from one of these admin listeners.
+/// Prints a line for each node at the interval `every`, `count` times or forever. All nodes'
+/// metrics come from one of these admin listeners.
 pub async fn show_top_of(
     admins: &ClusterHandle,
     every: Duration,

@@ -1,8 +1,8 @@
 //! Locks and elections that use the same keys as etcd's recipes, so they work alongside `etcdctl`.
 //!
-//! Each contender creates the key `NAME/LEASE` with a lease of its own, and the oldest key holds the
-//! lock. Its creation revision is the fencing token. The contender chooses the lease's ID, so every
-//! request is safe to repeat at another node.
+//! Each contender creates the key `NAME/LEASE` with a lease of its own, and the oldest key holds
+//! the lock. Its creation revision is the fencing token. The contender chooses the lease's ID, so
+//! every request is safe to repeat at another node.
 
 use std::cell::Cell;
 use std::ffi::OsString;
@@ -54,8 +54,8 @@ impl V3Contender {
             let cluster = cluster.await;
             // Limit a request and all its retries to half of the TTL, so that a renewal is in time.
             let nodes = Nodes::new(&cluster, cluster.timeouts().request.min(self.ttl / 2)).await?;
-            let (claim, tenure) = (Claim::new(self), LeaseKeeper::default());
-            Ok(V3Lock { contender: self, nodes, claim, tenure })
+            let (claim, lease_keeper) = (Claim::new(self), LeaseKeeper::default());
+            Ok(V3Lock { contender: self, nodes, claim, lease_keeper })
         };
         contend(lock, &self.name, self.wait, command)
     }
@@ -139,7 +139,7 @@ struct V3Lock<'a> {
     contender: &'a V3Contender,
     nodes: Nodes,
     claim: Claim,
-    tenure: LeaseKeeper,
+    lease_keeper: LeaseKeeper,
 }
 
 impl V3Lock<'_> {
@@ -168,7 +168,7 @@ impl V3Lock<'_> {
 
     fn start_renewal(&mut self, lease: Lease) -> Lease {
         let (claim, mut nodes) = (self.claim.clone(), self.nodes.clone());
-        self.tenure =
+        self.lease_keeper =
             LeaseKeeper::start(lease, async move |it| claim.next_lease(&mut nodes, it).await);
         lease
     }
@@ -195,8 +195,8 @@ impl Contender for V3Lock<'_> {
         }
     }
 
-    fn tenure(&mut self) -> &mut LeaseKeeper {
-        &mut self.tenure
+    fn lease_keeper(&mut self) -> &mut LeaseKeeper {
+        &mut self.lease_keeper
     }
 
     fn variables(&self) -> Vec<(&'static str, String)> {
@@ -205,7 +205,7 @@ impl Contender for V3Lock<'_> {
     }
 
     async fn release(mut self) -> Option<bool> {
-        self.tenure = LeaseKeeper::default();
+        self.lease_keeper = LeaseKeeper::default();
         let (claim, had_key) = (&self.claim, Cell::new(false));
         let revoke = async |client: &Client| {
             had_key.set(had_key.get() || claim.read_token(client).await?.is_some());

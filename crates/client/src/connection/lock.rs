@@ -60,7 +60,7 @@ pub struct Lock {
     ttl: Duration,
     /// Whether this contender has tried to create the lock's key, and so may have to delete it.
     may_hold: bool,
-    tenure: LeaseKeeper,
+    lease_keeper: LeaseKeeper,
 }
 
 impl Connection {
@@ -76,7 +76,7 @@ impl Connection {
             claim: serde_json::to_string(&claim).expect("two strings"),
             ttl: Duration::from_secs(ttl::seconds(ttl).min(u32::MAX.into())),
             may_hold: false,
-            tenure: LeaseKeeper::default(),
+            lease_keeper: LeaseKeeper::default(),
         }
     }
 
@@ -165,34 +165,34 @@ impl Lock {
         if lease.sent.elapsed() >= limit {
             return None;
         }
-        self.tenure = LeaseKeeper::start(lease, async move |_| renewer.renew().await);
+        self.lease_keeper = LeaseKeeper::start(lease, async move |_| renewer.renew().await);
         Some(lease)
     }
 
     /// The current lease, unless work under the lock must stop.
     pub fn lease(&self) -> Result<Lease, LockLost> {
-        self.tenure.lease()
+        self.lease_keeper.lease()
     }
 
     /// Waits for the next renewal, or until the lock is lost. It is safe to cancel.
     pub async fn renewed(&mut self) -> Result<Lease, LockLost> {
-        self.tenure.renewed().await
+        self.lease_keeper.renewed().await
     }
 
     /// Waits until work under the lock must stop. It is safe to cancel.
     pub async fn lost(&mut self) -> LockLost {
-        self.tenure.lost().await
+        self.lease_keeper.lost().await
     }
 
     #[doc(hidden)]
-    pub fn tenure(&mut self) -> &mut LeaseKeeper {
-        &mut self.tenure
+    pub fn lease_keeper(&mut self) -> &mut LeaseKeeper {
+        &mut self.lease_keeper
     }
 
     /// Removes the key if this contender holds it. Returns false if it certainly did not.
     /// After an error the key is left to expire.
     pub async fn release(mut self) -> Result<bool, ClientError> {
-        self.tenure = LeaseKeeper::default();
+        self.lease_keeper = LeaseKeeper::default();
         if !self.may_hold {
             return Ok(false);
         }

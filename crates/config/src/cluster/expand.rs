@@ -1,7 +1,8 @@
 //! Expands a cluster file into the deployments of its nodes.
 //!
 //! Rules that concern several nodes are checked here and in `validation.rs`. Each resulting node
-//! must also pass `deployment/validation/mod.rs`, whose error paths are translated back to the cluster file.
+//! must also pass `deployment/validation/mod.rs`, whose error paths are translated back to the
+//! cluster file.
 
 use std::collections::BTreeMap;
 use std::path::Path;

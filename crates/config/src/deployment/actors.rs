@@ -125,7 +125,7 @@ fn is_one(number: &NonZeroU32) -> bool {
 
 impl ProposerActor {
     /// The maximum number of event loops.
-    pub(crate) const MOST_SHARDS: u32 = 16;
+    pub(crate) const MAX_SHARDS: u32 = 16;
 
     /// The configuration that the cluster starts with: both phases ask the
     /// same acceptors, `read` of them must promise and `write` must accept.

@@ -21,7 +21,8 @@ pub enum AutoCompaction {
 }
 
 impl AutoCompaction {
-    /// Parses etcd's `--auto-compaction-mode` (default: periodic) and `--auto-compaction-retention`.
+    /// Parses etcd's `--auto-compaction-mode` (default: periodic) and
+    /// `--auto-compaction-retention`.
     pub fn parse(mode: Option<&str>, retention: &str) -> Result<Self, String> {
         let invalid = |expected| format!("invalid retention {retention:?}; expected {expected}");
         match (mode.unwrap_or("periodic"), retention.parse::<u64>()) {

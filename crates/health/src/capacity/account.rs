@@ -1,4 +1,5 @@
-//! The `ResourceAccount`: a member's usage and limits for memory, disk and quota, and its memory stage.
+//! The `ResourceAccount`: a member's usage and limits for memory, disk and quota, and its memory
+//! stage.
 
 use crate::capacity::backpressure::Backpressure;
 use crate::capacity::limit::{Limit, Resource, limit_of, of_majority};
@@ -36,7 +37,8 @@ pub struct ResourceAccount {
     /// Whether the member may fall behind when it is full, as a Raft follower does. An acceptor
     /// may not, because garbage collection needs every acceptor.
     pub may_lag: bool,
-    /// The strongest backpressure on deletes that any member [asks for](ResourceAccount::asked_pressure).
+    /// The strongest backpressure on deletes that any member [asks
+    /// for](ResourceAccount::asked_pressure).
     pub peer_backpressure: Backpressure,
     /// The level of memory pressure, as of the latest [`ResourceAccount::update_stage`].
     pub stage: Stage,
@@ -49,15 +51,15 @@ pub struct ResourceAccount {
 impl ResourceAccount {
     /// The usage and the limit of a resource, excluding connections and messages in transit.
     pub fn usage(&self, resource: Resource) -> Usage {
-        let Memory { measurement, holdings, .. } = self.memory;
+        let Memory { measurement, data_memory, .. } = self.memory;
         match resource {
             Resource::Quota => self.quota,
             Resource::Disk => self.disk,
             Resource::Memory => Usage {
                 limit_bytes: self.memory.available_bytes().map(|_| measurement.limit_bytes),
                 others_bytes: measurement.others_bytes,
-                live_bytes: measurement.base_bytes + holdings.live_bytes(),
-                history_bytes: holdings.history_bytes,
+                live_bytes: measurement.base_bytes + data_memory.live_bytes(),
+                history_bytes: data_memory.history_bytes,
             },
         }
     }
@@ -87,11 +89,11 @@ impl ResourceAccount {
     /// that compaction in the mode `fit` will not discard.
     fn claimed_bytes(&self) -> u64 {
         let live_bytes = self.usage(Resource::Memory).live_bytes;
-        live_bytes + self.memory.holdings.set_aside_bytes + self.lasting_history_bytes()
+        live_bytes + self.memory.data_memory.set_aside_bytes + self.lasting_history_bytes()
     }
 
     fn lasting_history_bytes(&self) -> u64 {
-        if self.history_yields() { 0 } else { self.memory.holdings.history_bytes }
+        if self.history_yields() { 0 } else { self.memory.data_memory.history_bytes }
     }
 
     /// Whether compaction in the mode `fit` keeps the history's memory near its budget. False once
@@ -135,13 +137,13 @@ impl ResourceAccount {
     /// the other members' memory reports instead, which a member requests while its memory is low.
     /// With exhausted memory, it accepts only a state at least a quarter smaller than its own.
     pub fn takes_snapshot(&self, snapshot_bytes: u64, own_snapshot_bytes: u64) -> bool {
-        let Memory { measurement, holdings, .. } = self.memory;
-        let most_bytes = self.memory.backstop_bytes(Stage::Exhausted.percent());
-        let room_bytes = most_bytes.saturating_sub(measurement.base_bytes);
+        let Memory { measurement, data_memory, .. } = self.memory;
+        let max_bytes = self.memory.backstop_bytes(Stage::Exhausted.percent());
+        let room_bytes = max_bytes.saturating_sub(measurement.base_bytes);
         let is_too_large = self.stage > Stage::Ample
-            && self.quorum_data_bytes > Some(room_bytes.max(holdings.data_bytes()));
+            && self.quorum_data_bytes > Some(room_bytes.max(data_memory.data_bytes()));
         let is_smaller = snapshot_bytes < own_snapshot_bytes / 4 * 3
-            || self.quorum_data_bytes.is_some_and(|bytes| bytes < holdings.data_bytes() / 4 * 3);
+            || self.quorum_data_bytes.is_some_and(|bytes| bytes < data_memory.data_bytes() / 4 * 3);
         !is_too_large && (self.stage < Stage::Exhausted || is_smaller)
     }
 

@@ -1,9 +1,10 @@
 //! Admission control: decides whether a member has room for a command. All decisions are made
 //! before a command is applied, so replicas never differ in what they apply.
 //!
-//! Start at `ResourceAccount::admit`, which has one rule for each `Role`. Memory pressure rises through the
-//! stages `Ample`, `Low`, `Tight`, `Full` and `Exhausted`. *History* is old versions and deleted
-//! keys that are not freed yet, and *backpressure* rejects the deletes that would add to it.
+//! Start at `ResourceAccount::admit`, which has one rule for each `Role`. Memory pressure rises
+//! through the stages `Ample`, `Low`, `Tight`, `Full` and `Exhausted`. *History* is old versions
+//! and deleted keys that are not freed yet, and *backpressure* rejects the deletes that would add
+//! to it.
 
 use crate::capacity::account::ResourceAccount;
 use crate::capacity::backpressure::Backpressure;
@@ -192,7 +193,7 @@ impl ResourceAccount {
     fn own_backpressure(&self) -> Backpressure {
         let memory = &self.memory;
         let is_nearly_full = memory.reaches(memory.held_bytes(), Stage::Full, HYSTERESIS_PERCENT);
-        if memory.holdings.history_bytes < memory.bytes_at(HYSTERESIS_PERCENT) {
+        if memory.data_memory.history_bytes < memory.bytes_at(HYSTERESIS_PERCENT) {
             // There is so little history that freeing it would not help.
             Backpressure::None
         } else if self.stage == Stage::Exhausted || memory.is_overcommitted() {

@@ -35,10 +35,10 @@ impl ResourceAccount {
     pub fn endangers_undo(&self, resource: Resource) -> bool {
         let Usage { limit_bytes, others_bytes, live_bytes, .. } = self.usage(resource);
         let Some(limit_bytes) = limit_bytes.filter(|_| self.fits_history) else { return false };
-        let holdings = self.memory.holdings;
+        let data_memory = self.memory.data_memory;
         let (deleted_bytes, tombstone_bytes) = match resource {
             Resource::Quota => (live_bytes, self.tombstone_quota_bytes),
-            Resource::Memory => (holdings.key_bytes, holdings.set_aside_bytes),
+            Resource::Memory => (data_memory.key_bytes, data_memory.set_aside_bytes),
             Resource::Disk => (live_bytes, 0),
         };
         let left_bytes = live_bytes - deleted_bytes;

@@ -114,8 +114,8 @@ fn percent_of(bytes: u64, percent: u64) -> u64 {
 }
 
 /// The largest data size at which a disk can also install a snapshot of that size. The disk must
-/// hold the data plus 30% garbage, the packed snapshot, and unpacking space of the same size (at most
-/// `UNPACKING_BYTES`).
+/// hold the data plus 30% garbage, the packed snapshot, and unpacking space of the same size (at
+/// most `UNPACKING_BYTES`).
 fn largest_snapshot_bytes(disk_bytes: u64) -> u64 {
     (disk_bytes / 33 * 10).max(disk_bytes.saturating_sub(UNPACKING_BYTES) / 23 * 10)
 }

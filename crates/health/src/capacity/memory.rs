@@ -110,7 +110,7 @@ pub struct Memory {
     /// The memory limit and the measured usage.
     pub measurement: Measurement,
     /// The counted memory of the stored data.
-    pub holdings: DataMemory,
+    pub data_memory: DataMemory,
     /// The traffic when the measurement was taken.
     pub traffic: Traffic,
 }
@@ -152,7 +152,7 @@ impl Memory {
 
     /// The baseline memory of the process plus the counted memory of its data.
     pub(crate) fn held_bytes(&self) -> u64 {
-        self.measurement.base_bytes + self.holdings.data_bytes()
+        self.measurement.base_bytes + self.data_memory.data_bytes()
     }
 
     /// `held_bytes` plus the traffic. This is the number to compare with the measurement.
@@ -175,7 +175,7 @@ impl Memory {
     /// The size of the response pool while no request is in transit. Only a response that exceeds
     /// this is rejected. The pool excludes the memory that is set aside for deletes.
     pub fn idle_pool_bytes(&self) -> u64 {
-        let beside_deletes = self.bytes_at(100).saturating_sub(self.holdings.set_aside_bytes);
+        let beside_deletes = self.bytes_at(100).saturating_sub(self.data_memory.set_aside_bytes);
         let ceiling = self.bytes_at(Stage::Exhausted.percent()).min(beside_deletes);
         let taken_bytes = self.held_bytes() + self.traffic.connection_bytes;
         ceiling.saturating_sub(taken_bytes).max(self.min_pool_bytes())
@@ -243,14 +243,14 @@ impl Memory {
 
     /// Returns the largest consumer of memory, ignoring history that `fit` will discard.
     pub(crate) fn cause(&self, lasting_history_bytes: u64) -> Cause {
-        let DataMemory { key_bytes, lease_bytes, ttl_bytes, .. } = self.holdings;
+        let DataMemory { key_bytes, lease_bytes, ttl_bytes, .. } = self.data_memory;
         // Double `ttl_bytes`: a key with a TTL also has ordinary rows of about the same size.
         let kinds =
             [(key_bytes, Cause::Keys), (lease_bytes, Cause::Leases), (2 * ttl_bytes, Cause::Ttls)];
         let (_, kind) = kinds.into_iter().max().expect("there are kinds");
         let uncounted_bytes = self.measurement.used_bytes.saturating_sub(self.counted_bytes());
         let parts = [
-            (self.holdings.live_bytes(), kind),
+            (self.data_memory.live_bytes(), kind),
             (lasting_history_bytes, Cause::History),
             (self.traffic.bytes(), Cause::Clients),
             (self.measurement.others_bytes, Cause::OtherProcesses),

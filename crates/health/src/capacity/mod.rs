@@ -1,8 +1,9 @@
 //! Decides whether a member has the memory, disk space and quota for more data. The module does no
 //! I/O. Read `account.rs` first.
 //!
-//! One value, the `ResourceAccount`, holds the use and the limit of a member's memory, disk and quota. Each
-//! command states its `Cost`, and `ResourceAccount::admit` decides for clients, leaders and followers.
+//! One value, the `ResourceAccount`, holds the use and the limit of a member's memory, disk and
+//! quota. Each command states its `Cost`, and `ResourceAccount::admit` decides for clients, leaders
+//! and followers.
 //!
 //! Memory is *counted*: the indexes know how much they have allocated, and messages in transit
 //! reserve their size before they are built. So the account distinguishes live data from history

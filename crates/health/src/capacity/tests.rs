@@ -18,9 +18,9 @@ fn account(change: impl FnOnce(&mut ResourceAccount)) -> ResourceAccount {
 
 fn holding(keys: u64, history: u64, set_aside: u64) -> ResourceAccount {
     account(|it| {
-        it.memory.holdings.key_bytes = keys * UNIT;
-        it.memory.holdings.history_bytes = history * UNIT;
-        it.memory.holdings.set_aside_bytes = set_aside * UNIT;
+        it.memory.data_memory.key_bytes = keys * UNIT;
+        it.memory.data_memory.history_bytes = history * UNIT;
+        it.memory.data_memory.set_aside_bytes = set_aside * UNIT;
     })
 }
 
@@ -50,7 +50,7 @@ fn a_followers_steps_shrink_with_its_room_but_never_to_nothing() {
 fn stages_follow_the_counted_data_and_end_below_their_start() {
     let mut account = account(|_| ());
     let stages = [690, 750, 800, 790, 880, 950, 750, 600].map(|keys| {
-        account.memory.holdings.key_bytes = keys * UNIT;
+        account.memory.data_memory.key_bytes = keys * UNIT;
         account.update_stage();
         account.stage
     });

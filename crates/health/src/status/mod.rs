@@ -106,13 +106,16 @@ impl NodeStatus {
 #[serde(default, rename_all = "camelCase")]
 pub struct InFlight {
     pub commands: usize,
-    pub most_commands: usize,
+    #[serde(rename = "mostCommands")]
+    pub max_commands: usize,
     pub listings: usize,
-    pub most_listings: usize,
+    #[serde(rename = "mostListings")]
+    pub max_listings: usize,
     pub waiting: usize,
     pub rejected: u64,
     pub value_bytes: usize,
-    pub most_value_bytes: usize,
+    #[serde(rename = "mostValueBytes")]
+    pub max_value_bytes: usize,
     pub watchers: u64,
     pub watch_events: u64,
     pub dropped_watchers: u64,
@@ -134,7 +137,8 @@ pub struct DiskStatus {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Repair {
-    pub is_under_way: bool,
+    #[serde(rename = "isUnderWay")]
+    pub is_in_progress: bool,
     pub store: Option<String>,
     /// The acceptor under repair: absent outside a CASPaxos repair, and null until one is chosen.
     #[serde(deserialize_with = "present", skip_serializing_if = "is_default")]

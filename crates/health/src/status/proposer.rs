@@ -25,7 +25,8 @@ pub struct ProposerStatus {
 #[serde(default, rename_all = "camelCase")]
 pub struct AcceptorLink {
     pub queued: usize,
-    pub batches_under_way: usize,
+    #[serde(rename = "batchesUnderWay")]
+    pub batches_in_flight: usize,
     pub round_trip_ms: f64,
     pub problem: Option<String>,
     pub silent_ms: f64,

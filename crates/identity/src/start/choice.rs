@@ -2,7 +2,8 @@
 //!
 //! 1. **One peer cannot make a member exit**, because that peer may have the wrong directory
 //!    itself.
-//! 2. **A member bootstraps only if there is no [evidence](crate::bootstrap_evidence) of an existing cluster.**
+//! 2. **A member bootstraps only if there is no [evidence](crate::bootstrap_evidence) of an
+//!    existing cluster.**
 
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ pub struct Responses {
 /// The results of a member's survey of its peers.
 pub struct Peers<'a, Peer> {
     pub responses: Responses,
-    pub signs: &'a ClusterEvidence<Peer>,
+    pub evidence: &'a ClusterEvidence<Peer>,
     /// How long the member has listened for calls.
     pub listened: Duration,
 }
@@ -49,7 +50,7 @@ pub enum Start<Peer> {
 /// Decides how a member with a new store starts. Call it after each survey of the peers.
 pub fn choose<Peer: Ord>(
     flags: Flags,
-    Peers { responses, signs, listened }: Peers<'_, Peer>,
+    Peers { responses, evidence, listened }: Peers<'_, Peer>,
 ) -> Start<&Peer> {
     let objections = responses.know_another_store + responses.exclude_it;
     if responses.know_another_store > 0 && flags.self_repair {
@@ -66,7 +67,7 @@ pub fn choose<Peer: Ord>(
         Start::Bootstrap
     } else {
         let listens = flags.is_alone && flags.can_be_called;
-        signs.obstacle(listens, listened).map_or(Start::Bootstrap, Start::Wait)
+        evidence.obstacle(listens, listened).map_or(Start::Bootstrap, Start::Wait)
     }
 }
 
@@ -83,7 +84,7 @@ mod tests {
         let restores = Flags { replaces_cluster: true, ..plain };
         let (quiet, mut called) = (ClusterEvidence::default(), ClusterEvidence::default());
         called.observe(2, Observation::Member);
-        for (flags, [this, another, excluded], signs, expected) in [
+        for (flags, [this, another, excluded], evidence, expected) in [
             (plain, [0, 0, 0], &quiet, Bootstrap),
             (
                 Flags { is_alone: true, ..plain },
@@ -106,7 +107,7 @@ mod tests {
                 know_another_store: another,
                 exclude_it: excluded,
             };
-            let peers = Peers { responses, signs, listened: Duration::ZERO };
+            let peers = Peers { responses, evidence, listened: Duration::ZERO };
             assert_eq!(choose(flags, peers), expected, "{flags:?} {responses:?}");
         }
     }

@@ -30,12 +30,12 @@ fn execute(facts: &mut Facts, response: Response) -> Vec<String> {
 fn only_a_member_with_self_repair_and_peers_runs_without_its_store() {
     let former = facts(Record { cluster: ClusterId::new(1), ..Record::default() });
     let all = [Flags::default(), REPAIRS, Flags { is_alone: true, ..REPAIRS }];
-    let [resume, ask, rejoin, stand_in] =
+    let [resume, ask, rejoin, substitute] =
         [Mode::Resume, Mode::AskPeers, Mode::Rejoin, Mode::StandIn].map(Some);
     for (response, expected) in [
         (Response::Opened { is_member: true }, [resume; 3]),
         (Response::Opened { is_member: false }, [ask, rejoin, ask]),
-        (Response::Unusable { is_damaged: true }, [None, stand_in, None]),
+        (Response::Unusable { is_damaged: true }, [None, substitute, None]),
         (Response::Unusable { is_damaged: false }, [None; 3]),
     ] {
         let found = all.map(|flags| plan(&former, flags, response.clone()).ok());

@@ -2,9 +2,9 @@
 //! runs the training from which `bin/optimize` takes its profile.
 //!
 //! Each command of `gryadka-bench` is a list of [`Suite`]s, which [`suites`] defines. A suite is a
-//! list of workloads. [`run`] starts a cluster (`Testbed`) of each server, runs the workloads on it,
-//! and adds their metrics to the [`Results`]. The report compares those with the table in `goals`.
-//! The load generators are in `clients`.
+//! list of workloads. [`run`] starts a cluster (`Testbed`) of each server, runs the workloads on
+//! it, and adds their metrics to the [`Results`]. The report compares those with the table in
+//! `goals`. The load generators are in `clients`.
 
 mod clients;
 mod error;

@@ -1,4 +1,5 @@
-//! Runs suites. The servers alternate in each round, so a slowdown of the machine affects all alike.
+//! Runs suites. The servers alternate in each round, so a slowdown of the machine affects all
+//! alike.
 
 use std::net::Ipv4Addr;
 

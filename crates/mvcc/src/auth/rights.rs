@@ -14,7 +14,8 @@ pub struct Principal {
     /// The user name, which is empty for an anonymous client.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// The version of the password used to log in ([`UserEntry::epoch`]); 0 for a certificate login.
+    /// The version of the password used to log in ([`UserEntry::epoch`]); 0 for a certificate
+    /// login.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
     /// Whether the request comes from a cluster member itself, which may do everything.

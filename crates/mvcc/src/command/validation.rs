@@ -36,7 +36,7 @@ impl RequestLimits {
         self.check_lists(txn)?;
         // Limit the number of range scans, since they block every replica's writer. The keys that
         // they scan cannot be limited, because replicas hold different numbers of deleted keys.
-        require(most_scans(txn) <= self.max_scans(), Error::TooManyScans)?;
+        require(max_scans(txn) <= self.max_scans(), Error::TooManyScans)?;
         Footprint::of(&txn.success)?;
         Footprint::of(&txn.failure).map(drop)
     }
@@ -96,10 +96,10 @@ pub fn check_put(put: &PutRequest) -> Result<(), Error> {
     require(!put.ignore_lease || put.lease == 0, Error::LeaseProvided)
 }
 
-fn most_scans(txn: &TxnRequest) -> usize {
+fn max_scans(txn: &TxnRequest) -> usize {
     let scans = |request: &Request| match request {
         Request::RequestDeleteRange(delete) => usize::from(!delete.range_end.is_empty()),
-        Request::RequestTxn(nested) => most_scans(nested),
+        Request::RequestTxn(nested) => max_scans(nested),
         Request::RequestRange(_) | Request::RequestPut(_) => 0,
     };
     let [success, failure] = [&txn.success, &txn.failure].map(|it| requests(it).map(scans).sum());

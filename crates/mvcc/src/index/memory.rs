@@ -32,7 +32,7 @@ impl ReadView {
     ///
     /// The totals are exact counts. Live keys and history share tree leaves, so the leaves' memory
     /// is split between them in proportion to row counts and key lengths.
-    pub fn holdings(&self, store: IndexSizes) -> DataMemory {
+    pub fn data_memory(&self, store: IndexSizes) -> DataMemory {
         let index = self.index().read();
         let (keys, leases) = (index.keys.live_count() as u64, index.leases.count());
         let (table_bytes, attachment_bytes) = index.leases.memory_bytes();

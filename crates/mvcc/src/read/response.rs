@@ -46,7 +46,8 @@ impl Reader {
     /// The response to an applied transaction.
     ///
     /// Any keys in the response are read from history. So this reader must include the transaction,
-    /// and you must hold a [`ReadView`](crate::ReadView) from before proposing it, to delay compaction.
+    /// and you must hold a [`ReadView`](crate::ReadView) from before proposing it, to delay
+    /// compaction.
     pub fn txn_response(&self, txn: &TxnRequest, output: &Output) -> Result<TxnResponse, Error> {
         let mut replay = self.replay(output);
         if count_reads(txn) > 1 {

@@ -11,7 +11,8 @@
 //!
 //! The store keeps row keys in memory, so loading the index and filtering history read nothing from
 //! disk. If an encoded `Change` is too long for a row key, it goes at the front of the row's value.
-//! The store relies on these key formats to save memory (`crates/storage/src/engine/index/packed_key.rs`).
+//! The store relies on these key formats to save memory
+//! (`crates/storage/src/engine/index/packed_key.rs`).
 
 pub(crate) mod seed;
 

@@ -24,17 +24,22 @@ fn seeded(compacted: i64, records: Vec<Record>) -> Result<(Store, Digests), Erro
     Ok((store, digest))
 }
 
-fn random_command(dice: &mut SmallRng, revision: i64, imports: bool) -> Command {
-    let mut key =
-        || format!("{}", dice.random_range(0..12)).repeat(if revision % 9 == 0 { 1100 } else { 1 });
+fn random_command(random_source: &mut SmallRng, revision: i64, imports: bool) -> Command {
+    let mut key = || {
+        format!("{}", random_source.random_range(0..12)).repeat(if revision % 9 == 0 {
+            1100
+        } else {
+            1
+        })
+    };
     let (key, end) = (key(), key());
-    match dice.random_range(0..20) {
+    match random_source.random_range(0..20) {
         0 | 1 => Command::DeleteRange(delete(key, end)),
         2 | 3 => Command::DeleteRange(delete(key, "")),
-        4 | 5 => Command::Compact(revision - dice.random_range(0..3)),
+        4 | 5 => Command::Compact(revision - random_source.random_range(0..3)),
         6 if imports => {
             let kv = |key: String| {
-                let mod_revision = dice.random_range(1..revision + 5);
+                let mod_revision = random_source.random_range(1..revision + 5);
                 KeyValue {
                     key: key.into(),
                     create_revision: 1,
@@ -61,11 +66,11 @@ fn random_command(dice: &mut SmallRng, revision: i64, imports: bool) -> Command 
 #[test]
 fn a_seeded_copy_answers_every_read_and_watch_alike() {
     for seed in 0..60 {
-        let (mut dice, mut store) = (SmallRng::seed_from_u64(seed), Store::default());
-        for _ in 0..dice.random_range(0..60) {
-            let command = random_command(&mut dice, store.reader().revision(), true);
+        let (mut random_source, mut store) = (SmallRng::seed_from_u64(seed), Store::default());
+        for _ in 0..random_source.random_range(0..60) {
+            let command = random_command(&mut random_source, store.reader().revision(), true);
             let _ = store.run(command);
-            store.reclaim(dice.random_range(0..3));
+            store.reclaim(random_source.random_range(0..3));
         }
         let exported = records(&mut store, true);
         assert!(exported.is_sorted_by(|a, b| (a.revision, a.sub) < (b.revision, b.sub)), "{seed}");
@@ -77,7 +82,7 @@ fn a_seeded_copy_answers_every_read_and_watch_alike() {
 
         let original = store.reader();
         let (mut copy, _) = seeded(original.compacted(), exported.clone()).unwrap();
-        copy.reclaim(dice.random_range(0..9));
+        copy.reclaim(random_source.random_range(0..9));
         copy.restart();
         assert_eq!(records(&mut copy, true), exported, "{seed}");
         let (copy, everything) = (copy.reader(), KeyRange::all());
@@ -98,14 +103,14 @@ fn a_seeded_copy_answers_every_read_and_watch_alike() {
 #[test]
 fn the_digest_ignores_how_far_a_compaction_has_come() {
     for seed in 0..30 {
-        let (mut dice, mut store) = (SmallRng::seed_from_u64(seed), Store::default());
+        let (mut random_source, mut store) = (SmallRng::seed_from_u64(seed), Store::default());
         while store.reader().revision() < 30 {
-            match random_command(&mut dice, store.reader().revision(), false) {
+            match random_command(&mut random_source, store.reader().revision(), false) {
                 Command::Compact(_) => {}
                 command => drop(store.run(command)),
             }
         }
-        let (whole, compacted) = (records(&mut store, true), dice.random_range(2..30));
+        let (whole, compacted) = (records(&mut store, true), random_source.random_range(2..30));
         store.run(Command::Compact(compacted)).unwrap();
         let mut finished = records(&mut store, true);
         // A timeline renumbers what a compaction leaves of a revision, and etcd does not.

@@ -16,8 +16,8 @@
 //!
 //! The caller feeds a [`Hub`] with changes, requests and *demand* (a stream has room for more
 //! responses), and carries out each [`Delivery`].
-//! A replica may have a hub per thread. Each receives all changes, and they share a [`SharedCounters`].
-//! Read `hub.rs` first.
+//! A replica may have a hub per thread. Each receives all changes, and they share a
+//! [`SharedCounters`]. Read `hub.rs` first.
 
 mod fetch;
 mod groups;

@@ -172,7 +172,7 @@ impl Chaos {
     }
 
     /// Whether any message may be dropped or delayed.
-    pub fn is_in_force(&self) -> bool {
+    pub fn is_active(&self) -> bool {
         let Some(state) = &self.0 else { return false };
         state.is_cut() || state.installed().is_some_and(|on| !on.matrix.is_healthy())
     }

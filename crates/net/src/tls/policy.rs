@@ -19,7 +19,8 @@ use super::provider::provider;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Policy {
-    /// Whether a listener for [`Callers::All`](crate::tls::Callers::All) asks for a client certificate.
+    /// Whether a listener for [`Callers::All`](crate::tls::Callers::All) asks for a client
+    /// certificate.
     pub client_certificates: ClientCertificates,
     /// Outgoing connections are encrypted, but accept any certificate.
     pub trusts_any_server: bool,

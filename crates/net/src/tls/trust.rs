@@ -67,8 +67,8 @@ impl Trust {
         if self.certificates.iter().any(|trusted| **trusted == **leaf) {
             return check_all(vec![leaf.to_vec()]);
         }
-        // webpki rejects some certificates that Go accepts, so it gets adjusted copies (`SubstituteCertificate`).
-        // `OnOriginals` makes it verify the signatures of the originals.
+        // webpki rejects some certificates that Go accepts, so it gets adjusted copies
+        // (`SubstituteCertificate`). `OnOriginals` makes it verify the signatures of the originals.
         let mut chain = vec![SubstituteCertificate::of_leaf(leaf)];
         chain.extend(intermediates.iter().map(|it| SubstituteCertificate::of_issuer(it)));
         let issuers = Vec::from_iter(chain[1..].iter().map(|it| it.der.clone()));

@@ -98,7 +98,7 @@ impl LargeValueLink {
         let lane = self.link.destination();
         match lane.has_failed.get() {
             true => lane.acceptor.is_transferring(),
-            false => self.link.load().batches_under_way > 0,
+            false => self.link.load().batches_in_flight > 0,
         }
     }
 }

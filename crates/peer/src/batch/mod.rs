@@ -1,8 +1,8 @@
 //! The wire format: batches of calls, and their replies.
 //!
-//! A body is a version byte, [postcard](https://postcard.jamesmunns.com) bytes, and the XXH3 of both
-//! in 8 little-endian bytes. The checksum catches corruption that TCP misses, such as in the memory
-//! of a device on the path.
+//! A body is a version byte, [postcard](https://postcard.jamesmunns.com) bytes, and the XXH3 of
+//! both in 8 little-endian bytes. The checksum catches corruption that TCP misses, such as in the
+//! memory of a device on the path.
 //!
 //! Each *feature level* (a set of features that a cluster can enable) has a wire version. Two nodes
 //! use the newest one that both read, so that a cluster keeps serving during a rolling upgrade.

@@ -99,7 +99,7 @@ pub struct LinkLoad {
     /// How many calls wait for a batch.
     pub queued: usize,
     /// How many batches are in flight.
-    pub batches_under_way: usize,
+    pub batches_in_flight: usize,
     /// The latency of the last batch that got a response.
     pub round_trip: Duration,
     /// How long the destination has been unresponsive while a call was outstanding.
@@ -175,12 +175,12 @@ impl<D: Destination> Link<D> {
     /// Returns the link's current queue length, batches in flight and latency.
     pub fn load(&self) -> LinkLoad {
         let state = self.0.state.borrow();
-        let batches_under_way = state.window.in_flight();
+        let batches_in_flight = state.window.in_flight();
         let State { round_trip, silent_since, .. } = *state;
         let silence = silent_since.map_or(Duration::ZERO, |since| since.elapsed());
         let distance = state.meter.as_ref().map_or(Duration::ZERO, Meter::distance);
         let silence = unexplained(silence, distance);
-        LinkLoad { queued: state.queue.len(), batches_under_way, round_trip, silence }
+        LinkLoad { queued: state.queue.len(), batches_in_flight, round_trip, silence }
     }
 
     /// How many calls wait or are in flight.

@@ -3,10 +3,10 @@
 //! Each rule ends with the benchmark, or the scenario of `bin/campaign links`, that needs it.
 //!
 //! - Two batches suffice nearby, where waiting for one of them makes the next batch larger. On a
-//!   distant link that wait would add up to a round trip, so more are sent, evenly spaced. A link can
-//!   also become distant later (`reads`).
-//! - Forwarded writes wait for the leader's disk. If that is slow, a third batch would miss the next
-//!   sync while two wait for the current one, so such a link has a wider window too
+//!   distant link that wait would add up to a round trip, so more are sent, evenly spaced. A link
+//!   can also become distant later (`reads`).
+//! - Forwarded writes wait for the leader's disk. If that is slow, a third batch would miss the
+//!   next sync while two wait for the current one, so such a link has a wider window too
 //!   (`put-all-members` in `bin/bench rows grpc --sync-ms 4`).
 //! - An overloaded node responds as late as a distant one. More batches in flight need more
 //!   connections, so the link then keeps to the number that it has used before
@@ -41,7 +41,7 @@ const MIN_BATCH_CALLS: usize = 8;
 #[derive(Default)]
 pub struct Window {
     in_flight: usize,
-    most_in_flight: usize,
+    max_in_flight: usize,
     last_sent: Option<Instant>,
     fastest: Option<Duration>,
     /// How many of the latest round trips took at least [`MOVED`], and the shortest of them.
@@ -76,7 +76,7 @@ impl Window {
 
     /// Whether the node is nearby, and another batch would need more connections than ever before.
     pub fn is_at_peak(&self) -> bool {
-        self.in_flight >= self.most_in_flight.max(1) && self.fastest < Some(DISTANT)
+        self.in_flight >= self.max_in_flight.max(1) && self.fastest < Some(DISTANT)
     }
 
     /// The most calls in the next batch.
@@ -113,7 +113,7 @@ impl Window {
     /// Records that a batch is being sent.
     pub fn begin(&mut self, now: Instant) {
         self.in_flight += 1;
-        self.most_in_flight = self.most_in_flight.max(self.in_flight);
+        self.max_in_flight = self.max_in_flight.max(self.in_flight);
         self.last_sent = Some(now);
     }
 

@@ -8,8 +8,8 @@
 //! members with their nonces. All must respond, because an unresponsive member may hold the data of
 //! an earlier cluster. The ID also covers the feature level of their release, which the first
 //! leader commits before it records any member's profile. The flags may be out of date, so an
-//! initial member also treats calls from a cluster as [evidence](identity::bootstrap_evidence) that one exists,
-//! and queries the members that this cluster announces.
+//! initial member also treats calls from a cluster as [evidence](identity::bootstrap_evidence) that
+//! one exists, and queries the members that this cluster announces.
 //!
 //! `gryadka-etcd` agrees on its cluster before the replica starts, and needs only a majority.
 //!
@@ -74,7 +74,7 @@ enum NoCluster {
 struct PeerReports {
     responses: Responses,
     /// The cluster that knows this store's nonce.
-    belonging: Option<ClusterRecord>,
+    cluster_record: Option<ClusterRecord>,
     objection: Option<Cause>,
     /// Why a response is inconclusive.
     unsure: Option<String>,
@@ -85,9 +85,9 @@ impl Replica {
     pub(crate) async fn belong(&self) -> bool {
         while self.peers.cluster().get().is_none() && self.doubt().is_none() {
             match self.find_cluster().await {
-                Ok(belonging) => {
-                    let cluster = belonging.cluster;
-                    let kept = self.jobs.run(|done| Job::Belong(belonging, done)).await;
+                Ok(cluster_record) => {
+                    let cluster = cluster_record.cluster;
+                    let kept = self.jobs.run(|done| Job::Belong(cluster_record, done)).await;
                     if kept.is_err() {
                         // The storage thread has stopped, and reports the reason itself.
                         return false;
@@ -126,8 +126,9 @@ impl Replica {
         let founders = {
             let log = lock(&self.log);
             let is_new = log.vote.is_none() && log.last.is_none() && !log.was_converted;
-            let belonging = log.belonging.as_ref().filter(|_| is_new && !self.settings.joins);
-            belonging.map(|belonging| belonging.founders.clone()).unwrap_or_default()
+            let cluster_record =
+                log.cluster_record.as_ref().filter(|_| is_new && !self.settings.joins);
+            cluster_record.map(|cluster_record| cluster_record.founders.clone()).unwrap_or_default()
         };
         if founders.is_empty() {
             return true;
@@ -152,7 +153,8 @@ impl Replica {
         let (cluster, started_with) =
             (self.peers.cluster().get(), self.founding(FeatureLevel::NEWEST));
         let log = lock(&self.log);
-        let founders = log.belonging.as_ref().map(|belonging| belonging.founders.clone());
+        let founders =
+            log.cluster_record.as_ref().map(|cluster_record| cluster_record.founders.clone());
         let founders = founders.unwrap_or_default();
         let mut nonces = founders.clone();
         nonces.extend(self.state.members().nonces.clone());
@@ -223,7 +225,7 @@ impl Replica {
     /// Whether this replica bootstrapped `cluster` without data, and has restored none since.
     pub(crate) fn has_bootstrapped_empty(&self, cluster: ClusterId) -> bool {
         let is_initial =
-            lock(&self.log).belonging.as_ref().is_some_and(|own| !own.founders.is_empty());
+            lock(&self.log).cluster_record.as_ref().is_some_and(|own| !own.founders.is_empty());
         (is_initial || self.settings.empty_cluster == Some(cluster))
             && self.state.restore_mark() == RestoreMark::default()
     }
@@ -259,7 +261,8 @@ impl Replica {
             };
             self.discovery.observe(*id, seen);
         }
-        let PeerReports { responses, belonging, objection, unsure } = self.testimony(&answers);
+        let PeerReports { responses, cluster_record, objection, unsure } =
+            self.peer_report(&answers);
         answers.retain(|(id, _)| self.settings.members.contains_key(id));
         let flags = Flags {
             self_repair: self.repairs_itself(),
@@ -268,11 +271,11 @@ impl Replica {
             joins: self.settings.joins,
             replaces_cluster: self.settings.awaits_restore,
         };
-        let signs = self.discovery.signs();
-        let peers = Peers { responses, signs: &signs, listened: self.started.elapsed() };
+        let evidence = self.discovery.evidence();
+        let peers = Peers { responses, evidence: &evidence, listened: self.started.elapsed() };
         let objection = || objection.expect("a peer objects");
         match (choose(flags, peers), unsure) {
-            (Start::Resume, _) => Ok(belonging.expect("a peer knows its store")),
+            (Start::Resume, _) => Ok(cluster_record.expect("a peer knows its store")),
             (Start::Rejoin, _) => Err(NoCluster::Lost),
             (Start::Exit, _) => Err(NoCluster::Never(objection())),
             (Start::Wait(BootstrapObstacle::Disputed), _) => Err(NoCluster::NotYet(format!(
@@ -302,7 +305,7 @@ impl Replica {
         Ok(found)
     }
 
-    fn testimony(&self, answers: &PeerIdentities) -> PeerReports {
+    fn peer_report(&self, answers: &PeerIdentities) -> PeerReports {
         let (me, own, mut said) = (self.settings.id, self.nonce(), PeerReports::default());
         said.responses.asked = answers.len();
         for (witness, identity) in answers {
@@ -325,7 +328,8 @@ impl Replica {
                 Some(known) if *known == own || self.forgets_nonces() => {
                     said.responses.know_this_store += 1;
                     let founders = founders.clone();
-                    said.belonging.get_or_insert(ClusterRecord { cluster: *cluster, founders });
+                    said.cluster_record
+                        .get_or_insert(ClusterRecord { cluster: *cluster, founders });
                 }
                 Some(_) => {
                     said.responses.know_another_store += 1;

@@ -3,7 +3,8 @@
 //!
 //! Something besides that URL must match the member's flags. Each program has its own rule, because
 //! its evidence differs: [`Evidence`] for `gryadka` and `raftkvd`, whose operator chooses the IDs,
-//! and [`InitialCluster`] for `gryadka-etcd`. Named clusters are distinguished before they get here.
+//! and [`InitialCluster`] for `gryadka-etcd`. Named clusters are distinguished before they get
+//! here.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -153,12 +154,12 @@ mod tests {
             let flags = InitialCluster { own: 1, urls, names, has_token };
             let member =
                 |(id, name, host): (u64, &str, u64)| (id, (name.into(), url(host).to_string()));
-            let roster = MemberList {
+            let member_list = MemberList {
                 members: members.into_iter().map(member).collect(),
                 removed: BTreeSet::from_iter(removed),
             };
-            assert_eq!(flags.classify(&url(9), &roster), expected, "{what}");
-            assert!(size == 1 || flags.classify(&url(2), &roster) == Own, "{what}");
+            assert_eq!(flags.classify(&url(9), &member_list), expected, "{what}");
+            assert!(size == 1 || flags.classify(&url(2), &member_list) == Own, "{what}");
         }
     }
 }

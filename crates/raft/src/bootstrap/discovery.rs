@@ -23,7 +23,7 @@ pub struct Discovery(Mutex<Learned>);
 
 #[derive(Default)]
 struct Learned {
-    signs: ClusterEvidence<ReplicaId>,
+    evidence: ClusterEvidence<ReplicaId>,
     /// The peer URLs in the newest membership announced by the cluster that called last.
     announced: Urls,
     /// The cluster that sent `announced`, and the position of that membership in its log.
@@ -38,12 +38,12 @@ struct Learned {
 
 impl Discovery {
     pub(crate) fn observe(&self, peer: ReplicaId, observation: Observation) {
-        lock(&self.0).signs.observe(peer, observation);
+        lock(&self.0).evidence.observe(peer, observation);
     }
 
     /// The evidence so far that a cluster already exists, which rules out bootstrapping one.
-    pub fn signs(&self) -> ClusterEvidence<ReplicaId> {
-        lock(&self.0).signs.clone()
+    pub fn evidence(&self) -> ClusterEvidence<ReplicaId> {
+        lock(&self.0).evidence.clone()
     }
 
     /// Records the members announced by a cluster that lists this replica's URL.

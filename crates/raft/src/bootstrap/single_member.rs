@@ -49,10 +49,10 @@ impl Replica {
             return false;
         }
         let log = lock(&self.log);
-        let began_empty = log.belonging.as_ref().is_some_and(|it| {
+        let began_empty = log.cluster_record.as_ref().is_some_and(|it| {
             !it.founders.is_empty() || self.settings.empty_cluster == Some(it.cluster)
         });
-        let founders = log.belonging.iter().flat_map(|it| it.founders.keys());
+        let founders = log.cluster_record.iter().flat_map(|it| it.founders.keys());
         let heard = &founders.chain(log.generations.known.keys()).copied().collect();
         drop(log);
         // After a restart, the Raft log may name voters that are not applied yet.
@@ -62,8 +62,8 @@ impl Replica {
         Facts { own, began_empty, members: &members, removed, heard }.has_always_been_alone()
     }
 
-    /// Fails if the member is wrongly alone and a command would change data. Those are the same commands
-    /// that a cluster rejects while it waits for a restore, except for the first login's.
+    /// Fails if the member is wrongly alone and a command would change data. Those are the same
+    /// commands that a cluster rejects while it waits for a restore, except for the first login's.
     pub(crate) fn check_not_alone(&self, commands: &[LogCommand]) -> Result<(), RequestError> {
         let changes_data = |command: &LogCommand| {
             !command.is_admitted(RestoreMark::AWAITED) && !is_token_key(command)

@@ -73,8 +73,8 @@ pub struct Committed {
     pub response: Response,
 }
 
-/// The outcome of a proposal. `Err(NotLeader)` means that nothing was appended. The inner `RequestError`
-/// says that the proposal failed, or that its outcome is unknown.
+/// The outcome of a proposal. `Err(NotLeader)` means that nothing was appended. The inner
+/// `RequestError` says that the proposal failed, or that its outcome is unknown.
 pub type Proposed = Result<Result<Committed, RequestError>, NotLeader>;
 
 /// The state that determines when this replica campaigns next.

@@ -52,8 +52,8 @@ impl Replica {
     /// Sends heartbeats or campaigns until the replica stops.
     pub(crate) async fn keep_time(self) {
         let (me, election) = (self.settings.id, self.settings.election);
-        let mut dice = SmallRng::seed_from_u64(self.settings.seed);
-        let (mut random, mut retry_at) = (dice.random(), Instant::now());
+        let mut random_source = SmallRng::seed_from_u64(self.settings.seed);
+        let (mut random, mut retry_at) = (random_source.random(), Instant::now());
         // How many campaigns it has skipped since it last heard from a leader or voted.
         let mut skipped = 0;
         while let Ok(standing) = self.consensus.election_state().await {
@@ -89,9 +89,10 @@ impl Replica {
                 {
                     self.consensus.campaign(!is_alone).await;
                 }
-                random = dice.random();
+                random = random_source.random();
             }
-            retry_at = Instant::now() + round_trip + dice.random_range(election.0..election.1);
+            retry_at =
+                Instant::now() + round_trip + random_source.random_range(election.0..election.1);
         }
     }
 

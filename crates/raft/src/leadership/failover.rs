@@ -128,8 +128,8 @@ impl Failover {
         };
         pause += turn * rivals().filter(|id| **id < me).count() as u32;
         // A member that has just granted a pre-vote must not campaign, or it would split the vote,
-        // which takes a second to resolve. `ElectionOrder` prevents such a split only if the rival has
-        // a lower ID.
+        // which takes a second to resolve. `ElectionOrder` prevents such a split only if the rival
+        // has a lower ID.
         let has_granted = || {
             lock(&self.memory).pre_voted_at.is_some_and(|at| at.elapsed() < turn * DEFERRED_TURNS)
         };

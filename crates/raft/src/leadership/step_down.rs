@@ -1,4 +1,5 @@
-//! Gives up leadership on request, or when the [placement](crate::leadership::placement) finds a better leader.
+//! Gives up leadership on request, or when the [placement](crate::leadership::placement) finds a
+//! better leader.
 
 use std::time::Duration;
 
@@ -82,7 +83,7 @@ impl Replica {
                 }
             }
             if let Some(leader) = leader.filter(|id| *id != self.settings.id) {
-                self.placement.report_standing(now, leader, self.repair.has_found_damage());
+                self.placement.report_to_leader(now, leader, self.repair.has_found_damage());
             }
         }
     }

@@ -381,7 +381,7 @@ impl Replica {
         Ok(match self.consensus.change_members(change, deadline).await? {
             Ok(_) => Ok(Changed::Done),
             Err(RequestError::Failed(why)) => Err(ChangeError::Conflict(why)),
-            Err(refusal) => Err(refusal.into()),
+            Err(rejection) => Err(rejection.into()),
         })
     }
 

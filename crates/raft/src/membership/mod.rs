@@ -1,6 +1,7 @@
 //! Changing the members of a cluster, and detecting stale copies of their data.
 //!
-//! `stale_store.rs` checks that a starting replica's store is current, and `changes.rs` carries out a `MemberChange` on the leader.
+//! `stale_store.rs` checks that a starting replica's store is current, and `changes.rs` carries out
+//! a `MemberChange` on the leader.
 
 pub mod admission;
 pub mod changes;

@@ -23,19 +23,20 @@ impl Replica {
 
     /// The feature level at which the cluster was bootstrapped, if the applied state is below it.
     pub fn level_due(&self) -> Option<FeatureLevel> {
-        let ClusterRecord { cluster, founders } = lock(&self.log).belonging.clone()?;
+        let ClusterRecord { cluster, founders } = lock(&self.log).cluster_record.clone()?;
         self.founding_level(cluster, &founders).filter(|level| *level > self.state.feature_level())
     }
 
     /// Appends a member's publication, on the leader. `NotLeader` means that nothing was appended,
-    /// `RequestError` that the append failed or may have, and `Published` whether the nonce is accepted.
+    /// `RequestError` that the append failed or may have, and `Published` whether the nonce is
+    /// accepted.
     pub(crate) async fn publish(
         &self,
         publication: Publication,
         deadline: Instant,
     ) -> Result<Result<Published, RequestError>, NotLeader> {
-        if let Some(refusal) = self.state.members().refusal_of(&publication) {
-            return Ok(Ok(refusal));
+        if let Some(rejection) = self.state.members().rejection_of(&publication) {
+            return Ok(Ok(rejection));
         }
         if let Some(level) = self.level_due()
             && let Err(error) = self.append_raise(Raise::FeatureLevel(level), deadline).await?

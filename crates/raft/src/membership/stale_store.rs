@@ -295,7 +295,7 @@ impl Replica {
     /// The members as others have reported them to a replica with a new store.
     fn reported_members(&self) -> Option<StoredMembership> {
         let KnownMembership { voters, urls, .. } =
-            Some(self.repair.roster()).filter(|it| it.since.is_some())?;
+            Some(self.repair.member_list()).filter(|it| it.since.is_some())?;
         let nodes = urls.into_iter().map(|(id, peer_url)| (id, Member { peer_url, nonce: None }));
         Some(StoredMembership::new(None, membership_of(voters, nodes.collect())?))
     }

@@ -32,20 +32,20 @@ impl Replica {
 
     async fn try_to_be_spared(&self) -> Option<bool> {
         let (me, cluster) = (self.settings.id, self.peers.cluster().get()?);
-        let (roster, reports) = self.gather_reports_within(cluster, REPORT_TIMEOUT).await;
+        let (member_list, reports) = self.gather_reports_within(cluster, REPORT_TIMEOUT).await;
         let leader = self.leader()?;
         if leader == me {
-            self.hand_over_to_intact(&roster, &reports).await;
+            self.hand_over_to_intact(&member_list, &reports).await;
             return None;
         }
         let serves = |id: &ReplicaId| *id != me && reports.get(id).is_some_and(|it| it.takes_part);
-        if reports.values().any(|it| it.doubt.is_some()) || !roster.is_quorum(serves) {
+        if reports.values().any(|it| it.doubt.is_some()) || !member_list.is_quorum(serves) {
             // Forget the requested scrub: after a long wait, its result would be too old.
             self.repair.set_asked_to_scrub(None);
             return None;
         }
         let report = reports.get(&leader).filter(|it| it.is_intact())?;
-        let to = (leader, roster.urls.get(&leader)?.as_str());
+        let to = (leader, member_list.urls.get(&leader)?.as_str());
         if self.repair.asked_to_scrub() != Some(report.life) {
             self.ask(cluster, to, RepairCall::Scrub, REPORT_TIMEOUT).await.ok()?;
             self.repair.set_asked_to_scrub(Some(report.life));
@@ -57,13 +57,17 @@ impl Replica {
         Some(self.term() == term)
     }
 
-    pub(super) async fn hand_over_to_intact(&self, roster: &KnownMembership, reports: &Reports) {
+    pub(super) async fn hand_over_to_intact(
+        &self,
+        member_list: &KnownMembership,
+        reports: &Reports,
+    ) {
         let (now, applied) = (Instant::now(), reports[&self.settings.id].applied);
         let eligible = self.quorum.reachability.eligible(now);
         let can_lead = |id: &&ReplicaId| {
             reports.get(id).is_some_and(|it| it.is_intact() && it.takes_part && it.last >= applied)
         };
-        if let Some(to) = roster.all_voters().intersection(&eligible).find(can_lead)
+        if let Some(to) = member_list.all_voters().intersection(&eligible).find(can_lead)
             && self.repair.take_handover_attempt(now)
         {
             log::info!(

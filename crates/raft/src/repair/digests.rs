@@ -90,8 +90,8 @@ impl Replica {
     async fn compare(&self, digest @ (index, _): (u64, u64)) {
         let (Some(cluster), began) = (self.peers.cluster().get(), Instant::now()) else { return };
         while began.elapsed() < RETRY_TIMEOUT {
-            let (roster, reports) = self.gather_reports(cluster).await;
-            if let Some(result) = comparison(digest, &roster, &reports) {
+            let (member_list, reports) = self.gather_reports(cluster).await;
+            if let Some(result) = comparison(digest, &member_list, &reports) {
                 if result == Comparison::Differs && self.settings.self_repair == SelfRepair::On {
                     return self.repair.handle(Event::Diverged(Cause::StateDiffers { index }));
                 }

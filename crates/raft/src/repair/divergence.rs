@@ -61,13 +61,13 @@ impl Replica {
             return Ok(CheckedPeers::default());
         };
         let at_url = self.report_of(cluster, (me, &own.peer_url), timeout);
-        let (at_url, (roster, reports)) =
+        let (at_url, (member_list, reports)) =
             join(at_url, self.compare_histories(cluster, timeout)).await;
-        let at_url = match roster.urls.get(&me).filter(|url| **url != own.peer_url) {
+        let at_url = match member_list.urls.get(&me).filter(|url| **url != own.peer_url) {
             Some(moved) => self.report_of(cluster, (me, moved), timeout).await,
             None => at_url,
         };
-        self.check_identity(at_url, &roster, &reports)?;
+        self.check_identity(at_url, &member_list, &reports)?;
         if self.peers.has_ended() {
             return Err("the replica has stopped".into());
         }
@@ -76,7 +76,7 @@ impl Replica {
             return Ok(CheckedPeers::default());
         }
         let until = Instant::now() + FLOOR_ELECTIONS * self.settings.election.1;
-        self.repair.set_first_election(FirstElection::new(me, &roster, &reports), until);
+        self.repair.set_first_election(FirstElection::new(me, &member_list, &reports), until);
         let others = reports.iter().filter(|(_, other)| contradicts(&reports[&me], other));
         let others = others.map(|(id, _)| *id).collect();
         Ok(CheckedPeers { all: reports.into_keys().collect(), others })
@@ -87,14 +87,15 @@ impl Replica {
     pub(super) fn check_identity(
         &self,
         at_url: Option<Report>,
-        roster: &KnownMembership,
+        member_list: &KnownMembership,
         reports: &Reports,
     ) -> Result<(), String> {
         let (me, has_waited) = (self.settings.id, self.started.elapsed() > IDENTITY_TIMEOUT);
-        let Some((url, given)) = roster.urls.get(&me).zip(self.settings.members.get(&me)) else {
+        let Some((url, given)) = member_list.urls.get(&me).zip(self.settings.members.get(&me))
+        else {
             return Ok(());
         };
-        let has_others_url = roster.urls.iter().any(|(id, url)| *id != me && url == given);
+        let has_others_url = member_list.urls.iter().any(|(id, url)| *id != me && url == given);
         // Pass if this process responded at the registered URL (a report's `life` is its sender's
         // random `seed`), or if nobody did and the flags give the same URL. If the flags give
         // another URL, wait, and then pass unless that URL is another member's.
@@ -135,12 +136,13 @@ impl Replica {
         cluster: ClusterId,
         timeout: Duration,
     ) -> (KnownMembership, Reports) {
-        let (roster, reports) = self.gather_reports_within(cluster, timeout).await;
-        if is_forked(self.settings.id, &roster, &reports) && !ShortcutBug::IgnoresForks.is_planted()
+        let (member_list, reports) = self.gather_reports_within(cluster, timeout).await;
+        if is_forked(self.settings.id, &member_list, &reports)
+            && !ShortcutBug::IgnoresForks.is_planted()
         {
             self.repair.handle(Event::Diverged(Cause::Forked));
         }
-        (roster, reports)
+        (member_list, reports)
     }
 
     /// Fails if a position in a leader's log contradicts this replica's last applied entry.

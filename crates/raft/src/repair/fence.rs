@@ -60,7 +60,7 @@ impl Replica {
     }
 
     /// Why the replica has [ended](Replica::ended) with a rejection, and what the process must do.
-    pub fn refusal(&self) -> Option<(Cause, Option<Remedy>)> {
+    pub fn rejection(&self) -> Option<(Cause, Option<Remedy>)> {
         let Condition::Stopped { cause, remedy } = self.repair.condition() else { return None };
         Some((cause, remedy))
     }
@@ -93,15 +93,15 @@ impl Replica {
         if ShortcutBug::VotesBeforeAdmission.is_planted() && doubt == DistrustReason::Emptied {
             return self.open_fence(cluster, doubt, (0, None), Some(1 << 10)).await;
         }
-        let (roster, reports) = self.gather_reports(cluster).await;
+        let (member_list, reports) = self.gather_reports(cluster).await;
         let count = reports.values().map(|it| it.known_count).max().unwrap_or(0);
         let keeps_store = matches!(doubt, DistrustReason::Torn | DistrustReason::Stale);
-        if let Some(url) = roster.urls.get(&self.settings.id).filter(|_| keeps_store) {
+        if let Some(url) = member_list.urls.get(&self.settings.id).filter(|_| keeps_store) {
             let at_url = self.report_of(cluster, (self.settings.id, url), REPORT_TIMEOUT).await;
-            self.check_identity(at_url, &roster, &reports)?;
+            self.check_identity(at_url, &member_list, &reports)?;
         }
         let mut reasons = Vec::new();
-        match keeps_store.then(|| resumption(self.settings.id, &roster, &reports)) {
+        match keeps_store.then(|| resumption(self.settings.id, &member_list, &reports)) {
             Some(Ok(_))
                 if would_overwrite(self.settings.id, self.generations().own.count, &reports) =>
             {
@@ -128,13 +128,13 @@ impl Replica {
             Some(Err(why)) => reasons.push(why),
             None => {}
         }
-        let admitted = match choose_helper(self.settings.id, &roster, &reports) {
+        let admitted = match choose_helper(self.settings.id, &member_list, &reports) {
             Some(helper) => self.seek_admission(cluster, helper, doubt, count).await,
             None => Err(format!("no intact member of cluster {cluster} responds")),
         };
         // Offer the risky step only if no repair can come from the members that have responded.
         let is_intact = |id: &ReplicaId| reports.get(id).is_some_and(|it| it.doubt.is_none());
-        let is_stuck = doubt == DistrustReason::Torn && !roster.is_quorum(is_intact);
+        let is_stuck = doubt == DistrustReason::Torn && !member_list.is_quorum(is_intact);
         let step = if is_stuck { ACCEPT_TORN_TAIL } else { "" };
         admitted.map_err(|why| waits([reasons, vec![why]].concat().join("; ")) + step)
     }
@@ -194,10 +194,10 @@ impl Replica {
             count.map(|count| Generation { count: skip(count), tag: self.settings.seed });
         let admission = floor.filter(|_| doubt == DistrustReason::Emptied);
         self.store_doubt(Some(doubt), generation, admission).await?;
-        if lock(&self.log).belonging.is_none() {
-            let belonging = ClusterRecord { cluster, founders: Default::default() };
+        if lock(&self.log).cluster_record.is_none() {
+            let cluster_record = ClusterRecord { cluster, founders: Default::default() };
             self.jobs
-                .run(|done| Job::Belong(belonging, done))
+                .run(|done| Job::Belong(cluster_record, done))
                 .await
                 .map_err(|it| it.to_string())?;
         }
@@ -269,8 +269,8 @@ impl Replica {
             if let (DistrustReason::Torn, Some(cluster)) = (doubt, self.peers.cluster().get())
                 && Instant::now() >= asks_at
             {
-                let (roster, reports) = self.gather_reports(cluster).await;
-                if let Ok(now) = resumption(self.settings.id, &roster, &reports) {
+                let (member_list, reports) = self.gather_reports(cluster).await;
+                if let Ok(now) = resumption(self.settings.id, &member_list, &reports) {
                     self.repair.handle(Event::FloorLowered(now.floor));
                 }
                 asks_at = Instant::now() + FLOOR_INTERVAL;
@@ -296,26 +296,26 @@ impl Replica {
         self.repair.turn_to(cluster);
         let (me, own) = (self.settings.id, self.report(self.settings.id).await);
         let mut urls = self.seed_members();
-        if own.roster.since.is_some() {
+        if own.member_list.since.is_some() {
             // Only a distrusted replica also asks the configured members: they may be long gone,
             // but may also be the only ones left.
             urls.retain(|_, _| own.doubt.is_some());
-            urls.extend(own.roster.urls.clone());
+            urls.extend(own.member_list.urls.clone());
         }
         urls.remove(&me);
         let asked = urls.iter().map(async |(id, url)| {
             Some((*id, self.report_of(cluster, (*id, url), timeout).await?))
         });
         let mut reports = Reports::from_iter(join_all(asked).await.into_iter().flatten());
-        let mut roster = own.roster.clone();
+        let mut member_list = own.member_list.clone();
         reports.insert(me, own);
         for report in reports.values() {
-            if report.roster.since > roster.since {
-                roster = report.roster.clone();
+            if report.member_list.since > member_list.since {
+                member_list = report.member_list.clone();
             }
         }
-        self.repair.set_roster(roster.clone());
-        (roster, reports)
+        self.repair.set_member_list(member_list.clone());
+        (member_list, reports)
     }
 
     pub(crate) async fn report_of(
@@ -351,15 +351,15 @@ impl Replica {
 }
 
 /// Chooses the member to ask for an admission, and returns its URL. The one with the highest term
-/// most likely knows the leader. Members that `roster` lacks, as after an uncommitted removal, are
-/// skipped.
+/// most likely knows the leader. Members that `member_list` lacks, as after an uncommitted removal,
+/// are skipped.
 fn choose_helper<'r>(
     own: ReplicaId,
-    roster: &'r KnownMembership,
+    member_list: &'r KnownMembership,
     reports: &Reports,
 ) -> Option<(ReplicaId, &'r str)> {
     let helpers = reports.iter().filter(|(id, report)| **id != own && report.takes_part);
-    let listed = helpers.filter_map(|(id, report)| Some((*id, roster.urls.get(id)?, report)));
+    let listed = helpers.filter_map(|(id, report)| Some((*id, member_list.urls.get(id)?, report)));
     let (id, url, _) = listed.max_by_key(|(_, _, report)| (report.term, report.applied))?;
     Some((id, url))
 }
@@ -374,7 +374,7 @@ fn reply_of(reply: Reply) -> Result<(RepairReply, Option<LogPosition>), String> 
             Output::Repair(reply) => Ok((reply, done.position)),
             other => Err(format!("unexpected response {other:?}")),
         },
-        Reply::Executed(Err(refusal)) => Err(refusal.to_string()),
+        Reply::Executed(Err(rejection)) => Err(rejection.to_string()),
         Reply::Refused(why) => Err(why),
         other => Err(format!("unexpected response {other:?}")),
     }
@@ -387,9 +387,9 @@ mod tests {
     #[test]
     fn the_helper_has_the_highest_term_among_the_members_of_the_roster() {
         let urls = [1, 2, 3].map(|id| (id, format!("u{id}"))).into();
-        let roster = KnownMembership { urls, ..KnownMembership::default() };
+        let member_list = KnownMembership { urls, ..KnownMembership::default() };
         let report = |(id, term)| (id, Report { term, takes_part: true, ..Report::default() });
         let reports = Reports::from([(1, 9), (2, 6), (3, 5), (4, 7)].map(report));
-        assert_eq!(choose_helper(1, &roster, &reports), Some((2, "u2")));
+        assert_eq!(choose_helper(1, &member_list, &reports), Some((2, "u2")));
     }
 }

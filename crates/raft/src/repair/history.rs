@@ -69,9 +69,9 @@ pub fn may_refute(witness: &Report, other: &Report) -> bool {
 }
 
 /// Whether a quorum contradicts this member (rule 4). `reports` include the member's own.
-pub fn is_forked(me: ReplicaId, roster: &KnownMembership, reports: &Reports) -> bool {
+pub fn is_forked(me: ReplicaId, member_list: &KnownMembership, reports: &Reports) -> bool {
     let objects = |other: &Report| other.doubt.is_none() && contradicts(&reports[&me], other);
-    roster.is_quorum(|id| *id != me && reports.get(id).is_some_and(objects))
+    member_list.is_quorum(|id| *id != me && reports.get(id).is_some_and(objects))
 }
 
 /// The constraints that rules 1 and 2 put on the elections after a member's start.
@@ -84,15 +84,15 @@ pub struct FirstElection {
 }
 
 impl FirstElection {
-    pub fn new(me: ReplicaId, roster: &KnownMembership, reports: &Reports) -> FirstElection {
+    pub fn new(me: ReplicaId, member_list: &KnownMembership, reports: &Reports) -> FirstElection {
         let own = &reports[&me];
         let agreeing = reports.values().filter(|other| !contradicts(own, other));
         let floor = agreeing.filter_map(|other| other.applied).max();
         let highest = reports.values().map(|other| other.term).fold(own.term, u64::max);
         let is_cold_start = own.term > 0
-            && roster.is_quorum(|id| reports.contains_key(id))
+            && member_list.is_quorum(|id| reports.contains_key(id))
             && reports.values().all(|other| !other.has_served);
-        let has_all = roster.all_voters().iter().all(|id| reports.contains_key(id));
+        let has_all = member_list.all_voters().iter().all(|id| reports.contains_key(id));
         let skips = is_cold_start && (!has_all || highest > own.term);
         let term = unused_term(highest, own.life);
         FirstElection { floor, term: skips.then_some(term) }
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn terms_are_skipped_only_in_a_cold_start_that_may_repeat_one() {
-        let roster =
+        let member_list =
             KnownMembership { voters: vec![[1, 2, 3].into()], ..KnownMembership::default() };
         let same = || report(&[(0, 0), (2, 10)]);
         for (others, expected) in [
@@ -175,7 +175,7 @@ mod tests {
             (vec![same(), Report { term: 3, ..same() }], Some(1003)),
         ] {
             let reports = (2..).zip(others).chain([(1, same())]).collect();
-            assert_eq!(FirstElection::new(1, &roster, &reports).term, expected);
+            assert_eq!(FirstElection::new(1, &member_list, &reports).term, expected);
         }
     }
 }

@@ -114,7 +114,7 @@ impl RepairPermit {
         &mut self,
         member: ReplicaId,
         now: Duration,
-        (roster, reports): (&KnownMembership, &Reports),
+        (member_list, reports): (&KnownMembership, &Reports),
         scrubs: &mut Scrubs,
     ) -> Result<(), Denial> {
         let report = reports.get(&member).ok_or(Denial::NotAtItsUrl)?;
@@ -124,7 +124,7 @@ impl RepairPermit {
             doubt => doubt.is_none(),
         };
         let serves = |id: &ReplicaId| reports.get(id).is_some_and(|other| other.takes_part);
-        if is_leaving && !roster.is_quorum(|id| *id != member && serves(id)) {
+        if is_leaving && !member_list.is_quorum(|id| *id != member && serves(id)) {
             return Err(Denial::Needed);
         }
         let comes_first = |other: &Report| match is_leaving {
@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn one_of_two_damaged_followers_leaves_after_a_scrub_of_the_leader() {
-        let roster =
+        let member_list =
             KnownMembership { voters: vec![[1, 2, 3].into()], ..KnownMembership::default() };
         let serving = |is_suspect| Report { takes_part: true, is_suspect, ..Report::default() };
         let mut reports =
@@ -162,7 +162,7 @@ mod tests {
             (RepairPermit::default(), Scrubs::default(), Duration::ZERO);
         // The leader scrubs between two requests.
         let mut request = |member, reports: &Reports| {
-            let given = turn.request(member, now, (&roster, reports), &mut scrubs);
+            let given = turn.request(member, now, (&member_list, reports), &mut scrubs);
             if scrubs.is_due() {
                 scrubs.note(now, true, false);
                 scrubs.note(now, false, false);

@@ -38,7 +38,7 @@ impl Replica {
     /// Builds this replica's report for member `to`.
     pub(crate) async fn report(&self, to: ReplicaId) -> Report {
         let members = self.newest_members().await.unwrap_or_default();
-        let roster = KnownMembership {
+        let member_list = KnownMembership {
             since: members.log_id().map(position_of),
             voters: members.membership().get_joint_config().clone(),
             urls: members.nodes().map(|(id, it)| (*id, it.peer_url.clone())).collect(),
@@ -48,7 +48,7 @@ impl Replica {
         let term_ends = self.consensus.term_ends().await.unwrap_or_default();
         let term = self.metrics().current_term;
         let last_applied = self.state.summary().applied.last;
-        let reported = self.repair.roster();
+        let reported = self.repair.member_list();
         let log = lock(&self.log);
         Report {
             doubt: self.repair.doubt(),
@@ -60,7 +60,7 @@ impl Replica {
             last: log.last.max(last_applied).map(position_of),
             applied: applied.last.map(position_of),
             term_ends,
-            roster: if reported.since > roster.since { reported } else { roster },
+            member_list: if reported.since > member_list.since { reported } else { member_list },
             known_count: log.generations.of(to).count,
             resumed_with: self.repair.resumed_with(),
             digest: self.repair.digest(),
@@ -90,7 +90,7 @@ impl Replica {
                 let request = PeerRequest::Repair(call);
                 let call = |timeout_ms| Call::Execute { request: request.clone(), timeout_ms };
                 let reply = self.at_leader(deadline, Lane::Members, call).await;
-                return Ok(reply.unwrap_or_else(|refusal| Reply::Executed(Err(refusal))));
+                return Ok(reply.unwrap_or_else(|rejection| Reply::Executed(Err(rejection))));
             }
             call => timeout_at(deadline, self.lead_repair(call, deadline)).await.unwrap_or_else(
                 |_| {
@@ -158,16 +158,16 @@ impl Replica {
     /// Lets a member begin its repair. `claimed` is the nonce of the store about to be admitted.
     async fn give_turn(&self, id: ReplicaId, claimed: Option<Nonce>) -> Result<(), Denial> {
         let cluster = self.peers.cluster().get().expect("a leader has a cluster");
-        let (roster, reports) = self.gather_reports(cluster).await;
+        let (member_list, reports) = self.gather_reports(cluster).await;
         if let Some(claimed) = claimed {
-            let url = roster.urls.get(&id).ok_or(Denial::NotAtItsUrl)?.clone();
+            let url = member_list.urls.get(&id).ok_or(Denial::NotAtItsUrl)?.clone();
             let there =
                 self.identify(&[(id, url)].into()).await.pop().and_then(|(_, identity)| identity);
             there.filter(|identity| identity.nonce == claimed).ok_or(Denial::NotAtItsUrl)?;
         }
-        let given = self.repair.give_turn(id, claimed.is_some(), &roster, &reports);
+        let given = self.repair.give_turn(id, claimed.is_some(), &member_list, &reports);
         if given == Err(Denial::SourceDamaged) {
-            self.hand_over_to_intact(&roster, &reports).await;
+            self.hand_over_to_intact(&member_list, &reports).await;
         }
         given
     }

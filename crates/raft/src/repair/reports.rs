@@ -137,7 +137,8 @@ pub struct Report {
     /// The last entry of each recent term in its log, oldest first. The first element is the oldest
     /// entry whose term it knows.
     pub(crate) term_ends: Vec<Position>,
-    pub(crate) roster: KnownMembership,
+    #[serde(rename = "roster")]
+    pub(crate) member_list: KnownMembership,
     /// The highest generation count of the caller's store that this member knows.
     pub(crate) known_count: u64,
     /// The run IDs (`life`) of the members with which this one restarted from copies of their data.
@@ -182,15 +183,16 @@ pub struct Resumption {
 /// resumed from copies with it.
 pub fn resumption(
     me: ReplicaId,
-    roster: &KnownMembership,
+    member_list: &KnownMembership,
     reports: &Reports,
 ) -> Result<Resumption, String> {
     // A member that is still starting may turn out to be stale.
     let report = |id: &ReplicaId| reports.get(id).filter(|it| it.takes_part || it.doubt.is_some());
-    let voters = roster.all_voters();
+    let voters = member_list.all_voters();
     let silent = Vec::from_iter(voters.iter().filter(|id| report(id).is_none()));
     if !silent.is_empty() {
-        let urls = silent.iter().map(|id| roster.urls.get(id).map_or("an unknown URL", |it| it));
+        let urls =
+            silent.iter().map(|id| member_list.urls.get(id).map_or("an unknown URL", |it| it));
         return Err(format!(
             "the members at {} have not responded",
             Vec::from_iter(urls).join(", ")
@@ -203,8 +205,8 @@ pub fn resumption(
     let kept_floor = all.iter().filter(|it| is_kept(it)).map(|it| it.last).max().flatten();
     let any = |doubt| all.iter().any(|it| it.doubt == Some(doubt));
     // The entries lost from a torn tail may survive only in a stale or corrupt store.
-    let has_quorum = roster.is_quorum(|id| reports[id].doubt.is_none())
-        || (roster.is_quorum(|id| is_kept(&reports[id]))
+    let has_quorum = member_list.is_quorum(|id| reports[id].doubt.is_none())
+        || (member_list.is_quorum(|id| is_kept(&reports[id]))
             && kept_floor == fullest.last
             && !any(DistrustReason::Damaged));
     let from_copies = Resumption { term, floor: fullest.last, is_from_copies: true };
@@ -258,12 +260,15 @@ pub enum Comparison {
 /// Compares a member's digest with the voters'. `None` while too few have a digest at that index.
 pub fn comparison(
     (index, own): (u64, u64),
-    roster: &KnownMembership,
+    member_list: &KnownMembership,
     reports: &Reports,
 ) -> Option<Comparison> {
     let digest = |id: &ReplicaId| reports.get(id)?.digest.filter(|it| it.0 == index).map(|it| it.1);
-    let voters = roster.all_voters();
-    match voters.iter().filter_map(digest).find(|it| roster.is_quorum(|id| digest(id) == Some(*it)))
+    let voters = member_list.all_voters();
+    match voters
+        .iter()
+        .filter_map(digest)
+        .find(|it| member_list.is_quorum(|id| digest(id) == Some(*it)))
     {
         Some(common) if common == own => Some(Comparison::Agrees),
         Some(_) => Some(Comparison::Differs),
@@ -276,7 +281,7 @@ mod tests {
     use super::DistrustReason::{Damaged, Emptied, Stale, Torn};
     use super::*;
 
-    fn roster() -> KnownMembership {
+    fn member_list() -> KnownMembership {
         KnownMembership { voters: vec![[1, 2, 3].into()], ..KnownMembership::default() }
     }
 
@@ -303,7 +308,8 @@ mod tests {
     #[test]
     fn a_member_resumes_only_when_all_respond_and_nothing_better_can_come() {
         let resumed = |reports: &Reports| {
-            resumption(1, &roster(), reports).map(|it| (it.floor.unwrap().1, it.is_from_copies))
+            resumption(1, &member_list(), reports)
+                .map(|it| (it.floor.unwrap().1, it.is_from_copies))
         };
         for (doubts, expected) in [
             (&[Some(Torn), None][..], Err("not responded")),
@@ -352,7 +358,7 @@ mod tests {
         ] {
             let report = |digest| Report { digest: Some(digest), ..Report::default() };
             let reports = (1..).zip(digests.map(report)).collect();
-            assert_eq!(comparison(digests[0], &roster(), &reports), expected);
+            assert_eq!(comparison(digests[0], &member_list(), &reports), expected);
         }
     }
 }

@@ -49,9 +49,9 @@ struct Memory {
     admission: Option<Position>,
     /// Whether the store was admitted since the last call of `take_admission`.
     is_newly_admitted: bool,
-    roster: KnownMembership,
-    /// The cluster of `roster`. A replica without a cluster may query several in turn.
-    roster_cluster: Option<ClusterId>,
+    member_list: KnownMembership,
+    /// The cluster of `member_list`. A replica without a cluster may query several in turn.
+    member_list_cluster: Option<ClusterId>,
     /// The run IDs (`Report::life`) of the members with which this one resumed from copies.
     resumed_with: BTreeSet<u64>,
     scrubs: Scrubs,
@@ -200,18 +200,18 @@ impl Repair {
     /// Records which cluster is being queried, and drops a member list from any other cluster.
     pub(crate) fn turn_to(&self, cluster: ClusterId) {
         let memory = &mut *lock(&self.memory);
-        if memory.roster_cluster.replace(cluster).is_some_and(|before| before != cluster) {
-            memory.roster = KnownMembership::default();
+        if memory.member_list_cluster.replace(cluster).is_some_and(|before| before != cluster) {
+            memory.member_list = KnownMembership::default();
         }
     }
 
     /// The newest members that others have reported.
-    pub(crate) fn roster(&self) -> KnownMembership {
-        lock(&self.memory).roster.clone()
+    pub(crate) fn member_list(&self) -> KnownMembership {
+        lock(&self.memory).member_list.clone()
     }
 
-    pub(crate) fn set_roster(&self, roster: KnownMembership) {
-        lock(&self.memory).roster = roster;
+    pub(crate) fn set_member_list(&self, member_list: KnownMembership) {
+        lock(&self.memory).member_list = member_list;
     }
 }
 
@@ -249,12 +249,12 @@ impl Repair {
         &self,
         member: ReplicaId,
         is_admission: bool,
-        roster: &KnownMembership,
+        member_list: &KnownMembership,
         reports: &Reports,
     ) -> Result<(), Denial> {
         assert_ne!(member, self.id, "a leader is not repaired");
         let Memory { turn, scrubs, .. } = &mut *lock(&self.memory);
-        let given = turn.request(member, self.started.elapsed(), (roster, reports), scrubs);
+        let given = turn.request(member, self.started.elapsed(), (member_list, reports), scrubs);
         match given {
             Ok(()) if is_admission => scrubs.forget(member),
             Err(Denial::Verifying) => self.scrub_due.notify_one(),

@@ -87,7 +87,8 @@ impl Replica {
         Box::pin(async move {
             let config = config(&settings).map_err(StartError::Settings)?;
             let first_last = lock(&log).last.map(crate::types::position_of);
-            let stored = lock(&log).belonging.as_ref().map(|belonging| belonging.cluster);
+            let stored =
+                lock(&log).cluster_record.as_ref().map(|cluster_record| cluster_record.cluster);
             let initial = first_condition(state.disk(), &settings, stored, first_last);
             let initial = initial.map_err(|error| StartError::Raft(error.to_string()))?;
             // Forwarded writes need a sender ID that is unique to this run. The store's tag is
@@ -193,10 +194,11 @@ impl Replica {
         let original = self.report_of(cluster, (id, &in_log.peer_url), self.report_timeout());
         let (original, (newest, reports)) = join(original, self.gather_reports(cluster)).await;
         let peers = reports.iter().filter(|(peer, it)| **peer != id && it.applied >= newest.since);
-        let roster = peers.max_by_key(|(_, it)| it.applied).map_or(&newest, |(_, it)| &it.roster);
+        let member_list =
+            peers.max_by_key(|(_, it)| it.applied).map_or(&newest, |(_, it)| &it.member_list);
         let is_at_url = |known: &String| Member { peer_url: known.clone(), nonce: None }.is_at(url);
         original.is_none_or(|it| it.life == self.settings.seed || it.last.is_none())
-            && roster.urls.get(&id).is_some_and(is_at_url)
+            && member_list.urls.get(&id).is_some_and(is_at_url)
     }
 
     /// Finds this replica's cluster, and waits until the replica may participate. Then each tick
@@ -280,8 +282,8 @@ impl Replica {
                 self.end_as_forgotten();
                 true
             }
-            Err(refusal) => {
-                log::debug!("the others were not told of this replica yet: {refusal}");
+            Err(rejection) => {
+                log::debug!("the others were not told of this replica yet: {rejection}");
                 false
             }
         }

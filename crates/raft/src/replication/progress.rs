@@ -33,8 +33,8 @@ pub enum Lag {
 
 impl From<Lag> for RequestError {
     fn from(lag: Lag) -> Self {
-        let (Lag::Unconfirmed(refusal) | Lag::Behind(refusal)) = lag;
-        refusal
+        let (Lag::Unconfirmed(rejection) | Lag::Behind(rejection)) = lag;
+        rejection
     }
 }
 
@@ -48,7 +48,7 @@ impl Replica {
             let target = match self.read_index(Instant::now() + READ_INDEX_TIMEOUT).await {
                 Ok(position) => position.index,
                 Err(_) if applied() > before => return Ok(()),
-                Err(refusal) => return Err(Lag::Unconfirmed(refusal)),
+                Err(rejection) => return Err(Lag::Unconfirmed(rejection)),
             };
             let rows = self.state.row_count().try_into().unwrap_or(u32::MAX);
             let timeout = match self.rejects_entries() {

@@ -31,9 +31,9 @@ impl Replica {
                 // The check is the same for all commands of one sender and cluster.
                 let is_command = matches!(call, Call::Submit { .. } | Call::Execute { .. });
                 if !(is_command && admitted == Some(cluster))
-                    && let Some(refusal) = self.refusal_of(from, cluster, &call)
+                    && let Some(rejection) = self.rejection_of(from, cluster, &call)
                 {
-                    replies[at] = Some(refusal);
+                    replies[at] = Some(rejection);
                     continue;
                 }
                 let is_submit = matches!(call, Call::Submit { .. });
@@ -57,7 +57,7 @@ impl Replica {
                     Ok(()) => {
                         CommandBatch::add(&mut batches, command, timeout, (at, is_submit, id))
                     }
-                    Err(refusal) => replies[at] = Some(to_reply(Ok(Err(refusal)), is_submit)),
+                    Err(rejection) => replies[at] = Some(to_reply(Ok(Err(rejection)), is_submit)),
                 }
             }
             if !batches.is_empty() {

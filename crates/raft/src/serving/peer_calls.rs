@@ -110,10 +110,10 @@ impl Replica {
         match request {
             PeerRequest::Priority(priority)
             | PeerRequest::Leadership(LeadershipCall::Priority(priority)) => {
-                self.placement.note_standing(from, FollowerReport { priority, unreached: 0 });
+                self.placement.note_report(from, FollowerReport { priority, unreached: 0 });
             }
             PeerRequest::Standing { priority, unreached } => {
-                self.placement.note_standing(from, FollowerReport { priority, unreached });
+                self.placement.note_report(from, FollowerReport { priority, unreached });
             }
             PeerRequest::Pin(term) | PeerRequest::Leadership(LeadershipCall::Pin(term)) => {
                 self.placement.pin(term);
@@ -239,8 +239,8 @@ impl Replica {
         publication: Publication,
         deadline: Instant,
     ) -> Result<Published, RequestError> {
-        if let Some(refusal) = self.state.members().refusal_of(&publication) {
-            return Ok(refusal);
+        if let Some(rejection) = self.state.members().rejection_of(&publication) {
+            return Ok(rejection);
         }
         let call = |_| Call::Publish(publication.clone());
         match self.at_leader(deadline, Lane::Forward, call).await? {

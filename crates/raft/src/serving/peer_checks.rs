@@ -22,7 +22,7 @@ const MAX_ENTRIES: u64 = 1 << 40;
 
 impl Replica {
     /// Checks a call before it is served. Returns the reply if the call is rejected.
-    pub(crate) fn refusal_of(
+    pub(crate) fn rejection_of(
         &self,
         from: ReplicaId,
         cluster: Option<ClusterId>,

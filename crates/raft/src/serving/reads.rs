@@ -44,8 +44,8 @@ impl Replica {
             match timeout_at(deadline, position).await {
                 Ok(Ok(Ok(position))) => return Ok(position),
                 // A read may always be retried, but an immediate retry would fail the same way.
-                Ok(Ok(Err(refusal))) => {
-                    why = refusal.to_string();
+                Ok(Ok(Err(rejection))) => {
+                    why = rejection.to_string();
                     self.pause(deadline).await;
                 }
                 Ok(Err(_)) => return Err(RequestError::Stopped("the replica has stopped".into())),
@@ -99,7 +99,7 @@ impl Replica {
                 fits.map(|()| position).map_err(RequestError::Failed)
             }
             Ok(other) => Err(unexpected(&other)),
-            Err(refusal) => Err(refusal),
+            Err(rejection) => Err(rejection),
         };
         for read in waiting {
             // Sending fails harmlessly if the client has gone.

@@ -74,8 +74,8 @@ impl Members {
     /// Records a starting member's nonce and profile. A member whose nonce has changed is rejected:
     /// it has lost its data, including its votes and acknowledged entries.
     pub(crate) fn publish(&mut self, publication: &Publication) -> Published {
-        if let Some(refusal) = self.refusal_of(publication) {
-            return refusal;
+        if let Some(rejection) = self.rejection_of(publication) {
+            return rejection;
         }
         let Publication { id, nonce, profile } = publication;
         self.nonces.insert(*id, *nonce);
@@ -84,7 +84,7 @@ impl Members {
     }
 
     /// The reason to reject a publication, if there is one.
-    pub(crate) fn refusal_of(
+    pub(crate) fn rejection_of(
         &self,
         Publication { id, nonce, .. }: &Publication,
     ) -> Option<Published> {

@@ -1,8 +1,8 @@
 //! `Transaction`: the rows as the commands of one commit see them, with their unwritten changes.
 //!
 //! It implements the storage traits of the v2 tree (`Nodes`, `NodesMut`). A read tries the changes,
-//! then the in-memory copies (`CachedRows`), then the disk. A *record* is a key's row, a *lease* is a
-//! TTL, and a *sweep* removes the rows of a deleted directory after the commit.
+//! then the in-memory copies (`CachedRows`), then the disk. A *record* is a key's row, a *lease* is
+//! a TTL, and a *sweep* removes the rows of a deleted directory after the commit.
 
 use std::collections::BTreeMap;
 
@@ -112,7 +112,7 @@ impl<'a> Transaction<'a> {
     pub(crate) fn finish(self) -> Effects {
         let space = self.space();
         let (mut effects, cache) = (self.effects, &mut self.resident.records);
-        cache.resize(self.disk.ledger().cache_bytes(super::resident::CACHE_BYTES));
+        cache.resize(self.disk.shared_account().cache_bytes(super::resident::CACHE_BYTES));
         for (key, Changed { record, was_read }) in self.records {
             match record.is_live() {
                 true => effects.writes.put(space, key.as_str(), encode(&record)),

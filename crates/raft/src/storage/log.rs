@@ -29,7 +29,7 @@ pub struct LogIndex {
     /// A random number that was generated when the store was created.
     pub nonce: Nonce,
     /// The cluster, if it is known.
-    pub belonging: Option<ClusterRecord>,
+    pub cluster_record: Option<ClusterRecord>,
     /// Whether release 0.3.0 converted the store from etcd. If so, the replica does not bootstrap a
     /// cluster, even with an empty log.
     pub(crate) was_converted: bool,

@@ -1,7 +1,7 @@
 //! The Raft log, snapshots, and the order in which writes become durable.
 //!
-//! Read `store/mod.rs` first: `Store` runs each `Job` on the storage thread. `LogStore` is the adapter
-//! that openraft calls, and `Retention` decides which entries to purge.
+//! Read `store/mod.rs` first: `Store` runs each `Job` on the storage thread. `LogStore` is the
+//! adapter that openraft calls, and `Retention` decides which entries to purge.
 
 pub mod compaction;
 pub mod incoming;

@@ -1,5 +1,6 @@
-//! Implements openraft's network traits on top of `Peers`. `Network` creates a `LaneClient`, which is an
-//! RPC client, for each target replica and lane (class of traffic: entries, control, snapshots).
+//! Implements openraft's network traits on top of `Peers`. `Network` creates a `LaneClient`, which
+//! is an RPC client, for each target replica and lane (class of traffic: entries, control,
+//! snapshots).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -166,7 +166,8 @@ impl<'a> Transfer<'a> {
     async fn send_rest(&mut self) -> Result<Vote, Interruption> {
         // Before level 4, send one chunk at a time: earlier releases drop a chunk that overtakes.
         let max_window = if self.sender.state.feature_level() >= LEVEL_4 { MAX_WINDOW } else { 1 };
-        let window_bytes = self.sender.state.disk().ledger().buffer_bytes(max_window * CHUNK_BYTES);
+        let window_bytes =
+            self.sender.state.disk().shared_account().buffer_bytes(max_window * CHUNK_BYTES);
         let chunk_bytes =
             self.total_bytes.div_ceil(MIN_CHUNKS).min((window_bytes / max_window) as u64);
         let (mut in_flight, mut window, mut next) = (FuturesOrdered::new(), 0, None);

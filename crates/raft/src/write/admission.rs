@@ -1,7 +1,8 @@
 //! Decides which commands a leader or follower accepts when disk space or memory is short.
 //!
-//! `health::capacity::ResourceAccount` has the usage and the rules. A "full" disk still has a *reserve*, kept for
-//! deletes and TTL refreshes. A leader takes a `Share` of it before it appends such a command.
+//! `health::capacity::ResourceAccount` has the usage and the rules. A "full" disk still has a
+//! *reserve*, kept for deletes and TTL refreshes. A leader takes a `Share` of it before it appends
+//! such a command.
 
 use std::collections::BTreeSet;
 
@@ -275,10 +276,10 @@ impl Replica {
     /// The resource account, with its memory usage updated since the last periodic measurement.
     pub(crate) fn recounted_account(&self) -> ResourceAccount {
         let mut account = self.state.disk().account();
-        let holdings = self.state.holdings();
+        let data_memory = self.state.data_memory();
         // Only the periodic measurement counts all memory of leases, so keep its value if higher.
-        let lease_bytes = account.memory.holdings.lease_bytes.max(holdings.lease_bytes);
-        account.memory.holdings = DataMemory { lease_bytes, ..holdings };
+        let lease_bytes = account.memory.data_memory.lease_bytes.max(data_memory.lease_bytes);
+        account.memory.data_memory = DataMemory { lease_bytes, ..data_memory };
         account.update_stage();
         account
     }
@@ -293,8 +294,9 @@ impl Replica {
     }
 
     /// Whether this follower has the disk space and memory to accept the entries of a message.
-    /// `ResourceAccount::admit` decides. A full follower accepts more if the leader has no quorum without
-    /// it, unless the entries that are already committed (`backlog`) would exhaust its memory.
+    /// `ResourceAccount::admit` decides. A full follower accepts more if the leader has no quorum
+    /// without it, unless the entries that are already committed (`backlog`) would exhaust its
+    /// memory.
     pub(crate) fn has_room_for(&self, rpc: &AppendRequest, account: &ResourceAccount) -> bool {
         // Only a follower that rejects some entries needs to look at them.
         if !rejects_entries(account) {

@@ -115,11 +115,11 @@ impl Replica {
     ) -> Vec<Executed> {
         let is_authenticated = self.state.is_auth_enabled();
         let must_wait = !self.takes_part();
-        if let Err(refusal) = self.wait_until_confirmed(deadline).await {
-            return vec![Err(refusal); commands.len()];
+        if let Err(rejection) = self.wait_until_confirmed(deadline).await {
+            return vec![Err(rejection); commands.len()];
         }
-        if let Err(refusal) = self.check_not_alone(commands) {
-            return vec![Err(refusal); commands.len()];
+        if let Err(rejection) = self.check_not_alone(commands) {
+            return vec![Err(rejection); commands.len()];
         }
         let mut leader = self.leader();
         let mut attempts = match must_wait {
@@ -148,7 +148,7 @@ impl Replica {
         }
         let fail = |rejected: NotAppended| Err(RequestError::Failed(rejected.why));
         let end = |attempt: Attempt| match attempt.unwrap_or_else(fail) {
-            Err(refusal) if is_in_doubt => Err(RequestError::Unknown(refusal.to_string())),
+            Err(rejection) if is_in_doubt => Err(RequestError::Unknown(rejection.to_string())),
             executed => executed,
         };
         attempts.into_iter().map(end).collect()
@@ -172,7 +172,7 @@ impl Replica {
             true => {
                 let write = async |command| match self.check_forwarded(&command, false) {
                     Ok(()) => self.write(command, None, deadline).await,
-                    Err(refusal) => Ok(Err(refusal)),
+                    Err(rejection) => Ok(Err(rejection)),
                 };
                 join_all(commands.into_iter().map(write)).await
             }

@@ -59,7 +59,7 @@ impl Replica {
         }
         let _share = match self.share_for(&command, deadline).await {
             Ok(share) => share,
-            Err(refusal) => return Ok(Err(refusal)),
+            Err(rejection) => return Ok(Err(rejection)),
         };
         let queue = if self.is_small_renewal(&command) {
             WriteQueue::Renewals
@@ -234,7 +234,7 @@ impl Replica {
                 respond_with_outputs(writers, own_commands, response);
                 return count;
             }
-            Ok(Err(refusal)) => respond(writers, repeat(Ok(Err(refusal)))),
+            Ok(Err(rejection)) => respond(writers, repeat(Ok(Err(rejection)))),
             Err(not_leader) => respond(writers, repeat(Err(not_leader))),
         }
         0

@@ -1,4 +1,5 @@
-//! The path of a write: from the member that receives it, through the leader's queue, into an entry.
+//! The path of a write: from the member that receives it, through the leader's queue, into an
+//! entry.
 
 pub mod admission;
 pub mod batch_delay;

@@ -261,7 +261,8 @@ impl Batch {
                 false => run_member(request, &mut changed, lua.as_deref_mut()),
             };
             let mut reply = match result {
-                // A long script runs in its turn, so that attempts do not crowd the thread for those.
+                // A long script runs in its turn, so that attempts do not crowd the thread for
+                // those.
                 Err(TooLong)
                     if request.is_attempt && !lua.is_some_and(|it| it.ran_out_of_time()) =>
                 {

@@ -76,7 +76,7 @@ pub struct Failed {
     /// How many requests get the error.
     pub requests: usize,
     /// The error. After [`Refusal::Unknown`], the failed requests must never be evaluated again.
-    pub refusal: RequestError,
+    pub rejection: RequestError,
 }
 
 /// Commits `batch`. `guess` is a recent state of the key, which may be stale. It can save a
@@ -91,7 +91,9 @@ pub async fn commit(
 ) -> Result<Committed, Failed> {
     match commit_together(batch, guess, register).await {
         // A full disk still allows reads, renewals and deletes, so retry the first request alone.
-        Err(Failed { requests: 2.., refusal: RequestError::Full(_) }) if !register.is_overdue() => {
+        Err(Failed { requests: 2.., rejection: RequestError::Full(_) })
+            if !register.is_overdue() =>
+        {
             commit_together(&Batch::new(batch.requests()[..1].to_vec()), None, register).await
         }
         result => result,
@@ -103,12 +105,12 @@ async fn commit_together(
     guess: Option<State>,
     register: &impl Register,
 ) -> Result<Committed, Failed> {
-    let all = |refusal| Failed { requests: batch.requests().len(), refusal };
-    let tried = |refusal| {
-        if let RequestError::Unknown(_) = refusal {
+    let all = |rejection| Failed { requests: batch.requests().len(), rejection };
+    let tried = |rejection| {
+        if let RequestError::Unknown(_) = rejection {
             batch.on_unknown(register.index_floor());
         }
-        Failed { requests: batch.tried(), refusal }
+        Failed { requests: batch.tried(), rejection }
     };
     if !batch.needs_remaining_ttl() {
         // If no write is expected, only read. Clients that poll a held lock then do not preempt the
@@ -165,7 +167,7 @@ async fn commit_together(
                     }
                     Ok(Swap::Conflict(_)) if register.is_overdue() => break,
                     Ok(Swap::Conflict(state)) => state,
-                    Err(refusal) => return Err(Failed { requests: replies.len(), refusal }),
+                    Err(rejection) => return Err(Failed { requests: replies.len(), rejection }),
                 }
             }
         };
@@ -182,7 +184,7 @@ fn needs_change(write: &Write, state: &State) -> bool {
 
 /// Reads the key. A read changes nothing, so an unknown outcome is reported as a definite failure.
 async fn read(register: &impl Register) -> Result<State, RequestError> {
-    register.read().await.map_err(|refusal| match refusal {
+    register.read().await.map_err(|rejection| match rejection {
         RequestError::Unknown(why) => RequestError::Failed(why),
         definite => definite,
     })

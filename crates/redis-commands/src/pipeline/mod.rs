@@ -8,8 +8,8 @@
 //! provided that the flow-control window (`window.rs`) has room. `rules.rs` decides whether its
 //! write takes effect. Replies are sent in command order.
 //!
-//! With the order `key`, groups on different keys run concurrently. With the order `connection`, they
-//! run one at a time, and wait in a queue that only renewals may pass (`queue.rs`).
+//! With the order `key`, groups on different keys run concurrently. With the order `connection`,
+//! they run one at a time, and wait in a queue that only renewals may pass (`queue.rs`).
 
 mod group;
 mod node;
@@ -177,8 +177,9 @@ impl<Tag> Pipeline<Tag> {
         std::mem::take(&mut self.open)
     }
 
-    /// Reports that all input so far has been added. If the open group may be a renewal behind queued
-    /// groups, it is queued too, so that it can pass them. Any other group stays open, and may grow.
+    /// Reports that all input so far has been added. If the open group may be a renewal behind
+    /// queued groups, it is queued too, so that it can pass them. Any other group stays open, and
+    /// may grow.
     pub fn on_input_added(&mut self) {
         if !self.queue.is_empty() && self.open.may_renew() {
             self.queue();
@@ -273,9 +274,9 @@ impl<Tag> Pipeline<Tag> {
         }
         let group = number.checked_sub(self.first).and_then(|at| self.started.get_mut(at as usize));
         let Some(group) = group.filter(|group| group.ended.is_none()) else { return };
-        let refusal = ended.result.as_ref().and_then(|result| result.as_ref().err());
+        let rejection = ended.result.as_ref().and_then(|result| result.as_ref().err());
         if group.may_write {
-            self.rules.on_write_ended(number, group.turn.as_deref(), refusal);
+            self.rules.on_write_ended(number, group.turn.as_deref(), rejection);
         }
         group.ended = Some(ended);
     }

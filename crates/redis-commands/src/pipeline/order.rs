@@ -46,8 +46,8 @@ impl WriteOrder {
         Arc::new(Turn { order: self.clone(), number, key: key.clone(), is_deletion })
     }
 
-    pub fn note_outcome(&self, number: u64, refusal: Option<&RequestError>) {
-        if refusal.is_some_and(RequestError::may_take_effect) {
+    pub fn note_outcome(&self, number: u64, rejection: Option<&RequestError>) {
+        if rejection.is_some_and(RequestError::may_take_effect) {
             self.latest_unknown.fetch_max(number, SeqCst);
         }
     }
@@ -96,8 +96,8 @@ impl Turn {
     }
 
     /// Marks the write as ended, with its error if any. This is idempotent.
-    pub fn end(&self, refusal: Option<&RequestError>) {
-        self.order.note_outcome(self.number, refusal);
+    pub fn end(&self, rejection: Option<&RequestError>) {
+        self.order.note_outcome(self.number, rejection);
         let mut unfinished = self.order.lock();
         if unfinished.writes.remove(&self.number).is_some() {
             let later = unfinished.waiting.split_off(&self.number);

@@ -3,8 +3,8 @@
 //! With the order `connection`, groups run one at a time. A lock would expire if its renewal waited
 //! behind a long burst, so the connection reads ahead, and the groups wait here.
 //!
-//! Only evaluation shows whether a command is a renewal. So a group that may be one is *tried* early,
-//! once no earlier group has its key, on the condition that it only lengthens the key's TTL
+//! Only evaluation shows whether a command is a renewal. So a group that may be one is *tried*
+//! early, once no earlier group has its key, on the condition that it only lengthens the key's TTL
 //! (`rules.rs`). Otherwise the attempt has no effect, and the group runs in its turn. No group runs
 //! in its turn before all earlier attempts have ended.
 
@@ -180,7 +180,7 @@ impl<Tag> Queue<Tag> {
         let queued = &mut self.groups[(number - self.first) as usize];
         queued.progress = match &ended.result {
             Some(Ok(reply)) if *reply == WITHDRAWN => Progress::Waiting,
-            Some(Err(refusal)) if !refusal.may_take_effect() => Progress::Waiting,
+            Some(Err(rejection)) if !rejection.may_take_effect() => Progress::Waiting,
             _ => Progress::Passed(Passed { ended, took }),
         };
         if let Progress::Passed(_) = queued.progress {

@@ -5,8 +5,9 @@
 //! first of these rules that applies decides:
 //!
 //! 1. A write that gives its key the first TTL runs, because the key would otherwise stay forever.
-//!    That holds only if the value is known to be older than the write (see `crate::execution::origin`). On
-//!    any other value, a first TTL is a release under rules 2 and 3, and runs if it passes them.
+//!    That holds only if the value is known to be older than the write (see
+//!    `crate::execution::origin`). On any other value, a first TTL is a release under rules 2 and
+//!    3, and runs if it passes them.
 //! 2. A stale write is withdrawn. A write is stale if its time is up, if the process was paused
 //!    after it may have been sent, or if it waited behind a command that timed out. A large value
 //!    gets more time while its client waits, unless the write is a release.
@@ -237,11 +238,11 @@ impl Rules {
         &self,
         number: u64,
         turn: Option<&Turn>,
-        refusal: Option<&RequestError>,
+        rejection: Option<&RequestError>,
     ) {
         match turn {
-            Some(turn) => turn.end(refusal),
-            None => self.shared.order.note_outcome(number, refusal),
+            Some(turn) => turn.end(rejection),
+            None => self.shared.order.note_outcome(number, rejection),
         }
     }
 

@@ -29,7 +29,8 @@ pub(super) struct Context {
     setting: (u8, Time),
     rights: Access,
     has_written: bool,
-    /// The error for a command that this server lacks. If the script then fails, it changes nothing.
+    /// The error for a command that this server lacks. If the script then fails, it changes
+    /// nothing.
     pub refused: Option<Reply>,
     /// The message about a missing library or function that the script tried to access. If the
     /// script then fails, it changes nothing.

@@ -185,7 +185,7 @@ fn conflicts_end_at_the_attempt_limit_or_the_deadline() {
             Model { is_overdue, takes_scripts: false, ..Model::new(vec![Fate::Overtaken; 1000]) };
         let failed = model.commit(&Batch::new(vec![request(SCRIPT_INCR)]), None).err().unwrap();
         assert_eq!(
-            (failed.refusal, model.calls.borrow().len()),
+            (failed.rejection, model.calls.borrow().len()),
             (RequestError::Overloaded, 1 + swaps)
         );
         assert_eq!(model.counter(), model.foreign_increments.get());
@@ -343,7 +343,7 @@ proptest! {
                     }
                     guess = Some(state);
                 }
-                Err(Failed { refusal: RequestError::Unknown(_), .. }) => {
+                Err(Failed { rejection: RequestError::Unknown(_), .. }) => {
                     let may_apply = model.last_fate.get() == Fate::UnknownAndApplied;
                     prop_assert!(applied == 0 || (may_apply && applied == increments));
                 }

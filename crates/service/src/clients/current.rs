@@ -90,8 +90,8 @@ pub fn holder() -> Holder {
     holder.unwrap_or_default()
 }
 
-/// Associates the connection with the current request's key, and returns the connection's `ConnectionAttributes`:
-/// the hashes that identify similar connections when some must be closed.
+/// Associates the connection with the current request's key, and returns the connection's
+/// `ConnectionAttributes`: the hashes that identify similar connections when some must be closed.
 pub fn current_traits() -> ConnectionAttributes {
     let traits = with(|Current { session, account, key, .. }| {
         if !key.is_empty() {

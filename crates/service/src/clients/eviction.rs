@@ -74,14 +74,15 @@ impl DominantGroup {
         newcomer: ConnectionAttributes,
     ) -> DominantGroup {
         let total = all.clone().count();
-        let mut crowd = DominantGroup {
+        let mut dominant = DominantGroup {
             traits: ConnectionAttributes::default(),
             spared_below: 0,
             must_yield: false,
         };
         for level in 0..LEVELS {
             let mut counts = HashMap::<u64, usize>::default();
-            for member in all.clone().filter(|it| it.known > level && crowd.likeness(*it) == level)
+            for member in
+                all.clone().filter(|it| it.known > level && dominant.likeness(*it) == level)
             {
                 *counts.entry(member.values[level]).or_default() += 1;
             }
@@ -90,24 +91,24 @@ impl DominantGroup {
             let stands_out =
                 |count| count > 1 && 8 * count > total && (level < 2 || 2 * count > alike);
             let Some((count, value)) = most.filter(|(count, _)| stands_out(*count)) else { break };
-            let is_alike = newcomer.known > level && crowd.likeness(newcomer) == level;
-            (crowd.traits.values[level], crowd.traits.known) = (value, level + 1);
+            let is_alike = newcomer.known > level && dominant.likeness(newcomer) == level;
+            (dominant.traits.values[level], dominant.traits.known) = (value, level + 1);
             if is_alike {
                 let own = counts.get(&newcomer.values[level]).copied().unwrap_or(0);
                 let is_majority = 2 * count > total;
                 // Beyond the address, compare only once the newcomer's key is known: until then,
                 // the newcomer may turn out to belong to the crowd.
                 let is_comparable = level == 0 || is_majority && newcomer.known == LEVELS;
-                crowd.must_yield = is_comparable && 2 * (own + 1) <= count;
+                dominant.must_yield = is_comparable && 2 * (own + 1) <= count;
                 // A crowd that is a majority displaces no other connections, and is closed first.
-                if is_majority && (crowd.must_yield || newcomer.values[level] == value) {
-                    crowd.spared_below = level + 1;
+                if is_majority && (dominant.must_yield || newcomer.values[level] == value) {
+                    dominant.spared_below = level + 1;
                 }
-            } else if crowd.must_yield && 2 * count > total {
-                crowd.spared_below = level + 1;
+            } else if dominant.must_yield && 2 * count > total {
+                dominant.spared_below = level + 1;
             }
         }
-        crowd
+        dominant
     }
 
     /// How many of the crowd's traits a connection shares. The closest matches are closed first.
@@ -141,9 +142,12 @@ mod tests {
             (&[1, 1, 2, 3, 4], 5, (true, true, false)),
             (&[1, 2, 3], 4, (false, false, false)),
         ] {
-            let crowd = DominantGroup::among(hosts.iter().copied().map(host), host(newcomer));
-            let found =
-                (crowd.likeness(host(1)) == 1, crowd.must_yield(host(1)), crowd.spares(host(2)));
+            let dominant = DominantGroup::among(hosts.iter().copied().map(host), host(newcomer));
+            let found = (
+                dominant.likeness(host(1)) == 1,
+                dominant.must_yield(host(1)),
+                dominant.spares(host(2)),
+            );
             assert_eq!(found, expected, "{hosts:?} and {newcomer}");
         }
     }

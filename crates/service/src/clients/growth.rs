@@ -50,9 +50,9 @@ pub struct Allowance {
     pub limit_bytes: u64,
 }
 
-/// Whether `bytes` are few beside the `top_bytes` of the heaviest writer, and below `most_bytes`.
-pub fn is_modest(bytes: u64, top_bytes: u64, most_bytes: u64) -> bool {
-    bytes < (top_bytes / 2).min(most_bytes).max(MODEST_BYTES)
+/// Whether `bytes` are few beside the `top_bytes` of the heaviest writer, and below `max_bytes`.
+pub fn is_modest(bytes: u64, top_bytes: u64, max_bytes: u64) -> bool {
+    bytes < (top_bytes / 2).min(max_bytes).max(MODEST_BYTES)
 }
 
 /// The bytes that one client has recently added.
@@ -85,13 +85,13 @@ impl Growth {
         bytes: u64,
     ) -> bool {
         // Without this cap, a client adding under half of `top_bytes` could still fill the memory.
-        let most_bytes = allowance.limit_bytes / 64;
-        if is_modest(self.total.bytes(), allowance.top_bytes, most_bytes) {
+        let max_bytes = allowance.limit_bytes / 64;
+        if is_modest(self.total.bytes(), allowance.top_bytes, max_bytes) {
             return true;
         }
         let quiet_bytes = QUIET_BYTES_PER_SECOND * (age.as_secs() + 1);
         connection.bytes() + bytes < quiet_bytes.min(self.busiest_connection.bytes() / 8)
-            && self.spared.add(bytes) < most_bytes
+            && self.spared.add(bytes) < max_bytes
     }
 
     pub fn decay(&self) {

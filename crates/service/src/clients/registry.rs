@@ -1,5 +1,5 @@
-//! The clients and the open connections of a node. An `ClientEntry` is a client, and a `Session` is one
-//! connection. The `Registry` holds both, and remembers a client for a while after it has left.
+//! The clients and the open connections of a node. An `ClientEntry` is a client, and a `Session` is
+//! one connection. The `Registry` holds both, and remembers a client for a while after it has left.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;

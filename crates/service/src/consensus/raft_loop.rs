@@ -231,7 +231,7 @@ impl RaftLoop {
 }
 
 /// Adds the names of unresponsive replicas to an error that they may have caused.
-pub fn name_silent(replica: &Replica, refusal: RequestError) -> RequestError {
+pub fn name_silent(replica: &Replica, rejection: RequestError) -> RequestError {
     let contacts = replica.contacts().into_iter();
-    refusal.naming_silent("replica", contacts.map(|(id, contact)| (id, contact.silence)))
+    rejection.naming_silent("replica", contacts.map(|(id, contact)| (id, contact.silence)))
 }

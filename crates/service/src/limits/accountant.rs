@@ -1,7 +1,8 @@
-//! Checks clients' commands against the node's resource account (`health::capacity::ResourceAccount`), and tracks which
-//! clients add the most data, here and on the other nodes. While memory is short, a *heavy* client,
-//! which adds more than its allowance, is rejected first. The allowance depends on the top client
-//! of all nodes, so the nodes exchange a `CapacityReport`.
+//! Checks clients' commands against the node's resource account
+//! (`health::capacity::ResourceAccount`), and tracks which clients add the most data, here and on
+//! the other nodes. While memory is short, a *heavy* client, which adds more than its allowance, is
+//! rejected first. The allowance depends on the top client of all nodes, so the nodes exchange a
+//! `CapacityReport`.
 
 use std::net::IpAddr;
 use std::sync::atomic::Ordering::Relaxed;
@@ -39,7 +40,7 @@ pub struct CapacityReport {
 /// Keeps a node's resource account, and admits or rejects its clients' commands.
 #[derive(Default)]
 pub struct Accountant {
-    pub ledger: Arc<SharedAccount>,
+    pub shared_account: Arc<SharedAccount>,
     top_bytes: AtomicU64,
     /// The highest `top_bytes` in the latest reports of the voters or acceptors.
     peers_top_bytes: AtomicU64,
@@ -62,7 +63,7 @@ struct Ranking {
 impl Accountant {
     /// The node's usage and limits for memory, disk and quota, as last measured.
     pub fn account(&self) -> ResourceAccount {
-        self.ledger.account()
+        self.shared_account.account()
     }
 
     /// Whether the node takes no new data for lack of memory.
@@ -75,7 +76,7 @@ impl Accountant {
         if cost.live_bytes + cost.history_bytes == 0 && !cost.adds_data() {
             return Ok(());
         }
-        if self.ledger.is_displaced() {
+        if self.shared_account.is_displaced() {
             return Err(RequestError::displaced());
         }
         let account = self.account();
@@ -109,7 +110,7 @@ impl Accountant {
     ) -> Result<Cost, RequestError> {
         let account = self.account();
         let is_delete = estimate.history_bytes > 0;
-        let may_reject = self.ledger.is_displaced()
+        let may_reject = self.shared_account.is_displaced()
             || account.holds_back_deletes()
             || account.limits_clients() && !is_delete;
         // Boxed to keep the futures of ordinary requests small.
@@ -186,7 +187,7 @@ impl Accountant {
             top_bytes,
             budget: Some(account.present_budget()),
             restraint: account.asked_pressure() as u8,
-            data_bytes: Some(account.memory.holdings.data_bytes()),
+            data_bytes: Some(account.memory.data_memory.data_bytes()),
         }
     }
 
@@ -209,7 +210,7 @@ impl Accountant {
     pub fn note_reports(&self, reports: &[Option<CapacityReport>]) {
         let stages = reports.iter().map(|it| it.map(|it| Stage::from_number(it.stage)));
         let quorum_stage = Stage::of_majority(stages);
-        self.ledger.update(|account| {
+        self.shared_account.update(|account| {
             account.quorum_stage = quorum_stage;
             account.note_data(reports.iter().map(|it| it.and_then(|it| it.data_bytes)));
             let level = reports.iter().flatten().map(|it| it.restraint).max();
@@ -274,13 +275,13 @@ mod tests {
             [Ok(Cost::key(1)), Ok(delete)]
         );
 
-        accountant.ledger.update(|account| account.quorum_stage = Some(Stage::Tight));
+        accountant.shared_account.update(|account| account.quorum_stage = Some(Stage::Tight));
         assert_eq!(
             [admit(Cost::key(1)).await, admit(delete).await],
             [Ok(Cost::default()), Ok(delete)]
         );
 
-        accountant.ledger.update(|account| account.peer_backpressure = Backpressure::All);
+        accountant.shared_account.update(|account| account.peer_backpressure = Backpressure::All);
         assert_eq!(admit(delete).await, Ok(Cost::default()));
         assert!(accountant.admit_write(delete, async || Ok(delete)).await.is_err());
     }

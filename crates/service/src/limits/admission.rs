@@ -124,7 +124,7 @@ impl Admitter {
     /// Admits a scan of many keys, and reserves `bytes` of memory for its result.
     pub(crate) async fn scan_permit(&self, bytes: usize) -> Result<Permit, RequestError> {
         let deadline = Instant::now() + self.context.timeout();
-        let largest_bytes = self.context.accountant.ledger.largest_listing_bytes();
+        let largest_bytes = self.context.accountant.shared_account.largest_listing_bytes();
         let pooled_bytes = SharedAccount::LISTING_COPIES * bytes.min(largest_bytes);
         let listings = &self.context.memory().listings;
         let memory = listings.reserve_with_pool(bytes, pooled_bytes, deadline).await?;
@@ -159,8 +159,8 @@ impl Admitter {
             }
         };
         if tokio::time::timeout(timeout, all).await.is_err() {
-            let under_way = self.commands.used();
-            log::warn!("{under_way} commands are still in flight after {timeout:?}");
+            let in_flight = self.commands.used();
+            log::warn!("{in_flight} commands are still in flight after {timeout:?}");
         }
     }
 }

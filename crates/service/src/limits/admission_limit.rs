@@ -55,11 +55,11 @@ pub struct BytesPermit {
 
 struct State {
     limit_bytes: usize,
-    under_way_bytes: usize,
+    in_flight_bytes: usize,
     /// The bytes in flight that belong to small values.
     small_bytes: usize,
     /// The peak of bytes in flight since the limit was last halved, plus a value that did not fit.
-    most_bytes: usize,
+    max_bytes: usize,
     /// When the limit was last halved. A late value that began earlier does not halve it again.
     halved_at: Option<Instant>,
 }
@@ -108,14 +108,14 @@ impl AdmissionLimit {
     /// Admits a value if it fits. One large value and `MIN_BYTES` of small ones always fit.
     fn take_if_fits(&self, bytes: usize) -> Option<BytesPermit> {
         let mut state = self.lock();
-        let under_way_bytes = state.under_way_bytes + bytes;
+        let in_flight_bytes = state.in_flight_bytes + bytes;
         let is_guaranteed = match bytes > SMALL_BYTES {
-            true => state.under_way_bytes == state.small_bytes,
+            true => state.in_flight_bytes == state.small_bytes,
             false => state.small_bytes + bytes <= Self::MIN_BYTES,
         };
-        if !is_guaranteed && under_way_bytes > state.limit_bytes {
+        if !is_guaranteed && in_flight_bytes > state.limit_bytes {
             // Counts rejected demand too, or the limit would never grow if all values are small.
-            state.most_bytes = state.most_bytes.max(under_way_bytes);
+            state.max_bytes = state.max_bytes.max(in_flight_bytes);
             return None;
         }
         state.take(bytes);
@@ -125,7 +125,7 @@ impl AdmissionLimit {
     /// Returns the bytes in flight and the current limit.
     pub fn in_use(&self) -> (usize, usize) {
         let state = self.lock();
-        (state.under_way_bytes, state.limit_bytes)
+        (state.in_flight_bytes, state.limit_bytes)
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -136,27 +136,27 @@ impl AdmissionLimit {
 impl Default for State {
     fn default() -> Self {
         let limit_bytes = AdmissionLimit::FIRST_BYTES;
-        State { limit_bytes, under_way_bytes: 0, small_bytes: 0, most_bytes: 0, halved_at: None }
+        State { limit_bytes, in_flight_bytes: 0, small_bytes: 0, max_bytes: 0, halved_at: None }
     }
 }
 
 impl State {
     fn take(&mut self, bytes: usize) {
-        self.under_way_bytes += bytes;
+        self.in_flight_bytes += bytes;
         self.small_bytes += if bytes > SMALL_BYTES { 0 } else { bytes };
-        self.most_bytes = self.most_bytes.max(self.under_way_bytes);
+        self.max_bytes = self.max_bytes.max(self.in_flight_bytes);
     }
 
     fn give_back(&mut self, bytes: usize, since: Instant, now: Instant) {
-        self.under_way_bytes -= bytes;
+        self.in_flight_bytes -= bytes;
         self.small_bytes -= if bytes > SMALL_BYTES { 0 } else { bytes };
         if now - since <= AdmissionLimit::IN_TIME {
             let more_bytes = if self.halved_at.is_none() { bytes } else { bytes / 4 };
-            let tried = (2 * self.most_bytes).clamp(self.limit_bytes, AdmissionLimit::MAX_BYTES);
+            let tried = (2 * self.max_bytes).clamp(self.limit_bytes, AdmissionLimit::MAX_BYTES);
             self.limit_bytes = (self.limit_bytes + more_bytes).min(tried);
         } else if self.halved_at.is_none_or(|halved_at| since >= halved_at) {
             self.limit_bytes = (self.limit_bytes / 2).max(AdmissionLimit::MIN_BYTES);
-            self.most_bytes = self.under_way_bytes;
+            self.max_bytes = self.in_flight_bytes;
             self.halved_at = Some(now);
         }
     }

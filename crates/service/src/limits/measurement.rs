@@ -1,5 +1,5 @@
-//! Updates a node's `health::capacity::ResourceAccount` with the current size of its process, traffic and data. The
-//! server and the simulators call these functions periodically.
+//! Updates a node's `health::capacity::ResourceAccount` with the current size of its process,
+//! traffic and data. The server and the simulators call these functions periodically.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -39,34 +39,34 @@ impl Context {
             .map(|space| disk.map(|disk| disk.index_memory(space)).unwrap_or_default());
         // A deleted key has a register, and an entry of the same size in `Space::Dead`.
         let history_bytes = (2 * dead.space_bytes).min(dead.total_bytes);
-        let holdings = DataMemory {
+        let data_memory = DataMemory {
             key_bytes: dead.total_bytes - history_bytes,
             ttl_bytes: ttls * (TTL_BYTES + registers.mean_name_bytes),
             history_bytes,
             ..DataMemory::default()
         };
         let usage = disk.map(|disk| disk.occupancy(disk.size_bytes(), 0)).unwrap_or_default();
-        self.count_data(holdings, |account| account.disk = usage)
+        self.count_data(data_memory, |account| account.disk = usage)
     }
 
     /// Records the memory of the data, and updates the ranking of the heaviest writers.
     pub(crate) fn count_data(
         &self,
-        mut holdings: DataMemory,
+        mut data_memory: DataMemory,
         change: impl FnOnce(&mut ResourceAccount),
     ) -> ResourceAccount {
         if ShortcutBug::DeletesAreFree.is_planted() {
-            holdings.set_aside_bytes = 0;
+            data_memory.set_aside_bytes = 0;
         }
         self.accountant.rank(self.environment.now(), &self.clients);
         self.update_account(|account| {
-            account.memory.holdings = holdings;
+            account.memory.data_memory = data_memory;
             change(account);
         })
     }
 
     fn update_account(&self, change: impl FnOnce(&mut ResourceAccount)) -> ResourceAccount {
-        let account = self.accountant.ledger.update(change);
+        let account = self.accountant.shared_account.update(change);
         self.memory().resize(&account.memory);
         self.calls.fit(account.memory.pool_bytes());
         account

@@ -30,7 +30,9 @@ fn held_bytes(connections: usize, waiters: usize, socket_bytes: u64) -> u64 {
 pub(crate) fn plausible_bytes(estimated_bytes: u64, memory: &health::capacity::Memory) -> u64 {
     match memory.measurement.used_bytes {
         0 => estimated_bytes,
-        used_bytes => estimated_bytes.min(used_bytes.saturating_sub(memory.holdings.data_bytes())),
+        used_bytes => {
+            estimated_bytes.min(used_bytes.saturating_sub(memory.data_memory.data_bytes()))
+        }
     }
 }
 
@@ -190,7 +192,7 @@ mod tests {
     fn member(data_mib: u64, waiters: usize) -> health::capacity::Memory {
         let mut memory = health::capacity::Memory::default();
         memory.measurement.limit_bytes = 64 << 20;
-        memory.holdings.key_bytes = data_mib << 20;
+        memory.data_memory.key_bytes = data_mib << 20;
         memory.traffic.connection_bytes = waiters as u64 * WAITER_BYTES;
         memory
     }

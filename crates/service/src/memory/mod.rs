@@ -5,8 +5,9 @@
 //! not free.
 //!
 //! All responses, listings and pages of history take from one *pool*: the memory that the stored
-//! data leaves free, as computed by `health::capacity::ResourceAccount`. Requests shrink the pool but never wait for
-//! it, because a request is held until its response, which needs the pool, has been built.
+//! data leaves free, as computed by `health::capacity::ResourceAccount`. Requests shrink the pool
+//! but never wait for it, because a request is held until its response, which needs the pool, has
+//! been built.
 //!
 //! Messages also share one *budget*: the configured size, or the free memory if that is less.
 //! Each kind of message has a *share* of it with its own queue, and may take only a fraction of
@@ -267,7 +268,7 @@ mod tests {
         let mut account = health::capacity::Memory::default();
         account.measurement.limit_bytes = 100 << 20;
         for (data_mib, expected) in [(10, 32), (73, 10), (99, 3)] {
-            account.holdings.key_bytes = data_mib << 20;
+            account.data_memory.key_bytes = data_mib << 20;
             memory.resize(&account);
             assert_eq!(flood(&memory.renewals).len(), expected, "{data_mib} MiB");
         }

@@ -226,7 +226,7 @@ impl Committer {
                 self.run().await;
             });
         }
-        result.map(|mut replies| replies.remove(0)).map_err(|failed| failed.refusal)
+        result.map(|mut replies| replies.remove(0)).map_err(|failed| failed.rejection)
     }
 
     async fn run(mut self) {
@@ -268,13 +268,13 @@ impl Committer {
                     waiter.respond(self.node.context(), Ok(reply), batch.found_bytes());
                 }
             }
-            Err(Failed { mut refusal, .. }) => {
+            Err(Failed { mut rejection, .. }) => {
                 if redis_commands::Bug::HidesUnknownCommits.is_planted() {
-                    refusal = RequestError::Overloaded;
+                    rejection = RequestError::Overloaded;
                 }
                 waiters
                     .into_iter()
-                    .for_each(|each| each.respond(self.node.context(), Err(refusal.clone()), 0));
+                    .for_each(|each| each.respond(self.node.context(), Err(rejection.clone()), 0));
             }
         }
     }

@@ -206,16 +206,16 @@ impl Service {
     }
 
     pub fn in_flight(&self) -> health::status::InFlight {
-        let (value_bytes, most_value_bytes) = self.admitter.values.in_use();
+        let (value_bytes, max_value_bytes) = self.admitter.values.in_use();
         health::status::InFlight {
             commands: self.admitter.commands.used(),
-            most_commands: Self::MAX_COMMANDS,
+            max_commands: Self::MAX_COMMANDS,
             listings: self.admitter.listings.used(),
-            most_listings: Self::MAX_LISTINGS,
+            max_listings: Self::MAX_LISTINGS,
             waiting: self.admitter.queue.waiting(),
             rejected: self.admitter.queue.rejected(),
             value_bytes,
-            most_value_bytes,
+            max_value_bytes,
             watchers: self.watch_counts().watchers,
             watch_events: self.watch_counts().events,
             dropped_watchers: self.watch_counts().dropped,

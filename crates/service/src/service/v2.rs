@@ -148,7 +148,7 @@ impl Service {
         render: impl FnOnce(Indexed<Listing>) -> T + Send + 'static,
     ) -> Result<T, Failure> {
         let permit = self.admitter.scan_permit(MAX_LISTING_BYTES).await?;
-        let max_bytes = self.context().accountant.ledger.largest_listing_bytes();
+        let max_bytes = self.context().accountant.shared_account.largest_listing_bytes();
         // On Raft, this normally fits the whole listing into one page, and so into one snapshot.
         request.max_bytes = max_bytes;
         let first = self.page_with(request.clone(), consistency, permit.clone()).await?;

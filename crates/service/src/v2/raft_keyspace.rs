@@ -108,7 +108,10 @@ impl ReplicaKeyspace {
         if consistency == Consistency::Stale && replica.has_caught_up() {
             return Ok(permit);
         }
-        self.raft.catch_up(timeout, permit).await.map_err(|refusal| name_silent(replica, refusal))
+        self.raft
+            .catch_up(timeout, permit)
+            .await
+            .map_err(|rejection| name_silent(replica, rejection))
     }
 
     /// Applies a batch of a restore, and takes its result from the output.
@@ -121,7 +124,7 @@ impl ReplicaKeyspace {
     ) -> Reply<'_, T> {
         Box::pin(async move {
             let result = self.raft.restore(run, batch, admission).await;
-            let output = result.map_err(|refusal| name_silent(self.raft.replica(), refusal))?;
+            let output = result.map_err(|rejection| name_silent(self.raft.replica(), rejection))?;
             Ok(Indexed::new(result_of(output.value)?, output.index, output.position))
         })
     }
@@ -155,10 +158,11 @@ impl Keyspace for ReplicaKeyspace {
         };
         let executed = self.raft.execute(command, admission.timeout, admission.permit);
         Box::pin(async move {
-            let (output, _) = executed.await.map_err(|refusal| name_silent(replica, refusal))?;
+            let (output, _) =
+                executed.await.map_err(|rejection| name_silent(replica, rejection))?;
             let event = to_event(output);
-            if let Err(Failure::Refused(refusal)) = &event
-                && !matches!(refusal, RequestError::IdReused | RequestError::Superseded)
+            if let Err(Failure::Refused(rejection)) = &event
+                && !matches!(rejection, RequestError::IdReused | RequestError::Superseded)
             {
                 FAILED_PROPOSALS.inc();
             }

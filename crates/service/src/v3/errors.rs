@@ -9,20 +9,20 @@ use raft::Replica;
 
 static LOGGED: LazyLock<Throttle> = LazyLock::new(Throttle::default);
 
-pub(super) fn explain(replica: &Replica, refusal: RequestError) -> Error {
-    match refusal {
+pub(super) fn explain(replica: &Replica, rejection: RequestError) -> Error {
+    match rejection {
         RequestError::Failed(_) | RequestError::Blocked(_) | RequestError::Stopped(_)
             if replica.leader().is_none() =>
         {
             Error::NoLeader
         }
-        refusal => v3_error(refusal),
+        rejection => v3_error(rejection),
     }
 }
 
 /// The etcd error for a request that Raft did not complete. An unknown outcome is a timeout.
-pub fn v3_error(refusal: RequestError) -> Error {
-    match refusal {
+pub fn v3_error(rejection: RequestError) -> Error {
+    match rejection {
         RequestError::Failed(why) => {
             if LOGGED.is_due(&why) {
                 log::warn!("a request failed, and its client is told of a timeout: {why}");
@@ -37,7 +37,7 @@ pub fn v3_error(refusal: RequestError) -> Error {
         RequestError::Full(_) => Error::NoSpace,
         RequestError::TooLarge(why) => Error::new(Code::ResourceExhausted, why),
         RequestError::IdReused | RequestError::Superseded => {
-            Error::new(Code::InvalidArgument, refusal.to_string())
+            Error::new(Code::InvalidArgument, rejection.to_string())
         }
     }
 }

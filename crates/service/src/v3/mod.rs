@@ -317,7 +317,7 @@ impl V3 {
         }
         let timeout = timeout + TIME_PER_KEY * self.status().keys.min(MAX_TIMED_KEYS) as u32;
         let executed = self.member.raft.execute(LogCommand::V3(proposal), timeout, permit).await;
-        let explain = |refusal| explain(self.replica(), refusal);
+        let explain = |rejection| explain(self.replica(), rejection);
         let (executed, permit) = executed.map_err(explain)?;
         let output = to_v3_output(executed).map_err(explain)??;
         crate::clients::amend_audit(|entry| entry.revision = Some(output.revision));
@@ -333,7 +333,7 @@ impl V3 {
         }
         let caught_up = self.member.raft.catch_up(timeout, permit).await;
         let caught_up = caught_up.inspect_err(|_| COUNTERS.failed_reads.inc());
-        let permit = caught_up.map_err(|refusal| explain(self.replica(), refusal))?;
+        let permit = caught_up.map_err(|rejection| explain(self.replica(), rejection))?;
         self.readmit_login().await.map(|()| permit)
     }
 

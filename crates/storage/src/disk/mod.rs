@@ -191,9 +191,9 @@ impl Disk {
     }
 
     /// Attaches the node's shared record of memory and disk usage, which sizes the buffers.
-    pub fn with_ledger(self, ledger: Arc<SharedAccount>) -> Disk {
-        ledger.follow(self.0.displacement().clone());
-        Disk(self.0, ledger)
+    pub fn with_shared_account(self, shared_account: Arc<SharedAccount>) -> Disk {
+        shared_account.follow(self.0.displacement().clone());
+        Disk(self.0, shared_account)
     }
 
     /// Whether the store's directory or files have left their path, so that the next start would
@@ -203,7 +203,7 @@ impl Disk {
     }
 
     /// The node's shared record of memory and disk usage.
-    pub fn ledger(&self) -> &SharedAccount {
+    pub fn shared_account(&self) -> &SharedAccount {
         &self.1
     }
 

@@ -28,7 +28,7 @@ impl Disk {
             writes.remove(packed, number);
             self.commit(writes, Durability::Later)?;
             unsynced_bytes += block.len();
-            if unsynced_bytes >= self.ledger().buffer_bytes(MAX_UNSYNCED_BYTES) {
+            if unsynced_bytes >= self.shared_account().buffer_bytes(MAX_UNSYNCED_BYTES) {
                 self.commit(Writes::default(), Durability::Now)?;
                 unsynced_bytes = 0;
             }

@@ -9,7 +9,7 @@ use crate::engine::{IndexMemory, RESERVE_BYTES};
 impl Disk {
     /// The node's memory and disk usage, updated with whether the disk is full now.
     pub fn account(&self) -> ResourceAccount {
-        ResourceAccount { is_disk_full: self.is_full(), ..self.ledger().account() }
+        ResourceAccount { is_disk_full: self.is_full(), ..self.shared_account().account() }
     }
 
     /// Whether the disk or the memory is full.

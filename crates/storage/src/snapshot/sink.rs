@@ -93,7 +93,7 @@ impl SnapshotSink {
             self.commit(writes, Durability::Later)?;
         }
         assert!(!self.has_ended || self.rest.is_empty(), "nothing is kept after the last frame");
-        let sync_bytes = self.staged.disk.ledger().buffer_bytes(SYNC_BYTES as usize) as u64;
+        let sync_bytes = self.staged.disk.shared_account().buffer_bytes(SYNC_BYTES as usize) as u64;
         let before = self.received_bytes / sync_bytes;
         self.received_bytes += chunk.len() as u64;
         let is_due = self.received_bytes / sync_bytes > before;

@@ -1,5 +1,6 @@
-//! `--force-new-cluster`: gathers the facts for [the decision](raft::bootstrap::etcd::forced_recovery),
-//! carries out the recovery, and records that a start has had the flag.
+//! `--force-new-cluster`: gathers the facts for [the
+//! decision](raft::bootstrap::etcd::forced_recovery), carries out the recovery, and records that a
+//! start has had the flag.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -146,7 +147,9 @@ async fn listed_urls(
         return Some(urls.iter().filter_map(|url| url.parse().ok()).collect());
     }
     match serde_json::from_slice(&body).ok()? {
-        PeerStatus::Running { roster, .. } => Some(vec![roster.members.get(&own)?.1.parse().ok()?]),
+        PeerStatus::Running { member_list, .. } => {
+            Some(vec![member_list.members.get(&own)?.1.parse().ok()?])
+        }
         PeerStatus::Candidate(mut other) if other.origin.data.is_some() => {
             other.origin.members.remove(&own)
         }

@@ -1,6 +1,6 @@
-//! Executes the [plans](raft::bootstrap::etcd::directory) that make a data directory ready for a replica.
-//! `prepare` alternates between reading the directory and executing the actions planned for it,
-//! such as converting etcd's data, bootstrapping a cluster or joining a running one.
+//! Executes the [plans](raft::bootstrap::etcd::directory) that make a data directory ready for a
+//! replica. `prepare` alternates between reading the directory and executing the actions planned
+//! for it, such as converting etcd's data, bootstrapping a cluster or joining a running one.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -80,9 +80,9 @@ fn look_up(plan: &Plan, context: &Arc<Context>) -> Result<Identity, String> {
 
 /// Returns the agreed initial state of the cluster, for initial members that start late. `None` on
 /// a member that was added later.
-pub fn charter(layout: &Layout) -> Option<BootstrapRecord> {
+pub fn bootstrap_record(layout: &Layout) -> Option<BootstrapRecord> {
     let record = inspection::read::<Record>(&layout.own().join(FOUNDED)).ok().flatten();
-    record?.charter
+    record?.bootstrap_record
 }
 
 /// Deletes this server's data. It is renamed first, so a partly deleted store never looks complete.
@@ -100,7 +100,7 @@ fn convert(layout: &Layout, bcrypt_cost: u32, skips_v2_keys: bool) -> Result<Can
     let converted =
         source.convert(&staged.join(STORE), bcrypt_cost, skips_v2_keys).and_then(|origin| {
             let candidate = Candidate::new(source.history.id, Nonce(rand::random()), origin);
-            let record = Record { candidate, charter: None, member_urls: Vec::new() };
+            let record = Record { candidate, bootstrap_record: None, member_urls: Vec::new() };
             write_record(&staged, &record)?;
             rename(&staged, &own).map(|()| record.candidate)
         });
@@ -150,25 +150,32 @@ fn bootstrap(
         member_urls,
         save: &|me, urls| {
             check_in_place(&opened)?;
-            bind(layout, &Record { candidate: me.clone(), charter: None, member_urls: urls.into() })
+            bind(
+                layout,
+                &Record { candidate: me.clone(), bootstrap_record: None, member_urls: urls.into() },
+            )
         },
     };
-    let (candidate, charter) = if is_alone {
+    let (candidate, bootstrap_record) = if is_alone {
         let mut candidate = prepare()?;
         candidate.origin.members.insert(candidate.id, vec![plan.member.peer_url.clone()]);
-        let charter = candidate.alone();
-        (candidate, charter)
+        let bootstrap_record = candidate.alone();
+        (candidate, bootstrap_record)
     } else {
         let outcome = bootstrapping.run(prepare)?;
         check_in_place(&opened)?;
         match outcome {
-            (candidate, Outcome::Bootstrap(charter)) => (candidate, *charter),
+            (candidate, Outcome::Bootstrap(bootstrap_record)) => (candidate, *bootstrap_record),
             (_, Outcome::Rejoin(identity)) => return identity::write(&identity, &layout.own()),
         }
     };
-    let (cluster, founders, all) = (charter.cluster, charter.founders.len(), charter.urls.len());
+    let (cluster, founders, all) =
+        (bootstrap_record.cluster, bootstrap_record.founders.len(), bootstrap_record.urls.len());
     log::info!("cluster {cluster} has been founded by {founders} of {all} members");
-    bind(layout, &Record { candidate, charter: Some(charter), member_urls: Vec::new() })
+    bind(
+        layout,
+        &Record { candidate, bootstrap_record: Some(bootstrap_record), member_urls: Vec::new() },
+    )
 }
 
 /// Fails if the data directory's path no longer leads to the directory that the start inspected.
@@ -187,7 +194,7 @@ fn check_in_place(opened: &RealDirectory) -> Result<(), String> {
 /// initial state, others may rely on its data, so etcd is first locked out of the directory.
 fn bind(layout: &Layout, record: &Record) -> Result<(), String> {
     create_private(&layout.own())?;
-    if record.charter.is_some() || record.candidate.promise != (0, 0) {
+    if record.bootstrap_record.is_some() || record.candidate.promise != (0, 0) {
         layout.guard()?;
     }
     write_record(&layout.own(), record)
@@ -199,8 +206,9 @@ fn write_record(own: &Path, record: &Record) -> Result<(), String> {
 
 /// Prepares an initial member's store for the initial cluster state that the members agreed on.
 fn seed(own: &Path, record: Record, keeps_state: bool) -> Result<(), String> {
-    let Record { candidate, charter, .. } = record;
-    let BootstrapRecord { cluster, origin, urls, founders } = charter.expect("it is chosen");
+    let Record { candidate, bootstrap_record, .. } = record;
+    let BootstrapRecord { cluster, origin, urls, founders } =
+        bootstrap_record.expect("it is chosen");
     let disk = open_store(&own.join(STORE), candidate.id)?;
     if keeps_state {
         let member = |(id, url): (&u64, &HttpUrl)| match origin.voters.contains(id) {

@@ -38,7 +38,7 @@ const STAGED: &str = "restoring";
 struct MemberData {
     id: u64,
     provenance: Provenance,
-    remains: OfflineState,
+    offline: OfflineState,
 }
 
 impl MemberData {
@@ -62,11 +62,11 @@ impl MemberData {
         let disk = Disk::open(&own.join(STORE)).map_err(|error| error.to_string())?;
         let store = Store::open(disk, Nonce(rand::random()), None).map_err(|it| it.to_string())?;
         let Some(cluster) = store.cluster() else { return Ok(None) };
-        let remains = store.into_remains()?;
+        let offline = store.into_offline_state()?;
         Ok(Some(MemberData {
             id,
-            provenance: provenance(cluster, remains.last, &remains.members),
-            remains,
+            provenance: provenance(cluster, offline.last, &offline.members),
+            offline,
         }))
     }
 }
@@ -78,9 +78,9 @@ pub fn save(member: &Member, file: &Path) -> Result<String, String> {
         let held = MemberData::current(member)?.filter(|it| !it.provenance.members.is_empty());
         let nothing =
             || format!("{} holds no data of a gryadka-etcd cluster", layout.data_dir.display());
-        let MemberData { provenance, remains, .. } = held.ok_or_else(nothing)?;
+        let MemberData { provenance, offline, .. } = held.ok_or_else(nothing)?;
         let write = || {
-            let snapshot = Snapshot::new(&remains.v3, Some(provenance))?;
+            let snapshot = Snapshot::new(&offline.v3, Some(provenance))?;
             let mut out =
                 BufWriter::with_capacity(1 << 20, os::files::Replacement::begin(file, 0o600)?);
             snapshot.write(&mut out)?;
@@ -88,7 +88,7 @@ pub fn save(member: &Member, file: &Path) -> Result<String, String> {
             commit_backup(out.into_parts().0).map(|()| snapshot.revision())
         };
         let revision = write().map_err(failed(file))?;
-        let omitted = if remains.has_other_keys { ", without the v2 keys" } else { "" };
+        let omitted = if offline.has_other_keys { ", without the v2 keys" } else { "" };
         Ok(format!("Saved revision {revision} to {}{omitted}.", file.display()))
     })
 }
@@ -177,10 +177,10 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
 }
 
 fn check_nothing_is_lost(held: &MemberData, snapshot: &Database) -> Result<(), String> {
-    let lacking = comparison::lacking(&held.remains.v3, &held.provenance, snapshot);
+    let lacking = comparison::lacking(&held.offline.v3, &held.provenance, snapshot);
     let (what, remedy) = match lacking.map_err(|error| error.to_string())? {
         Some(what) => (what, "Take a snapshot here with `snapshot save`, or"),
-        None if held.remains.has_other_keys => {
+        None if held.offline.has_other_keys => {
             ("v2 keys".into(), "Copy them with `gryadkactl backup`, and")
         }
         None => return Ok(()),
@@ -195,7 +195,7 @@ fn check_nothing_is_lost(held: &MemberData, snapshot: &Database) -> Result<(), S
 /// rounded, so that lagging members compute the same one.
 fn revisions_to_skip(held: Option<&MemberData>, snapshot: &Database) -> io::Result<i64> {
     let (step, revision) = (DEFAULT_INDEX_BUMP as i64, snapshot.live_keys(|_| Ok(()))?);
-    let ahead = held.map_or(0, |it| it.remains.v3.revision().saturating_sub(revision).max(0));
+    let ahead = held.map_or(0, |it| it.offline.v3.revision().saturating_sub(revision).max(0));
     Ok((ahead + step / 2) / step * step + step)
 }
 

@@ -55,7 +55,8 @@ pub struct Backup {
     follow: bool,
     #[structopt(flatten)]
     following: follow::Options,
-    /// The backup file or the archive's directory; - is standard output, or standard input with --verify
+    /// The backup file or the archive's directory; - is standard output, or standard input with
+    /// --verify
     #[structopt(name = "FILE", parse(from_os_str))]
     file: PathBuf,
 }
@@ -118,7 +119,8 @@ pub struct Restore {
     /// Merge only the keys that start with PREFIX, in every keyspace; may be repeated
     #[structopt(long, value_name = "PREFIX", number_of_values = 1, requires = "merge")]
     prefix: Vec<String>,
-    /// Let --merge replace overwrite keys that have a TTL or a lease now, although they may be locks
+    /// Let --merge replace overwrite keys that have a TTL or a lease now, although they may be
+    /// locks
     #[structopt(long, requires = "merge")]
     replace_expiring: bool,
     /// Write even if the keys seem not to fit the quota, the memory or the disk

@@ -46,7 +46,8 @@ pub struct Arguments {
     /// Allow a non-empty cluster, and keep or replace the keys that already exist
     #[structopt(long, value_name = "keep|replace")]
     merge: Option<Merge>,
-    /// Skip at least N revisions, even if the clock requires fewer; with 0, they continue from etcd's
+    /// Skip at least N revisions, even if the clock requires fewer; with 0, they continue from
+    /// etcd's
     #[structopt(long, value_name = "N", parse(try_from_str = gryadka::recovery::parse_index_bump))]
     bump_index: Option<u64>,
     /// Write keys from a store that requires logins into a cluster that does not

@@ -23,7 +23,8 @@ EXIT CODES:
 pub enum Command {
     /// Show each node's release and the cluster's feature level
     Status(Nodes),
-    /// Enable this release's features. If that raises the feature level, nodes cannot be rolled back
+    /// Enable this release's features. If that raises the feature level, nodes cannot be rolled
+    /// back
     Finish(Nodes),
 }
 

@@ -1,8 +1,8 @@
 //! The one rule by which variables choose a command's cluster, if no option does.
 //!
 //! The first that is set wins: `GRYADKA_CLUSTER`, `GRYADKA_ENDPOINTS`, `ETCDCTL_ENDPOINTS`. A
-//! command then exits unless the overridden variables name the same cluster, because one of them may
-//! be the one that its user meant. Only a read may ignore etcdctl's variable.
+//! command then exits unless the overridden variables name the same cluster, because one of them
+//! may be the one that its user meant. Only a read may ignore etcdctl's variable.
 
 use std::path::Path;
 use std::time::Duration;

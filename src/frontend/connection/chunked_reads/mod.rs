@@ -33,7 +33,7 @@ use tokio_util::either::Either;
 
 use super::activity::{Activity, Stage, TIMEOUT};
 use super::client_gone::{Since, has_closed};
-use super::read_scheduler::{PORTION_BYTES, Turn, wait_for_turn};
+use super::read_scheduler::{CHUNK_BYTES, Turn, wait_for_turn};
 use crate::frontend::SEND_TIMEOUT;
 
 /// How long input is drained after the last response.
@@ -184,7 +184,7 @@ impl ChunkedReader {
             let mut bytes = [0; 512];
             let mut buf = ReadBuf::new(&mut bytes);
             ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buf))?;
-            if buf.filled().is_empty() || self.held.len() > PORTION_BYTES {
+            if buf.filled().is_empty() || self.held.len() > CHUNK_BYTES {
                 return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
             }
             self.held = [&self.held, buf.filled()].concat().into();
@@ -337,7 +337,7 @@ impl AsyncWrite for ChunkedReader {
         if this.waits.get() {
             return Poll::Pending;
         }
-        let mut bytes = [0; PORTION_BYTES];
+        let mut bytes = [0; CHUNK_BYTES];
         let mut buf = ReadBuf::new(&mut bytes);
         match Pin::new(&mut this.stream).poll_read(cx, &mut buf) {
             Poll::Ready(Ok(())) if !buf.filled().is_empty() => {

@@ -5,7 +5,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::frontend::connection::read_scheduler::PORTION_LINES;
+use crate::frontend::connection::read_scheduler::CHUNK_LINES;
 
 /// A connection that has had its first turn, with nothing to take.
 async fn connected() -> (TcpStream, ChunkedReader) {
@@ -84,13 +84,13 @@ async fn a_turn_takes_a_portion_and_nothing_is_lost() {
     while taken.len() < expected.len() {
         let portion = turn(&mut portions).await;
         let lines = portion.iter().filter(|byte| **byte == b'\n').count();
-        assert!(lines <= PORTION_LINES && portion.len() < PORTION_BYTES + 8192);
+        assert!(lines <= CHUNK_LINES && portion.len() < CHUNK_BYTES + 8192);
         turns += usize::from(!portion.is_empty());
         taken.extend(portion);
         tokio::task::yield_now().await;
     }
     assert!(taken == expected);
-    assert!(turns >= 10_000 / PORTION_LINES, "{turns}");
+    assert!(turns >= 10_000 / CHUNK_LINES, "{turns}");
     drop(sending.await.unwrap());
     let end = portions.read(&mut [0; 10]).await.unwrap();
     assert_eq!(end, 0);
@@ -101,9 +101,9 @@ async fn who_sends_a_body_piece_by_piece_waits_for_turns_too() {
     let (mut client, mut portions) = connected().await;
     portions.activity().enter(Stage::ReadingBody { bytes: None });
     let mut taken = 0;
-    for until in [PORTION_BYTES / 2, PORTION_BYTES] {
+    for until in [CHUNK_BYTES / 2, CHUNK_BYTES] {
         assert!(!portions.waits.get());
-        client.write_all(&[b'x'; PORTION_BYTES / 2]).await.unwrap();
+        client.write_all(&[b'x'; CHUNK_BYTES / 2]).await.unwrap();
         while taken < until {
             portions.tcp().readable().await.unwrap();
             taken += turn(&mut portions).await.len();

@@ -50,7 +50,7 @@ pub async fn keys(request: HttpRequest, payload: web::Payload, state: State) -> 
     let response =
         sending::write(state.context(), response.unwrap_or_else(|error| answerer.error(&error)))
             .await;
-    let mut response = response.unwrap_or_else(|refusal| answerer.error(&refusal.into()));
+    let mut response = response.unwrap_or_else(|rejection| answerer.error(&rejection.into()));
     indices::complete_term(&mut response, state.protocol);
     response
 }

@@ -63,14 +63,14 @@ impl From<Failure> for EtcdError {
     fn from(failure: Failure) -> Self {
         match failure {
             Failure::Rejected(error) => EtcdError::Rejected(error),
-            Failure::Refused(refusal) => refusal.into(),
+            Failure::Refused(rejection) => rejection.into(),
         }
     }
 }
 
 impl From<RequestError> for EtcdError {
-    fn from(refusal: RequestError) -> Self {
-        EtcdError::Api(refusal.into())
+    fn from(rejection: RequestError) -> Self {
+        EtcdError::Api(rejection.into())
     }
 }
 

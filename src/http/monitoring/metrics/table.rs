@@ -47,12 +47,12 @@ pub fn add_health(out: &mut Samples, status: &NodeStatus) {
 #[rustfmt::skip]
 pub fn add_requests(out: &mut Samples, status: &NodeStatus) {
     out.gauge("gryadka_commands_under_way", &[], status.in_flight.commands, "Commands in flight.");
-    out.gauge("gryadka_commands_limit", &[], status.in_flight.most_commands, "Maximum number of commands in flight; more wait.");
+    out.gauge("gryadka_commands_limit", &[], status.in_flight.max_commands, "Maximum number of commands in flight; more wait.");
     out.gauge("gryadka_admission_waiting", &[], status.in_flight.waiting, "Commands and listings waiting to be admitted.");
     out.counter("gryadka_admission_rejected_total", &[], status.in_flight.rejected, "Commands and listings that could not be admitted in time.");
     out.gauge("gryadka_listings_under_way", &[], status.in_flight.listings, "Directory listings in flight.");
     out.gauge("gryadka_value_bytes_under_way", &[], status.in_flight.value_bytes, "Value bytes in flight.");
-    out.gauge("gryadka_value_bytes_limit", &[], status.in_flight.most_value_bytes, "Current limit on value bytes in flight; more wait.");
+    out.gauge("gryadka_value_bytes_limit", &[], status.in_flight.max_value_bytes, "Current limit on value bytes in flight; more wait.");
     out.gauge("gryadka_watchers", &[], status.in_flight.watchers, "Open watches.");
     out.counter("gryadka_watch_events_total", &[], status.in_flight.watch_events, "Events queued for watchers.");
     out.counter("gryadka_watchers_dropped_total", &[], status.in_flight.dropped_watchers, "Watches ended because the client fell too far behind.");
@@ -101,7 +101,7 @@ pub fn add_account(out: &mut Samples, account: &ResourceAccount) {
 
 #[rustfmt::skip]
 pub fn add_store(out: &mut Samples, status: &NodeStatus) {
-    out.gauge("gryadka_repair_under_way", &[], status.repair.is_under_way, "1 while this replica, or any acceptor, is being repaired or waits for that.");
+    out.gauge("gryadka_repair_under_way", &[], status.repair.is_in_progress, "1 while this replica, or any acceptor, is being repaired or waits for that.");
     out.gauge("gryadka_repair_waiting", &[], status.repair.waits_for.is_some(), "1 while a repair cannot go on.");
     out.gauge("gryadka_repair_fetched_keys", &[], status.repair.fetched_keys, "Keys on the acceptor that is being repaired.");
     out.gauge("gryadka_repair_total_keys", &[], status.repair.total_keys, "Keys on the fullest acceptor, during a repair.");

@@ -60,7 +60,7 @@ fn ends(world: &mut World) {
     for _ in 0..STARTS {
         ends_once(world);
     }
-    let why = world.refusal(AWAY);
+    let why = world.rejection(AWAY);
     assert!(!why.is_empty());
 }
 

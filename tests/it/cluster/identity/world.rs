@@ -236,12 +236,12 @@ impl World {
     pub fn refusals(&self, count: usize) -> Vec<String> {
         std::thread::scope(|scope| {
             let each: Vec<_> =
-                (0..count).map(|index| scope.spawn(move || self.refusal(index))).collect();
-            each.into_iter().map(|refusal| refusal.join().unwrap()).collect()
+                (0..count).map(|index| scope.spawn(move || self.rejection(index))).collect();
+            each.into_iter().map(|rejection| rejection.join().unwrap()).collect()
         })
     }
 
-    pub fn refusal(&self, index: usize) -> String {
+    pub fn rejection(&self, index: usize) -> String {
         let mut answer = None;
         wait_until("the node answers", || {
             let url = format!("{}/k", self.cluster.url(index));

@@ -188,5 +188,5 @@ fn a_sole_member_does_not_begin_again_without_its_store() {
     wait_until("it has its repair record", || site.path("1/member/gryadka/repair.json").exists());
     drop(first);
     site.shell("rm -r 1/member/gryadka/store/*").unwrap();
-    assert!(site.refusal(GRYADKA, 1).contains("store is gone"));
+    assert!(site.rejection(GRYADKA, 1).contains("store is gone"));
 }

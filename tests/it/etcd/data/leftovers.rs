@@ -6,7 +6,7 @@ use crate::support::site::Site;
 const CONFLICT: &str = "each may hold writes that the other lacks";
 
 fn assert_guarded(site: &Site, number: u8) {
-    assert!(site.refusal(ETCD, number).contains("is a directory"));
+    assert!(site.rejection(ETCD, number).contains("is a directory"));
     let database = format!("{number}/member/snap/db");
     for tool in [
         format!("cp {database} copy.db"),

@@ -87,7 +87,7 @@ impl Site {
         let files = self.files(&format!("{number}/member/snap"));
         let report = self.offline(number, "--check", "", 1);
         assert!(report.lines().any(|it| it.starts_with("problem") && it.contains(why)), "{report}");
-        assert!(self.refusal(GRYADKA, number).contains(why), "{why}");
+        assert!(self.rejection(GRYADKA, number).contains(why), "{why}");
         assert_eq!(self.files(&format!("{number}/member/snap")), files);
     }
 
@@ -122,7 +122,7 @@ impl Site {
     }
 
     /// The log of a server that fails to start.
-    pub fn refusal(&self, server: &str, number: u8) -> String {
+    pub fn rejection(&self, server: &str, number: u8) -> String {
         let mut process = self.start_as(server, number, "");
         assert!(!wait_for_end(&mut process).success(), "{}", process.log());
         eprintln!("{}", process.log());

@@ -80,8 +80,8 @@ fn writes_after_the_snapshot_are_dropped_only_on_request() {
         site.ctl(1, "snapshot save back.db");
         site.ctl(1, write);
         server.kill();
-        let refusal = site.offline(1, "snapshot restore back.db", flags, 1);
-        assert!(refusal.contains(lacks), "{refusal}");
+        let rejection = site.offline(1, "snapshot restore back.db", flags, 1);
+        assert!(rejection.contains(lacks), "{rejection}");
     }
     site.stop(&mut site.serve(GRYADKA, 1, flags));
     site.shell("head -c -1 back.db >short.db").unwrap();
@@ -99,6 +99,6 @@ fn a_snapshot_of_etcd_for_an_empty_directory_is_left_to_etcdutl() {
     site.ctl(1, "snapshot save before.db");
     etcd.kill();
     site.shell("mv 1/member away").unwrap();
-    let refusal = site.offline(1, "snapshot restore before.db", "", 1);
-    assert!(refusal.contains("use `etcdutl snapshot restore`"), "{refusal}");
+    let rejection = site.offline(1, "snapshot restore before.db", "", 1);
+    assert!(rejection.contains("use `etcdutl snapshot restore`"), "{rejection}");
 }

@@ -208,7 +208,7 @@ fn replica_on_disk(cluster: &Cluster, index: usize) -> String {
         log.generations.known.iter().map(|(id, known)| (id, known.count < 1 << 20)).collect();
     format!(
         "{:?} {:?} {:?} {:?} {:?} {known:?} {members:?} {state_number} {states:?}",
-        log.nonce, log.belonging, log.vote, log.purged, log.last
+        log.nonce, log.cluster_record, log.vote, log.purged, log.last
     )
 }
 

@@ -155,8 +155,9 @@ fn report_an_unknown_outcome(page: &Browser, node: &Node) {
 fn explain_a_refused_address(page: &Browser, node: &Node) {
     let url = format!("http://{}:18200/v3/kv/txn", node.host);
     let empty = Some(("application/json", "{}".as_bytes()));
-    let refusal = request_with("POST", &url, &[("origin", "http://node.example")], empty).unwrap();
-    let (status, body) = (refusal.status, json!(refusal.text()));
+    let rejection =
+        request_with("POST", &url, &[("origin", "http://node.example")], empty).unwrap();
+    let (status, body) = (rejection.status, json!(rejection.text()));
     visit(page, "keys?prefix=/refused");
     click(page, "#create");
     page.fill("#value", "mine");

@@ -175,9 +175,9 @@ impl World {
         self.trace(format_args!("* {} starts", name(node)));
         EmbeddedStore::plant_trust_in_directories(self.flaw == Some(Flaw::AcceptorTrustsDirectory));
         let api = Api::new();
-        let ledger = api.context().accountant.ledger.clone();
+        let shared_account = api.context().accountant.shared_account.clone();
         let Some(mut store) =
-            self.volumes[node].open(name(node), self.random.random(), ledger, self.flaw)
+            self.volumes[node].open(name(node), self.random.random(), shared_account, self.flaw)
         else {
             return;
         };

@@ -45,25 +45,25 @@ impl World {
     pub(super) fn on_reach_asked(
         &mut self,
         node: usize,
-        asker: usize,
+        requester: usize,
         round: u64,
         request: ReachRequest,
     ) {
         match self.processes[node].as_ref().and_then(|it| it.proposer.cluster()) {
-            Some(_) => self.survey(node, Purpose::Reach { asker, round, request }),
-            None => self.respond_to_reach(node, asker, round, None),
+            Some(_) => self.survey(node, Purpose::Reach { requester, round, request }),
+            None => self.respond_to_reach(node, requester, round, None),
         }
     }
 
     pub(super) fn respond_to_reach(
         &mut self,
         node: usize,
-        asker: usize,
+        requester: usize,
         round: u64,
         response: Option<bool>,
     ) {
-        if let Some(after) = self.transit(asker, node, Leg::Reply) {
-            self.plan(asker, after, Happening::ReachResponded { from: node, round, response });
+        if let Some(after) = self.transit(requester, node, Leg::Reply) {
+            self.plan(requester, after, Happening::ReachResponded { from: node, round, response });
         }
     }
 

@@ -85,10 +85,12 @@ fn replay() {
 
 #[test]
 fn finds_a_revived_key_and_a_repeated_token() {
-    for (bug, signs) in [
+    for (bug, evidence) in [
         (Bug::RevivesCollectedKeys, &["a write is lost"][..]),
         (Bug::TrustsOldWitness, &["used again", "a write is lost"]),
     ] {
-        seeds::assert_shows(bug, SEEDS, signs, |seed| (1_u64, run(seed, Some(Flaw::Planted(bug)))));
+        seeds::assert_shows(bug, SEEDS, evidence, |seed| {
+            (1_u64, run(seed, Some(Flaw::Planted(bug))))
+        });
     }
 }

@@ -46,7 +46,7 @@ struct Survey {
 
 pub enum Purpose {
     Repair,
-    Reach { asker: usize, round: u64, request: ReachRequest },
+    Reach { requester: usize, round: u64, request: ReachRequest },
 }
 
 pub struct Tasks {
@@ -165,9 +165,9 @@ impl World {
                 }
                 self.repair(node, &configuration, statuses);
             }
-            Purpose::Reach { asker, round, request } => {
+            Purpose::Reach { requester, round, request } => {
                 let response = request.response(&configuration, &statuses, self.planted);
-                self.respond_to_reach(node, asker, round, response);
+                self.respond_to_reach(node, requester, round, response);
             }
         }
     }

@@ -113,8 +113,8 @@ fn replay() {
 
 #[test]
 fn finds_a_stale_read() {
-    let (bug, signs) = (Bug::TrustsTornStore, &["a write is lost"]);
-    seeds::assert_shows(bug, SEEDS, signs, |seed| (1_u64, run(seed, Some(Flaw::Planted(bug)))));
+    let (bug, evidence) = (Bug::TrustsTornStore, &["a write is lost"]);
+    seeds::assert_shows(bug, SEEDS, evidence, |seed| (1_u64, run(seed, Some(Flaw::Planted(bug)))));
 }
 
 #[test]

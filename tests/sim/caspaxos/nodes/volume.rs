@@ -78,12 +78,12 @@ impl Volume {
         &self,
         acceptor: AcceptorId,
         drawn: u64,
-        ledger: Arc<SharedAccount>,
+        shared_account: Arc<SharedAccount>,
         flaw: Option<Flaw>,
     ) -> Option<Store> {
         let identity = AcceptorIdentity { cluster: "sim".into(), acceptor: acceptor.clone() };
         let bytes = if self.has_large_segments { LARGE_SEGMENT_BYTES } else { SEGMENT_BYTES };
-        let disk = Disk::simulated(&self.files, bytes).with_ledger(ledger);
+        let disk = Disk::simulated(&self.files, bytes).with_shared_account(shared_account);
         let mut store = EmbeddedStore::new(disk, Path::new("simulated"), identity, drawn).ok()?;
         if let Some(Flaw::Planted(bug @ Bug::TrustsTornStore)) = flaw {
             store.plant(bug);

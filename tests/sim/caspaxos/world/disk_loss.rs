@@ -85,9 +85,9 @@ impl World {
         let duplicates = std::mem::take(&mut self.disk_loss.duplicates);
         for (_, call) in duplicates.into_iter().filter(|(to, _)| *to == acceptor) {
             self.statistics.late_admissions += 1;
-            let (asker, after) = (self.operator_index(), self.random.random_range(0..5_000));
+            let (requester, after) = (self.operator_index(), self.random.random_range(0..5_000));
             let token = Token { key: Key::configuration(), round: 0 };
-            self.plan(after, Happening::Request { asker, life: 0, acceptor, token, call });
+            self.plan(after, Happening::Request { requester, life: 0, acceptor, token, call });
         }
     }
 

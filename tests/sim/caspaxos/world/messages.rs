@@ -13,7 +13,7 @@ impl World {
     /// its way after a while.
     pub(super) fn send(
         &mut self,
-        (asker, life): (usize, u64),
+        (requester, life): (usize, u64),
         wait: u64,
         to: AcceptorId,
         token: Token,
@@ -30,12 +30,12 @@ impl World {
             fence.configuration = Some(self.parameters.configuration.clone());
         }
         let acceptor = self.names.iter().position(|name| *name == to).expect("it is listed");
-        let fate = self.network.request(&mut self.random, asker, acceptor);
+        let fate = self.network.request(&mut self.random, requester, acceptor);
         self.deliver(fate, Some(call), |world, after, call| {
             let token = token.clone();
             let happening = match call {
-                Some(call) => Happening::Request { asker, life, acceptor, token, call },
-                None => Happening::Reply { asker, life, acceptor, token, reply: None },
+                Some(call) => Happening::Request { requester, life, acceptor, token, call },
+                None => Happening::Reply { requester, life, acceptor, token, reply: None },
             };
             world.plan(wait + after, happening);
         });
@@ -43,7 +43,7 @@ impl World {
 
     pub(super) fn on_request(
         &mut self,
-        asker: usize,
+        requester: usize,
         life: u64,
         acceptor: usize,
         token: Token,
@@ -52,10 +52,10 @@ impl World {
         if self.acceptors[acceptor].is_down() {
             return Ok(());
         }
-        self.note(|_| format!("a{} serves p{asker}: {call:?}", acceptor + 1));
+        self.note(|_| format!("a{} serves p{requester}: {call:?}", acceptor + 1));
         self.watch_admission(acceptor, &call);
-        self.tell_neighbour(asker, acceptor, &call)?;
-        if self.acceptors[acceptor].take(PendingCall { asker, life, token, call }) {
+        self.tell_neighbour(requester, acceptor, &call)?;
+        if self.acceptors[acceptor].take(PendingCall { requester, life, token, call }) {
             self.plan_group(acceptor);
         }
         match self.crashes_now() {
@@ -65,9 +65,14 @@ impl World {
     }
 
     /// The proposer beside an acceptor hears which ballots others ask it for.
-    fn tell_neighbour(&mut self, asker: usize, acceptor: usize, call: &Call) -> Result<(), String> {
+    fn tell_neighbour(
+        &mut self,
+        requester: usize,
+        acceptor: usize,
+        call: &Call,
+    ) -> Result<(), String> {
         let neighbour = acceptor % self.proposers.len();
-        let claims = call.request.promise().filter(|_| neighbour != asker);
+        let claims = call.request.promise().filter(|_| neighbour != requester);
         let Some((key, by)) = claims.filter(|_| self.parameters.has_neighbours) else {
             return Ok(());
         };
@@ -105,7 +110,7 @@ impl World {
         if begins_group {
             self.plan_group(acceptor);
         }
-        for (PendingCall { asker, life, token, call }, reply) in answers {
+        for (PendingCall { requester, life, token, call }, reply) in answers {
             // A planted bug must show in the history itself.
             if self.flaw == Flaw::Nothing
                 && matches!(reply, Reply::Prepared { .. } | Reply::Accepted)
@@ -115,11 +120,11 @@ impl World {
             self.statistics.fenced += u64::from(matches!(reply, Reply::Fenced(_)));
             self.statistics.registers_removed +=
                 u64::from(reply == Reply::Removed { is_gone: true });
-            self.note(|_| format!("a{} answers p{asker}: {reply:?}", acceptor + 1));
-            let fate = self.network.reply(&mut self.random, asker, acceptor);
+            self.note(|_| format!("a{} answers p{requester}: {reply:?}", acceptor + 1));
+            let fate = self.network.reply(&mut self.random, requester, acceptor);
             let plan = |world: &mut World, after, reply| {
                 let token = token.clone();
-                world.plan(after, Happening::Reply { asker, life, acceptor, token, reply });
+                world.plan(after, Happening::Reply { requester, life, acceptor, token, reply });
             };
             self.deliver(fate, Some(reply), plan);
         }

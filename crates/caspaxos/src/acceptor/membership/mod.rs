@@ -57,7 +57,7 @@ impl Membership {
     }
 
     /// Makes the acceptor the only member of a new cluster, and returns its configuration.
-    pub(super) fn found_anew(
+    pub(super) fn bootstrap_again(
         &mut self,
         cluster: ClusterId,
         own: &AcceptorId,

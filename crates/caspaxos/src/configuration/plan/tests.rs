@@ -133,28 +133,28 @@ fn an_operation_goes_on_or_back_from_every_configuration_on_its_way() {
 
 #[test]
 fn what_is_unsafe_or_makes_no_sense_is_refused() {
-    let refusal = |configuration: &Configuration, operation| {
+    let rejection = |configuration: &Configuration, operation| {
         next(&lists(configuration), &operation).unwrap_err()
     };
-    assert_eq!(refusal(&settled(7), Operation::Grow(id(8))), PlanError::TooMany);
-    assert_eq!(refusal(&settled(1), Operation::Shrink(id(1))), PlanError::Last(id(1)));
+    assert_eq!(rejection(&settled(7), Operation::Grow(id(8))), PlanError::TooMany);
+    assert_eq!(rejection(&settled(1), Operation::Shrink(id(1))), PlanError::Last(id(1)));
     let replace = |old, new| Operation::Replace { old: id(old), new: id(new) };
-    assert_eq!(refusal(&settled(3), replace(1, 1)), PlanError::ByItself(id(1)));
+    assert_eq!(rejection(&settled(3), replace(1, 1)), PlanError::ByItself(id(1)));
     let none = PlanError::NoMember { old: id(8), new: id(9) };
-    assert_eq!(refusal(&settled(3), replace(8, 9)), none);
-    let under_way = &way(settled(3), &Operation::Grow(id(4)))[1];
+    assert_eq!(rejection(&settled(3), replace(8, 9)), none);
+    let in_flight = &way(settled(3), &Operation::Grow(id(4)))[1];
     for operation in
         [Operation::Grow(id(5)), Operation::Shrink(id(1)), replace(1, 5), replace(4, 5)]
     {
-        assert_eq!(refusal(under_way, operation), PlanError::UnderWay(id(4)));
+        assert_eq!(rejection(in_flight, operation), PlanError::UnderWay(id(4)));
     }
     let ids: Vec<AcceptorId> = (1..=3).map(id).collect();
     let uneven = Configuration::uniform(Epoch(1), &ids, 1, 3);
-    let refused = refusal(&uneven, Operation::Grow(id(4)));
+    let refused = rejection(&uneven, Operation::Grow(id(4)));
     assert!(matches!(refused, PlanError::NoMajority { phase: "prepare", size: 1, .. }));
     let mut apart = settled(3);
     apart.accept.acceptors[0] = id(4);
-    let refused = refusal(&apart, Operation::Grow(id(5)));
+    let refused = rejection(&apart, Operation::Grow(id(5)));
     assert!(matches!(refused, PlanError::UnknownShape { .. }), "{refused}");
     for operation in [Operation::Grow(id(1)), Operation::Shrink(id(9)), replace(9, 1)] {
         assert_eq!(next(&lists(&settled(3)), &operation), Ok(Next::Done), "{operation:?}");

@@ -63,7 +63,7 @@ impl Confirmation {
     const RETRIES_BEFORE_LEAVING_OUT: u32 = 4;
     /// After this many retries, the task gives up on an acceptor that is still unconfirmed. The
     /// next call to that acceptor starts it again.
-    const MOST_RETRIES: u32 = 12;
+    const MAX_RETRIES: u32 = 12;
 
     /// Starts asking the other acceptors to record `claim`, the store version that `acceptor` has
     /// reported. Unless `is_confirmed` says that it serves already, it is then allowed to serve.
@@ -184,7 +184,7 @@ impl Confirmation {
         self.retries += 1;
         self.lost.clear();
         // Give up if the acceptor stays unconfirmed, or if another's record shows it to be stale.
-        let is_vain = !self.is_confirmed && self.retries > Self::MOST_RETRIES;
+        let is_vain = !self.is_confirmed && self.retries > Self::MAX_RETRIES;
         let is_done = self.refuted.is_some() && self.retries >= Self::RETRIES_BEFORE_LEAVING_OUT;
         let is_over = is_vain || is_done || self.is_over(&context.configuration);
         if !is_over {

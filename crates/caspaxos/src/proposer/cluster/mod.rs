@@ -132,7 +132,8 @@ impl Proposer {
                 works.into_iter().for_each(|(_, work)| work.waiting.give_up_tried(context));
             }
             if since.is_some() {
-                // Count the new watermarks (`proposer/garbage_collection/mod.rs`), but not the jump in age between epochs.
+                // Count the new watermarks (`proposer/garbage_collection/mod.rs`), but not the jump
+                // in age between epochs.
                 let count = (fence.age.0 - context.age.0).min(fence.age.0 % (1 << 32));
                 let works = self.works.iter_mut().filter(|(key, _)| !key.is_reserved());
                 works.for_each(|(_, work)| work.waiting.note_watermarks(count));
@@ -315,12 +316,12 @@ impl Proposer {
 
     /// Starts announcing an acceptor's store version to the others, and confirming it if necessary.
     fn make_sure_of(&mut self, acceptor: &AcceptorId, claim: StoreClaim, is_confirmed: bool) {
-        let is_under_way = self.confirmations.get(acceptor).is_some_and(|known| {
+        let is_in_progress = self.confirmations.get(acceptor).is_some_and(|known| {
             // Start over if a confirmed acceptor is unconfirmed again, as after a missed step.
             known.claim.store_version() == claim.store_version()
                 && (is_confirmed || !known.is_confirmed)
         });
-        if self.context.configuration.has(acceptor) && !is_under_way {
+        if self.context.configuration.has(acceptor) && !is_in_progress {
             let id = acceptor.clone();
             let confirmation = Confirmation::start(id, claim, is_confirmed, &mut self.context);
             self.confirmations.insert(acceptor.clone(), confirmation);

@@ -9,7 +9,8 @@
 //! counter to the acceptors then, and whenever it advances their stores' generations after a write.
 //!
 //! The counter travels in `Fence::floor`, with an age (garbage collection number) of zero. That
-//! rejects no proposer and frees no tombstone: only a new age does ([watermarks](crate::proposer::garbage_collection)).
+//! rejects no proposer and frees no tombstone: only a new age does
+//! ([watermarks](crate::proposer::garbage_collection)).
 
 use crate::proposer::Proposer;
 use crate::proposer::context::Context;

@@ -1,4 +1,5 @@
-//! The queue of commands on one key (`CommandQueue`), and how a round applies them (`CommandQueue::apply`).
+//! The queue of commands on one key (`CommandQueue`), and how a round applies them
+//! (`CommandQueue::apply`).
 //!
 //! An *attempt* is a command's change in an accept that was sent. If that round fails, the next one
 //! looks the attempt up in the value's `Lineage`, so that no command is applied twice.
@@ -55,7 +56,7 @@ struct Attempt {
 /// A command that waits for its answer.
 #[derive(Clone, Debug)]
 pub struct Pending {
-    asker: Requester,
+    requester: Requester,
     submission: Submission,
     intent: Intent,
     /// The ID of the restore from a backup that the command is part of, if any.
@@ -67,7 +68,8 @@ pub struct Pending {
     attempts: SmallVec<[Attempt; 1]>,
     /// Whether a value's request table had this request, so an earlier try may have taken effect.
     is_remembered: bool,
-    /// How often garbage collection has raised its watermark (`proposer/garbage_collection/mod.rs`) since the first try.
+    /// How often garbage collection has raised its watermark (`proposer/garbage_collection/mod.rs`)
+    /// since the first try.
     watermarks: u64,
     /// Whether the command was answered during a round. It keeps its position until the round ends.
     is_answered: bool,
@@ -78,9 +80,9 @@ impl Pending {
     const MAX_ATTEMPTS: usize = 64;
 
     /// A command that was not tried yet.
-    pub fn new(asker: Requester, submission: Submission, deadline: Instant) -> Self {
+    pub fn new(requester: Requester, submission: Submission, deadline: Instant) -> Self {
         Pending {
-            asker,
+            requester,
             submission,
             intent: Intent::Plain,
             run: None,
@@ -103,7 +105,7 @@ impl Pending {
 
     /// Its deadline, if it is a client's command.
     pub(crate) fn client_deadline(&self) -> Option<Instant> {
-        matches!(self.asker, Requester::Client(_)).then_some(self.deadline)
+        matches!(self.requester, Requester::Client(_)).then_some(self.deadline)
     }
 
     /// The size of the command's values and request ID.
@@ -113,7 +115,7 @@ impl Pending {
 
     /// Whether the command is a client's write or an expiry, which an unfinished restore blocks.
     fn writes_a_key(&self) -> bool {
-        match self.asker {
+        match self.requester {
             Requester::Client(_) => !self.submission.is_read(),
             Requester::Observer(_) | Requester::Nobody => matches!(self.intent, Intent::Expire(_)),
             Requester::Reconfiguration => false,
@@ -129,7 +131,9 @@ impl Pending {
 
     /// Whether this is a client's command that was never tried and would add data to `current`.
     fn needs_space(&self, current: &Version) -> bool {
-        matches!(self.asker, Requester::Client(_)) && self.is_untried() && self.adds_data(current)
+        matches!(self.requester, Requester::Client(_))
+            && self.is_untried()
+            && self.adds_data(current)
     }
 
     fn adds_data(&self, current: &Version) -> bool {
@@ -186,7 +190,7 @@ impl Pending {
     }
 
     fn answer(&self, result: Result<Outcome, Failure>, context: &mut Context) {
-        match self.asker {
+        match self.requester {
             Requester::Client(id) => {
                 if let (Ok(_), Some(leases)) = (&result, &self.leases) {
                     context.answered_leases.push((id, **leases));
@@ -268,7 +272,7 @@ impl CommandQueue {
     /// a client, has not been tried, and has no request ID to store.
     pub(crate) fn may_need_no_write(&self) -> bool {
         self.0.iter().all(|pending| {
-            matches!(pending.asker, Requester::Client(_))
+            matches!(pending.requester, Requester::Client(_))
                 && pending.is_untried()
                 && pending.submission.id_to_remember().is_none()
         })
@@ -292,7 +296,7 @@ impl CommandQueue {
     /// Whether a command refreshes a TTL, or comes from the proposer itself, as an expiry does.
     pub(crate) fn has_urgent(&self) -> bool {
         self.0.iter().any(|pending| {
-            !matches!(pending.asker, Requester::Client(_)) || pending.lifetime().is_refresh()
+            !matches!(pending.requester, Requester::Client(_)) || pending.lifetime().is_refresh()
         })
     }
 
@@ -305,7 +309,7 @@ impl CommandQueue {
     /// Extends the commands' deadlines to at least `until`, except for a reconfiguration's.
     pub(crate) fn postpone_deadlines(&mut self, until: Instant) {
         let commands =
-            self.0.iter_mut().filter(|it| !matches!(it.asker, Requester::Reconfiguration));
+            self.0.iter_mut().filter(|it| !matches!(it.requester, Requester::Reconfiguration));
         commands.for_each(|pending| pending.deadline = pending.deadline.max(until));
     }
 
@@ -322,7 +326,7 @@ impl CommandQueue {
     /// Fails a client's command as if its deadline had passed.
     pub(crate) fn withdraw(&mut self, id: CommandId, context: &mut Context) {
         let is_meant =
-            |pending: &Pending| matches!(pending.asker, Requester::Client(own) if own == id);
+            |pending: &Pending| matches!(pending.requester, Requester::Client(own) if own == id);
         if is_planted!(context.planted, WithdrawalHidesAttempts) {
             self.0.iter_mut().filter(|it| is_meant(it)).for_each(|it| it.attempts.clear());
         }
@@ -339,7 +343,8 @@ impl CommandQueue {
     /// Deletes and refreshes keep trying until their deadline, since space may be freed by then.
     ///
     /// A change function is judged here by its effect on an absent key, for which a full acceptor
-    /// would reject the prepare. [`CommandQueue::apply`] judges it again by the value that is found.
+    /// would reject the prepare. [`CommandQueue::apply`] judges it again by the value that is
+    /// found.
     pub(crate) fn refuse_changes(&mut self, context: &mut Context) {
         self.fail(|pending| pending.needs_space(&Version::default()), context);
     }

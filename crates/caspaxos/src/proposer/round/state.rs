@@ -71,7 +71,8 @@ pub struct Work {
     /// How many rounds have timed out without a conflict since the last success. It lengthens the
     /// round timeout.
     pub timeouts: u32,
-    /// When the deadlines were first [extended](super::timeout_extension) since the last successful round.
+    /// When the deadlines were first [extended](super::timeout_extension) since the last successful
+    /// round.
     pub prolonged_since: Option<Instant>,
 }
 

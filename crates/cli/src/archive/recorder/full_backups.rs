@@ -1,6 +1,6 @@
 //! Takes an archive's full backups: at the start of a timeline, at regular intervals, after a
-//! change of users, and in place of a backlog of changes that does not fit on the disk. A *timeline*
-//! is one unbroken history in the archive. It is *restorable* once it has a full backup.
+//! change of users, and in place of a backlog of changes that does not fit on the disk. A
+//! *timeline* is one unbroken history in the archive. It is *restorable* once it has a full backup.
 
 use std::convert::Infallible;
 use std::fs::{self, File};
@@ -110,7 +110,8 @@ impl Follower<'_> {
         warn(format!("saved {}", self.directory.path(name).display()));
     }
 
-    /// Starts a new timeline if a full backup fits where the changes do not. Returns whether it did.
+    /// Starts a new timeline if a full backup fits where the changes do not. Returns whether it
+    /// did.
     pub(super) async fn skip_backlog(
         &self,
         recording: &Recording<'_>,

@@ -305,7 +305,7 @@ pub(crate) fn check_quorum(
 }
 
 pub(crate) fn check_shards(path: &str, shards: NonZeroU32) -> Result<(), Problem> {
-    let most = ProposerActor::MOST_SHARDS;
+    let most = ProposerActor::MAX_SHARDS;
     match shards.get() <= most {
         true => Ok(()),
         false => {

@@ -92,8 +92,8 @@ fn groups() -> Vec<Workload> {
     ]
 }
 
-/// Keeps `depth` calls in flight on each connection. With `arrivals` per second, it is an open loop,
-/// and `depth` is only a limit.
+/// Keeps `depth` calls in flight on each connection. With `arrivals` per second, it is an open
+/// loop, and `depth` is only a limit.
 fn grpc(
     name: &str,
     method: Grpc,

@@ -270,15 +270,15 @@ impl ConnectionMatrix {
         self.nodes.iter().position(|node| node.peer.as_deref() == Some(url))
     }
 
-    /// Decides how to treat a message between two nodes, which are given by index. `dice` holds two
-    /// random numbers in `[0, 1)`: one for the drop and one for the jitter.
-    pub(crate) fn delivery(&self, from: usize, to: usize, dice: [f64; 2]) -> Delivery {
-        if dice[0] < self.drop.get(from, to).get() {
+    /// Decides how to treat a message between two nodes, which are given by index. `random_source`
+    /// holds two random numbers in `[0, 1)`: one for the drop and one for the jitter.
+    pub(crate) fn delivery(&self, from: usize, to: usize, random_source: [f64; 2]) -> Delivery {
+        if random_source[0] < self.drop.get(from, to).get() {
             return Delivery::Drop;
         }
         match self.delay.get(from, to) {
             Delay::NONE => Delivery::Deliver,
-            delay => Delivery::Delay(delay.drawn(dice[1])),
+            delay => Delivery::Delay(delay.drawn(random_source[1])),
         }
     }
 

@@ -61,14 +61,14 @@ fn verdicts_follow_the_dice() {
     let mut matrix = ConnectionMatrix::healthy(1, nodes(2)).unwrap();
     matrix.drop.set(0, 1, "0.6".parse().unwrap());
     matrix.delay.set(1, 0, "20~5".parse().unwrap());
-    for (from, to, dice, expected) in [
+    for (from, to, random_source, expected) in [
         (0, 1, [0.599, 0.0], Delivery::Drop),
         (0, 1, [0.6, 0.0], Delivery::Deliver),
         (1, 0, [0.0, 0.0], Delivery::Delay(Duration::from_millis(15))),
         (1, 0, [0.0, 0.5], Delivery::Delay(Duration::from_millis(20))),
         (0, 0, [0.0, 0.5], Delivery::Deliver),
     ] {
-        assert_eq!(matrix.delivery(from, to, dice), expected);
+        assert_eq!(matrix.delivery(from, to, random_source), expected);
     }
     matrix.drop.set(0, 1, Probability::ALWAYS);
     assert_eq!(matrix.delivery(0, 1, [0.999_999, 0.0]), Delivery::Drop);

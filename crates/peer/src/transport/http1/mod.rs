@@ -83,7 +83,8 @@ impl Channel {
         self.driver.is_some()
     }
 
-    /// Sends a request and reads its response, whose body is limited to `max_bytes`. Has no timeout.
+    /// Sends a request and reads its response, whose body is limited to `max_bytes`. Has no
+    /// timeout.
     pub async fn exchange(&mut self, request: Request, max_bytes: usize) -> io::Result<Response> {
         let mut response = std::pin::pin!(async {
             let request = request.head.body(Full::new(request.body))?;

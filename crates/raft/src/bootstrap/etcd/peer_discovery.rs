@@ -53,7 +53,7 @@ pub struct PeerDiscovery {
     pub initial: Option<InitialCluster>,
     /// Whether a new cluster would reject clients until an operator has restored it.
     pub awaits_restore: bool,
-    signs: ClusterEvidence<Peer>,
+    evidence: ClusterEvidence<Peer>,
     /// The cluster to which each caller claims to belong.
     callers: BTreeMap<Peer, ClusterId>,
     /// The cluster at each URL that responded as a member of a foreign cluster.
@@ -71,13 +71,14 @@ pub struct PeerDiscovery {
 }
 
 impl PeerDiscovery {
-    /// Creates a lookout from the URLs that [`PeerDiscovery::member_urls`] returned before a restart.
+    /// Creates a lookout from the URLs that [`PeerDiscovery::member_urls`] returned before a
+    /// restart.
     pub fn remembering(member_urls: &[HttpUrl]) -> PeerDiscovery {
-        let mut lookout = PeerDiscovery::default();
+        let mut peer_discovery = PeerDiscovery::default();
         for url in member_urls {
-            lookout.signs.observe(Peer::At(url.clone()), Observation::Member);
+            peer_discovery.evidence.observe(Peer::At(url.clone()), Observation::Member);
         }
-        lookout
+        peer_discovery
     }
 
     /// The next step of the agreement, unless there is a sign of an existing cluster.
@@ -91,7 +92,7 @@ impl PeerDiscovery {
         let (asked, know_another_store) =
             (self.heard.len(), self.heard.values().filter(objects).count());
         let responses = Responses { asked, know_another_store, ..Responses::default() };
-        let peers = Peers { signs: &self.signs, listened, responses };
+        let peers = Peers { evidence: &self.evidence, listened, responses };
         let flags = Flags { is_alone: me.origin.members.len() == 1, ..flags };
         let lost = || "it was a member of a running cluster, but its data is gone".into();
         let start = if is_empty { choose(flags, peers) } else { Start::Bootstrap };
@@ -145,7 +146,7 @@ impl PeerDiscovery {
     fn needs(&self, may_be_repaired: bool, listened: Duration, is_settled: bool) -> RequiredVoters {
         let is_converting = self.heard.values().any(|peer| *peer == PeerStatus::Converting);
         let has_waited = is_settled && (!is_converting || listened >= CONVERSION_TIMEOUT);
-        match self.signs.obstacle(false, listened) {
+        match self.evidence.obstacle(false, listened) {
             Some(sign) if may_be_repaired => RequiredVoters::All(sign.to_string()),
             None if may_be_repaired && !self.awaits_restore => RequiredVoters::All(
                 "a new cluster needs all of its members once, because an absent one may have the \
@@ -168,7 +169,7 @@ impl PeerDiscovery {
     /// Records an observation about a URL that has not responded.
     pub fn observe(&mut self, url: &HttpUrl, seen: Observation) {
         if !self.foreign.contains_key(url) {
-            self.signs.observe(Peer::At(url.clone()), seen);
+            self.evidence.observe(Peer::At(url.clone()), seen);
         }
     }
 
@@ -185,13 +186,13 @@ impl PeerDiscovery {
             self.is_bootstrapping |=
                 matches!(status, PeerStatus::Candidate(it) if it.promise != (0, 0));
         }
-        let PeerStatus::Running { cluster: Some(cluster), roster, .. } = status else {
+        let PeerStatus::Running { cluster: Some(cluster), member_list, .. } = status else {
             return None;
         };
         let is_deserted = !self.is_bootstrapping && listened >= self.met_peer_at + PEERS_TIMEOUT;
-        match initial.classify(url, roster) {
+        match initial.classify(url, member_list) {
             // A peer under repair lists no members, so use what is known about its cluster ID.
-            _ if roster.members.is_empty() => {
+            _ if member_list.members.is_empty() => {
                 return Some(*cluster).filter(|it| self.foreign.values().any(|known| known == it));
             }
             Match::Own => self.own = Some(*cluster),
@@ -209,20 +210,20 @@ impl PeerDiscovery {
         if let Some(cluster) = self.judge(url, &status, listened) {
             let callers = self.callers.extract_if(.., |_, of| *of == cluster).map(|(peer, _)| peer);
             for peer in callers.chain([Peer::At(url.clone())]) {
-                self.signs.observe(peer, Observation::Empty);
+                self.evidence.observe(peer, Observation::Empty);
             }
             self.foreign.insert(url.clone(), cluster);
             return drop(self.heard.remove(url));
         }
-        if let PeerStatus::Running { cluster: Some(_), roster, .. } = &status {
-            self.locate_callers(url, roster);
+        if let PeerStatus::Running { cluster: Some(_), member_list, .. } = &status {
+            self.locate_callers(url, member_list);
         }
         let seen = match &status {
             PeerStatus::Candidate(peer) if peer.origin.data.is_none() => {
                 // This peer is empty, so clear any sign recorded under its other, unreachable URLs.
                 let own = peer.origin.members.get(&peer.id).filter(|own| own.contains(url));
                 for silent in own.into_iter().flatten().filter(|it| !self.heard.contains_key(*it)) {
-                    self.signs.observe(Peer::At(silent.clone()), Observation::Empty);
+                    self.evidence.observe(Peer::At(silent.clone()), Observation::Empty);
                 }
                 Observation::Empty
             }
@@ -234,18 +235,18 @@ impl PeerDiscovery {
                 Observation::Absent
             }
         };
-        self.signs.observe(Peer::At(url.clone()), seen);
+        self.evidence.observe(Peer::At(url.clone()), seen);
         self.heard.insert(url.clone(), status);
     }
 
     /// Learns the ID of the member that responds at `url`, so that its calls count under that URL.
     /// A sign under a bare ID would never end, not even once an empty member has replaced it there.
-    fn locate_callers(&mut self, url: &HttpUrl, roster: &MemberList) {
+    fn locate_callers(&mut self, url: &HttpUrl, member_list: &MemberList) {
         let is_there =
             |(_, (_, listed)): &(_, &(String, String))| listed.parse().ok().as_ref() == Some(url);
-        if let Some((id, _)) = roster.members.iter().find(is_there) {
+        if let Some((id, _)) = member_list.members.iter().find(is_there) {
             self.announced.extend((self.announced.len() < MAX_URLS).then(|| (*id, url.clone())));
-            self.signs.observe(Peer::Caller(*id), Observation::Empty);
+            self.evidence.observe(Peer::Caller(*id), Observation::Empty);
         }
     }
 
@@ -261,18 +262,18 @@ impl PeerDiscovery {
         let is_meant = to == me.id
             || self.announced.get(&to).is_none_or(|url| listed(me.id).any(|own| own == url));
         let url = self.announced.get(&from).or(listed(from).next());
-        self.signs.observe(Peer::Caller(from), Observation::Empty);
+        self.evidence.observe(Peer::Caller(from), Observation::Empty);
         if is_meant {
             let peer = url.cloned().map_or(Peer::Caller(from), Peer::At);
             self.callers.extend((self.callers.len() < MAX_URLS).then(|| (peer.clone(), cluster)));
-            self.signs.observe(peer, Observation::Member);
+            self.evidence.observe(peer, Observation::Member);
         }
     }
 
     /// The URLs at which members of a cluster have been seen.
     pub fn member_urls(&self) -> Vec<HttpUrl> {
         let url = |peer: &Peer| if let Peer::At(url) = peer { Some(url.clone()) } else { None };
-        self.signs.members().filter_map(url).collect()
+        self.evidence.members().filter_map(url).collect()
     }
 
     /// Whether a running cluster knows member `id` with another nonce, and thus with another store.
@@ -297,22 +298,26 @@ mod tests {
         // Member 9 of an earlier cluster runs at the peer's URL, and never announces that URL.
         let call = || ClusterCall { cluster, from: 9, to: 8, members: BTreeMap::new() };
         let members = [(9, ("m2".into(), url(2).to_string()))].into();
-        let roster = MemberList { members, ..MemberList::default() };
+        let member_list = MemberList { members, ..MemberList::default() };
         let running = PeerStatus::Running {
             cluster: Some(cluster),
             nonces: BTreeMap::new(),
-            charter: None,
-            roster,
+            bootstrap_record: None,
+            member_list,
         };
-        let mut lookout = PeerDiscovery::default();
-        lookout.note_call(&me, call());
-        lookout.note_response(&url(2), Some(running), Duration::ZERO);
-        lookout.note_call(&me, call());
-        lookout.note_response(&url(2), None, Duration::ZERO);
-        lookout.observe(&url(2), Observation::Absent);
-        assert_eq!(Vec::from_iter(lookout.signs.members()), [&Peer::At(url(2))]);
+        let mut peer_discovery = PeerDiscovery::default();
+        peer_discovery.note_call(&me, call());
+        peer_discovery.note_response(&url(2), Some(running), Duration::ZERO);
+        peer_discovery.note_call(&me, call());
+        peer_discovery.note_response(&url(2), None, Duration::ZERO);
+        peer_discovery.observe(&url(2), Observation::Absent);
+        assert_eq!(Vec::from_iter(peer_discovery.evidence.members()), [&Peer::At(url(2))]);
 
-        lookout.note_response(&url(2), Some(PeerStatus::Candidate(peer.into())), Duration::ZERO);
-        assert_eq!(lookout.signs.members().count(), 0);
+        peer_discovery.note_response(
+            &url(2),
+            Some(PeerStatus::Candidate(peer.into())),
+            Duration::ZERO,
+        );
+        assert_eq!(peer_discovery.evidence.members().count(), 0);
     }
 }

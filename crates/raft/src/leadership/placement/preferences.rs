@@ -48,7 +48,7 @@ pub struct Preferences {
 }
 
 impl Preferences {
-    pub fn note_standing(&mut self, now: Instant, from: ReplicaId, standing: FollowerReport) {
+    pub fn note_report(&mut self, now: Instant, from: ReplicaId, standing: FollowerReport) {
         self.standings.retain(|_, (_, at)| now - *at < REPORT_LIFETIME);
         self.standings.insert(from, (standing, now));
     }

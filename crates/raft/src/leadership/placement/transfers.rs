@@ -158,8 +158,8 @@ impl Placement {
     }
 
     /// Records a follower's reported priority and connectivity.
-    pub(crate) fn note_standing(&self, from: ReplicaId, standing: FollowerReport) {
-        lock(&self.preferences).note_standing(Instant::now(), from, standing);
+    pub(crate) fn note_report(&self, from: ReplicaId, standing: FollowerReport) {
+        lock(&self.preferences).note_report(Instant::now(), from, standing);
     }
 
     /// Records that an operator has chosen this replica to lead a term.
@@ -210,8 +210,9 @@ impl Placement {
         self.transfer_to(to, now + 2 * (STEP_TIMEOUT + self.election_timeout)).await
     }
 
-    /// Sends this follower's `FollowerReport` to the leader, if due. A corrupt member reports priority 0.
-    pub(crate) fn report_standing(&self, now: Instant, leader: ReplicaId, is_damaged: bool) {
+    /// Sends this follower's `FollowerReport` to the leader, if due. A corrupt member reports
+    /// priority 0.
+    pub(crate) fn report_to_leader(&self, now: Instant, leader: ReplicaId, is_damaged: bool) {
         // If the round trip to a majority takes half an election timeout, this member's heartbeats
         // would be acknowledged too rarely for it to lead. So it reports all voters as unreached.
         let is_remote = self.quorum_round_trip() >= self.election_timeout / 2;

@@ -141,7 +141,7 @@ impl<'a> Reader<'a> {
     /// are read from the gaps between the subdirectories, whose prefixes are in `skipped`.
     fn list(&self, prefix: &str, recursive: bool) -> Result<Vec<Node>, RequestError> {
         let (mut nodes, mut bytes) = (Vec::new(), [0; 2]);
-        let max_bytes = self.state.disk().ledger().largest_listing_bytes();
+        let max_bytes = self.state.disk().shared_account().largest_listing_bytes();
         let mut push = |node: Result<Node, StoreError>| {
             let node = node.map_err(unreadable)?;
             // Count directories and keys separately, so that each may take up to `max_bytes`.

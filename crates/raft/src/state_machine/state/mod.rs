@@ -310,7 +310,7 @@ impl State {
         let (view, summary) = self.isolated_view()?;
         let mut records = Vec::new();
         let mut bytes = 0;
-        let max_bytes = self.disk.ledger().largest_listing_bytes();
+        let max_bytes = self.disk.shared_account().largest_listing_bytes();
         for entry in self::records(&view, summary.state_number, prefix) {
             let (key, record) = entry.map_err(unreadable)?;
             bytes += KeyListing::entry_bytes(&key, &record);

@@ -31,7 +31,7 @@ impl State {
     /// Begins to receive a snapshot. Unless its rows fit in memory alongside the old state, it is
     /// stored as received ("packed"), and its rows are loaded only when it is installed.
     pub(crate) fn snapshot_sink(&self, total_bytes: u64) -> Result<SnapshotSink, SnapshotError> {
-        let state_bytes = self.holdings().data_bytes();
+        let state_bytes = self.data_memory().data_bytes();
         let budget_bytes = self.catch_up_limits().budget_bytes;
         let fits = self.disk.account().fits_second_state(state_bytes, budget_bytes);
         match fits && !self.is_being_replaced() {

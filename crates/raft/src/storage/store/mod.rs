@@ -109,7 +109,7 @@ impl Store {
         let last = view.last(Space::Log)?.map(|(_, entry)| decode_entry(&entry)).transpose()?;
         let log = LogIndex {
             nonce,
-            belonging: read_fact(&view, fact::CLUSTER)?,
+            cluster_record: read_fact(&view, fact::CLUSTER)?,
             was_converted: view.get(Space::Meta, fact::ORIGIN.as_bytes())?.is_some(),
             generations: ReplicaGenerations {
                 own: opened.own,
@@ -161,7 +161,7 @@ impl Store {
 
     /// The cluster, if it is known.
     pub fn cluster(&self) -> Option<ClusterId> {
-        lock(&self.log).belonging.as_ref().map(|belonging| belonging.cluster)
+        lock(&self.log).cluster_record.as_ref().map(|cluster_record| cluster_record.cluster)
     }
 
     /// The in-memory part of the Raft log.
@@ -205,11 +205,11 @@ impl Store {
                     group.staged.takes_part = true;
                     group.then(move || done.io_completed(Ok(())));
                 }
-                Job::Belong(belonging, done) => {
-                    put_fact(&mut group.writes, fact::CLUSTER, &belonging);
+                Job::Belong(cluster_record, done) => {
+                    put_fact(&mut group.writes, fact::CLUSTER, &cluster_record);
                     let log = self.log.clone();
                     group.then(move || {
-                        lock(&log).belonging = Some(belonging);
+                        lock(&log).cluster_record = Some(cluster_record);
                         tell(done, ());
                     });
                 }
@@ -233,7 +233,7 @@ impl Store {
                 }
                 Job::Read(range, max_bytes, answer) => {
                     self.finish(&mut group)?;
-                    let max_bytes = self.disk.ledger().chunk_bytes(max_bytes);
+                    let max_bytes = self.disk.shared_account().chunk_bytes(max_bytes);
                     tell(answer, self.read_log(range, max_bytes)?);
                 }
                 Job::Apply(entries, done) => {

@@ -29,7 +29,7 @@ pub struct OfflineState {
 
 impl Store {
     /// Reads the state and the log. Fails while a restore is unfinished.
-    pub fn into_remains(mut self) -> Result<OfflineState, String> {
+    pub fn into_offline_state(mut self) -> Result<OfflineState, String> {
         if !self.state.restore_mark().admits(None) {
             return Err("a restore with gryadkactl is unfinished".into());
         }

@@ -59,8 +59,8 @@ impl StoreBuilder {
         self.flush(Durability::Now)
     }
 
-    /// Makes the rows the first state of a cluster with these members. Call [`StoreBuilder::belong`]
-    /// next. All members that do this must have the same rows.
+    /// Makes the rows the first state of a cluster with these members. Call
+    /// [`StoreBuilder::belong`] next. All members that do this must have the same rows.
     ///
     /// # Panics
     ///

@@ -78,7 +78,7 @@ impl Syncer {
         }
         if let Some(last) = staged.last_appended {
             let (mut log, now) = (lock(&self.log), Instant::now());
-            log.tail.trim(last, self.disk.ledger().cache_bytes(LogTail::MAX_BYTES));
+            log.tail.trim(last, self.disk.shared_account().cache_bytes(LogTail::MAX_BYTES));
             log.sync_times.push(now - since);
             log.synced_at = Some(now);
         }

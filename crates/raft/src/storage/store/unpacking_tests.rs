@@ -81,7 +81,7 @@ fn the_recorded_store_completes_its_interrupted_installation() {
 #[test]
 fn little_stays_unwritten_under_a_low_memory_limit() {
     let disk = Disk::simulated(&SimulatedDirectory::default(), 8 << 20);
-    disk.ledger().update(|account| account.memory.measurement.limit_bytes = 128 << 20);
+    disk.shared_account().update(|account| account.memory.measurement.limit_bytes = 128 << 20);
     for _ in 0..30 {
         let mut writes = storage::Writes::default();
         writes.put(Space::Meta, "key", vec![0; 100_000]);

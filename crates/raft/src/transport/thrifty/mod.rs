@@ -1,6 +1,7 @@
 //! Sends fewer messages to the followers that a majority does not need ("thrifty" replication).
 //!
-//! Three rules delay a message, so that it carries more. `docs/lab/performance.md` gives their gains.
+//! Three rules delay a message, so that it carries more. `docs/lab/performance.md` gives their
+//! gains.
 //!
 //! 1. **Entries.** The leader relies on the nearest followers that form a majority with it, and on
 //!    those that serve clients. Every other follower is *spare*, and *rests* (is sent no entries)
@@ -282,7 +283,8 @@ impl Thrifty {
         pace.took.into_iter().for_each(|took| heartbeat_times.push(took));
     }
 
-    /// Records a forwarded write. The follower needs its entry, and learns of the commit from the reply.
+    /// Records a forwarded write. The follower needs its entry, and learns of the commit from the
+    /// reply.
     pub(crate) fn note_writer(&self, now: Instant, from: ReplicaId) {
         let mut followers = lock(&self.followers);
         let follower = followers.entry(from).or_default();

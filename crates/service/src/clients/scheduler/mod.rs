@@ -160,7 +160,7 @@ impl<W> Scheduler<W> {
     /// use only half of the reserve. A throttle does not close the reserve.
     pub fn try_borrow(&mut self, holder: Holder, amount: usize, reserve: usize) -> bool {
         let (held, reserve) = match self.held_by(holder.client) {
-            held if 2 * held > self.used => (self.holdings(holder, holder).0, reserve / 2),
+            held if 2 * held > self.used => (self.data_memory(holder, holder).0, reserve / 2),
             held => (held, reserve),
         };
         // Only borrowed amounts use up the reserve, because other grants may exceed a throttle, or
@@ -258,7 +258,7 @@ impl<W> Scheduler<W> {
         let Some(ticket @ (waiter, _)) = self.first() else { return Vec::new() };
         let (amount, may_preempt) = (self.amount_of(&ticket), may_preempt(waiter));
         let must_yield = |other: Holder| {
-            let (own, held) = self.holdings(waiter, other);
+            let (own, held) = self.data_memory(waiter, other);
             let is_huge = may_preempt && held > own && 4 * held > self.threshold();
             (held >= 2 * (own + amount) || is_huge)
                 && !(spares_own && other.client == waiter.client)
@@ -290,12 +290,12 @@ impl<W> Scheduler<W> {
 
     /// Whether `one`, with one more unit, would hold at most `1 / factor` of what `other` holds.
     fn holds_less(&self, one: Holder, other: Holder, factor: usize) -> bool {
-        let (own, held) = self.holdings(one, other);
+        let (own, held) = self.data_memory(one, other);
         (own + 1) * factor <= held
     }
 
     /// The amounts of two holders: per client if their clients differ, otherwise per connection.
-    fn holdings(&self, one: Holder, other: Holder) -> (usize, usize) {
+    fn data_memory(&self, one: Holder, other: Holder) -> (usize, usize) {
         let held = |it: Holder| match one.client == other.client {
             true => self.held_on(it),
             false => self.held_by(it.client),

@@ -47,20 +47,23 @@ impl Model {
 #[test]
 fn it_is_fair_and_nothing_is_idle_while_somebody_waits() {
     for seed in 0..SEEDS {
-        let mut dice = SmallRng::seed_from_u64(seed);
-        let (capacity, largest) = (dice.random_range(4..20), dice.random_range(1..=4));
+        let mut random_source = SmallRng::seed_from_u64(seed);
+        let (capacity, largest) =
+            (random_source.random_range(4..20), random_source.random_range(1..=4));
         let mut model =
             Model { scheduler: Scheduler::new(capacity, 12), held: vec![], waiting: vec![] };
         for number in 0..300 {
-            let who = holder(dice.random_range(0..4), dice.random_range(0..3));
-            let amount = dice.random_range(1..=largest);
-            match dice.random_range(0..8) {
+            let who = holder(random_source.random_range(0..4), random_source.random_range(0..3));
+            let amount = random_source.random_range(1..=largest);
+            match random_source.random_range(0..8) {
                 0..3 if !model.held.is_empty() => {
-                    let (who, amount) = model.held.remove(dice.random_range(0..model.held.len()));
+                    let (who, amount) =
+                        model.held.remove(random_source.random_range(0..model.held.len()));
                     model.scheduler.release(who, amount);
                 }
                 3 if !model.waiting.is_empty() => {
-                    let gone = model.waiting.remove(dice.random_range(0..model.waiting.len()));
+                    let gone =
+                        model.waiting.remove(random_source.random_range(0..model.waiting.len()));
                     assert_eq!(model.scheduler.cancel(gone.0), Some(gone.2));
                 }
                 _ if model.scheduler.try_take(who, amount) => {
@@ -100,12 +103,13 @@ fn it_is_fair_and_nothing_is_idle_while_somebody_waits() {
 #[test]
 fn nobody_starves_beside_clients_that_always_want_more() {
     for seed in 0..SEEDS {
-        let mut dice = SmallRng::seed_from_u64(seed);
-        let (capacity, count) = (dice.random_range(1..6), dice.random_range(2..10));
-        let all = Vec::from_iter((0..count).map(|it| holder(dice.random_range(0..3), it)));
+        let mut random_source = SmallRng::seed_from_u64(seed);
+        let (capacity, count) =
+            (random_source.random_range(1..6), random_source.random_range(2..10));
+        let all = Vec::from_iter((0..count).map(|it| holder(random_source.random_range(0..3), it)));
         let (mut scheduler, mut held) = (Scheduler::new(capacity, usize::MAX), Vec::new());
         for who in &all {
-            (0..dice.random_range(1..50)).for_each(|_| _ = scheduler.enqueue(*who, 1, ()));
+            (0..random_source.random_range(1..50)).for_each(|_| _ = scheduler.enqueue(*who, 1, ()));
         }
         let mut served_at = vec![0; all.len()];
         for step in 0..300 {

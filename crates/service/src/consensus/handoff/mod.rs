@@ -91,7 +91,8 @@ impl<T: Send + 'static> Handoff<T> {
 
 /// The receiving end of a queue: an endless stream of nonempty batches of the items that arrived.
 ///
-/// While many requests of other threads are in flight, it waits for a larger batch: see `BatchPacer`.
+/// While many requests of other threads are in flight, it waits for a larger batch: see
+/// `BatchPacer`.
 pub struct Inbox<T> {
     queue: Arc<Queue<T>>,
     pace: BatchPacer,

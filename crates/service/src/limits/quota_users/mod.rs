@@ -97,7 +97,8 @@ impl Drop for InFlight {
 
 impl QuotaUsers {
     /// Assumes for ten minutes that these users have lately written, if half of the quota is used.
-    /// A member that has just started does not know, and a leak that it had stopped is still trying.
+    /// A member that has just started does not know, and a leak that it had stopped is still
+    /// trying.
     pub fn presume(&mut self, account: &ResourceAccount, names: impl Iterator<Item = String>) {
         let history_bytes = account.quota.history_bytes + account.tombstone_quota_bytes;
         let used_bytes =

@@ -62,7 +62,7 @@ impl V3 {
     pub async fn catch_up_to_renew(&self) -> Result<(), Error> {
         let caught_up =
             self.raft().ask(TIMEOUT, Task::CatchUp).await.map_err(|_| Error::Stopped)?;
-        caught_up.map_err(|refusal| explain(self.replica(), refusal))
+        caught_up.map_err(|rejection| explain(self.replica(), rejection))
     }
 
     /// Renews a batch of leases. While there is no leader, the batch waits as a whole and then

@@ -151,7 +151,7 @@ impl Contender {
         let permit = self.v3.member.admitter.exempt();
         let executed = self.v3.raft().execute(command, ATTEMPT_TIMEOUT, permit).await;
         let output = executed.and_then(|(output, _)| to_v3_output(output));
-        Ok(output.map_err(|refusal| explain(self.v3.replica(), refusal))??.succeeded())
+        Ok(output.map_err(|rejection| explain(self.v3.replica(), rejection))??.succeeded())
     }
 }
 

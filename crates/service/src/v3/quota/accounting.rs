@@ -17,12 +17,12 @@ impl V3 {
         let status = self.status();
         let (_, data_bytes) = self.replica().state_sizes();
         let disk = state.disk().occupancy(data_bytes, status.history_bytes);
-        let mut holdings = state.holdings();
+        let mut data_memory = state.data_memory();
         // Add a quarter, because the metrics keep another copy of each lease's ID and last renewal.
-        holdings.lease_bytes += self.leases().timers.memory_bytes() / 4 * 5;
+        data_memory.lease_bytes += self.leases().timers.memory_bytes() / 4 * 5;
         let now = self.context().environment.now();
         lock(&self.member.feed.quota_users).tick(now, &self.quota_account());
-        self.context().count_data(holdings, |account| {
+        self.context().count_data(data_memory, |account| {
             account.disk = disk;
             account.may_lag = true;
             account.quota = self.quota_usage(status);

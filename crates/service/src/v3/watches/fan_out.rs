@@ -112,7 +112,7 @@ impl Handler<Input> for FanOut {
         match input {
             Input::Publish { changes, bytes } => {
                 let Shared { pages, limits, .. } = &*self.shared;
-                self.hub.set_recent_bytes(pages.ledger().cache_bytes(limits.recent_bytes));
+                self.hub.set_recent_bytes(pages.shared_account().cache_bytes(limits.recent_bytes));
                 self.advance(context, |hub| hub.publish(&changes));
                 self.hints.backlog_bytes.fetch_sub(bytes, Relaxed);
             }

@@ -101,7 +101,7 @@ impl Watches {
 
     fn advance(&self, revision: i64, compacted: i64, changes: Option<Arc<Changes>>) {
         let bytes = changes.as_deref().map_or(0, size_bytes);
-        let max_bytes = self.shared.pages.ledger().cache_bytes(MAX_BACKLOG_BYTES);
+        let max_bytes = self.shared.pages.shared_account().cache_bytes(MAX_BACKLOG_BYTES);
         let mut hubs = lock(&self.hubs);
         (hubs.revision, hubs.compacted) = (revision, compacted);
         for hub in hubs.all.iter().filter(|it| it.streams > 0) {

@@ -67,8 +67,8 @@ impl Pages {
         Pages { context, state, small_reads, large_read }
     }
 
-    pub(crate) fn ledger(&self) -> &SharedAccount {
-        &self.context.accountant.ledger
+    pub(crate) fn shared_account(&self) -> &SharedAccount {
+        &self.context.accountant.shared_account
     }
 
     /// Reads a page. Cancel-safe: a read that has begun keeps its concurrency slot until it ends.

@@ -198,7 +198,8 @@ impl Directory for RealDirectory {
 
     fn is_at_its_path(&self) -> io::Result<bool> {
         let found = fs::metadata(or_current(&self.path)).map(|it| file_id(&it));
-        // Ask the handle each time: on overlayfs, a directory's numbers can change while it is open.
+        // Ask the handle each time: on overlayfs, a directory's numbers can change while it is
+        // open.
         is_same(found, file_id(&self.handle.metadata()?))
     }
 

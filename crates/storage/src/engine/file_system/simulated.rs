@@ -68,17 +68,17 @@ impl SimulatedDirectory {
 
     /// Cuts the power. Each unsynced sector and name is lost or kept independently. All existing
     /// handles fail from now on. Returns the handle for the next process.
-    pub fn cut_power(&self, dice: RandomSource<'_>) -> SimulatedDirectory {
+    pub fn cut_power(&self, random_source: RandomSource<'_>) -> SimulatedDirectory {
         let mut disk = self.lock();
         disk.run_id += 1;
         (disk.healthy_calls, disk.capacity_bytes) = (None, None);
-        disk.files.iter_mut().for_each(|file| file.cut_power(dice));
+        disk.files.iter_mut().for_each(|file| file.cut_power(random_source));
         let Disk { names, durable_names, .. } = &mut *disk;
         let all: BTreeSet<String> = names.keys().chain(durable_names.keys()).cloned().collect();
         for name in all {
             let (now, before) = (names.get(&name).copied(), durable_names.get(&name).copied());
             if now != before {
-                match if dice(2) == 0 { now } else { before } {
+                match if random_source(2) == 0 { now } else { before } {
                     Some(number) => names.insert(name, number),
                     None => names.remove(&name),
                 };
@@ -94,22 +94,25 @@ impl SimulatedDirectory {
     pub fn cut_power_tearing(
         &self,
         is_affected: impl Fn(&str) -> bool,
-        dice: RandomSource<'_>,
+        random_source: RandomSource<'_>,
     ) -> SimulatedDirectory {
         let disk = self.lock();
         let mut torn = Vec::new();
         for (_, number) in disk.names.iter().filter(|(name, _)| is_affected(name)) {
             let written = &disk.files[*number].written;
             if !written.is_empty() {
-                torn.push((*number, written[dice(written.len())].0 * SECTOR / PHYSICAL_SECTOR));
+                torn.push((
+                    *number,
+                    written[random_source(written.len())].0 * SECTOR / PHYSICAL_SECTOR,
+                ));
             }
         }
         drop(disk);
-        let next = self.cut_power(dice);
+        let next = self.cut_power(random_source);
         for (number, sector) in torn {
             let file = &mut self.lock().files[number];
             if let Some(sector) = file.durable.chunks_mut(PHYSICAL_SECTOR).nth(sector) {
-                sector.fill_with(|| dice(256) as u8);
+                sector.fill_with(|| random_source(256) as u8);
             }
             file.bytes = file.durable.clone();
         }
@@ -202,14 +205,14 @@ impl Content {
         }
     }
 
-    fn cut_power(&mut self, dice: RandomSource<'_>) {
+    fn cut_power(&mut self, random_source: RandomSource<'_>) {
         if self.written.is_empty() && !self.has_forgotten {
             return;
         }
         // Apply the writes in random order, as a disk may, so an older version of a sector can win.
         while !self.written.is_empty() {
-            let sector = self.written.swap_remove(dice(self.written.len()));
-            if dice(2) == 0 {
+            let sector = self.written.swap_remove(random_source(self.written.len()));
+            if random_source(2) == 0 {
                 self.keep(&sector);
             }
         }

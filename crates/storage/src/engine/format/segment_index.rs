@@ -18,7 +18,8 @@
 //! | 48.. | for each record: offset, length, and the record with an empty value |
 //!
 //! The removal of one key may have an 8-byte value: the range of segments that may hold earlier
-//! puts of that key. Once those segments are gone, [deletes files](crate::engine::format::deletes) can omit it.
+//! puts of that key. Once those segments are gone, [deletes files](crate::engine::format::deletes)
+//! can omit it.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -98,11 +99,11 @@ impl Unindexed {
         }
     }
 
-    /// Keeps only the removals whose range of segments is unknown or satisfies `remains`.
-    pub fn retain_removals(&mut self, remains: impl Fn(Range<u32>) -> bool) {
+    /// Keeps only the removals whose range of segments is unknown or satisfies `offline`.
+    pub fn retain_removals(&mut self, offline: impl Fn(Range<u32>) -> bool) {
         let mut kept = Removals::default();
         for Removal { place, cancelled } in self.removals.iter() {
-            if cancelled.is_none_or(&remains) {
+            if cancelled.is_none_or(&offline) {
                 kept.push(Removal { place, cancelled: None });
             }
         }

@@ -36,13 +36,14 @@ const MAX_FOUND_KEY_BYTES: usize = 1 << 20;
 
 impl Maintenance {
     /// Collects the segment sizes and disk space from which the policy decides what to clean.
-    pub(super) fn census(&self) -> CleaningStats {
+    pub(super) fn stats(&self) -> CleaningStats {
         let (free_bytes, segment_bytes) = (self.free_bytes(), u64::from(self.shared.segment_bytes));
         let wanted_bytes = self.shared.wanted_bytes.load(Ordering::Relaxed);
         let deletes_bytes = self.deletes.values().sum();
         let state = self.shared.lock();
         let index = &self.shared.readable().index;
-        // One segment each for the reserve, for the copies of a cleaning, and for writers meanwhile.
+        // One segment each for the reserve, for the copies of a cleaning, and for writers
+        // meanwhile.
         let ample_bytes = RESERVE_BYTES + 3 * segment_bytes + index.deletion_bytes();
         let pressure = match self.shared.is_full.load(Ordering::Relaxed) {
             true => Pressure::Full,
@@ -97,12 +98,12 @@ impl Maintenance {
     }
 
     fn begin_cleaning(&mut self) -> Result<Done, Error> {
-        let census = self.census();
-        let Some(segment) = census.choose() else {
+        let stats = self.stats();
+        let Some(segment) = stats.choose() else {
             // Nothing can be cleaned, so drop any request for space. `has_space_for` may ask again.
             self.shared.wanted_bytes.store(0, Ordering::Relaxed);
-            let requested = census.thorough_upto;
-            let done = self.seal_if_due(census)?;
+            let requested = stats.thorough_upto;
+            let done = self.seal_if_due(stats)?;
             if done == Done::Nothing {
                 self.shared.lock().cleans_upto.take_if(|upto| Some(*upto) == requested);
             }
@@ -120,7 +121,7 @@ impl Maintenance {
             Some(content) => Some(content),
             None => Some(self.rescan(segment)?),
         };
-        let gain_bytes = census.segment_bytes.saturating_sub(live_bytes);
+        let gain_bytes = stats.segment_bytes.saturating_sub(live_bytes);
         let stage = self.search(search, Vec::new());
         self.cleaning = Some(Cleaning { segment, gain_bytes, deletes, stage });
         self.has_cleaned_oldest = is_oldest;
@@ -169,13 +170,13 @@ impl Maintenance {
     }
 
     /// Seals the active segment early, so that it can be cleaned, if the policy asks for that.
-    fn seal_if_due(&mut self, census: CleaningStats) -> Result<Done, Error> {
+    fn seal_if_due(&mut self, stats: CleaningStats) -> Result<Done, Error> {
         // Count only free disk space: sealing gives up the active segment's preallocated room.
         let Some(available_bytes) = self.free_bytes().checked_sub(RESERVE_BYTES / 4) else {
             return Ok(Done::Nothing);
         };
-        let active = census.active.number;
-        let is_due = CleaningStats { available_bytes, ..census }.needs_seal();
+        let active = stats.active.number;
+        let is_due = CleaningStats { available_bytes, ..stats }.needs_seal();
         let mut state = self.shared.lock();
         if !is_due || state.segment != active {
             return Ok(Done::Nothing);

@@ -52,7 +52,7 @@ impl Maintenance {
         drop(state);
         self.check_space().ok()?;
         // If the only sealed segment will soon be cleaned, skip it. At worst, startup scans it.
-        (!is_sealed_alone || !self.census().has_excess_garbage()).then_some(segment)
+        (!is_sealed_alone || !self.stats().has_excess_garbage()).then_some(segment)
     }
 
     fn index_some(&mut self, segment: u32) -> io::Result<()> {

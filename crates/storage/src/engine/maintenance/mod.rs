@@ -150,7 +150,7 @@ impl Maintenance {
         }
         // Preallocation goes first, because writers block when the space runs out.
         let room = self.make_room(false);
-        self.is_urgent = self.census().is_urgent();
+        self.is_urgent = self.stats().is_urgent();
         // Stop after preallocating, unless cleaning is urgent: fast writers would starve cleaning.
         if room == Ok(Done::Step) && !self.is_urgent {
             return room;
@@ -196,8 +196,8 @@ impl Maintenance {
         }
         let missing_bytes = reserved_bytes.saturating_sub(self.free_bytes());
         if missing_bytes > 0 {
-            let census = CleaningStats { pressure: Pressure::Full, ..self.census() };
-            self.shared.frees_enough.store(census.will_free(missing_bytes), Ordering::Release);
+            let stats = CleaningStats { pressure: Pressure::Full, ..self.stats() };
+            self.shared.frees_enough.store(stats.will_free(missing_bytes), Ordering::Release);
         }
         self.shared.is_full.store(missing_bytes > 0, Ordering::Release);
         Ok(())

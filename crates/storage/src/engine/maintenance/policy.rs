@@ -221,7 +221,7 @@ impl CleaningStats {
 mod tests {
     use super::*;
 
-    fn census(pressure: Pressure, free_bytes: u64) -> CleaningStats {
+    fn stats(pressure: Pressure, free_bytes: u64) -> CleaningStats {
         let segment = |number, live_bytes| {
             let sizes = Sizes { used_bytes: 1 << 20, delete_bytes: 9_000, ..Sizes::default() };
             Segment { number, live_bytes, sizes }
@@ -246,14 +246,14 @@ mod tests {
 
     #[test]
     fn a_deletes_file_that_does_not_fit_does_not_block_the_oldest_segment() {
-        let choose = |free_bytes| census(Pressure::Full, free_bytes).choose();
+        let choose = |free_bytes| stats(Pressure::Full, free_bytes).choose();
         assert_eq!((choose(9_000), choose(8_999)), (Some(2), Some(1)));
     }
 
     #[test]
     fn cleaning_goes_before_writers_while_the_disk_is_running_out() {
         let is_urgent =
-            |pressure| CleaningStats { live_bytes: 2 << 20, ..census(pressure, 0) }.is_urgent();
+            |pressure| CleaningStats { live_bytes: 2 << 20, ..stats(pressure, 0) }.is_urgent();
         assert!(is_urgent(Pressure::Short) && !is_urgent(Pressure::None));
     }
 }

@@ -1,7 +1,8 @@
 //! Removes a segment that has no live records, without resurrecting the keys that it deleted.
 //!
 //! The oldest segment is dropped from the manifest, with the deletes files directly after it, since
-//! no older put remains. Any other segment is replaced by a [file of its deletes](crate::engine::format::deletes).
+//! no older put remains. Any other segment is replaced by a [file of its
+//! deletes](crate::engine::format::deletes).
 
 use std::collections::BTreeSet;
 use std::io;

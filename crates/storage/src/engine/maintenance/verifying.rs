@@ -1,4 +1,5 @@
-//! The steps of a [scrub](crate::engine::maintenance::scrub) that check the deletes files and the manifest.
+//! The steps of a [scrub](crate::engine::maintenance::scrub) that check the deletes files and the
+//! manifest.
 
 use super::Maintenance;
 use crate::engine::error::{Corruption, Error};

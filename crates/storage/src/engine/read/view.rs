@@ -10,8 +10,8 @@ use crate::engine::error::Error;
 use crate::engine::format::record::RECORD_BYTES;
 use crate::engine::index::ViewId;
 
-/// A read-only snapshot of a [`Log`](crate::engine::Log). Drop it soon: while it is open, cleaning cannot
-/// remove the segments that it may read.
+/// A read-only snapshot of a [`Log`](crate::engine::Log). Drop it soon: while it is open, cleaning
+/// cannot remove the segments that it may read.
 pub struct View {
     shared: Arc<Shared>,
     id: Arc<ViewId>,

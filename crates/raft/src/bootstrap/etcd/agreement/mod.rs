@@ -61,9 +61,11 @@ pub enum PeerStatus {
     Running {
         cluster: Option<ClusterId>,
         nonces: BTreeMap<ReplicaId, Nonce>,
-        charter: Option<Box<BootstrapRecord>>,
+        #[serde(rename = "charter")]
+        bootstrap_record: Option<Box<BootstrapRecord>>,
         /// The members of the peer's cluster.
-        roster: MemberList,
+        #[serde(rename = "roster")]
+        member_list: MemberList,
     },
     /// etcd, or something unknown.
     Foreign,
@@ -101,9 +103,9 @@ impl Candidate {
     /// the members with data go first, or accept the newest proposal. Failing those, the voter with
     /// the most complete log leads, and the others promise the highest ballot.
     pub(crate) fn next(&self, heard: &Statuses, needs: &RequiredVoters) -> Step {
-        if let Some(charter) = self.chosen(heard) {
-            return match charter.urls.contains_key(&self.id) {
-                true => Step::Enter(charter.clone()),
+        if let Some(bootstrap_record) = self.chosen(heard) {
+            return match bootstrap_record.urls.contains_key(&self.id) {
+                true => Step::Enter(bootstrap_record.clone()),
                 false => Step::Exit("it was removed just before etcd stopped".into()),
             };
         }
@@ -120,10 +122,10 @@ impl Candidate {
         peers.retain(|it| self.difference(it).is_none());
         peers.push(self);
         let latest = peers.iter().filter_map(|it| it.accepted.as_ref()).max_by_key(|it| it.0);
-        if let Some((ballot, charter)) = latest.filter(|it| it.0 >= self.promise)
+        if let Some((ballot, bootstrap_record)) = latest.filter(|it| it.0 >= self.promise)
             && self.accepted.as_ref().is_none_or(|own| own.0 < *ballot)
         {
-            return Step::Accept(*ballot, charter.clone());
+            return Step::Accept(*ballot, bootstrap_record.clone());
         }
         let highest = peers.iter().map(|it| it.promise).fold(self.promise, Ord::max);
         let voters = peers.iter().filter(|it| it.origin.voters.contains(&it.id));
@@ -141,8 +143,8 @@ impl Candidate {
     pub fn take(&mut self, step: Step) {
         match step {
             Step::Promise(ballot) => self.promise = ballot,
-            Step::Accept(ballot, charter) => {
-                (self.promise, self.accepted) = (ballot, Some((ballot, charter)));
+            Step::Accept(ballot, bootstrap_record) => {
+                (self.promise, self.accepted) = (ballot, Some((ballot, bootstrap_record)));
             }
             Step::Wait(_) | Step::Enter(_) | Step::Exit(_) => {}
         }
@@ -165,15 +167,15 @@ impl Candidate {
         };
         let accepted = all().filter_map(|it| it.accepted.as_ref()).filter(has_quorum);
         let founded = heard.values().filter_map(|it| match it {
-            PeerStatus::Running { cluster, charter: Some(charter), .. } => {
-                Some(&**charter).filter(|it| Some(it.cluster) == *cluster)
+            PeerStatus::Running { cluster, bootstrap_record: Some(bootstrap_record), .. } => {
+                Some(&**bootstrap_record).filter(|it| Some(it.cluster) == *cluster)
             }
             _ => None,
         });
-        let knows_another = |charter: &BootstrapRecord| {
+        let knows_another = |bootstrap_record: &BootstrapRecord| {
             heard.values().any(|it| {
                 matches!(it, PeerStatus::Running { cluster, nonces, .. }
-                    if *cluster == Some(charter.cluster) && self.is_replaced_in(nonces))
+                    if *cluster == Some(bootstrap_record.cluster) && self.is_replaced_in(nonces))
             })
         };
         founded.chain(accepted.map(|it| &it.1)).find(|it| self.fits(it) && !knows_another(it))
@@ -195,21 +197,21 @@ impl Candidate {
     }
 
     /// Whether this member can enter the charter's cluster without losing an acknowledged write.
-    fn fits(&self, charter: &BootstrapRecord) -> bool {
+    fn fits(&self, bootstrap_record: &BootstrapRecord) -> bool {
         let is_included = |own: &Data| {
-            charter.origin.data.as_ref().is_some_and(|data| {
+            bootstrap_record.origin.data.as_ref().is_some_and(|data| {
                 own.difference(data).is_none() && own.commit_index <= data.last.1
             })
         };
-        charter.origin.members.contains_key(&self.id)
-            && !self.is_replaced_in(&charter.founders)
+        bootstrap_record.origin.members.contains_key(&self.id)
+            && !self.is_replaced_in(&bootstrap_record.founders)
             && self.origin.data.as_ref().is_none_or(is_included)
     }
 
     /// Why two candidates cannot share a cluster, if so. An empty member can join any data.
     pub fn difference(&self, other: &Candidate) -> Option<&'static str> {
         let excludes = |one: &Candidate, other: &Candidate| {
-            one.accepted.as_ref().is_some_and(|(_, charter)| !other.fits(charter))
+            one.accepted.as_ref().is_some_and(|(_, bootstrap_record)| !other.fits(bootstrap_record))
         };
         let of_origins = match (&self.origin.data, &other.origin.data) {
             (Some(own), Some(other)) => own.difference(other),
@@ -252,9 +254,12 @@ impl Candidate {
                 Some(("this was a member of its cluster, but its data is gone", true))
             }
             // The peer may belong to an old cluster that is being replaced host by host, so wait.
-            PeerStatus::Running { charter: Some(charter), .. }
+            PeerStatus::Running { bootstrap_record: Some(bootstrap_record), .. }
                 if self.origin.data.is_none()
-                    && !charter.urls.keys().any(|id| self.origin.members.contains_key(id)) =>
+                    && !bootstrap_record
+                        .urls
+                        .keys()
+                        .any(|id| self.origin.members.contains_key(id)) =>
             {
                 Some(("it runs in a cluster with other member IDs; stop it, or join that", false))
             }

@@ -38,13 +38,13 @@ fn shown(candidate: &Candidate) -> PeerStatus {
     PeerStatus::Candidate(candidate.clone().into())
 }
 
-fn running(charter: &BootstrapRecord) -> PeerStatus {
-    let (cluster, nonces) = (Some(charter.cluster), charter.founders.clone());
+fn running(bootstrap_record: &BootstrapRecord) -> PeerStatus {
+    let (cluster, nonces) = (Some(bootstrap_record.cluster), bootstrap_record.founders.clone());
     PeerStatus::Running {
         cluster,
         nonces,
-        charter: Some(charter.clone().into()),
-        roster: MemberList::default(),
+        bootstrap_record: Some(bootstrap_record.clone().into()),
+        member_list: MemberList::default(),
     }
 }
 
@@ -85,9 +85,9 @@ impl World {
         ) {
             Step::Wait(_) => return,
             step @ (Step::Promise(_) | Step::Accept(..)) => me.take(step),
-            Step::Enter(charter) => {
-                self.statuses[at].push(running(&charter));
-                return self.ends[at] = Some(Step::Enter(charter));
+            Step::Enter(bootstrap_record) => {
+                self.statuses[at].push(running(&bootstrap_record));
+                return self.ends[at] = Some(Step::Enter(bootstrap_record));
             }
             exit @ Step::Exit(_) => return self.ends[at] = Some(exit),
         }
@@ -101,12 +101,16 @@ impl World {
         }
     }
 
-    fn charter(&self, at: usize) -> Option<&BootstrapRecord> {
-        if let Some(Step::Enter(charter)) = &self.ends[at] { Some(charter) } else { None }
+    fn bootstrap_record(&self, at: usize) -> Option<&BootstrapRecord> {
+        if let Some(Step::Enter(bootstrap_record)) = &self.ends[at] {
+            Some(bootstrap_record)
+        } else {
+            None
+        }
     }
 
-    /// For each member: `f` founded with its state, `s` founded and needs a snapshot, `j` joins, `x`
-    /// exited, `-` waits.
+    /// For each member: `f` founded with its state, `s` founded and needs a snapshot, `j` joins,
+    /// `x` exited, `-` waits.
     fn outcome(mut self) -> String {
         self.settle(&Vec::from_iter(0..self.members.len()));
         let letter = |(me, end): (&Candidate, &Option<Step>)| match end {
@@ -142,17 +146,22 @@ fn one_charter_is_chosen_and_has_every_entry_that_a_majority_holds() {
         let first = random.random_range(0..size);
         let majority = Vec::from_iter((first..=first + size / 2).map(|at| at % size));
         world.settle(&majority);
-        assert!(majority.iter().all(|at| world.charter(*at).is_some()), "seed {seed}: stuck");
-        world.settle(&Vec::from_iter(0..size));
-        let charter = world.charter(first).unwrap();
         assert!(
-            (0..size).all(|at| world.charter(at) == Some(charter)),
+            majority.iter().all(|at| world.bootstrap_record(*at).is_some()),
+            "seed {seed}: stuck"
+        );
+        world.settle(&Vec::from_iter(0..size));
+        let bootstrap_record = world.bootstrap_record(first).unwrap();
+        assert!(
+            (0..size).all(|at| world.bootstrap_record(at) == Some(bootstrap_record)),
             "seed {seed}: two clusters"
         );
-        let included =
-            world.members.iter().filter(|it| it.origin.position() <= charter.origin.position());
+        let included = world
+            .members
+            .iter()
+            .filter(|it| it.origin.position() <= bootstrap_record.origin.position());
         assert!(2 * included.count() > size, "seed {seed}: a committed entry is lost");
-        assert!(2 * charter.founders.len() > size, "seed {seed}: too few founders");
+        assert!(2 * bootstrap_record.founders.len() > size, "seed {seed}: too few founders");
         let proposed = world.statuses.iter().flatten().filter_map(|it| match it {
             PeerStatus::Candidate(it) => Some(it.accepted.as_ref()?.1.cluster),
             _ => None,
@@ -209,7 +218,7 @@ fn a_majority_with_one_history_goes_on_and_the_others_exit() {
 fn no_cluster_is_founded_beside_etcd_or_an_earlier_cluster() {
     let mut earlier = World::new(vec![empty(1, 3), empty(2, 3), empty(3, 3)]);
     earlier.settle(&[0, 1, 2]);
-    let earlier = running(earlier.charter(0).unwrap());
+    let earlier = running(earlier.bootstrap_record(0).unwrap());
     let emptied = |id| Candidate { nonce: Nonce(id + 10), ..empty(id, 3) };
     for third in [PeerStatus::Foreign, PeerStatus::Converting, earlier.clone()] {
         let heard = [(url(1), shown(&emptied(1))), (url(3), third)].into();

@@ -37,7 +37,8 @@ pub struct Identity {
 pub struct Record {
     pub candidate: Candidate,
     /// The charter, once it is known to be chosen.
-    pub charter: Option<BootstrapRecord>,
+    #[serde(rename = "charter")]
+    pub bootstrap_record: Option<BootstrapRecord>,
     /// Where this member, while it had no data, has seen members of an existing cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub member_urls: Vec<HttpUrl>,
@@ -193,7 +194,8 @@ pub fn undo(facts: &Facts, has_served: bool) -> Undo {
     let has_identity = !matches!((&facts.identity, &facts.converted), (Ok(None), Ok(None)));
     let is_bound = facts.is_guarded || facts.is_half_guarded;
     // If the record holds a chosen charter, other initial members may already be serving under it.
-    let may_be_founded = !matches!(facts.record, Ok(None | Some(Record { charter: None, .. })));
+    let may_be_founded =
+        !matches!(facts.record, Ok(None | Some(Record { bootstrap_record: None, .. })));
     if has_served
         || may_be_founded
         || facts.has_joined
@@ -238,7 +240,7 @@ pub fn owner(facts: &Facts, responses: &Responses) -> Result<Owner, Error> {
         };
     }
     // Other members may rely on a record that holds a charter or a promise.
-    let is_binding = |it: &Record| it.charter.is_some() || it.candidate.promise != (0, 0);
+    let is_binding = |it: &Record| it.bootstrap_record.is_some() || it.candidate.promise != (0, 0);
     match facts.record.clone()? {
         None if facts.has_store_directory => Err(Error::IdentityMissing),
         Some(record) if has_etcd_files && is_binding(&record) => Err(Error::Conflict),
@@ -305,17 +307,17 @@ pub fn plan(facts: &Facts, flags: &Flags, responses: &Responses) -> Result<Vec<A
             identity,
             true,
         ),
-        Owner::Candidate(record) => match &record.charter {
+        Owner::Candidate(record) => match &record.bootstrap_record {
             None => bootstrap(Source::Recorded(record.candidate.into())),
-            Some(charter) => {
+            Some(bootstrap_record) => {
                 let Candidate { id, origin, .. } = &record.candidate;
-                let is_initial = charter.founders.contains_key(id);
-                let keeps_state = is_initial && origin.has_state_of(&charter.origin);
+                let is_initial = bootstrap_record.founders.contains_key(id);
+                let keeps_state = is_initial && origin.has_state_of(&bootstrap_record.origin);
                 if keeps_state && origin.data.is_some() && !facts.has_store {
                     return Err(Error::ConvertedStoreGone);
                 }
                 let identity =
-                    Identity { id: *id, members: charter.urls.clone(), join: !is_initial };
+                    Identity { id: *id, members: bootstrap_record.urls.clone(), join: !is_initial };
                 let seed = is_initial.then(|| Action::Seed { record: record.clone(), keeps_state });
                 let actions = [
                     (!keeps_state).then_some(DeleteStore),

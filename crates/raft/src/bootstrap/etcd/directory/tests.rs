@@ -60,8 +60,11 @@ fn start(
                 Action::LookUp => responses.listed = Some(Ok(identity(2))),
                 Action::Bootstrap { source, .. } => {
                     let candidate = candidate(source == Source::Etcd);
-                    let record =
-                        Record { charter: Some(candidate.alone()), candidate, member_urls: vec![] };
+                    let record = Record {
+                        bootstrap_record: Some(candidate.alone()),
+                        candidate,
+                        member_urls: vec![],
+                    };
                     facts = with_store(
                         Facts { record: Ok(Some(record)), is_guarded: true, ..empty() },
                         source == Source::Etcd,
