@@ -37,8 +37,7 @@ jobs:
       # Another user owns the checkout, so git would not tell .ci/release the commit.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/release check "$GITHUB_REF_NAME"
-      # The tests are compiled by clippy, as in bin/check.
-      - run: rustup component add clippy llvm-tools
+      - run: rustup component add llvm-tools
       # Unlike `.ci/release programs` alone, this never falls back to a plain build.
       - run: bin/optimize --zookeeper && GRYADKA_BIN=target/optimized/bin .ci/release programs
       - run: .ci/release test

@@ -1,7 +1,7 @@
 //! Perseus: load tests, fault experiments and benchmarks that run the same way on every protocol,
-//! and on a real etcd for comparison. Start with `suite` or `lab`.
+//! and on a real etcd for comparison. Start with `suite` or `faults`.
 //!
-//! The [`lab`] injects faults into whole products. [`load`] has the workloads and their per-second
+//! [`faults`] injects faults into whole products. [`load`] has the workloads and their per-second
 //! output. A [`suite`] is a finite run whose history is checked, and `bench` measures speed. A
 //! [`driver`] speaks a product's own API. The [`linearizability`] crate records client histories
 //! and checks them.

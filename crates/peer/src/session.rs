@@ -47,6 +47,12 @@ type Latest<Response> = (Ticket, watch::Receiver<Option<Response>>);
 /// The latest batch of each session, most recently used first.
 pub struct Sessions<Response>(Mutex<VecDeque<Latest<Response>>>);
 
+impl<Response> Default for Sessions<Response> {
+    fn default() -> Self {
+        Sessions::new()
+    }
+}
+
 impl<Response> Sessions<Response> {
     /// Creates an empty set of sessions.
     pub const fn new() -> Self {

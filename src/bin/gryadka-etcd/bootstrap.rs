@@ -1,4 +1,4 @@
-//! The network side of the [bootstrap](etcd_bootstrap) of a cluster; start at `agree`. A
+//! The network side of the [bootstrap](raft::bootstrap::etcd) of a cluster; start at `agree`. A
 //! *candidate* is a member that has no cluster yet, and the *charter* is the initial state on which
 //! a majority of candidates agrees. A `PeerDiscovery` collects the peers' reports and chooses each
 //! step.

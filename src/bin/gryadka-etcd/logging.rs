@@ -57,8 +57,7 @@ impl Logging {
         let outputs = outputs.collect::<Result<_, _>>()?;
         // The HTTP/2 and TLS libraries log every frame at the debug level.
         let libraries = self.level.min(LevelFilter::Info);
-        let own =
-            ["gryadka", "peer", "raft", "storage"].map(|name| format!("{name}={}", self.level));
+        let own = ["gryadka", "raft", "storage"].map(|name| format!("{name}={}", self.level));
         let filter = format!("{libraries},{},{LIBRARY_LOG_FILTER}", own.join(","));
         let environment = env_logger::Env::default().default_filter_or(filter);
         let mut builder = env_logger::Builder::from_env(environment);

@@ -7,7 +7,7 @@ use actix_web::{HttpResponse, web};
 use etcd_proto::AlarmType;
 use health::status::{
     Alarms, Capacity, DiskStatus, MemberIndices, NodeStatus, Progress, Redundancy, Repair,
-    V3Status, read,
+    V3Details, V3Status, read,
 };
 use kv::{Consistency, KeyListing, RequestError};
 use raft::StateHash;
@@ -190,14 +190,16 @@ fn describe_v3(v3: &V3, state: &ClientState) -> V3Status {
             nospace: is_active(AlarmType::Nospace),
             corrupt: is_active(AlarmType::Corrupt),
         },
-        allocated_bytes,
-        is_learner: v3.replica().state().members().is_learner(v3.header(0).member_id),
-        auth_revision: v3.auth().revision(),
-        versions: status.versions,
-        expired_leases: status.expired_leases,
-        puts: status.puts,
-        deletes: status.deletes,
-        txns: status.txns,
+        details: Some(V3Details {
+            allocated_bytes,
+            is_learner: v3.replica().state().members().is_learner(v3.header(0).member_id),
+            auth_revision: v3.auth().revision(),
+            versions: status.versions,
+            expired_leases: status.expired_leases,
+            puts: status.puts,
+            deletes: status.deletes,
+            txns: status.txns,
+        }),
     }
 }
 

@@ -61,7 +61,7 @@ pub struct PeerState {
     pub node: String,
     /// The node's acceptor, if it runs one.
     pub acceptor: Option<(AcceptorId, Recipient<ServeAcceptor>)>,
-    /// The proposer's shards, which are notified of other nodes' ballots. [`shard_of`] assigns the
+    /// The proposer's shards, which are notified of other nodes' ballots. `shard_of` assigns the
     /// keys to them.
     pub proposers: Vec<Recipient<Preempted>>,
     /// The node's replica, if it runs one.

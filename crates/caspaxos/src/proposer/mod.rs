@@ -11,8 +11,8 @@
 //! refused, or too late: BackingOff ─▶ starts again
 //! ```
 //!
-//! Proposers that keep writing one key take [turns](round::fairness). If its value is large and
-//! slow to send, they let each other finish ([`round::yielding`]).
+//! Proposers that keep writing one key take turns (`round/fairness.rs`). If its value is large and
+//! slow to send, they let each other finish (`round/yielding.rs`).
 //!
 //! Safety rests on the acceptor's step and on three rules here. A ballot is used for only one
 //! value: the counter never decreases, and a cached ballot leaves the cache before it is used

@@ -1,7 +1,7 @@
 //! Self-repair: how an acceptor whose data is lost, stale or corrupt returns under its own name.
 //!
 //! Such an acceptor already serves nobody: an empty store belongs to no cluster, an old copy is not
-//! confirmed, and a damaged one is replaced by a [stand-in](stand_in). Its repair is a series of
+//! confirmed, and a damaged one is replaced by a [`substitute`]. Its repair is a series of
 //! ordinary steps, so it is as safe as they are, whoever makes them and however many try:
 //!
 //! 1. **Remove** it from both lists, and keep the sizes of the quorums. A quorum of the others

@@ -105,7 +105,7 @@ fn from_metrics(metrics: &Metrics, role: Option<&str>) -> NodeStatus {
     }
     for sample in metrics.all("gryadka_memory_rejected_total") {
         let share = sample.only_label().unwrap_or_default();
-        status.memory.shares.entry(share.into()).or_default().rejected = sample.value as u64;
+        status.memory.shares.entry(share).or_default().rejected = sample.value as u64;
     }
     let NodeStatus { replica, proposer, disk, repair, .. } = &mut status;
     let measured =

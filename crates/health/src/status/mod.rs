@@ -215,6 +215,14 @@ pub struct V3Status {
     pub quota_bytes: Option<u64>,
     pub has_quota: bool,
     pub alarms: Alarms,
+    /// Absent if a tool has derived the status from a node's metrics.
+    #[serde(flatten)]
+    pub details: Option<V3Details>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct V3Details {
     pub allocated_bytes: u64,
     pub is_learner: bool,
     pub auth_revision: u64,

@@ -19,7 +19,7 @@
 //! A member that has lost its data has a new nonce. It stops if most other members know the old
 //! one, because it could vote twice in a term, and lacks entries that it has acknowledged (figure 2
 //! of the paper: persistent state). Until that is decided, it changes nothing and serves no
-//! requests. With self-repair it asks to be [readmitted](crate::repair) instead.
+//! requests. With self-repair it asks to be readmitted (`repair/mod.rs`) instead.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

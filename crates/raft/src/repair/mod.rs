@@ -28,9 +28,9 @@
 //! 5. An admission names the nonce that it replaces, so a delayed one changes nothing.
 //!
 //! A corrupt or stale store is set aside only after a leader has confirmed a quorum without the
-//! member. The leader gives one such member at a time the [turn](turns). A corrupt store is deleted
-//! once the new one has A. A stale or forked one is kept, because the quorum may itself run on
-//! copies. A member that truncated a *torn tail* (an incomplete last write) keeps its store.
+//! member. The leader gives one such member at a time the [turn](permits). A corrupt store is
+//! deleted once the new one has A. A stale or forked one is kept, because the quorum may itself run
+//! on copies. A member that truncated a *torn tail* (an incomplete last write) keeps its store.
 //!
 //! # Resumption
 //!

@@ -27,7 +27,7 @@ pub enum Swap {
 }
 
 /// Access to one key's replicated state, and to an interpreter for its scripts. Every error but
-/// [`Refusal::Unknown`] means that nothing was changed.
+/// [`RequestError::Unknown`] means that nothing was changed.
 pub trait Register {
     /// Reads the key's state linearizably.
     fn read(&self) -> impl Future<Output = Result<State, RequestError>>;
@@ -75,7 +75,8 @@ pub struct Committed {
 pub struct Failed {
     /// How many requests get the error.
     pub requests: usize,
-    /// The error. After [`Refusal::Unknown`], the failed requests must never be evaluated again.
+    /// The error. After [`RequestError::Unknown`], the failed requests must never be evaluated
+    /// again.
     pub rejection: RequestError,
 }
 

@@ -131,7 +131,7 @@ impl RedisQueues {
     /// Runs a request. The thread must have a `LocalSet`. The future should run to its end:
     /// dropping it may fail the requests that wait behind it.
     ///
-    /// Every error but [`Refusal::Unknown`] means that nothing was changed.
+    /// Every error but [`RequestError::Unknown`] means that nothing was changed.
     pub async fn run(self: &Arc<Self>, request: Request) -> Result<Reply, RequestError> {
         let deadline = Instant::now() + self.context().timeout();
         let Some(key) = request.key().cloned() else {

@@ -37,10 +37,10 @@ pub fn add_health(out: &mut Samples, status: &NodeStatus) {
         out.gauge("gryadka_serves_writes", &[], health.serves_writes, "1 if writes through this node succeed.");
     }
     for (health, cause) in status.health.iter().flat_map(|health| Cause::FAULTS.map(|cause| (health, cause))) {
-        out.gauge("gryadka_health_fault", &[("cause", &cause.name())], health.has(cause), "1 for each reason why they fail.");
+        out.gauge("gryadka_health_fault", &[("cause", cause.name())], health.has(cause), "1 for each reason why they fail.");
     }
     for (health, cause) in status.health.iter().flat_map(|health| Cause::WARNINGS.map(|cause| (health, cause))) {
-        out.gauge("gryadka_health_warning", &[("cause", &cause.name())], health.has(cause), "1 for each thing that will need an operator.");
+        out.gauge("gryadka_health_warning", &[("cause", cause.name())], health.has(cause), "1 for each thing that will need an operator.");
     }
 }
 
@@ -187,25 +187,27 @@ pub fn add_raft(out: &mut Samples, status: &NodeStatus, (server, cluster): (&str
 
 #[rustfmt::skip]
 pub fn add_v3(out: &mut Samples, v3: &V3Status, unix_ms: i64) {
-    out.gauge("etcd_debugging_auth_revision", &[], v3.auth_revision, "Current revision of the users and roles.");
     out.gauge("etcd_debugging_mvcc_current_revision", &[], v3.revision, "Current v3 revision.");
     out.gauge("etcd_debugging_mvcc_compact_revision", &[], v3.compacted_revision, "Revision of the last v3 compaction; 0 if there was none.");
-    out.gauge("etcd_mvcc_db_total_size_in_bytes", &[], v3.allocated_bytes, "Size of the data with its garbage, without the Raft log.");
     out.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", &[], v3.size_bytes, "Size of the data without its garbage.");
     out.gauge("etcd_server_quota_backend_bytes", &[], v3.quota_bytes, "The quota; without one, the size of the data plus the free disk space.");
     out.gauge("gryadka_has_quota", &[], v3.has_quota, "1 if a quota is set.");
-    out.gauge("etcd_server_is_learner", &[], v3.is_learner, "1 if this member is a learner.");
     out.gauge("gryadka_v3_keys", &[], v3.keys, "Live v3 keys.");
-    out.gauge("gryadka_v3_versions", &[], v3.versions, "Stored versions of v3 keys, including history and tombstones.");
     out.milliseconds("gryadka_v3_history_start_timestamp_seconds", &[], v3.history_start_ms, "The earliest time that undo can reach.");
     out.milliseconds("gryadka_v3_history_age_seconds", &[], v3.history_start_ms.map(|start_ms| (unix_ms - start_ms).max(0)), "The age of the oldest revision, which is how far back undo can reach.");
     out.gauge("gryadka_v3_fits_history", &[], v3.fits_history.then_some(true), "1 if automatic compaction keeps as much history as fits.");
     out.gauge("gryadka_v3_leases", &[], v3.leases, "Active v3 leases.");
-    out.counter("etcd_debugging_server_lease_expired_total", &[], v3.expired_leases, "Expired v3 leases.");
-    out.counter("etcd_mvcc_put_total", &[], v3.puts, "v3 puts applied by this replica.");
-    out.counter("etcd_mvcc_delete_total", &[], v3.deletes, "v3 range deletions applied by this replica.");
-    out.counter("etcd_mvcc_txn_total", &[], v3.txns, "v3 transactions applied by this replica.");
     for (alarm, is_active) in [("NOSPACE", v3.alarms.nospace), ("CORRUPT", v3.alarms.corrupt)] {
         out.gauge("gryadka_alarm_active", &[("alarm", alarm)], is_active, "1 if any member has raised this alarm.");
+    }
+    if let Some(details) = &v3.details {
+        out.gauge("etcd_debugging_auth_revision", &[], details.auth_revision, "Current revision of the users and roles.");
+        out.gauge("etcd_mvcc_db_total_size_in_bytes", &[], details.allocated_bytes, "Size of the data with its garbage, without the Raft log.");
+        out.gauge("etcd_server_is_learner", &[], details.is_learner, "1 if this member is a learner.");
+        out.gauge("gryadka_v3_versions", &[], details.versions, "Stored versions of v3 keys, including history and tombstones.");
+        out.counter("etcd_debugging_server_lease_expired_total", &[], details.expired_leases, "Expired v3 leases.");
+        out.counter("etcd_mvcc_put_total", &[], details.puts, "v3 puts applied by this replica.");
+        out.counter("etcd_mvcc_delete_total", &[], details.deletes, "v3 range deletions applied by this replica.");
+        out.counter("etcd_mvcc_txn_total", &[], details.txns, "v3 transactions applied by this replica.");
     }
 }

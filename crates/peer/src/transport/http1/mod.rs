@@ -61,11 +61,14 @@ impl Response {
     }
 }
 
+/// The future that reads and writes the socket.
+type Driver = http1::Connection<TokioIo<Box<dyn Io>>, Full<Bytes>>;
+
 /// A connection for one request at a time.
 pub struct Channel {
     sender: SendRequest<Full<Bytes>>,
     /// `None` once the connection has ended. Dropping it fails a request that is still queued.
-    driver: Option<http1::Connection<TokioIo<Box<dyn Io>>, Full<Bytes>>>,
+    driver: Option<Driver>,
 }
 
 impl Channel {
@@ -76,11 +79,11 @@ impl Channel {
         Ok(Channel { sender, driver: Some(driver) })
     }
 
-    /// Whether it can take a request: the other end has neither closed it nor written to it since
-    /// the last response.
+    /// Whether it can take a request: the last one is sent completely, and the other end has
+    /// neither closed it nor written to it since the response.
     pub fn is_quiet(&mut self) -> bool {
         drive(&mut self.driver, &mut Context::from_waker(Waker::noop()));
-        self.driver.is_some()
+        self.driver.is_some() && self.sender.is_ready()
     }
 
     /// Sends a request and reads its response, whose body is limited to `max_bytes`. Has no

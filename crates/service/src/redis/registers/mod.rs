@@ -1,6 +1,7 @@
 //! Reads and writes single CASPaxos keys for the Redis API.
 //!
-//! Only [`Refusal::Unknown`] leaves a write's outcome open. Any other error is a definite failure.
+//! Only [`RequestError::Unknown`] leaves a write's outcome open. Any other error is a definite
+//! failure.
 
 mod translation;
 

@@ -119,7 +119,8 @@ impl Garbage {
 /// What a view must see instead of the current index: the old state of all that changed since.
 struct ViewOverlay {
     token: Arc<ViewId>,
-    /// The previous position of each changed key, by space; [`Place::ABSENT`] if it is new.
+    /// The previous position of each changed key, by space; [`RecordLocation::ABSENT`] if it is
+    /// new.
     places: BTreeMap<u32, RecordLocations>,
     /// Spaces that were dropped or created, as they were just before that.
     dropped: BTreeMap<u32, Arc<RecordLocations>>,
