@@ -23,6 +23,7 @@
 mod api;
 mod batches;
 mod clients;
+mod closing;
 mod coordination;
 mod directories;
 mod failover;
