@@ -6,6 +6,7 @@
 //!
 //! This library exists for the programs in `src/bin`. Applications use the crate [`client`].
 
+pub use client;
 pub use operations::Location;
 
 pub mod actors;

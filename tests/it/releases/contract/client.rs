@@ -7,14 +7,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::v3::{Bidirectional, Client, Code, Duplex, Status, Unary, prefix_range};
-use client::{
+use etcd_proto as pb;
+use gryadka::client::v3::{Bidirectional, Client, Code, Duplex, Status, Unary, prefix_range};
+use gryadka::client::{
     BadEndpoint, Bounds, Change, ChangeKind, ClientError, ClusterPin, Conflict, ConflictReason,
     Connection, Endpoint, Entry, ErrorKind, Expected, KeyNode, Leader, Lease, Lock, LockLost,
     MAX_ANSWER_BYTES, Operator, OperatorError, Pages, Retries, Security, StatedOutcome,
     TOKEN_VARIABLE, Tls, TlsError, TlsFiles, Watcher, Written, http_client, peer_url, secure,
 };
-use etcd_proto as pb;
 use serde_json::Value;
 use tokio::time::Instant;
 
