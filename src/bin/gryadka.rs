@@ -39,7 +39,7 @@ struct Arguments {
     #[structopt(long, requires = "DEPLOYMENT.json")]
     exit_with_stdin: bool,
     /// Reject clients until `gryadkactl restore` has finished. Give it to every node of a new
-    /// cluster; it has no effect once the cluster is restored
+    /// cluster; remove it once the cluster is restored
     #[structopt(long, requires = "DEPLOYMENT.json")]
     await_restore: bool,
     /// Threads that serve clients, 1 to 64; 1 runs everything on one event loop (default:

@@ -1,4 +1,5 @@
-//! Listings, which the proposer fetches from the acceptors page by page.
+//! Listings, which the proposer fetches from the acceptors page by page. `List` returns plain
+//! records. `ListDirectory` returns a v2 directory with its TTLs, and a cursor for watching it.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use kv::{KeyListing, RequestError, Scope};
 use peer::CallId;
 use service::Permit;
 
-use super::messages::{List, ListNodes, ListingClient};
+use super::messages::{List, ListDirectory, ListingClient};
 use super::{ListingInFlight, Proposer};
 
 /// The delay before restarting a listing to which too few acceptors have responded.
@@ -18,7 +19,7 @@ impl Proposer {
     fn respond_to_lister(&mut self, lister: ListingClient, result: Result<Listing, RequestError>) {
         match lister {
             ListingClient::Records(answer) => drop(answer.send(result.map(listed))),
-            ListingClient::Nodes { name, connection, answer } => {
+            ListingClient::Directory { name, connection, answer } => {
                 let _ = answer.send(result.map(|listing| {
                     let (now, age) = (self.now(), listing.age());
                     self.core.listed(now, &name, connection, age, listing.into_versions())
@@ -128,15 +129,15 @@ impl Handler<List> for Proposer {
     }
 }
 
-impl Handler<ListNodes> for Proposer {
+impl Handler<ListDirectory> for Proposer {
     type Result = ();
 
-    fn handle(&mut self, message: ListNodes, ctx: &mut Context<Self>) {
-        let ListNodes { name, admission, answer } = message;
+    fn handle(&mut self, message: ListDirectory, ctx: &mut Context<Self>) {
+        let ListDirectory { name, admission, answer } = message;
         let prefix = if name.is_empty() { String::new() } else { format!("{name}/") };
         let configuration = self.core.configuration().clone();
         let listing = Listing::new(self.core.caller(), configuration, prefix, Scope::All);
-        let lister = ListingClient::Nodes { name, connection: admission.connection, answer };
+        let lister = ListingClient::Directory { name, connection: admission.connection, answer };
         self.list(listing.with_leases(), lister, admission.timeout, admission.permit, ctx);
     }
 }

@@ -132,28 +132,28 @@ pub(crate) struct Watcher {
     pub awaits_retry: bool,
 }
 
-type NodesSender = oneshot::Sender<Result<Indexed<Vec<Node>>, RequestError>>;
+type DirectorySender = oneshot::Sender<Result<Indexed<Vec<Node>>, RequestError>>;
 
 /// Lists a directory with its TTLs, so that a watch can resume from the result.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(crate) struct ListNodes {
+pub(crate) struct ListDirectory {
     pub name: String,
     pub admission: Admission,
-    pub answer: NodesSender,
+    pub answer: DirectorySender,
 }
 
 /// The client of a listing.
 pub(crate) enum ListingClient {
     Records(oneshot::Sender<Result<KeyListing, RequestError>>),
-    Nodes { name: String, connection: u64, answer: NodesSender },
+    Directory { name: String, connection: u64, answer: DirectorySender },
 }
 
 impl ListingClient {
     pub fn is_closed(&self) -> bool {
         match self {
             ListingClient::Records(answer) => answer.is_closed(),
-            ListingClient::Nodes { answer, .. } => answer.is_closed(),
+            ListingClient::Directory { answer, .. } => answer.is_closed(),
         }
     }
 }

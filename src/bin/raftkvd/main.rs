@@ -94,7 +94,7 @@ struct Arguments {
     #[structopt(long, value_name = "N", requires = "force-new-cluster", parse(try_from_str = gryadka::recovery::parse_index_bump))]
     bump_index: Option<u64>,
     /// Reject clients until `gryadkactl restore` has finished. Give it to every node of a new
-    /// cluster; it has no effect once the cluster is restored
+    /// cluster; remove it once the cluster is restored
     #[structopt(long, conflicts_with = "force-new-cluster")]
     await_restore: bool,
     /// How to read --auto-compaction-retention: periodic or revision (default: periodic). The mode

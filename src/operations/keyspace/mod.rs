@@ -27,7 +27,7 @@ use service::v2::keyspace::{Keyspace, Reply, TtlCounts};
 use service::v2::subscription::Sink;
 
 use crate::actors::proposer::messages::{
-    List, ListNodes, Published, StartObserving, StartWatch, Submit,
+    List, ListDirectory, Published, StartObserving, StartWatch, Submit,
 };
 use crate::actors::proposer::shards::{STOPPED, Shards, key_of};
 use crate::operations::acceptor_admin::AcceptorAdmin;
@@ -215,7 +215,7 @@ impl Keyspace for ProposerKeyspace {
         admission: Admission,
     ) -> Reply<'_, Listing> {
         Box::pin(async move {
-            let list = |answer| ListNodes { name, admission, answer };
+            let list = |answer| ListDirectory { name, admission, answer };
             let listed = self.shards().ask_first(list).await??;
             Ok(listed.map(|nodes| Listing::new(None, nodes)))
         })

@@ -69,8 +69,9 @@ impl Member {
         Resource::ALL.into_iter().any(|it| self.kept_after(growth, it).is_some())
     }
 
-    /// Explains why the writes would make `fit` discard a revision, if they would. `since` is the
-    /// size of the changes after that revision.
+    /// A revert reads its keys from a past revision, which must stay in the history while it
+    /// writes. Explains why the writes would make `fit` discard that revision, if they would.
+    /// `since` is the size of the changes after it.
     pub(crate) fn pushes_out(&self, growth: Growth, since: Growth) -> Option<String> {
         for resource in Resource::ALL {
             let Some(kept) = self.kept_after(growth, resource) else { continue };
@@ -94,8 +95,10 @@ impl Member {
     /// How much history `fit` keeps after the writes; `None` if it keeps all.
     fn kept_after(&self, growth: Growth, resource: Resource) -> Option<u64> {
         let (account, change) = (self.account(resource)?, growth.of(resource));
+        // A member whose live data is already at the limit discards nothing, as that would not
+        // help.
         account.limit.history_budget(account.live_bytes)?;
-        // No budget means that the new live data leaves no room for any history.
+        // If the writes take it there, it discards all history on the way.
         let live_bytes = account.live_bytes.saturating_add_signed(change.live_bytes);
         let budget = account.limit.history_budget(live_bytes).unwrap_or(0);
         let history_bytes = account.history_bytes.saturating_add_signed(change.history_bytes);
@@ -128,7 +131,8 @@ impl Member {
         }
     }
 
-    /// The size of the whole history. Valid only without keys, when all stored data is history.
+    /// The size of the whole history. Only a whole restore frees it, and that needs a cluster
+    /// without keys, so all stored data is history.
     fn all_history(&self, resource: Resource) -> u64 {
         let stored = self.get("etcd_mvcc_db_total_size_in_use_in_bytes");
         let stored = stored.filter(|_| resource != Resource::Memory);

@@ -34,24 +34,27 @@ impl<R: Rows> Batch<'_, R> {
         self.next.sub.into()
     }
 
+    /// Skips `count` revisions now, which discards the history. A recovery does that.
     pub(super) fn skip(&mut self, count: i64) {
         let highest = self.machine.meta.revision.max(self.machine.meta.floor);
         self.jump_to((highest + count).min(MAX_REVISION));
     }
 
+    /// Makes the next write get a revision above `floor`, and keeps the history. A merge does that.
     pub(super) fn raise_floor(&mut self, floor: i64) {
         let meta = &mut self.machine.meta;
         let highest = meta.revision.max(meta.floor);
         if floor > highest {
+            // `skipped` counts the unused revisions in the history, so a compacted gap drops out.
             let earlier = if meta.compacted < meta.floor { meta.skipped } else { 0 };
             (meta.floor, meta.skipped) = (floor, earlier + floor - highest);
         }
     }
 
-    /// Raises the revision to at least `floor`, and compacts there. The new revision always exceeds
-    /// the command's own, which watchers are waiting for, so all watchers get canceled.
-    fn jump_to(&mut self, floor: i64) {
-        self.machine.meta.revision = floor.max(self.next.revision + 1);
+    /// Raises the revision to at least `lowest`, and compacts there. The new revision always
+    /// exceeds the command's own, which watchers are waiting for, so all watchers get canceled.
+    fn jump_to(&mut self, lowest: i64) {
+        self.machine.meta.revision = lowest.max(self.next.revision + 1);
         self.machine.meta.compacted = self.machine.meta.revision;
         self.changes.events = None;
     }

@@ -47,7 +47,7 @@ pub enum Task {
     /// Like [`Request::CatchUp`], without a permit. It is canceled when its client leaves.
     CatchUp(oneshot::Sender<Result<(), RequestError>>),
     /// A change that raftexample's or etcd's v2 API asks for. It keeps its permit until it ends.
-    ChangeMember(MemberChange, Permit, oneshot::Sender<Result<Changed, ChangeError>>),
+    ChangeMembersV2(MemberChange, Permit, oneshot::Sender<Result<Changed, ChangeError>>),
     /// A change that only etcd's v3 API asks for.
     ChangeMembers(MemberRequest, oneshot::Sender<Result<(), ChangeError>>),
     /// Makes the members compare their states. The reply is the log index at which they do so.
@@ -68,7 +68,7 @@ impl Task {
                 result = replica.catch_up(deadline) => drop(reply.send(result)),
                 () = reply.closed() => {}
             },
-            Task::ChangeMember(change, _permit, reply) => {
+            Task::ChangeMembersV2(change, _permit, reply) => {
                 _ = reply.send(replica.change(change, deadline).await)
             }
             Task::ChangeMembers(request, reply) => {

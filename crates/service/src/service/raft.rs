@@ -72,7 +72,7 @@ impl RaftBackend {
             (self.before_adding)().map_err(ChangeError::Conflict)?;
         }
         let Admission { timeout, permit, .. } = self.admitter.admit(0).await?;
-        self.keys.raft.ask(timeout, |reply| Task::ChangeMember(change, permit, reply)).await?
+        self.keys.raft.ask(timeout, |reply| Task::ChangeMembersV2(change, permit, reply)).await?
     }
 
     pub async fn raise(&self, raise: Raise) -> Result<(), ChangeError> {

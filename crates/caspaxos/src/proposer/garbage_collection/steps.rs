@@ -1,4 +1,5 @@
-//! Starts the two steps of garbage collection (`mod.rs`), and passes replies to them.
+//! Starts the two steps of garbage collection, and passes replies to them. Read `mod.rs` first: it
+//! defines the age, the floor and watermarks, and says why a removal is safe.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use crate::{
 };
 
 /// A sweep rewrites no key on which acceptors disagree while this many keys have pending commands.
-const MAX_WORKS: usize = 4096;
+const MAX_BUSY_KEYS: usize = 4096;
 
 impl Proposer {
     /// Makes all acceptors raise a watermark (a lower bound on ballots) to at least `floor`. An
@@ -45,7 +46,8 @@ impl Proposer {
                     .push(Effect::Collected { id, collected: Collected::default() });
             }
             let age = context.age.next_in(sweeping.epoch);
-            // Tell proposers that missed the ages after `since` that those were watermarks.
+            // Every age after `since` was raised for a watermark. The fence says so, because a
+            // proposer that has missed some of them must know how many watermarks have passed.
             let since =
                 if age.0 == context.age.0 + 1 { context.watermarks_since } else { context.age };
             let fence = Fence {
@@ -118,7 +120,8 @@ impl Proposer {
             if let Some(fence) = sweeping.on_raised(from, reply, context) {
                 self.follow(&fence);
             }
-        } else if sweeping.on_swept(token, from, reply, context) && self.works.len() < MAX_WORKS {
+        } else if sweeping.on_swept(token, from, reply, context) && self.works.len() < MAX_BUSY_KEYS
+        {
             // Allow the rewrite about one attempt, because retries would congest slow acceptors.
             let deadline = context.now + context.settings.round_timeout.max(context.round_trip * 4);
             let repair = Pending::new(Requester::Nobody, crate::repair::rewrite().into(), deadline);
