@@ -4,6 +4,7 @@
 //! `allocation_counter` sets this program's allocator. So it would not compile if the library chose
 //! an allocator for the programs that use it.
 
+mod build;
 #[path = "../it/support/directory.rs"]
 mod directory;
 mod disks;
@@ -14,7 +15,6 @@ mod parsers;
 mod redis_server;
 #[path = "../it/support/requirements.rs"]
 mod requirements;
-mod shared_build;
 mod snapshot_streams;
 mod stores;
 
