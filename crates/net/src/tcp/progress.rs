@@ -204,26 +204,13 @@ impl AsyncWrite for WatchedSocket {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.poll_write_vectored(context, &[io::IoSlice::new(bytes)])
-    }
-
-    /// Otherwise hyper would copy each body into a buffer, and keep that with the connection.
-    fn is_write_vectored(&self) -> bool {
-        true
-    }
-
-    fn poll_write_vectored(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        slices: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
         // This fails harmlessly outside `Progress::follow`, which most callers do not use.
         let _ = CURRENT.try_with(|progress| progress.attach(&self.handle()));
         let mut socket = self.0.borrow_mut();
         if socket.read_at.take().is_some() {
             socket.exchanged_bytes = 0;
         }
-        let written = ready!(Pin::new(&mut socket.stream).poll_write_vectored(context, slices))?;
+        let written = ready!(Pin::new(&mut socket.stream).poll_write(context, bytes))?;
         socket.exchanged_bytes += written;
         Poll::Ready(Ok(written))
     }

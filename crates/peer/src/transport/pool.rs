@@ -3,7 +3,9 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::pin::Pin;
 use std::rc::{Rc, Weak};
+use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use awc::http::Uri;
@@ -12,11 +14,12 @@ use client::tls_generation;
 use futures::future::LocalBoxFuture;
 use net::dns::Responder;
 use net::tcp::destination::Destination;
-use net::tcp::progress::{Progress, SocketHandle};
+use net::tcp::progress::Progress;
 use service::node::context::Context;
+use tokio::io::ReadBuf;
 
 use super::error::CallError;
-use super::http1::{Channel, Request, Response};
+use super::http1::{self, Request, Response};
 use crate::link::stall::MAX_LISTENERS;
 use crate::link::window::MAX_BATCHES;
 use crate::timeouts;
@@ -40,8 +43,7 @@ type Handshake = LocalBoxFuture<'static, Result<Box<Connection>, CallError>>;
 
 /// A connection for one request at a time.
 pub struct Connection {
-    channel: Channel,
-    socket: SocketHandle,
+    stream: PeerStream,
     /// The server's base URL. `host` and `base_path` are its parts, as used in requests.
     url: String,
     host: String,
@@ -61,8 +63,8 @@ impl Connection {
         request: Request,
         max_bytes: usize,
     ) -> Result<Response, CallError> {
-        let response = self.channel.exchange(request, max_bytes).await?;
-        if self.channel.is_quiet() {
+        let response = http1::exchange(self.stream.io(), request, max_bytes).await?;
+        if response.keeps_connection {
             self.release();
         }
         Ok(response)
@@ -76,6 +78,14 @@ impl Connection {
         if idle.len() > MAX_IDLE_CONNECTIONS {
             idle.pop_front();
         }
+    }
+
+    /// Whether the other end has neither closed it nor written to it since the last response.
+    fn is_quiet(&mut self) -> bool {
+        let (mut context, mut byte) = (std::task::Context::from_waker(Waker::noop()), [0]);
+        Pin::new(self.stream.io())
+            .poll_read(&mut context, &mut ReadBuf::new(&mut byte))
+            .is_pending()
     }
 }
 
@@ -121,8 +131,8 @@ impl Pool {
         loop {
             let position = idle.iter().position(|(_, connection)| connection.url == url)?;
             let (since, mut connection) = idle.remove(position)?;
-            if since.elapsed() < IDLE && connection.channel.is_quiet() {
-                progress.attach(&connection.socket);
+            if since.elapsed() < IDLE && connection.is_quiet() {
+                connection.stream.report_to(progress);
                 return Some(connection);
             }
         }
@@ -142,15 +152,14 @@ impl Pool {
             }
         };
         let mut stream = PeerStream::connect(&uri, &self.destination, self.connect_timeout).await?;
-        progress.attach(&stream.socket);
+        stream.report_to(progress);
         let (url, host) = (url.to_owned(), host_header(authority).to_owned());
         let base_path = uri.path().trim_end_matches('/').to_owned();
         Ok(Box::pin(async move {
             if PeerStream::needs_tls(&uri) {
                 stream = stream.with_tls(&uri).await?;
             }
-            let (channel, socket) = (Channel::new(stream.io).await?, stream.socket);
-            Ok(Box::new(Connection { channel, socket, url, host, base_path, pool }))
+            Ok(Box::new(Connection { stream, url, host, base_path, pool }))
         }))
     }
 
@@ -217,7 +226,7 @@ mod tests {
         let in_use = next().await;
         pool.disconnect();
         assert_eq!([get(in_use, "/").await, get(next().await, "/close").await], ["1", "2"]);
-        while pool.idle.borrow().borrow_mut()[0].1.channel.is_quiet() {
+        while pool.idle.borrow().borrow_mut()[0].1.is_quiet() {
             tokio::task::yield_now().await;
         }
         assert_eq!(get(next().await, "/").await, "3");

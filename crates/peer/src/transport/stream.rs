@@ -9,7 +9,7 @@ use client::handshake_settings;
 use net::tcp::connect_timeout;
 use net::tcp::connect_timeout::lookup_limit;
 use net::tcp::destination::Destination;
-use net::tcp::progress::{SocketHandle, WatchedSocket};
+use net::tcp::progress::{Progress, SocketHandle, WatchedSocket};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 use tokio_rustls::TlsConnector;
@@ -22,8 +22,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Io for T {}
 
 /// A connection over TCP or a Unix socket, with or without TLS.
 pub struct PeerStream {
-    pub io: Box<dyn Io>,
-    pub socket: SocketHandle,
+    io: Box<dyn Io>,
+    socket: SocketHandle,
 }
 
 impl PeerStream {
@@ -61,5 +61,15 @@ impl PeerStream {
         let handshake = TlsConnector::from(config).connect(name, self.io);
         let io = Box::new(handshake.await.map_err(ConnectError::Io)?);
         Ok(PeerStream { io, socket: self.socket })
+    }
+
+    /// Makes `progress` track this connection.
+    pub fn report_to(&self, progress: &Progress) {
+        progress.attach(&self.socket);
+    }
+
+    /// The byte stream, inside TLS if that is in use.
+    pub fn io(&mut self) -> &mut dyn Io {
+        &mut *self.io
     }
 }
