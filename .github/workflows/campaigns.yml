@@ -25,7 +25,7 @@ jobs:
       fail-fast: false
       matrix:
         # tests/campaigns/lib/test_nightly.py requires a campaign here for each ignored test.
-        name: [cgroup-v2, fairness, health, instructions, leader-loss, names, repeat, robustness, simulation, training, undo, upgrade]
+        name: [cgroup-v2, fairness, feature-costs, health, instructions, leader-loss, names, repeat, robustness, simulation, training, undo, upgrade]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     container:
@@ -52,7 +52,7 @@ jobs:
       - uses: Swatinem/rust-cache@v2
         with:
           key: ${{ matrix.name }}
-      - if: matrix.name == 'robustness'
+      - if: matrix.name == 'robustness' || matrix.name == 'feature-costs'
         uses: actions/setup-go@v6
         with:
           go-version-file: tests/campaigns/robustness/go.mod
@@ -60,6 +60,12 @@ jobs:
       # It builds the tests with clippy, as bin/check does.
       - if: matrix.name == 'repeat'
         run: rustup component add clippy
+      # Its goals are those of the optimized build.
+      - if: matrix.name == 'feature-costs'
+        run: |
+          rustup component add llvm-tools
+          bin/optimize
+          echo "GRYADKA_BIN=$GITHUB_WORKSPACE/target/optimized/bin" >>"$GITHUB_ENV"
       # It downloads its guest's packages.
       - if: matrix.name == 'cgroup-v2'
         run: apt-get update

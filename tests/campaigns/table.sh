@@ -29,16 +29,6 @@ campaign_applications() {
   run_isolated applications/errors.py "$etcd" "$kube_bin" "$root/target/go-zero" "$@"
 }
 
-# CPU time to back up and restore 100,000 keys, compared with a snapshot of etcd 3.5
-#
-#   bin/campaign backup-cpu [--keys 100000] [--rounds 5]
-#
-# Counts the tool and one node, and reports medians. Needs root or sudo.
-campaign_backup-cpu() {
-  fetch_etcd_35
-  run_isolated speed/backup_cpu.py "$@"
-}
-
 # Bursts of concurrent puts under memory limits, with no more failures than on etcd 3.7
 #
 #   bin/campaign bursts [--limits 256 1024 none] [--sizes 2KB 100KB 1MB] [--connections 1 20]
@@ -148,6 +138,23 @@ campaign_fairness() {
   install_packages redis-server:redis-server prlimit:util-linux
   fetch_etcd_35
   run_isolated overload/fairness.py "$@"
+}
+
+# The CPU time of each feature beside etcd or Redis, at a usual size and at ten times that
+#
+#   bin/campaign feature-costs [--rows 'lease-*' restart] [--rounds 3] [--list]
+#
+# docs/lab/feature-costs.md has the method and the goals, which are those of the optimized build:
+#
+#   bin/optimize && GRYADKA_BIN=target/optimized/bin bin/campaign feature-costs
+#
+# A round of all rows takes about ten minutes. Needs an idle machine, and root or sudo. It builds etcd
+# 3.7 with Go 1.26, unless ETCD_V3_BIN names a directory with etcd, etcdctl and etcdutl.
+campaign_feature-costs() {
+  install_packages redis-server:redis-server prlimit:util-linux
+  fetch_etcd_35
+  etcd=${ETCD_V3_BIN:-$(build_etcd 3.7)}
+  run_isolated feature_costs/main.py "$(absolute "$etcd")" "$@"
 }
 
 # the image runs the plain StatefulSet, whose pods lose their volumes in turn

@@ -17,6 +17,7 @@ from harness import b64, figure, wait_for, workspace
 from history import assert_increasing, assert_kept
 from kube.checks import BOTH, DIRECT, resource, rv, same
 from kube_control_plane import ControlPlane
+from usage import peak_mib
 
 KEYS_PER_TXN = 125
 BULK = {"key": b64(b"/bulk/"), "range_end": b64(b"/bulk0")}
@@ -145,8 +146,7 @@ def offline(members: Cluster, node: int, verb: str, snapshot: Path) -> None:
 
 def peak_memory_mib(members: Cluster) -> float:
     """Of the largest member."""
-    files = (Path(f"/proc/{process.pid}/status") for process in members.processes.values())
-    return max(int(file.read_text().split("VmHWM:")[1].split()[0]) for file in files) / 1024
+    return max(peak_mib(process.pid) for process in members.processes.values())
 
 
 def main() -> None:

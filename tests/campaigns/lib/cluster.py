@@ -134,6 +134,12 @@ class Cluster:
     def log(self, node: int) -> Path:
         return self.directory / f"{self.name(node)}.log"
 
+    def identity(self, node: int) -> list[str]:
+        """The flags that etcd shares with `etcdutl snapshot restore`."""
+        members = (f"{self.name(it)}={self.url(it, 'peer')}" for it in sorted({*self.nodes, node}))
+        return f"""--name {self.name(node)} --initial-cluster {",".join(members)}
+            --initial-advertise-peer-urls {self.url(node, "peer")}""".split()
+
     def deploy(self, name: str = "") -> None:
         """Writes the files of one node, or of all."""
         (self.directory / "cluster.json").write_text(json.dumps(self._cluster_file()))
@@ -339,18 +345,15 @@ class Cluster:
 
     def _etcd_flags(self, node: int) -> list[str]:
         name = self.name(node)
-        peer = self.url(node, "peer")
-        members = (f"{self.name(it)}={self.url(it, 'peer')}" for it in sorted({*self.nodes, node}))
-        flags = f"""--name {name} --initial-cluster {",".join(members)}
-            --listen-client-urls {self.url(node)} --advertise-client-urls {self.url(node)}
-            --listen-peer-urls {peer} --initial-advertise-peer-urls {peer}"""
+        flags = f"""--listen-client-urls {self.url(node)} --advertise-client-urls {self.url(node)}
+            --listen-peer-urls {self.url(node, "peer")}"""
         if self.has_tls:
             flags += " --peer-trusted-ca-file certs/ca.pem"
             for side in ("", "peer-"):
                 flags += f" --{side}cert-file certs/{name}.pem --{side}key-file certs/{name}.key"
         if self.mutual_tls:
             flags += " --client-cert-auth --peer-client-cert-auth --trusted-ca-file certs/ca.pem"
-        return [*flags.split(), *self.flags]
+        return [*self.identity(node), *flags.split(), *self.flags]
 
     def _node_entry(self, node: int) -> dict[str, object]:
         listeners = ["client", "peer", *["redis"] * self.serves_redis]

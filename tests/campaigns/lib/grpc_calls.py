@@ -1,11 +1,13 @@
 """etcd's v3 calls on grpc_socket, with messages of any size and protobuf fields by number."""
 
+import ssl
 import time
 from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any
 
-from grpc_socket import END_STREAM, Connection, prefixed, varint
+from grpc_socket import END_STREAM, Connection, prefixed
+from protobuf import decode_fields, encode_message
 
 AUTHENTICATE = "/etcdserverpb.Auth/Authenticate"
 GRANT = "/etcdserverpb.Lease/LeaseGrant"
@@ -20,49 +22,31 @@ TIMEOUT = 5
 
 def encode(*fields: int | str | bytes) -> bytes:
     """A protobuf message whose fields are numbered from 1."""
-    encoded = b""
-    for number, value in enumerate(fields, 1):
-        if isinstance(value, int):
-            encoded += varint(number << 3) + varint(value)
-        else:
-            data = value.encode() if isinstance(value, str) else value
-            encoded += varint(number << 3 | 2) + varint(len(data)) + data
-    return encoded
+    return encode_message(dict(enumerate(fields, 1)))
 
 
 def request(*fields: int | str | bytes) -> bytes:
     return prefixed(encode(*fields))
 
 
-def read_varint(data: bytes, at: int) -> tuple[int, int]:
-    """Returns the number and the position after it."""
-    if data[at] < 128:
-        return data[at], at + 1
-    high, end = read_varint(data, at + 1)
-    return high << 7 | data[at] & 127, end
-
-
 def decode(data: bytes) -> dict[int, Any]:
     """The last value of each field."""
-    fields: dict[int, Any] = {}
-    at = 0
-    while at < len(data):
-        tag, at = read_varint(data, at)
-        number, at = read_varint(data, at)
-        if tag & 7 == 2:
-            fields[tag >> 3], at = data[at : at + number], at + number
-        else:
-            fields[tag >> 3] = number
-    return fields
+    return {number: values[-1] for number, values in decode_fields(data).items()}
 
 
 class Calls(Connection):
     """Raises OSError if the connection is lost, or if an awaited response does not arrive."""
 
-    def __init__(self, port: int, token: str = "", source: str | None = None) -> None:
-        super().__init__(port, token, source)
+    def __init__(
+        self,
+        port: int,
+        token: str = "",
+        source: str | None = None,
+        tls: ssl.SSLContext | None = None,
+    ) -> None:
+        super().__init__(port, token, source, tls)
         self.unsent: dict[int, tuple[memoryview, bool]] = {}
-        self.unread: dict[int, bytes] = defaultdict(bytes)
+        self.unread: dict[int, bytearray] = defaultdict(bytearray)
 
     def close(self) -> None:
         self.socket.close()
@@ -93,18 +77,26 @@ class Calls(Connection):
                 del self.unsent[stream]
         return self.exchange(timeout)
 
+    def take(self, stream: int) -> bytes | None:
+        """Removes the stream's next message from `unread`, if all of it is there."""
+        data = self.unread[stream]
+        if len(data) < (end := 5 + int.from_bytes(data[1:5], "big")):
+            return None
+        message = bytes(data[5:end])
+        del data[:end]
+        return message
+
     def read(self, stream: int) -> dict[int, Any]:
         """Waits for the stream's next message."""
         deadline = time.monotonic() + TIMEOUT
-        while len(data := self.unread[stream]) < (end := 5 + int.from_bytes(data[1:5], "big")):
+        while (message := self.take(stream)) is None:
             if stream not in self.credit:
                 raise ConnectionError("the call ended without a response")
             if time.monotonic() > deadline:
                 raise TimeoutError("timed out")
             for each, part in self.advance(0.1):
                 self.unread[each] += part or b""
-        self.unread[stream] = data[end:]
-        return decode(data[5:end])
+        return decode(message)
 
     def call(self, method: str, *fields: int | str | bytes) -> dict[int, Any]:
         try:

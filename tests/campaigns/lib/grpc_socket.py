@@ -2,6 +2,7 @@
 
 import select
 import socket
+import ssl
 import struct
 from collections.abc import Iterator
 
@@ -37,11 +38,19 @@ def literal(text: str) -> bytes:
 class Connection:
     """Raises OSError once the connection is lost."""
 
-    def __init__(self, port: int, token: str = "", source: str | None = None) -> None:
+    def __init__(
+        self,
+        port: int,
+        token: str = "",
+        source: str | None = None,
+        tls: ssl.SSLContext | None = None,
+    ) -> None:
         self.port = port
         self.token = token
         self.socket = socket.create_connection((HOST, port), 5, (source, 0) if source else None)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_hostname=HOST)
         self.socket.setblocking(False)
         self.input = b""
         self.output = bytearray(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
@@ -88,7 +97,11 @@ class Connection:
             del self.output[: self.socket.send(self.output)]
         if not events & ~select.POLLOUT:
             return
-        received = self.socket.recv(1 << 20)
+        try:
+            received = self.socket.recv(1 << 20)
+        except ssl.SSLWantReadError:
+            # Only a session ticket or a part of a record has arrived.
+            return
         if not received:
             raise ConnectionError("the server closed the connection")
         data, at = self.input + received, 0

@@ -18,6 +18,7 @@ from grpc_calls import FRAME_BYTES, PUT, Calls, request
 from grpc_socket import DEFAULT_WINDOW, END_STREAM
 from harness import figure, say, workspace
 from overload.cgroups import entering, memory_group, own_cgroup
+from usage import peak_mib
 
 # The bytes of a value, and the number of puts.
 SIZES = {"2KB": (2000, 10_000), "100KB": (100_000, 1000), "1MB": (1_000_000, 200)}
@@ -61,12 +62,6 @@ class Burst(Calls):
                 self.send(stream, [part], 0 if data else END_STREAM)
             if data:
                 self.turns.append((stream, data))
-
-
-def peak_mib(pid: int) -> int:
-    """0 once the process has exited."""
-    status = Path(f"/proc/{pid}/status").read_text()
-    return int((status.partition("VmHWM:")[2] or "0").split()[0]) >> 10
 
 
 def send(cluster: Cluster, puts: list[bytes], connections: int, seconds: float) -> tuple[int, str]:

@@ -3,6 +3,7 @@
 import json
 import os
 import random
+import signal
 import subprocess
 import time
 from collections.abc import Iterator
@@ -10,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster import Cluster
+from usage import cpu_seconds, resident_mib
 
 VALUE_BYTES = 100
 SAMPLE_SECONDS = 0.02
@@ -41,25 +43,23 @@ def write_lines(path: Path, count: int) -> None:
         )
 
 
-def cpu_seconds(store: Cluster) -> float:
-    """Reads the clocks of clock_getcpuclockid(3), because /proc rounds to 10 ms."""
-    return sum(
-        time.clock_gettime(~node.pid << 3 | 2) for node in store.processes.values()
-    )
+def nodes_cpu_seconds(store: Cluster) -> float:
+    return sum(cpu_seconds(node.pid) for node in store.processes.values())
 
 
-def resident_mib(pid: int) -> float:
-    return (
-        int(Path(f"/proc/{pid}/statm").read_text().split()[1])
-        * os.sysconf("SC_PAGE_SIZE")
-        / 2**20
-    )
+def ends_with(path: Path, text: bytes) -> bool:
+    with path.open("rb") as file:
+        file.seek(max(0, path.stat().st_size - len(text)))
+        return file.read() == text
 
 
-def measure(store: Cluster, *command: str | Path) -> Cost:
-    """Runs a command that must succeed, and samples its memory and that of the nodes."""
+def measure(store: Cluster, *command: str | Path, until: bytes = b"") -> Cost:
+    """Runs a command that must succeed, and samples its memory and that of the nodes.
+
+    With `until`, the command is killed as soon as its output ends with that text.
+    """
     before = {node.pid: resident_mib(node.pid) for node in store.processes.values()}
-    began, nodes_cpu, tool_mib, growth = time.monotonic(), cpu_seconds(store), 0.0, 0.0
+    began, nodes_cpu, tool_mib, growth = time.monotonic(), nodes_cpu_seconds(store), 0.0, 0.0
     output, errors = store.directory / "tool.out", store.directory / "tool.err"
     with (
         output.open("w") as stdout,
@@ -74,12 +74,14 @@ def measure(store: Cluster, *command: str | Path) -> Cost:
             growth = max(
                 growth, *(resident_mib(pid) - mib for pid, mib in before.items())
             )
+            if until and ends_with(output, until):
+                os.kill(tool.pid, signal.SIGKILL)
     _, status, usage = ended
-    assert status == 0, errors.read_text()
+    assert status == 0 or (until and ends_with(output, until)), errors.read_text()
     return Cost(
         seconds=time.monotonic() - began,
         tool_cpu_seconds=usage.ru_utime + usage.ru_stime,
-        nodes_cpu_seconds=cpu_seconds(store) - nodes_cpu,
+        nodes_cpu_seconds=nodes_cpu_seconds(store) - nodes_cpu,
         tool_mib=tool_mib,
         node_growth_mib=growth,
         output=output.read_text(),

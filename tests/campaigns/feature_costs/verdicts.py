@@ -1,0 +1,61 @@
+"""Turns the costs of the rows into ratios, and judges those."""
+
+from dataclasses import dataclass
+from statistics import median
+
+from feature_costs import rows
+from feature_costs.row import Row
+from feature_costs.servers import Cost
+from harness import figure
+
+# Shorter CPU times are mostly noise, and count as this much.
+CPU_FLOOR_SECONDS = 0.01
+MAX_GROWTH = 15
+# At least this many of the features must reach this ratio.
+ROWS_WELL_AHEAD, WELL_AHEAD = 35, 2
+# The least ratio of each row that has one. A renewal is a replicated write here, but not in etcd, so
+# only bursts of them can keep up. Beside Redis, only the three basic commands have a goal.
+SINGLE_RENEWALS = {"lease-keepalive", "members-lease-keepalive"}
+LEAST_RATIOS = {it.name: 1.0 for it in rows.FEATURES + rows.VARIANTS if it.name not in SINGLE_RENEWALS}
+LEAST_RATIOS |= dict.fromkeys(["redis-set-nx", "redis-get", "redis-eval-unlock"], 0.8)
+
+
+def quotient(dividends: list[Cost], divisors: list[Cost]) -> float:
+    """The median of the quotients within each round, which cancels out the drift of the machine."""
+    return median(
+        max(dividend.cpu_seconds, CPU_FLOOR_SECONDS) / max(divisor.cpu_seconds, CPU_FLOOR_SECONDS)
+        for dividend, divisor in zip(dividends, divisors, strict=True)
+    )
+
+
+@dataclass
+class Result:
+    """What a row has cost in each round, by size."""
+
+    row: Row
+    ours: dict[int, list[Cost]]
+    theirs: dict[int, list[Cost]]
+
+    def ratio(self, size: int | None = None) -> float:
+        """Their CPU time over ours. The goals apply to the large size, which is the default."""
+        size = size or self.row.sizes[1]
+        return quotient(self.theirs[size], self.ours[size])
+
+    def growth(self, side: dict[int, list[Cost]]) -> float:
+        usual, large = self.row.sizes
+        return quotient(side[large], side[usual])
+
+
+def judge(results: list[Result]) -> None:
+    """Prints a figure for each goal, and one more for each row that misses its own."""
+    behind = [it for it in results if it.ratio() < LEAST_RATIOS.get(it.row.name, 0)]
+    growing = [it for it in results if it.growth(it.ours) > MAX_GROWTH]
+    figure("rows below their least ratio", len(behind), 0)
+    for it in behind:
+        figure(f"{it.row.name}: ratio, which should be {LEAST_RATIOS[it.row.name]:g} or more", it.ratio())
+    figure(f"rows that grow more than {MAX_GROWTH}-fold", len(growing), 0)
+    for it in growing:
+        figure(f"{it.row.name}: growth", it.growth(it.ours))
+    features = [it for it in results if it.row in rows.FEATURES]
+    short = sum(it.ratio() < WELL_AHEAD for it in features)
+    figure(f"of {len(features)} features, those below {WELL_AHEAD}", short, len(rows.FEATURES) - ROWS_WELL_AHEAD)
