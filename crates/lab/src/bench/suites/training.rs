@@ -9,15 +9,19 @@ use std::fmt::Display;
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use client::Connection;
-use client::v3::{Client, Status};
+use client::v3::{Client, Status, prefix_range};
 use etcd_proto::compare::CompareResult::{Equal, Greater};
+use etcd_proto::range_request::{SortOrder, SortTarget};
 use etcd_proto::{
-    DeleteRangeRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, PutRequest,
+    DeleteRangeRequest, HashKvRequest, LeaseGrantRequest, LeaseKeepAliveRequest,
+    LeaseRevokeRequest, PutRequest, RangeRequest, WatchCreateRequest,
 };
 use futures::executor::block_on;
 use futures::future::try_join_all;
-use redis::{RedisResult, Script, cmd};
+use rand::RngCore;
+use redis::{RedisResult, Script, cmd, pipe};
 
 use super::large_store::compact;
 use super::watch::Watcher;
@@ -41,6 +45,9 @@ const PLAIN_V2: &[Subject] = &[Raftkvd, Caspaxos];
 
 const RELEASE: &str =
     "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0";
+const RECORD_VISIT: &str = "local visits = cjson.decode(redis.call('get', KEYS[1]) or '[]') \
+    visits[ARGV[1] % (#visits + 1) + 1] = {page = KEYS[1], at = tonumber(ARGV[1]), new = true} \
+    return redis.call('set', KEYS[1], cjson.encode(visits))";
 
 /// Returns the training, and adapts the options to it. Servers with TLS get two connection threads.
 pub fn suite(options: &mut Options) -> Result<Suite> {
@@ -52,7 +59,10 @@ pub fn suite(options: &mut Options) -> Result<Suite> {
     options.subjects = SERVERS.into();
     options.is_isolated = true;
     let setup = Setup { serves_redis: true, ..Setup::default() };
+    // Another setup gets a new cluster, which a restore needs.
+    let restore = tool("restore-snapshot", &[Raft], "gryadkactl restore ../training-snapshot");
     let workloads = workloads().into_iter().map(|it| Workload { setup, ..it });
+    let workloads = workloads.chain([restore, stop(&[Raft])]);
     let threads = Box::new(|subject: Subject| vec![Some(if subject.has_tls() { 2 } else { 1 })]);
     Ok(Suite { threads, ..Suite::new("training", Schedule::Once, workloads.collect()) })
 }
@@ -85,6 +95,11 @@ fn workloads() -> Vec<Workload> {
     }
     all.push(redis("incr", All, 32, |it| cmd("INCR").arg(format!("counter-{}", name())).exec(it)));
     all.push(redis("locks", All, 32, lock));
+    all.push(redis("json-scripts", Leader, 8, |it| {
+        let key = format!("visits-{}", name());
+        Script::new(RECORD_VISIT).key(key).arg(rand::random::<u32>()).invoke(it)
+    }));
+    all.push(redis("pipelines", Leader, 2, pipeline));
     for (who, nodes, count) in
         [("many-of-one-node", 1, CLIENTS), ("many", 3, CLIENTS), ("one", 1, 1)]
     {
@@ -110,15 +125,14 @@ fn workloads() -> Vec<Workload> {
             testbed.start_nodes().await.map(|()| Sample::new())
         }),
         tool("backup", &[GryadkaEtcd, Caspaxos], "gryadkactl backup ../training-backup"),
-        Workload::new("stop", SERVERS, async |testbed| {
-            testbed.stop_nodes(0..testbed.urls.len()).await.map(|()| Sample::new())
-        }),
+        tool("snapshot", &[GryadkaEtcd], "gryadkactl export-etcd ../training-snapshot"),
+        stop(SERVERS),
     ]);
     all
 }
 
-/// What Kubernetes does: transactions, lists, watches, leases and a compaction.
-fn kubernetes() -> [Workload; 9] {
+/// What Kubernetes and its operators do, from transactions and lists to a compaction.
+fn kubernetes() -> [Workload; 14] {
     // The workloads share the number of objects, and live as long as the program.
     let objects: &Cell<u64> = Box::leak(Box::default());
     let any = move || object_key(rand::random_range(0..=objects.get()));
@@ -134,9 +148,14 @@ fn kubernetes() -> [Workload; 9] {
             it.call(put_if(any(), Greater)).await
         }),
         v3("lists", KUBERNETES, All, 6, async move |client| client.call(page(any())).await),
+        v3("lists-with-options", KUBERNETES, All, 3, async move |it| list(it, any()).await),
+        v3("replays", KUBERNETES, All, 6, async move |client| replay(client, any()).await),
+        v3("hashes", KUBERNETES, All, 3, async |it| it.call(HashKvRequest { revision: 0 }).await),
+        v3("large-values", KUBERNETES, All, 2, use_large_value),
         watched_puts(3),
         watched_puts(200),
         v3("lease-cycles", KUBERNETES, All, CLIENTS, use_lease),
+        v3("renewal-bursts", KUBERNETES, All, 3, renew_in_bursts),
         v3("object-deletes", KUBERNETES, All, 8, async move |client| {
             client
                 .call(DeleteRangeRequest { key: any(), prev_kv: true, ..Default::default() })
@@ -223,6 +242,12 @@ fn tool(name: &str, subjects: &'static [Subject], line: &'static str) -> Workloa
     })
 }
 
+fn stop(subjects: &'static [Subject]) -> Workload {
+    Workload::new("stop", subjects, async |testbed| {
+        testbed.stop_nodes(0..testbed.urls.len()).await.map(|()| Sample::new())
+    })
+}
+
 fn watched_puts(watchers: usize) -> Workload {
     Workload::new(format!("puts-with-{watchers}-watchers"), KUBERNETES, async move |testbed| {
         let clients = clients(testbed, All, CLIENTS).await?;
@@ -276,6 +301,67 @@ async fn put(client: &Client) -> Result<(), Status> {
     client.put(random_key(), VALUE).await.map(drop)
 }
 
+/// Lists up to 1,000 objects: only their keys, sorted, or as they were when `key` last changed.
+async fn list(client: &Client, key: Bytes) -> Result<(), Status> {
+    let (first, range_end) = prefix_range(&key[..key.len() - 3]);
+    let mut range = RangeRequest { key: first, range_end, ..Default::default() };
+    match rand::random_range(0..4) {
+        0 => range.keys_only = true,
+        1 => range.set_sort_target(SortTarget::Value),
+        2 => {
+            (range.sort_target, range.sort_order) =
+                (SortTarget::Create.into(), SortOrder::Descend.into())
+        }
+        _ => range.revision = client.get(key).await?.map_or(0, |it| it.mod_revision),
+    }
+    client.call(range).await.map(drop)
+}
+
+/// Watches one object or all of them from an earlier revision, up to that object's last change.
+async fn replay(client: &Client, key: Bytes) -> Result<(), Status> {
+    let Some(last) = client.get(key.clone()).await?.map(|it| it.mod_revision) else {
+        return Ok(());
+    };
+    let (key, range_end) =
+        if rand::random() { prefix_range("/registry/") } else { (key, Bytes::new()) };
+    let (start_revision, prev_kv) = ((last - 3000).max(1), rand::random());
+    let create =
+        WatchCreateRequest { key, range_end, start_revision, prev_kv, ..Default::default() };
+    let mut stream = client.watch(create).await?;
+    while !stream
+        .next()
+        .await?
+        .events
+        .iter()
+        .flat_map(|it| &it.kv)
+        .any(|it| it.mod_revision >= last)
+    {}
+    Ok(())
+}
+
+async fn use_large_value(client: &Client) -> Result<(), Status> {
+    let key = format!("/bundles/{}", rand::random_range(0..16));
+    let mut value = vec![0; rand::random_range(20_000..600_000)];
+    rand::rng().fill_bytes(&mut value);
+    client.put(key.clone(), value).await?;
+    try_join_all((0..4).map(|_| client.get(key.clone()))).await.map(drop)
+}
+
+async fn renew_in_bursts(client: &Client) -> Result<(), Status> {
+    let grants = (0..150).map(|_| client.call(LeaseGrantRequest { ttl: 20, id: 0 }));
+    let leases = try_join_all(grants).await?;
+    let mut renewals = client.open(LeaseKeepAliveRequest { id: leases[0].id }).await?;
+    for _ in 0..20 {
+        for lease in &leases {
+            renewals.send(LeaseKeepAliveRequest { id: lease.id }).await?;
+        }
+        for _ in &leases {
+            renewals.next().await?;
+        }
+    }
+    Ok(())
+}
+
 async fn use_lease(client: &Client) -> Result<(), Status> {
     let id = client.call(LeaseGrantRequest { ttl: 60, id: 0 }).await?.id;
     let key = format!("/leases/{id:x}").into();
@@ -293,4 +379,14 @@ fn lock(connection: &mut redis::Connection) -> RedisResult<()> {
     cmd("SET").arg(&key).arg(token).arg(&["NX", "PX", "30000"]).exec(connection)?;
     cmd("PEXPIRE").arg(&key).arg(30_000).exec(connection)?;
     Script::new(RELEASE).key(&key).arg(token).invoke(connection)
+}
+
+/// Sends 60 commands on different keys at once, which the server must keep in order.
+fn pipeline(connection: &mut redis::Connection) -> RedisResult<()> {
+    let mut commands = pipe();
+    for _ in 0..20 {
+        commands.set_ex(format!("cached-{}", name()), VALUE, 5).incr(format!("hits-{}", name()), 1);
+        commands.get(name());
+    }
+    commands.exec(connection)
 }
