@@ -165,7 +165,7 @@ struct Rows {
     /// redis: redis-set, redis-get, redis-incr, redis-incr-own-keys, redis-incr-hot. The group
     /// pipeline, over one Redis connection on a slow disk: pipeline-incr, pipeline-renewal,
     /// pipeline-one-incr, pipeline-one-incr-expire. Others: watch, memory, compaction,
-    /// large-store, idle, large-values, increments
+    /// large-store, large-values, increments
     #[structopt(name = "WORKLOADS", default_value = "all")]
     workloads: Vec<String>,
     /// Also run the groups grpc, v2 and redis with these comma-separated numbers of connection

@@ -124,7 +124,6 @@ pub const GOALS: &[Goal] = &[
     ("large-store", CatchUpSeconds, On(EtcdV3), RAFT, AtMost(0.5), ""),
     ("large-store", StallMs, On(EtcdV3), RAFT, AtMost(0.15), ""),
     ("large-store", DefragmentedDisk, On(EtcdV3), RAFT, AtMost(0.55), ""),
-    ("idle", CpuPercent, On(EtcdV3), RAFT, Shown, "our default heartbeats are more frequent than etcd's"),
     ("large-values", PerSecond, On(EtcdV2), RAFT, AtLeast(1.0), "the nodes share this machine's cores and disk"),
     ("large-values", Written, Nothing, RAFT, AtMost(1.2), ""),
 

@@ -46,8 +46,6 @@ pub enum Metric {
     CpuSeconds,
     #[display("CPU seconds of a restart")]
     RestartCpuSeconds,
-    #[display("% of a core")]
-    CpuPercent,
     #[display("elections")]
     Elections,
     #[display("seconds until the space is free")]

@@ -1,7 +1,6 @@
 //! The workloads that `gryadka-bench rows` selects by name.
 
 use std::num::NonZeroUsize;
-use std::time::Instant;
 
 use super::http::{BOTH_AND_ETCD, increments, wrk};
 use super::{compaction, large_store, watch};
@@ -22,8 +21,6 @@ use crate::bench::workload::{Schedule, Suite, Workload};
 
 const V3: &[Subject] = &[Raft, EtcdV3];
 const REDIS: &[Subject] = &[Caspaxos, Redis];
-/// Idle nodes are measured for this multiple of the usual duration, as CPU time has 10 ms steps.
-const IDLE_FACTOR: u32 = 6;
 
 /// The sizes of the workloads that are in no group.
 #[derive(Clone, Copy, Debug)]
@@ -145,14 +142,6 @@ fn others(Scale { connections, watchers, keys, megabytes }: Scale) -> Vec<Suite>
         tokio::time::sleep(testbed.duration()).await;
         Ok(vec![(Metric::MemoryMib, testbed.memory_mib())])
     });
-    let idle = Workload::new("idle", V3, async |testbed| {
-        // Wait until the nodes have finished their start-up work.
-        tokio::time::sleep(testbed.duration()).await;
-        let (began, before) = (Instant::now(), testbed.cpu_time());
-        tokio::time::sleep(testbed.duration() * IDLE_FACTOR).await;
-        let share = testbed.cpu_time().saturating_sub(before).div_duration_f64(began.elapsed());
-        Ok(vec![(Metric::CpuPercent, 100.0 * share)])
-    });
     let large_values = wrk("large-values", &[Raft, EtcdV2], Load { value_bytes: 64 << 10, ..PUTS });
     let increments = Workload::new("increments", BOTH_AND_ETCD, async |it| increments(it).await);
     // This exceeds etcd's quota.
@@ -167,7 +156,6 @@ fn others(Scale { connections, watchers, keys, megabytes }: Scale) -> Vec<Suite>
     vec![
         Suite::new("watch", Schedule::Rounds, vec![watch]),
         Suite::new("memory", Schedule::Once, vec![memory]),
-        Suite::new("idle", Schedule::Rounds, vec![idle]),
         Suite::new("large-values", Schedule::Rounds, vec![large_values]),
         Suite::new("increments", Schedule::Rounds, vec![increments]),
         Suite::new("compaction", Schedule::Once, vec![compaction]),
