@@ -2,6 +2,7 @@
 //!
 //! Timeouts use tokio's clock instead, which a simulator pauses.
 
+use std::cell::Cell;
 use std::path::Path;
 use std::sync::{LazyLock, Mutex};
 use std::time::{Duration, Instant, SystemTime};
@@ -46,6 +47,24 @@ impl System {
     }
 }
 
+/// The latest reading of a thread's CPU clock, and when it was taken. A reading is a system call,
+/// unlike one of the monotonic clock, and a script asks for the time every few instructions.
+#[derive(Default)]
+struct CoarseClock(Cell<Option<(Instant, Duration)>>);
+
+impl CoarseClock {
+    /// A tenth of the shortest time limit of a script.
+    const RESOLUTION: Duration = Duration::from_micros(100);
+
+    /// The thread's CPU time, which is too low by less than the resolution.
+    fn read(&self, now: Instant, exact: impl FnOnce() -> Duration) -> Duration {
+        let recent = self.0.get().filter(|(at, _)| now < *at + Self::RESOLUTION);
+        let (at, used) = recent.unwrap_or_else(|| (now, exact()));
+        self.0.set(Some((at, used)));
+        used
+    }
+}
+
 impl Environment for System {
     fn now(&self) -> Duration {
         pauses::now()
@@ -61,9 +80,13 @@ impl Environment for System {
 
     fn thread_clock(&self) -> fn() -> Instant {
         static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+        thread_local!(static LATEST: CoarseClock = CoarseClock::default());
         || {
-            let used = clock_gettime(ClockId::ThreadCPUTime);
-            *ORIGIN + Duration::new(used.tv_sec as u64, used.tv_nsec as u32)
+            let read = || {
+                let used = clock_gettime(ClockId::ThreadCPUTime);
+                Duration::new(used.tv_sec as u64, used.tv_nsec as u32)
+            };
+            *ORIGIN + LATEST.with(|it| it.read(Instant::now(), read))
         }
     }
 
@@ -77,5 +100,18 @@ impl Environment for System {
 
     fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {
         tokio::task::spawn_blocking(work);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frequent_readings_do_not_keep_the_cpu_clock_from_advancing() {
+        let (clock, start) = (CoarseClock::default(), Instant::now());
+        let step = CoarseClock::RESOLUTION / 2;
+        let readings = [0, 1, 2, 3, 9].map(|it| clock.read(start + step * it, || step * it));
+        assert_eq!(readings, [0, 0, 2, 2, 9].map(|it| step * it));
     }
 }
