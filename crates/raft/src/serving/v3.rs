@@ -28,18 +28,10 @@ impl Replica {
         command: &mvcc::Command,
         deadline: Instant,
     ) -> LocalBoxFuture<'_, Executed> {
-        match Proposal::new(command) {
-            Ok(proposal) => self.propose_v3(proposal, deadline),
-            Err(error) => Box::pin(async { Ok(Err(error)) }),
-        }
-    }
-
-    /// Runs a command, and waits until this replica can render its response or the deadline passes.
-    pub fn propose_v3(
-        &self,
-        proposal: Proposal,
-        deadline: Instant,
-    ) -> LocalBoxFuture<'_, Executed> {
+        let proposal = match Proposal::new(command) {
+            Ok(proposal) => proposal,
+            Err(error) => return Box::pin(async { Ok(Err(error)) }),
+        };
         Box::pin(
             async move { to_v3_output(self.execute(LogCommand::V3(proposal), deadline).await?) },
         )

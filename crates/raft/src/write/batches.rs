@@ -53,6 +53,8 @@ impl<T> CommandBatch<T> {
             && total <= MAX_BYTES
             // Keep expiries apart, because a leader that rejects one rejects its whole batch.
             && is_countdown(&batch.commands[0]) == is_countdown(&command)
+            // Keep-alives have their own queue, and their own rules for retries.
+            && batch.commands[0].is_keep_alive() == command.is_keep_alive()
             && longest - shortest <= shortest / SLACK_DIVISOR
         {
             (batch.timeout, batch.longest_timeout, batch.bytes) = (shortest, longest, Some(total));
@@ -68,10 +70,11 @@ fn is_countdown(command: &LogCommand) -> bool {
     matches!(command, LogCommand::CountDown(_))
 }
 
-/// Whether a command may share a batch. Renewals have their own queue, commands that rewrite a
-/// stored value their own limit, and oversized commands their own entries.
+/// Whether a command may share a batch. The queue of a TTL's renewal depends on its value, commands
+/// that rewrite a stored value have their own limit, and oversized commands their own entries.
 fn may_share(command: &LogCommand) -> bool {
-    !command.is_renewal() && !command.rewrites_value() && !command.is_oversized()
+    command.is_keep_alive()
+        || !command.is_renewal() && !command.rewrites_value() && !command.is_oversized()
 }
 
 impl Replica {
@@ -256,10 +259,14 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_is_bounded_and_renewals_stay_alone() {
+    fn a_batch_is_bounded_and_keep_alives_share_one_only_with_each_other() {
         assert_eq!(batches(vec![(set(1), 9); MAX_COMMANDS + 1]), [(MAX_COMMANDS, 9), (1, 9)]);
         assert_eq!(batches(vec![(set(MAX_BYTES / 3 + 1), 9); 3]), [(2, 9), (1, 9)]);
         let renew = LogCommand::V3(mvcc::Proposal::new(&mvcc::Command::Renew(1)).unwrap());
+        assert_eq!(
+            batches(vec![(renew.clone(), 9); MAX_COMMANDS + 1]),
+            [(MAX_COMMANDS, 9), (1, 9)]
+        );
         assert_eq!(batches([(set(1), 9), (renew, 9), (set(1), 9)]), [(1, 9); 3]);
     }
 

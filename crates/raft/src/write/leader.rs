@@ -88,11 +88,14 @@ impl Replica {
         deadline: Instant,
     ) -> Vec<Written> {
         let level = self.state.feature_level();
-        let is_plain =
-            |command: &LogCommand| command.feature_level() <= level && !command.is_renewal();
+        let are_keep_alives = commands.iter().all(LogCommand::is_keep_alive);
+        let is_plain = |command: &LogCommand| {
+            command.feature_level() <= level && (are_keep_alives || !command.is_renewal())
+        };
         if level >= LEVEL_3 && commands.iter().all(is_plain) && self.shortage_as_leader().is_none()
         {
-            return self.enqueue(WriteQueue::Commands, commands, ids, deadline).await;
+            let queue = if are_keep_alives { WriteQueue::Renewals } else { WriteQueue::Commands };
+            return self.enqueue(queue, commands, ids, deadline).await;
         }
         let each = commands.into_iter().zip(ids.into_iter().chain(repeat(None)));
         join_all(each.map(|(command, id)| self.write(command, id, deadline))).await

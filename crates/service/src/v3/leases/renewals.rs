@@ -5,6 +5,7 @@ use std::time::Duration;
 use etcd_proto::{Code, Error};
 use futures::future::join_all;
 use mvcc::{Bug, Command, Proposal};
+use raft::{CommandBatch, LogCommand, to_v3_output};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
@@ -82,7 +83,7 @@ impl V3 {
             self.leases().pace(holder).await;
             tokio::select! {
                 biased;
-                results = join_all(ids.iter().map(|id| self.renew_one(*id, timeout))) => return results,
+                results = self.renew_with_retries(ids, timeout) => return results,
                 () = self.until_leaderless() => {}
             }
         }
@@ -102,33 +103,80 @@ impl V3 {
         }
     }
 
-    async fn renew_one(&self, id: i64, timeout: Duration) -> Result<i64, Error> {
-        let proposal = Proposal::new(&Command::Renew(id))?;
-        let attempt = async |timeout| {
-            let replica = self.replica();
-            let result = replica.propose_v3(self.signed(&proposal), Instant::now() + timeout).await;
-            result.inspect_err(|_| FAILED_PROPOSALS.inc()).map_err(|it| explain(replica, it))?
-        };
-        let mut renewed = attempt(timeout).await;
-        if renewed == Err(Error::UserEmpty) {
+    async fn renew_with_retries(&self, ids: &[i64], timeout: Duration) -> Vec<Result<i64, Error>> {
+        let mut ttls = self.attempt_renewals(ids, timeout).await;
+        let needs_login = |error: &Error| *error == Error::UserEmpty;
+        if let Some(first) = ttls.iter().position(|it| it.as_ref().is_err_and(needs_login)) {
             // This member may not have known that auth is enabled.
-            self.catch_up_to_renew().await?;
-            self.readmit_login().await?;
-            renewed = attempt(timeout).await;
+            let readmit = async {
+                self.catch_up_to_renew().await?;
+                self.readmit_login().await
+            };
+            match readmit.await {
+                Ok(()) => self.retry_renewals(ids, &mut ttls, needs_login, timeout).await,
+                Err(error) => {
+                    ttls[first] = Err(error);
+                    return ttls;
+                }
+            }
         }
         // Retries once: renewing twice is harmless, and the leader may have died with the request.
-        if renewed.as_ref().is_err_and(|error| error.code() == Code::Unavailable) {
-            if self.has_bug(Bug::RetriesRenewalLocally) {
-                return Ok(self.replica().state().v3().lease(id).map_or(0, |lease| lease.ttl));
-            }
-            // Wait longer if the leader is alive. A failure would end the client's stream, and
-            // waste all of its renewals in flight.
-            let factor = if self.replica().hears_leader() { RETRY_FACTOR } else { 1 };
-            renewed = attempt(factor * timeout).await;
+        let is_unavailable = |error: &Error| error.code() == Code::Unavailable;
+        if self.has_bug(Bug::RetriesRenewalLocally) {
+            let local = |id| self.replica().state().v3().lease(id).map_or(0, |lease| lease.ttl);
+            failed(ids, &mut ttls, is_unavailable).for_each(|(id, ttl)| *ttl = Ok(local(id)));
         }
-        match renewed {
-            Err(Error::LeaseNotFound) => Ok(0),
-            renewed => Ok(renewed?.ttl),
-        }
+        // Wait longer if the leader is alive. A failure would end the client's stream, and waste
+        // all of its renewals in flight.
+        let factor = if self.replica().hears_leader() { RETRY_FACTOR } else { 1 };
+        self.retry_renewals(ids, &mut ttls, is_unavailable, factor * timeout).await;
+        ttls
     }
+
+    /// Renews the leases again whose error `is_meant`, and replaces their results.
+    async fn retry_renewals(
+        &self,
+        ids: &[i64],
+        ttls: &mut [Result<i64, Error>],
+        is_meant: impl Fn(&Error) -> bool,
+        timeout: Duration,
+    ) {
+        let (ids, ttls): (Vec<_>, Vec<_>) = failed(ids, ttls, is_meant).unzip();
+        let again = self.attempt_renewals(&ids, timeout).await;
+        ttls.into_iter().zip(again).for_each(|(ttl, new)| *ttl = new);
+    }
+
+    /// Proposes each renewal once. They travel in batches, because a future, a timer and a channel
+    /// for each would cost more than applying it.
+    async fn attempt_renewals(&self, ids: &[i64], timeout: Duration) -> Vec<Result<i64, Error>> {
+        let (replica, mut batches) = (self.replica(), Vec::new());
+        for id in ids {
+            let proposal = match Proposal::new(&Command::Renew(*id)) {
+                Ok(proposal) => self.signed(&proposal),
+                Err(error) => return vec![Err(error); ids.len()],
+            };
+            CommandBatch::add(&mut batches, LogCommand::V3(proposal), timeout, ());
+        }
+        let deadline = Instant::now() + timeout;
+        let run = |it: CommandBatch<()>| replica.execute_all(it.commands, deadline, &|_| false);
+        let results = join_all(batches.into_iter().map(run)).await.into_iter().flatten();
+        let ttls = results.map(|executed| match executed.and_then(to_v3_output) {
+            Ok(Err(Error::LeaseNotFound)) => Ok(0),
+            Ok(output) => Ok(output?.ttl),
+            Err(rejection) => {
+                FAILED_PROPOSALS.inc();
+                Err(explain(replica, rejection))
+            }
+        });
+        ttls.collect()
+    }
+}
+
+/// The leases whose error `is_meant`, each with its result.
+fn failed<'a>(
+    ids: &[i64],
+    ttls: &'a mut [Result<i64, Error>],
+    is_meant: impl Fn(&Error) -> bool,
+) -> impl Iterator<Item = (i64, &'a mut Result<i64, Error>)> {
+    ids.iter().copied().zip(ttls).filter(move |(_, ttl)| ttl.as_ref().is_err_and(&is_meant))
 }
