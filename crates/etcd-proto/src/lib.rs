@@ -6,6 +6,8 @@
 
 #![warn(missing_docs)]
 
+#[doc(hidden)]
+pub mod encoding;
 mod error;
 #[doc(hidden)]
 pub mod times;
