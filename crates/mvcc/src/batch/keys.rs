@@ -1,6 +1,7 @@
 //! Puts, deletions and transactions.
 
 use bytes::Bytes;
+use etcd_proto::event::EventType;
 use etcd_proto::request_op::Request;
 use etcd_proto::{Code, DeleteRangeRequest, Error, PutRequest, TxnRequest};
 
@@ -80,7 +81,7 @@ impl<R: Rows> Batch<'_, R> {
         self.append(version.write(&put.key, value.clone()));
         self.machine.counters.puts += 1;
         let kv = key_value(put.key.clone(), version.attributes, value);
-        self.emit(|query, with_previous| query.put_event(kv.clone(), with_previous))
+        self.emit(|query, with_previous| query.event(EventType::Put, kv.clone(), with_previous))
     }
 
     pub(super) fn delete_range(&mut self, delete: &DeleteRangeRequest) -> Result<i64, Error> {

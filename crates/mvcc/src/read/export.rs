@@ -6,6 +6,7 @@ use crate::command::Lease;
 use crate::index::Key;
 use crate::index::versions::Versions;
 use crate::key_range::Span;
+use crate::read::query::ITEM_BYTES;
 use crate::read::reader::Reader;
 use crate::rows::{Meta, Position, Version, load_leases};
 
@@ -36,16 +37,13 @@ impl Iterator for Export<'_> {
     type Item = Result<Vec<KeyValue>, Error>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let (mut query, mut part) = (self.reader.query(), Vec::new());
-        let full_below = query.budget_bytes.saturating_sub(PART_BYTES);
-        while query.budget_bytes >= full_below
+        let (mut part, mut bytes) = (Vec::new(), 0);
+        while bytes <= PART_BYTES
             && let Some((key, version)) = self.live.next()
         {
-            match query.read(&key, version) {
-                Ok(kv) => part.push(kv),
-                Err(error) => return Some(Err(error)),
-            }
+            bytes += ITEM_BYTES + key.len() + version.attributes.value_bytes;
+            part.push((key, version));
         }
-        (!part.is_empty()).then_some(Ok(part))
+        (!part.is_empty()).then(|| self.reader.query().key_values(part))
     }
 }

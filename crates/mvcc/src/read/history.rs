@@ -15,6 +15,7 @@ use crate::command::validation::require;
 use crate::index::versions::Versions;
 use crate::index::{CHUNK_KEYS, Key, SharedIndex, work};
 use crate::key_range::{KeyRange, Span};
+use crate::read::events::EventBatch;
 use crate::read::query::ITEM_BYTES;
 use crate::read::reader::Reader;
 use crate::rows::{Change, HistoryRow, Position, Version, history};
@@ -62,7 +63,7 @@ impl Reader {
         with_previous: bool,
         max_bytes: usize,
     ) -> Result<History, Error> {
-        self.events(&self.find(range, from, max_bytes)?, from, with_previous, max_bytes)
+        self.events(&self.find(range, from, max_bytes)?, from, |_| true, with_previous, max_bytes)
     }
 
     /// Finds the changes for one page of `history`, without reading their values.
@@ -98,28 +99,31 @@ impl Reader {
     }
 
     /// Builds a page of events from `found`, which must cover `from` and may be another reader's.
+    /// It leaves out the changes for which `is_wanted` returns false.
     pub(crate) fn events(
         &self,
         found: &Found,
         from: i64,
+        is_wanted: impl Fn(&Version) -> bool,
         with_previous: bool,
         max_bytes: usize,
     ) -> Result<History, Error> {
         require(from >= self.compacted(), Error::Compacted)?;
-        let (mut query, mut events, mut last) = (self.query(), Vec::new(), from);
+        let (mut query, mut events, mut last) = (self.query(), EventBatch::default(), from);
         let full_below = query.budget_bytes.saturating_sub(max_bytes);
-        let end = found.revisions.end.min(self.revision() + 1).max(from);
+        let mut end = found.revisions.end.min(self.revision() + 1).max(from);
         let first = found.changes.partition_point(|(_, it)| it.position.revision < from);
-        for (key, version) in &found.changes[first..] {
+        for (key, version) in found.changes[first..].iter().filter(|(_, it)| is_wanted(it)) {
             let revision = version.position.revision;
             if revision >= end || (revision > last && query.budget_bytes < full_below) {
-                return Ok(History { events, next_revision: revision.min(end) });
+                end = revision.min(end);
+                break;
             }
             last = revision;
             let with_previous = with_previous && revision > self.compacted();
-            events.push(query.event_of(key, *version, with_previous)?);
+            events.add(&mut query, key, *version, with_previous)?;
         }
-        Ok(History { events, next_revision: end })
+        Ok(History { events: events.read(query.rows)?, next_revision: end })
     }
 }
 

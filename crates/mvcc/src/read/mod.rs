@@ -1,6 +1,7 @@
 //! Reads of the keyspace at one revision, and of its history.
 
 pub(crate) mod cursor;
+pub(crate) mod events;
 pub(crate) mod export;
 mod hash;
 pub(crate) mod history;

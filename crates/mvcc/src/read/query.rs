@@ -32,6 +32,16 @@ pub fn key_value(key: Bytes, attributes: Attributes, value: Bytes) -> KeyValue {
     KeyValue { key, create_revision, mod_revision, version, value, lease }
 }
 
+/// Pairs versions with their values. The keys of the result share one allocation.
+pub fn with_values(found: &[(Key, Version)], values: Vec<Bytes>) -> impl Iterator<Item = KeyValue> {
+    let mut keys = Vec::with_capacity(found.iter().map(|(key, _)| key.len()).sum());
+    found.iter().for_each(|(key, _)| keys.extend_from_slice(key));
+    let mut keys = Bytes::from(keys);
+    found.iter().zip(values).map(move |((key, version), value)| {
+        key_value(keys.split_to(key.len()), version.attributes, value)
+    })
+}
+
 /// Reads keys for one request, and charges their size and the work against a budget.
 pub struct Query<'a> {
     pub index: &'a SharedIndex,
@@ -61,10 +71,9 @@ impl Query<'_> {
         Ok(key_value(Bytes::copy_from_slice(key), version.attributes, value))
     }
 
-    /// The event of a put. Its `prev_kv` is the key as of the preceding revision.
-    pub(crate) fn put_event(&mut self, kv: KeyValue, with_previous: bool) -> Result<Event, Error> {
-        let with_previous = with_previous && kv.create_revision != kv.mod_revision;
-        self.event(EventType::Put, kv, with_previous)
+    /// The version that an event shows as `prev_kv`: the key as of the preceding revision.
+    pub(crate) fn previous(&self, key: &[u8], created: i64, modified: i64) -> Option<Version> {
+        (created != modified).then(|| self.index.get(key, Position::start_of(modified))).flatten()
     }
 
     pub(crate) fn delete_event(
@@ -78,30 +87,17 @@ impl Query<'_> {
         self.event(EventType::Delete, kv, with_previous)
     }
 
-    fn event(
+    /// The event of a change that is being applied.
+    pub(crate) fn event(
         &mut self,
         kind: EventType,
         kv: KeyValue,
         with_previous: bool,
     ) -> Result<Event, Error> {
-        let previous = || self.index.get(&kv.key, Position::start_of(kv.mod_revision));
+        let previous = || self.previous(&kv.key, kv.create_revision, kv.mod_revision);
         let previous = with_previous.then(previous).flatten();
         let prev_kv = previous.map(|version| self.read(&kv.key, version)).transpose()?;
         Ok(Event { r#type: kind.into(), kv: Some(kv), prev_kv })
-    }
-
-    /// The event of a stored version or tombstone.
-    pub(crate) fn event_of(
-        &mut self,
-        key: &[u8],
-        version: Version,
-        with_previous: bool,
-    ) -> Result<Event, Error> {
-        if !version.is_live() {
-            return self.delete_event(key, version.position.revision, with_previous);
-        }
-        let kv = self.read(key, version)?;
-        self.put_event(kv, with_previous)
     }
 
     /// Reads `range` as of just before the position `before`. The response has no header.
@@ -114,19 +110,31 @@ impl Query<'_> {
         let order = Order::of(range);
         // Fetch one key beyond the limit, to find out whether to set `more`.
         let wanted = limit.saturating_add(1);
+        let mut values = Vec::new();
         let (mut found, count) = if range.count_only {
             self.find(range, before, 0, 0)?
         } else if order == Order::BY_KEY {
             self.find(range, before, wanted, if range.keys_only { 0 } else { limit })?
         } else {
-            self.find_sorted(range, before, order, wanted)?
+            let (mut found, count) = self.find_candidates(range, before, order, wanted)?;
+            values = order.keep_first(&mut found, wanted, self.rows)?;
+            if order.descends {
+                found.reverse();
+                values.reverse();
+            }
+            self.charge(found.iter().map(|(key, _)| ITEM_BYTES + key.len()).sum())?;
+            (found, count)
         };
         let more = found.len() > limit;
         found.truncate(limit);
         if range.keys_only {
-            found.iter_mut().for_each(|(_, version)| version.attributes.value_bytes = 0);
+            values = vec![Bytes::new(); found.len()];
+        } else if values.is_empty() {
+            values = self.values(&found)?;
+        } else {
+            self.charge_values(&found)?;
         }
-        Ok(RangeResponse { header: None, kvs: self.key_values(found)?, more, count })
+        Ok(RangeResponse { header: None, kvs: with_values(&found, values).collect(), more, count })
     }
 
     /// Reads the key-value pairs that the deletion of `span` at `position` removed.
@@ -147,11 +155,7 @@ impl Query<'_> {
         &mut self,
         found: Vec<(Key, Version)>,
     ) -> Result<Vec<KeyValue>, Error> {
-        let values = self.values(&found)?;
-        let kvs = found.into_iter().zip(values).map(|((key, version), value)| {
-            key_value(key.into_boxed_slice().into(), version.attributes, value)
-        });
-        Ok(kvs.collect())
+        Ok(with_values(&found, self.values(&found)?).collect())
     }
 
     /// Returns the first `wanted` keys that pass the filters, and the number of keys in the range.
@@ -203,9 +207,9 @@ impl Query<'_> {
         Ok(count)
     }
 
-    /// Like `find`, in another order. It scans the whole range, but keeps only the keys that may
-    /// still be among the first `wanted`.
-    fn find_sorted(
+    /// Like `find`, for another order. It scans the whole range, but keeps only the keys that may
+    /// still be among the first `wanted`, and leaves the final sort to the caller.
+    fn find_candidates(
         &mut self,
         range: &RangeRequest,
         before: Position,
@@ -242,18 +246,17 @@ impl Query<'_> {
             }
             require(held_bytes <= self.budget_bytes, Error::ResponseTooLarge)?;
         }
-        order.keep_first(&mut found, wanted, self.rows)?;
-        if order.descends {
-            found.reverse();
-        }
-        self.charge(found.iter().map(|(key, _)| ITEM_BYTES + key.len()).sum())?;
         Ok((found, count))
     }
 
     /// Reads the values of versions. It reads nothing unless all of them fit the budget.
     fn values(&mut self, found: &[(Key, Version)]) -> Result<Vec<Bytes>, Error> {
-        self.charge(found.iter().map(|(_, version)| version.attributes.value_bytes).sum())?;
+        self.charge_values(found)?;
         rows::values(self.rows, found)
+    }
+
+    fn charge_values(&mut self, found: &[(Key, Version)]) -> Result<(), Error> {
+        self.charge(found.iter().map(|(_, version)| version.attributes.value_bytes).sum())
     }
 }
 

@@ -1,5 +1,8 @@
 //! The order of the keys in the response to a range.
 
+use std::mem::take;
+
+use bytes::Bytes;
 use etcd_proto::range_request::{SortOrder, SortTarget};
 use etcd_proto::{Error, RangeRequest};
 
@@ -22,30 +25,48 @@ impl Order {
     }
 
     /// Keeps the first `count` keys of the response's order, and leaves them ascending. Keys that
-    /// tie on the sort target must be passed in key order, and stay in it.
+    /// tie on the sort target must be passed in key order, and stay in it. Returns the values of
+    /// the kept keys if it had to read them, and otherwise none.
     pub(crate) fn keep_first(
         self,
         found: &mut Vec<(Key, Version)>,
         count: usize,
         rows: &dyn Rows,
-    ) -> Result<(), Error> {
+    ) -> Result<Vec<Bytes>, Error> {
+        let mut values = Vec::new();
         match self.target {
             SortTarget::Key => {}
             SortTarget::Version => found.sort_by_key(|(_, it)| it.attributes.version),
             SortTarget::Create => found.sort_by_key(|(_, it)| it.attributes.create_revision),
             SortTarget::Mod => found.sort_by_key(|(_, it)| it.attributes.mod_revision),
             SortTarget::Value => {
-                let values = rows::values(rows, found)?;
-                let mut pairs = Vec::from_iter(values.into_iter().zip(found.drain(..)));
-                pairs.sort_by(|(one, _), (other, _)| one.cmp(other));
-                found.extend(pairs.into_iter().map(|(_, item)| item));
+                let mut unsorted = rows::values(rows, found)?;
+                let order = by_value(&unsorted);
+                values.extend(order.iter().map(|at| take(&mut unsorted[*at])));
+                *found = order.iter().map(|at| take(&mut found[*at])).collect();
             }
         }
-        if self.descends {
-            found.drain(..found.len().saturating_sub(count));
-        } else {
-            found.truncate(count);
-        }
-        Ok(())
+        self.trim(found, count);
+        self.trim(&mut values, count);
+        Ok(values)
     }
+
+    fn trim<T>(self, ascending: &mut Vec<T>, count: usize) {
+        if self.descends {
+            ascending.drain(..ascending.len().saturating_sub(count));
+        } else {
+            ascending.truncate(count);
+        }
+    }
+}
+
+/// The indices of `values` in a stable, ascending order of the values.
+fn by_value(values: &[Bytes]) -> Vec<usize> {
+    // The first bytes often decide, which saves a visit to the memory of both values.
+    let first_bytes = |value: &[u8]| {
+        u64::from_be_bytes(std::array::from_fn(|at| value.get(at).copied().unwrap_or(0)))
+    };
+    let mut order = Vec::from_iter(0..values.len());
+    order.sort_by_cached_key(|at| (first_bytes(&values[*at]), &values[*at][..]));
+    order
 }

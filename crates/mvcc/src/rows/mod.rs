@@ -249,18 +249,22 @@ impl Version {
 }
 
 /// Reads the values of the versions in `found`, in batches, in the order they were written.
-pub fn values(rows: &dyn Rows, found: &[(impl AsRef<[u8]>, Version)]) -> Result<Vec<Bytes>, Error> {
+pub fn values<K: AsRef<[u8]>>(
+    rows: &dyn Rows,
+    found: &[(K, Version)],
+) -> Result<Vec<Bytes>, Error> {
     if let [(key, version)] = found {
         return Ok(vec![version.value(key.as_ref(), rows)?]);
     }
-    let mut order = Vec::from_iter(0..found.len());
-    order.retain(|at| found[*at].1.attributes.value_bytes > 0);
-    order.sort_unstable_by_key(|at| found[*at].1.position);
+    let stored = found.iter().enumerate().filter(|(_, (_, it))| it.attributes.value_bytes > 0);
+    let mut order = Vec::from_iter(stored.map(|(at, (_, version))| (version.position, at)));
+    order.sort_unstable_by_key(|(position, _)| *position);
     let mut values = vec![Bytes::new(); found.len()];
     for chunk in order.chunks(PAGE_ROWS) {
-        let keys = Vec::from_iter(chunk.iter().map(|at| found[*at].1.row(found[*at].0.as_ref())));
+        let row = |(key, version): &(K, Version)| version.row(key.as_ref());
+        let keys = Vec::from_iter(chunk.iter().map(|(_, at)| row(&found[*at])));
         let stored = rows.get_many(&Vec::from_iter(keys.iter().map(Vec::as_slice)))?;
-        for ((at, row), stored) in chunk.iter().zip(&keys).zip(stored) {
+        for (((_, at), row), stored) in chunk.iter().zip(&keys).zip(stored) {
             values[*at] = found[*at].1.value_in(row, stored)?;
         }
     }

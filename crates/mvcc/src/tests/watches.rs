@@ -341,6 +341,22 @@ fn a_watcher_that_ends_amid_a_revision_releases_the_others() {
 }
 
 #[test]
+fn a_page_is_not_shared_with_a_hub_that_has_not_reached_its_events() {
+    let (mut ahead, mut behind) = (Member::new(Limits::default()), Member::new(Limits::default()));
+    ["a", "b"].into_iter().for_each(|key| ahead.put(key));
+    behind.put("a");
+    let [long, short] = [&mut ahead, &mut behind].map(|member| {
+        member.watch(from(2));
+        member.hub.next_delivery().unwrap().fetch.unwrap()
+    });
+    let [long_page, short_page] =
+        [&long, &short].map(|fetch| fetch.clone().run(&ahead.store.reader()).unwrap());
+    assert!(long.key() == short.key());
+    assert!(long.accepts(&short_page) && short.accepts(&short_page));
+    assert!(!short.accepts(&long_page));
+}
+
+#[test]
 fn parts_have_the_same_events_as_whole_pages() {
     use etcd_proto::request_op::Request::{RequestDeleteRange, RequestPut};
     let put = |key: &'static str| RequestPut(PutRequest { key: key.into(), ..<_>::default() });

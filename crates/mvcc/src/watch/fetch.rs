@@ -4,11 +4,12 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::response::{Encoded, encode, revision_of};
+use super::response::{Encoded, encode_all};
 use super::searches::Searches;
 use super::selector::Selector;
 use crate::index::Key;
-use crate::rows::Position;
+use crate::read::history::History;
+use crate::rows::{Position, Version};
 use crate::{Error, Reader};
 
 /// A read that the hub needs. Run it on any thread and pass the page to
@@ -17,6 +18,8 @@ use crate::{Error, Reader};
 pub struct Fetch {
     pub(super) selector: Selector,
     pub(super) revisions: Range<i64>,
+    /// The compacted revision that the hub knew.
+    pub(super) compacted: i64,
     pub(super) max_bytes: usize,
     pub(super) searches: Searches,
     pub(super) allows_fragments: bool,
@@ -32,11 +35,20 @@ pub(super) struct PartStart {
     pub key: Key,
 }
 
+/// What a [`Fetch`] reads. Fetches with equal keys can often [share](Fetch::accepts) a page.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PageKey {
+    from: i64,
+    /// A page from before a compaction has events that must not be sent after it.
+    compacted: i64,
+    selector: Selector,
+}
+
 /// The result of a [`Fetch`]: a batch of past events, or the reason why they cannot be read.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Page(pub(super) Contents);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Contents {
     Events {
         events: Vec<Encoded>,
@@ -89,6 +101,18 @@ impl<Guard> AsRef<[u8]> for Guarded<Guard> {
 }
 
 impl Fetch {
+    pub fn key(&self) -> PageKey {
+        let (from, compacted) = (self.revisions.start, self.compacted);
+        PageKey { from, compacted, selector: self.selector.clone() }
+    }
+
+    /// Whether `page`, which was read for a fetch with the same key, is a result of this one too.
+    /// The other watcher's hub may be at a later revision.
+    pub fn accepts(&self, Page(page): &Page) -> bool {
+        self.part.is_none()
+            && matches!(page, Contents::Events { next, .. } if *next <= self.revisions.end)
+    }
+
     /// Makes this read use the least memory. It may then take longer or return a smaller page.
     pub fn in_parts(mut self) -> Fetch {
         let position = Position::start_of(self.revisions.start);
@@ -102,21 +126,19 @@ impl Fetch {
             return self.read_part(start, reader).map(Page);
         }
         let Fetch { selector, revisions, max_bytes, searches, .. } = self;
-        let with_previous = selector.with_previous;
-        let found = searches.find(reader, &selector, revisions.start, max_bytes);
-        let history = match found
-            .and_then(|it| reader.events(&it, revisions.start, with_previous, max_bytes))
-        {
+        // The store may be ahead of the hub, and no event may be newer than the hub's next header.
+        let is_wanted = |version: &Version| {
+            version.position.revision < revisions.end && !selector.skips(version.is_live())
+        };
+        let history = searches.find(reader, &selector, revisions.start, max_bytes).and_then(|it| {
+            reader.events(&it, revisions.start, is_wanted, selector.with_previous, max_bytes)
+        });
+        let History { events, next_revision } = match history {
             Err(Error::Compacted) => return Ok(Page(Contents::Compacted(reader.compacted()))),
             history => history?,
         };
-        // The store may be ahead of the hub, and no event may be newer than the hub's next header.
-        let next = history.next_revision.min(revisions.end);
-        let events = history.events.into_iter();
-        let events = events.filter(|event| revision_of(event) < next && selector.matches(event));
-        let events =
-            events.map(|event| (revision_of(&event), encode(event, with_previous))).collect();
-        Ok(Page(Contents::Events { events, next }))
+        let next = next_revision.min(revisions.end);
+        Ok(Page(Contents::Events { events: encode_all(&events), next }))
     }
 }
 

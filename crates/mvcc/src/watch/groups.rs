@@ -137,7 +137,7 @@ impl Groups {
             }
             let (with_previous, mut cost) = (group.selector.with_previous, ENTRY_BYTES);
             let encoded = encodings[usize::from(with_previous)].get_or_insert_with(|| {
-                let encoded = encode(event.clone(), with_previous);
+                let encoded = encode(event, with_previous);
                 cost += encoded.len();
                 encoded
             });

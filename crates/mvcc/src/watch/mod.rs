@@ -30,7 +30,7 @@ mod selector;
 mod shared_counters;
 mod stream;
 
-pub use fetch::{Fetch, Page};
+pub use fetch::{Fetch, Page, PageKey};
 pub use hub::{Counts, Hub};
 pub use limits::Limits;
 pub use response::Response;

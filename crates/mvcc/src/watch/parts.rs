@@ -5,9 +5,10 @@
 //! encoded events that the watcher wants. It can stop mid-revision if the watcher takes fragments.
 
 use super::fetch::{Contents, Fetch, PartStart};
-use super::response::{Encoded, encode};
+use super::response::{Encoded, encode_all};
 use crate::index::Key;
 use crate::key_range::Span;
+use crate::read::events::EventBatch;
 use crate::rows::{Change, Position, Version, history};
 use crate::{Error, Reader};
 
@@ -54,8 +55,9 @@ impl Fetch {
                     }
                     next = position.revision + 1;
                 }
-                let event = query.event_of(&key, version, with_previous)?;
-                events.push((position.revision, encode(event, with_previous)));
+                let mut single = EventBatch::default();
+                single.add(&mut query, &key, version, with_previous)?;
+                events.extend(encode_all(&single.read(query.rows)?));
             }
         }
         Ok(Contents::Events { events, next })

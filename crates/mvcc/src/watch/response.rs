@@ -1,6 +1,7 @@
 //! Responses whose events are encoded once and shared between watchers.
 
 use bytes::Bytes;
+use etcd_proto::encoding::{event_bytes, put_event};
 use etcd_proto::{Event, ResponseHeader, WatchResponse};
 use prost::Message;
 
@@ -71,9 +72,20 @@ impl Response {
 }
 
 /// Encodes an event as a field of a response. Concatenated protobuf messages merge.
-pub(super) fn encode(mut event: Event, with_previous: bool) -> Bytes {
-    event.prev_kv = event.prev_kv.filter(|_| with_previous);
-    WatchResponse { events: vec![event], ..WatchResponse::default() }.encode_to_vec().into()
+pub(super) fn encode(event: &Event, with_previous: bool) -> Bytes {
+    let mut buffer = Vec::with_capacity(event_bytes(event, with_previous));
+    put_event(&mut buffer, event, with_previous);
+    buffer.into()
+}
+
+/// Like [`encode`], for events that are sent together and so can share one allocation.
+pub(super) fn encode_all(events: &[Event]) -> Vec<Encoded> {
+    let lengths = Vec::from_iter(events.iter().map(|event| event_bytes(event, true)));
+    let mut buffer = Vec::with_capacity(lengths.iter().sum());
+    events.iter().for_each(|event| put_event(&mut buffer, event, true));
+    let mut rest = Bytes::from(buffer);
+    let revisions = events.iter().map(revision_of);
+    revisions.zip(lengths).map(|(revision, length)| (revision, rest.split_to(length))).collect()
 }
 
 pub(super) fn revision_of(event: &Event) -> i64 {

@@ -49,11 +49,13 @@ impl Selector {
     }
 
     pub fn matches(&self, event: &Event) -> bool {
-        let is_skipped = match event.r#type() {
-            EventType::Put => self.skips_puts,
-            EventType::Delete => self.skips_deletes,
-        };
-        !is_skipped && event.kv.as_ref().is_some_and(|kv| self.range.contains(&kv.key))
+        !self.skips(event.r#type() == EventType::Put)
+            && event.kv.as_ref().is_some_and(|kv| self.range.contains(&kv.key))
+    }
+
+    /// Whether the filters leave out puts, or else deletions.
+    pub fn skips(&self, is_put: bool) -> bool {
+        if is_put { self.skips_puts } else { self.skips_deletes }
     }
 }
 

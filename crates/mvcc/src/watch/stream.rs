@@ -293,6 +293,7 @@ impl Stream {
         Fetch {
             selector: shared.groups.get(self.watchers[&id].group).selector.clone(),
             revisions: next..shared.revision + 1,
+            compacted: shared.compacted,
             max_bytes: shared.limits.delivery_bytes,
             searches: shared.groups.common.searches.clone(),
             allows_fragments: self.watchers[&id].allows_fragments,
