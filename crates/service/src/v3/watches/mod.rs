@@ -6,6 +6,7 @@
 
 pub(crate) mod fan_out;
 pub(crate) mod pages;
+mod shared_pages;
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};

@@ -1,8 +1,8 @@
 //! Reads history for lagging watchers, in bounded memory.
 //!
-//! A *page* is a batch of events from whole revisions, read for one watcher, so one event may be
-//! copied many times. Each page therefore reserves memory until it has been sent. A revision that
-//! exceeds the watchers' memory budget is read in chunks, if its watcher accepts fragments.
+//! A *page* is a batch of events from whole revisions. Each watcher's connection copies it, so it
+//! reserves memory for each watcher until it has been sent. A revision that exceeds the watchers'
+//! memory budget is read in chunks, if its watcher accepts fragments.
 
 use std::sync::Arc;
 
@@ -12,6 +12,7 @@ use raft::State;
 use storage::SharedAccount;
 use tokio::time::Instant;
 
+use super::shared_pages::SharedPages;
 use crate::clients::{Limit, Transfer};
 use crate::memory::read_steps::ReadSteps;
 use crate::memory::{Encoding, LARGE_BYTES, RESPONSE_TIMEOUT, Reservation};
@@ -59,12 +60,13 @@ pub(crate) struct Pages {
     state: State,
     small_reads: Limit,
     large_read: Limit,
+    shared: Arc<SharedPages>,
 }
 
 impl Pages {
     pub fn new(context: Arc<Context>, state: State) -> Self {
         let [small_reads, large_read] = [MAX_SMALL_READS, 1].map(Limit::with_unbounded_queue);
-        Pages { context, state, small_reads, large_read }
+        Pages { context, state, small_reads, large_read, shared: Arc::default() }
     }
 
     pub(crate) fn shared_account(&self) -> &SharedAccount {
@@ -85,14 +87,19 @@ impl Pages {
         let budget = &self.context.memory().small_pages;
         let mut memory = budget.nothing();
         loop {
+            let waiter = self.shared.join(fetch);
             let turn = self.small_reads.take(1).await;
-            let (result, turn) = self.run(fetch.clone(), SMALL_BYTES, turn).await?;
+            let (result, turn) = match waiter.page() {
+                Some(page) => (Ok(page), turn),
+                None => self.run(fetch.clone(), SMALL_BYTES, turn).await?,
+            };
             let page = result?;
             let bytes = pooled_bytes(page.size_bytes(), encoding);
             if memory.try_resize(bytes) {
+                waiter.offer(&page, || budget.try_reserve(page.size_bytes()));
                 return Ok(with_memory(page, memory, encoding));
             }
-            drop((page, memory, turn));
+            drop((page, memory, turn, waiter));
             memory = budget.reserve_eventually(bytes, bytes).await;
         }
     }
