@@ -26,7 +26,8 @@ pub fn event_bytes(event: &Event, with_previous: bool) -> usize {
     field_bytes(content_bytes(event, with_previous))
 }
 
-/// Appends an event as a field of a `WatchResponse`. It has `prev_kv` only `with_previous`.
+/// Appends an event as a field of a `WatchResponse`. Its `prev_kv` is left out unless
+/// `with_previous` is set.
 pub fn put_event(buffer: &mut Vec<u8>, event: &Event, with_previous: bool) {
     put_field(buffer, 11, DELIMITED, content_bytes(event, with_previous) as u64);
     put_integer(buffer, 1, event.r#type.into());

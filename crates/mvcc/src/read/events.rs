@@ -3,25 +3,24 @@
 use etcd_proto::event::EventType;
 use etcd_proto::{Error, Event};
 
-use crate::index::Key;
 use crate::read::query::{ITEM_BYTES, Query, with_values};
 use crate::rows::{self, Attributes, Rows, Version};
 
 /// Events whose values have been charged to a budget, but not read yet.
 #[derive(Default)]
-pub struct EventBatch {
+pub struct EventBatch<'a> {
     /// The type of each event, and whether it has a `prev_kv`.
     kinds: Vec<(EventType, bool)>,
     /// The version of each event, followed by that of its `prev_kv`.
-    versions: Vec<(Key, Version)>,
+    versions: Vec<(&'a [u8], Version)>,
 }
 
-impl EventBatch {
+impl<'a> EventBatch<'a> {
     /// Adds the event of a stored version or tombstone.
     pub fn add(
         &mut self,
         query: &mut Query,
-        key: &[u8],
+        key: &'a [u8],
         mut version: Version,
         with_previous: bool,
     ) -> Result<(), Error> {
@@ -36,7 +35,7 @@ impl EventBatch {
         self.kinds.push((kind, previous.is_some()));
         for version in [version].into_iter().chain(previous) {
             query.charge(ITEM_BYTES + key.len() + version.attributes.value_bytes)?;
-            self.versions.push((Key::from_slice(key), version));
+            self.versions.push((key, version));
         }
         Ok(())
     }

@@ -33,12 +33,15 @@ pub fn key_value(key: Bytes, attributes: Attributes, value: Bytes) -> KeyValue {
 }
 
 /// Pairs versions with their values. The keys of the result share one allocation.
-pub fn with_values(found: &[(Key, Version)], values: Vec<Bytes>) -> impl Iterator<Item = KeyValue> {
-    let mut keys = Vec::with_capacity(found.iter().map(|(key, _)| key.len()).sum());
-    found.iter().for_each(|(key, _)| keys.extend_from_slice(key));
+pub fn with_values<K: AsRef<[u8]>>(
+    found: &[(K, Version)],
+    values: Vec<Bytes>,
+) -> impl Iterator<Item = KeyValue> {
+    let mut keys = Vec::with_capacity(found.iter().map(|(key, _)| key.as_ref().len()).sum());
+    found.iter().for_each(|(key, _)| keys.extend_from_slice(key.as_ref()));
     let mut keys = Bytes::from(keys);
     found.iter().zip(values).map(move |((key, version), value)| {
-        key_value(keys.split_to(key.len()), version.attributes, value)
+        key_value(keys.split_to(key.as_ref().len()), version.attributes, value)
     })
 }
 
@@ -110,30 +113,28 @@ impl Query<'_> {
         let order = Order::of(range);
         // Fetch one key beyond the limit, to find out whether to set `more`.
         let wanted = limit.saturating_add(1);
-        let mut values = Vec::new();
+        let mut sorted_values = None;
         let (mut found, count) = if range.count_only {
             self.find(range, before, 0, 0)?
         } else if order == Order::BY_KEY {
             self.find(range, before, wanted, if range.keys_only { 0 } else { limit })?
         } else {
             let (mut found, count) = self.find_candidates(range, before, order, wanted)?;
-            values = order.keep_first(&mut found, wanted, self.rows)?;
+            sorted_values = order.keep_first(&mut found, wanted, self.rows)?;
             if order.descends {
                 found.reverse();
-                values.reverse();
+                sorted_values.iter_mut().for_each(|values| values.reverse());
             }
             self.charge(found.iter().map(|(key, _)| ITEM_BYTES + key.len()).sum())?;
             (found, count)
         };
         let more = found.len() > limit;
         found.truncate(limit);
-        if range.keys_only {
-            values = vec![Bytes::new(); found.len()];
-        } else if values.is_empty() {
-            values = self.values(&found)?;
-        } else {
-            self.charge_values(&found)?;
-        }
+        let values = match sorted_values {
+            _ if range.keys_only => vec![Bytes::new(); found.len()],
+            Some(values) => self.charge_values(&found).map(|()| values)?,
+            None => self.values(&found)?,
+        };
         Ok(RangeResponse { header: None, kvs: with_values(&found, values).collect(), more, count })
     }
 

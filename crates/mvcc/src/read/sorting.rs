@@ -25,15 +25,17 @@ impl Order {
     }
 
     /// Keeps the first `count` keys of the response's order, and leaves them ascending. Keys that
-    /// tie on the sort target must be passed in key order, and stay in it. Returns the values of
-    /// the kept keys if it had to read them, and otherwise none.
+    /// tie on the sort target must be passed in key order, and stay in it.
+    ///
+    /// Returns their values if it has read them, and there are fewer than `count`. Values share
+    /// memory, so those of a larger list would keep the dropped ones alive.
     pub(crate) fn keep_first(
         self,
         found: &mut Vec<(Key, Version)>,
         count: usize,
         rows: &dyn Rows,
-    ) -> Result<Vec<Bytes>, Error> {
-        let mut values = Vec::new();
+    ) -> Result<Option<Vec<Bytes>>, Error> {
+        let mut values = None;
         match self.target {
             SortTarget::Key => {}
             SortTarget::Version => found.sort_by_key(|(_, it)| it.attributes.version),
@@ -42,21 +44,17 @@ impl Order {
             SortTarget::Value => {
                 let mut unsorted = rows::values(rows, found)?;
                 let order = by_value(&unsorted);
-                values.extend(order.iter().map(|at| take(&mut unsorted[*at])));
                 *found = order.iter().map(|at| take(&mut found[*at])).collect();
+                let sorted = order.iter().map(|at| take(&mut unsorted[*at]));
+                values = (found.len() < count).then(|| sorted.collect());
             }
         }
-        self.trim(found, count);
-        self.trim(&mut values, count);
-        Ok(values)
-    }
-
-    fn trim<T>(self, ascending: &mut Vec<T>, count: usize) {
         if self.descends {
-            ascending.drain(..ascending.len().saturating_sub(count));
+            found.drain(..found.len().saturating_sub(count));
         } else {
-            ascending.truncate(count);
+            found.truncate(count);
         }
+        Ok(values)
     }
 }
 

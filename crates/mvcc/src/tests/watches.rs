@@ -351,7 +351,7 @@ fn a_page_is_not_shared_with_a_hub_that_has_not_reached_its_events() {
     });
     let [long_page, short_page] =
         [&long, &short].map(|fetch| fetch.clone().run(&ahead.store.reader()).unwrap());
-    assert!(long.key() == short.key());
+    assert!(long.page_key() == short.page_key());
     assert!(long.accepts(&short_page) && short.accepts(&short_page));
     assert!(!short.accepts(&long_page));
 }

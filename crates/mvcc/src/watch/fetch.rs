@@ -35,11 +35,11 @@ pub(super) struct PartStart {
     pub key: Key,
 }
 
-/// What a [`Fetch`] reads. Fetches with equal keys can often [share](Fetch::accepts) a page.
+/// What a [`Fetch`] reads. Fetches that agree in it can often [share](Fetch::accepts) a page.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PageKey {
     from: i64,
-    /// A page from before a compaction has events that must not be sent after it.
+    /// A fetch that begins after a compaction must not get a page from before it.
     compacted: i64,
     selector: Selector,
 }
@@ -101,12 +101,13 @@ impl<Guard> AsRef<[u8]> for Guarded<Guard> {
 }
 
 impl Fetch {
-    pub fn key(&self) -> PageKey {
+    /// Identifies the page that this reads.
+    pub fn page_key(&self) -> PageKey {
         let (from, compacted) = (self.revisions.start, self.compacted);
         PageKey { from, compacted, selector: self.selector.clone() }
     }
 
-    /// Whether `page`, which was read for a fetch with the same key, is a result of this one too.
+    /// Whether `page`, which was read for the same [`PageKey`], is a result of this fetch too.
     /// The other watcher's hub may be at a later revision.
     pub fn accepts(&self, Page(page): &Page) -> bool {
         self.part.is_none()

@@ -9,6 +9,8 @@ use super::WatchId;
 
 /// The watch ID that addresses a whole stream.
 pub(super) const WHOLE_STREAM: WatchId = -1;
+/// gRPC copies the events of a response up to this size, and may send larger ones as they are.
+const MAX_SHARED_EVENT_BYTES: usize = 4 << 10;
 
 /// The revision and the wire format of an event.
 pub(super) type Encoded = (i64, Bytes);
@@ -78,16 +80,45 @@ pub(super) fn encode(event: &Event, with_previous: bool) -> Bytes {
     buffer.into()
 }
 
-/// Like [`encode`], for events that are sent together and so can share one allocation.
+/// Like [`encode`], for the events of a page. Small events share one allocation, which is freed
+/// once the transport has copied them. It holds on to large events and to the last one for longer.
 pub(super) fn encode_all(events: &[Event]) -> Vec<Encoded> {
-    let lengths = Vec::from_iter(events.iter().map(|event| event_bytes(event, true)));
-    let mut buffer = Vec::with_capacity(lengths.iter().sum());
-    events.iter().for_each(|event| put_event(&mut buffer, event, true));
+    let shared_bytes = |(at, event): (usize, &Event)| {
+        let bytes = event_bytes(event, true);
+        (bytes <= MAX_SHARED_EVENT_BYTES && at + 1 < events.len()).then_some(bytes)
+    };
+    let lengths = Vec::from_iter(events.iter().enumerate().map(shared_bytes));
+    let mut buffer = Vec::with_capacity(lengths.iter().flatten().sum());
+    for (event, _) in events.iter().zip(&lengths).filter(|(_, length)| length.is_some()) {
+        put_event(&mut buffer, event, true);
+    }
     let mut rest = Bytes::from(buffer);
-    let revisions = events.iter().map(revision_of);
-    revisions.zip(lengths).map(|(revision, length)| (revision, rest.split_to(length))).collect()
+    let encoded = events.iter().zip(lengths).map(|(event, length)| {
+        let bytes = length.map_or_else(|| encode(event, true), |length| rest.split_to(length));
+        (revision_of(event), bytes)
+    });
+    encoded.collect()
 }
 
 pub(super) fn revision_of(event: &Event) -> i64 {
     event.kv.as_ref().map_or(0, |kv| kv.mod_revision)
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_proto::KeyValue;
+
+    use super::*;
+
+    #[test]
+    fn a_large_event_and_the_last_one_keep_no_others_alive() {
+        let events = [1, 2, MAX_SHARED_EVENT_BYTES, 3, 4].map(|length| {
+            let kv = Some(KeyValue { value: vec![7; length].into(), ..KeyValue::default() });
+            Event { kv, ..Event::default() }
+        });
+        let page = encode_all(&events);
+        assert!(page.iter().zip(&events).all(|((_, bytes), event)| *bytes == encode(event, true)));
+        let is_alone = Vec::from_iter(page.iter().map(|(_, bytes)| bytes.is_unique()));
+        assert_eq!(is_alone, [false, false, true, false, true]);
+    }
 }

@@ -53,7 +53,7 @@ impl Selector {
             && event.kv.as_ref().is_some_and(|kv| self.range.contains(&kv.key))
     }
 
-    /// Whether the filters leave out puts, or else deletions.
+    /// Whether the filters leave out a put (if `is_put`) or a deletion.
     pub fn skips(&self, is_put: bool) -> bool {
         if is_put { self.skips_puts } else { self.skips_deletes }
     }

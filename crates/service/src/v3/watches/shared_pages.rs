@@ -29,8 +29,8 @@ pub(super) struct Waiter<'a> {
 
 impl SharedPages {
     pub fn join<'a>(&'a self, fetch: &'a Fetch) -> Waiter<'a> {
-        lock(&self.0).entry(fetch.key()).or_default().waiters += 1;
-        Waiter { pages: self, fetch, key: fetch.key() }
+        lock(&self.0).entry(fetch.page_key()).or_default().waiters += 1;
+        Waiter { pages: self, fetch, key: fetch.page_key() }
     }
 }
 
