@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustix::fs::{Advice, FallocateFlags, MemfdFlags};
+use rustix::fs::{Advice, FallocateFlags, MemfdFlags, SeekFrom};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
 use crate::engine::format::frame::PHYSICAL_SECTOR;
@@ -104,6 +104,11 @@ pub trait File: Send + Sync + 'static {
         self.read_at(buffer, offset).map(|()| true)
     }
 
+    /// The first offset from `offset` on that is not in a hole. The bytes before it are zeros.
+    fn skip_hole(&self, offset: u64) -> u64 {
+        offset
+    }
+
     /// Hints that a range will be read soon. It does not block, and may do nothing.
     fn prefetch(&self, _offset: u64, _bytes: u64) {}
 
@@ -156,6 +161,12 @@ impl File for fs::File {
                 result => result.map(|()| true),
             },
         }
+    }
+
+    fn skip_hole(&self, offset: u64) -> u64 {
+        // This moves the file's position, which no read or write uses. After an error, the caller
+        // reads the bytes instead.
+        rustix::fs::seek(self, SeekFrom::Data(offset)).unwrap_or(offset)
     }
 
     fn prefetch(&self, offset: u64, bytes: u64) {

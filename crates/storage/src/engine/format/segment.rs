@@ -200,8 +200,28 @@ impl Reader<'_> {
                     used_bytes = (offset + SECTOR - from) as u32;
                 }
             }
+            // Most of a new segment is a hole, and reading that would fill the page cache.
             at += length;
+            at = at.max(self.file.skip_hole(at as u64) as usize / SECTOR * SECTOR);
         }
         Ok(used_bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_torn_write_is_found_behind_a_hole() {
+        const SIZE: usize = 8 * Reader::CHUNK_BYTES;
+        for at in [Reader::CHUNK_BYTES - 1, Reader::CHUNK_BYTES, SIZE / 2 + 5000, SIZE - 1] {
+            let file = tempfile::tempfile().unwrap();
+            file.set_len(SIZE as u64).unwrap();
+            file.write_at(&[1], at as u64).unwrap();
+            let mut expected = Expected { log_id: 1, segment: 1, before: None, bug: None };
+            let scan = scan(&file, SIZE as u32, &mut expected, |_, _| ()).unwrap();
+            assert_eq!(scan.torn_bytes as usize, (at + 1).next_multiple_of(SECTOR), "byte {at}");
+        }
     }
 }
