@@ -3,7 +3,7 @@
 //! On Raft the keys are a consistent snapshot. On CASPaxos each key is read separately, and
 //! reflects all writes that were acknowledged before the backup began.
 
-use std::io::{self, BufWriter, Write};
+use std::io::{self, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -95,7 +95,7 @@ pub(crate) async fn stream_etcd(
     let ((mut lines, parts), (announce, first_line)) =
         (mpsc::channel(MAX_PARTS), oneshot::channel());
     let cluster = local.cluster;
-    let mut out = BufWriter::with_capacity(ETCD_PART_BYTES, Sending(lines.clone()));
+    let mut out = Sending { lines: lines.clone(), part: Vec::new() };
     let write = move || {
         let (_turn, mut has_v2_keys) = (turn, false);
         let look = &mut |nodes: Vec<_>| {
@@ -110,10 +110,7 @@ pub(crate) async fn stream_etcd(
         let snapshot = Snapshot::new(&reader, provenance)?;
         let (size_bytes, revision) = (snapshot.size_bytes(), snapshot.revision());
         let _ = announce.send(SnapshotMetadata { size_bytes, revision, is_current, has_v2_keys });
-        let written = snapshot.write(&mut out).and_then(|()| out.flush());
-        // Discard the buffer, because dropping the `BufWriter` would try to flush it again.
-        drop(out.into_parts());
-        written
+        snapshot.write(&mut out).and_then(|()| out.flush())
     };
     spawn_background(async move {
         if let Err(why) = spawn_blocking(write).await.unwrap_or_else(|error| Err(error.into())) {
@@ -148,16 +145,24 @@ pub fn provenance(cluster: ClusterId, last: Option<LogId>, members: &Members) ->
     }
 }
 
-struct Sending(Lines);
+/// Collects bytes into parts, and sends each part once it is full.
+struct Sending {
+    lines: Lines,
+    part: Vec<u8>,
+}
 
 impl Write for Sending {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let part = &bytes[..bytes.len().min(ETCD_PART_BYTES)];
-        send(&mut self.0, part.into()).map(|()| part.len()).map_err(io::Error::other)
+        if self.part.len() == ETCD_PART_BYTES {
+            self.flush()?;
+        }
+        let room_bytes = ETCD_PART_BYTES - self.part.len();
+        self.part.reserve_exact(room_bytes);
+        self.part.write(&bytes[..bytes.len().min(room_bytes)])
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+        send(&mut self.lines, std::mem::take(&mut self.part)).map_err(io::Error::other)
     }
 }
 

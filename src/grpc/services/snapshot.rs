@@ -11,10 +11,12 @@ use std::io::{self, Write};
 use bytes::Bytes;
 use etcd_proto::{Code, Error, SnapshotRequest, SnapshotResponse};
 use futures::{StreamExt, TryStreamExt, stream};
+use prost::encoding::{WireType, encode_key, encode_varint};
 use sha2::{Digest, Sha256};
 
 use crate::frontend::backup::{Local, stream as stream_backup, stream_etcd};
 use crate::grpc::call::{Call, Messages};
+use crate::grpc::codec::{Output, Response};
 use crate::grpc::error::Result;
 
 const SECTOR_BYTES: usize = 512;
@@ -23,7 +25,7 @@ const FRAME_HEADER_BYTES: usize = 8;
 /// Zstandard's fastest regular level.
 const COMPRESSION: i32 = 1;
 
-pub async fn snapshot(call: Call, _: SnapshotRequest) -> Result<Messages<SnapshotResponse>> {
+pub async fn snapshot(call: Call, _: SnapshotRequest) -> Result<Messages<Part>> {
     let local = Local::of(call.state(), true).await.map_err(unavailable)?;
     if call.state().api().etcd_snapshots {
         of_etcd(call, local).await
@@ -32,19 +34,19 @@ pub async fn snapshot(call: Call, _: SnapshotRequest) -> Result<Messages<Snapsho
     }
 }
 
-async fn of_etcd(call: Call, local: Local) -> Result<Messages<SnapshotResponse>> {
+async fn of_etcd(call: Call, local: Local) -> Result<Messages<Part>> {
     let (first_line, parts) =
         stream_etcd(local, call.users().is_some()).await.map_err(unavailable)?;
     let (mut header, mut remaining_bytes) = (call.header(), first_line.size_bytes);
     header.revision = first_line.revision;
     let responses = parts.map_ok(move |blob| {
         remaining_bytes = remaining_bytes.saturating_sub(blob.len() as u64);
-        SnapshotResponse { header: Some(header), remaining_bytes, blob }
+        Part(SnapshotResponse { header: Some(header), remaining_bytes, blob })
     });
     Ok(responses.map_err(unavailable).boxed_local())
 }
 
-async fn of_backup(call: Call, local: Local) -> Result<Messages<SnapshotResponse>> {
+async fn of_backup(call: Call, local: Local) -> Result<Messages<Part>> {
     let lines = stream_backup(call.state().clone(), Some(local), call.users().is_some())
         .await
         .map_err(unavailable)?;
@@ -61,9 +63,36 @@ async fn of_backup(call: Call, local: Local) -> Result<Messages<SnapshotResponse
         };
         // The size is not known in advance, so this is a lower bound.
         let remaining_bytes = next.is_some().into();
-        Ok(Some((SnapshotResponse { header, remaining_bytes, blob }, next)))
+        Ok(Some((Part(SnapshotResponse { header, remaining_bytes, blob }), next)))
     });
     Ok(responses.map_err(unavailable).boxed_local())
+}
+
+/// A response whose blob is sent without a copy.
+pub struct Part(SnapshotResponse);
+
+impl Response for Part {
+    fn protobuf_len(&self) -> usize {
+        self.0.protobuf_len()
+    }
+
+    fn write_protobuf(&self, output: &mut Output) {
+        let blob = &self.0.blob;
+        SnapshotResponse { blob: Bytes::new(), ..self.0 }.write_protobuf(output);
+        if !blob.is_empty() {
+            encode_key(3, WireType::LengthDelimited, output.buffer());
+            encode_varint(blob.len() as u64, output.buffer());
+            output.share(blob);
+        }
+    }
+
+    fn write_json(&self, output: &mut Output) {
+        self.0.write_json(output);
+    }
+
+    fn is_encoded(&self) -> bool {
+        true
+    }
 }
 
 fn unavailable(why: impl ToString) -> Error {
@@ -106,6 +135,18 @@ impl Packer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_part_is_encoded_like_its_message() {
+        for bytes in [0, 1, 100_000] {
+            let (header, blob) = (Some(Default::default()), vec![7; bytes].into());
+            let (part, mut output) =
+                (Part(SnapshotResponse { header, remaining_bytes: 9, blob }), Output::default());
+            part.write_protobuf(&mut output);
+            let chunks = Vec::from_iter(std::iter::from_fn(|| output.pop()));
+            assert_eq!(chunks.concat(), prost::Message::encode_to_vec(&part.0));
+        }
+    }
 
     #[test]
     fn a_snapshot_is_zstandard_and_ends_with_the_hash_of_whole_sectors() {

@@ -10,11 +10,12 @@
 //!
 //! Numbers are big-endian.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::io;
 
 use bytes::{Buf, Bytes};
 use etcd_proto::{AlarmMember, KeyValue};
+use foldhash::HashMap;
 use mvcc::{AuthData, Record};
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_128;
@@ -55,8 +56,15 @@ pub struct StoredLease {
     pub ttl: i64,
 }
 
-pub fn revision_key(revision: i64, sub: u32) -> Vec<u8> {
-    [&revision.to_be_bytes()[..], b"_", &u64::from(sub).to_be_bytes()].concat()
+pub fn revision_key(revision: i64, sub: u32) -> [u8; 17] {
+    let mut key = [b'_'; 17];
+    key[..8].copy_from_slice(&revision.to_be_bytes());
+    key[9..].copy_from_slice(&u64::from(sub).to_be_bytes());
+    key
+}
+
+pub fn tombstone_key(revision: i64, sub: u32) -> Vec<u8> {
+    [&revision_key(revision, sub)[..], b"t"].concat()
 }
 
 /// Splits a key of the bucket `key` into its revision, sub-revision and tombstone flag.
@@ -113,8 +121,7 @@ impl<'a> Database<'a> {
         after: Option<(i64, u32)>,
         mut bytes: usize,
     ) -> io::Result<(Vec<Record>, bool)> {
-        let after =
-            after.map(|(revision, sub)| [revision_key(revision, sub), b"t".into()].concat());
+        let after = after.map(|(revision, sub)| tombstone_key(revision, sub));
         let mut part = Vec::new();
         let visited = self.visit_records(&after.unwrap_or_default(), |record| {
             bytes = bytes.saturating_sub(size_of::<Record>() + record.kv.encoded_len());
@@ -130,39 +137,54 @@ impl<'a> Database<'a> {
         mut visit: impl FnMut(Record) -> io::Result<()>,
     ) -> io::Result<()> {
         self.bolt.for_each_after(KEY, after, &mut |key, value| {
-            let (revision, sub, is_tombstone) = parse_revision_key(&key)?;
-            let is_marker = value.is_empty() && !is_tombstone;
-            let kv: KeyValue = decode(value, "key")?;
-            let is_valid = match is_tombstone {
-                true => kv.version == 0,
-                false => kv.version > 0 && (1..=kv.mod_revision).contains(&kv.create_revision),
-            };
-            let is_in_place = is_tombstone || kv.mod_revision == revision;
-            // Skip the empty record that `etcdutl snapshot restore --bump-revision` leaves.
-            if is_marker && revision <= self.compacted()? {
-                Ok(())
-            } else if is_valid && is_in_place && !kv.key.is_empty() {
-                visit(Record { revision, sub, kv })
-            } else {
-                Err(corrupt(format_args!("invalid key at revision {revision}")))
-            }
+            self.record(&key, value)?.map_or(Ok(()), &mut visit)
         })
+    }
+
+    /// Decodes and checks an element of the bucket `key`. Returns `None` if it is only a marker.
+    fn record(&self, key: &[u8], value: Bytes) -> io::Result<Option<Record>> {
+        let (revision, sub, is_tombstone) = parse_revision_key(key)?;
+        let is_marker = value.is_empty() && !is_tombstone;
+        let kv: KeyValue = decode(value, "key")?;
+        let is_valid = match is_tombstone {
+            true => kv.version == 0,
+            false => kv.version > 0 && (1..=kv.mod_revision).contains(&kv.create_revision),
+        };
+        let is_in_place = is_tombstone || kv.mod_revision == revision;
+        // Skip the empty record that `etcdutl snapshot restore --bump-revision` leaves.
+        if is_marker && revision <= self.compacted()? {
+            Ok(None)
+        } else if is_valid && is_in_place && !kv.key.is_empty() {
+            Ok(Some(Record { revision, sub, kv }))
+        } else {
+            Err(corrupt(format_args!("invalid key at revision {revision}")))
+        }
     }
 
     /// Visits the live keys in the order of their last changes, and returns the current revision.
     pub fn live_keys(&self, mut visit: impl FnMut(KeyValue) -> io::Result<()>) -> io::Result<i64> {
-        let (mut current, mut latest) = (self.compacted()?.max(1), HashMap::new());
-        self.records(|Record { revision, sub, kv }| {
+        let (mut current, mut latest) = (self.compacted()?.max(1), HashMap::default());
+        let (mut is_live, mut number) = (Vec::new(), 0);
+        // The first pass marks the elements that are the latest puts, so the second decodes only those.
+        self.bolt.for_each(KEY, &mut |key, value| {
+            let record = self.record(&key, value)?;
+            is_live.push(record.as_ref().is_some_and(|it| it.kv.version > 0));
+            let Some(Record { revision, kv, .. }) = record else { return Ok(()) };
             current = current.max(revision);
-            match kv.version {
+            let superseded = match kv.version {
                 0 => latest.remove(&xxh3_128(&kv.key)),
-                _ => latest.insert(xxh3_128(&kv.key), (revision, sub)),
+                _ => latest.insert(xxh3_128(&kv.key), is_live.len() - 1),
             };
+            superseded.into_iter().for_each(|at| is_live[at] = false);
             Ok(())
         })?;
-        self.records(|Record { revision, sub, kv }| {
-            let is_live = latest.get(&xxh3_128(&kv.key)) == Some(&(revision, sub));
-            if is_live { visit(kv) } else { Ok(()) }
+        drop(latest);
+        self.bolt.for_each(KEY, &mut |key, value| {
+            number += 1;
+            match is_live.get(number - 1) {
+                Some(true) => self.record(&key, value)?.map_or(Ok(()), |it| visit(it.kv)),
+                _ => Ok(()),
+            }
         })?;
         Ok(current)
     }

@@ -67,17 +67,17 @@ impl NewMember<'_> {
             BTreeMap::from_iter(data.meta.iter().map(|(key, it)| (key.to_vec(), it.to_vec())));
         data.bolt.for_each(schema::KEY, &mut |key, value| {
             revision = revision.max(parse_revision_key(&key)?.0);
-            builder.put(key.into(), value.into())
+            builder.put(&key, &value)
         })?;
         if self.skipped_revisions > 0 {
             let marker = revision_key(revision.saturating_add(self.skipped_revisions), 0);
-            builder.put(marker.clone(), Vec::new())?;
+            builder.put(&marker, &[])?;
             // Mark the compaction as only scheduled, so that etcd performs it when it starts.
-            meta.insert(schema::COMPACTIONS[1].into(), marker);
+            meta.insert(schema::COMPACTIONS[1].into(), marker.into());
         }
         builder.end_bucket(schema::KEY)?;
         for name in [schema::LEASE, schema::AUTH, schema::USERS, schema::ROLES] {
-            data.bolt.for_each(name, &mut |key, value| builder.put(key.into(), value.into()))?;
+            data.bolt.for_each(name, &mut |key, value| builder.put(&key, &value))?;
             builder.end_bucket(name)?;
         }
         let ConfState { voters, learners } = self.conf_state();
@@ -93,7 +93,7 @@ impl NewMember<'_> {
         for (name, pairs) in
             [(schema::META, meta), (schema::MEMBERS, members)].into_iter().chain(empty)
         {
-            pairs.into_iter().try_for_each(|(key, value)| builder.put(key, value))?;
+            pairs.into_iter().try_for_each(|(key, value)| builder.put(&key, &value))?;
             builder.end_bucket(name)?;
         }
         builder.finish()

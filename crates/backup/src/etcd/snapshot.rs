@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 use crate::etcd::bolt::{Builder, Layout, has_magic};
 use crate::etcd::database as schema;
-use crate::etcd::database::{StoredLease, revision_key};
+use crate::etcd::database::{StoredLease, revision_key, tombstone_key};
 use crate::etcd::provenance::Provenance;
 use crate::etcd::source::{Source, corrupt, truncated};
 
@@ -84,11 +84,12 @@ impl<'a> Snapshot<'a> {
         let Snapshot { timeline, auth, .. } = self;
         let mut add = |name, mut pairs: Vec<(Vec<u8>, Vec<u8>)>| {
             pairs.sort_unstable();
-            pairs.into_iter().try_for_each(|(key, value)| builder.put(key, value))?;
+            pairs.into_iter().try_for_each(|(key, value)| builder.put(&key, &value))?;
             builder.end_bucket(name)
         };
         let compactions = schema::COMPACTIONS.iter().filter(|_| timeline.compacted >= 0);
-        let compacted = |name: &&str| (Vec::from(*name), revision_key(timeline.compacted, 0));
+        let compacted =
+            |name: &&str| (Vec::from(*name), revision_key(timeline.compacted, 0).to_vec());
         let mut meta = Vec::from_iter(compactions.map(compacted));
         if let Some(provenance) = &self.provenance {
             meta.push((schema::PROVENANCE.into(), serde_json::to_vec(provenance)?));
@@ -118,18 +119,21 @@ impl<'a> Snapshot<'a> {
     }
 
     fn add_history(&self, builder: &mut Builder, with_values: bool) -> io::Result<()> {
-        let mut last = 1;
+        let (mut last, mut value) = (1, Vec::new());
         for record in self.timeline.records(with_values) {
             let Record { revision, sub, kv } = record.map_err(io::Error::other)?;
-            let mut key = revision_key(revision, sub);
-            key.extend((kv.version == 0).then_some(b't'));
-            builder.put(key, kv.encode_to_vec())?;
+            value.clear();
+            kv.encode(&mut value)?;
+            match kv.version {
+                0 => builder.put(&tombstone_key(revision, sub), &value)?,
+                _ => builder.put(&revision_key(revision, sub), &value)?,
+            }
             last = revision;
         }
         // End with an empty record at the current revision, because etcdutl reports and bumps the
         // last revision in this bucket, not the compacted one.
         if last < self.revision() {
-            builder.put(revision_key(self.revision(), 0), Vec::new())?;
+            builder.put(&revision_key(self.revision(), 0), &[])?;
         }
         builder.end_bucket(schema::KEY)
     }

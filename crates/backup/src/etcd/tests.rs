@@ -22,7 +22,7 @@ fn database(buckets: &[(&'static str, Pairs)]) -> Vec<u8> {
     let build = |out: &mut Vec<u8>, layout| {
         let mut builder = Builder::new(out, layout).unwrap();
         for (name, pairs) in buckets {
-            pairs.iter().for_each(|(key, value)| builder.put(key.clone(), value.clone()).unwrap());
+            pairs.iter().for_each(|(key, value)| builder.put(key, value).unwrap());
             builder.end_bucket(name).unwrap();
         }
         builder.finish().unwrap()

@@ -51,7 +51,7 @@ impl Header {
         })
     }
 
-    pub fn put(&self, page: &mut Vec<u8>) {
+    pub fn put(&self, page: &mut impl BufMut) {
         page.put_u64_le(self.id);
         page.put_u16_le(self.kind);
         page.put_u16_le(self.count);

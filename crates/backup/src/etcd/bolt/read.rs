@@ -149,7 +149,8 @@ impl<'a, 'b> Walk<'a, 'b> {
                 io::Result::Ok(node.slice_ref(part))
             };
             let key = take(element.get_u32_le())?;
-            if let Some(child) = child.take().filter(|_| key > self.after) {
+            let is_wanted = self.after.is_empty() || key > self.after;
+            if let Some(child) = child.take().filter(|_| is_wanted) {
                 self.page(child, depth + 1)?;
             }
             if key <= self.last_key {
@@ -158,7 +159,7 @@ impl<'a, 'b> Walk<'a, 'b> {
             if kind == LEAF {
                 self.last_key = key.clone();
                 let value = take(element.get_u32_le())?;
-                if key > self.after {
+                if is_wanted {
                     (self.visit)(key, value)?;
                 }
             } else {

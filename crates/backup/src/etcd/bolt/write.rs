@@ -28,13 +28,13 @@ impl Layout {
     }
 }
 
-/// A key, and its value or the number of its child page.
-type Element = (Vec<u8>, Vec<u8>);
-
+/// The elements of a node. Each has a key, and a value or the number of a child page.
 #[derive(Default)]
 struct Node {
-    elements: Vec<Element>,
-    bytes: usize,
+    /// The lengths of each element's key and value.
+    lengths: Vec<(usize, usize)>,
+    /// The keys and values, end to end.
+    data: Vec<u8>,
 }
 
 /// Builds a database from buckets in any order. Each bucket's keys must be ascending.
@@ -46,6 +46,8 @@ pub struct Builder<'a> {
     /// The flags of the leaf elements.
     flags: u32,
     roots: BTreeMap<&'static str, u64>,
+    /// The buffer in which a node's pages are put together.
+    pages: Vec<u8>,
 }
 
 impl<'a> Builder<'a> {
@@ -61,12 +63,12 @@ impl<'a> Builder<'a> {
         start.resize(start.len().next_multiple_of(PAGE_BYTES), 0);
         out.write_all(&start)?;
         let (next_page, levels) = (FREELIST_PAGE + 1, vec![Node::default()]);
-        Ok(Builder { out, next_page, levels, flags: 0, roots: BTreeMap::new() })
+        Ok(Builder { out, next_page, levels, flags: 0, roots: BTreeMap::new(), pages: start })
     }
 
     /// Adds a key to the bucket that the next [`Builder::end_bucket`] names.
-    pub fn put(&mut self, key: Vec<u8>, value: Vec<u8>) -> io::Result<()> {
-        self.push(0, (key, value))
+    pub fn put(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {
+        self.push(0, key, value)
     }
 
     pub fn end_bucket(&mut self, name: &'static str) -> io::Result<()> {
@@ -78,79 +80,81 @@ impl<'a> Builder<'a> {
     pub fn finish(mut self) -> io::Result<Layout> {
         self.flags = IS_BUCKET;
         for (name, root) in std::mem::take(&mut self.roots) {
-            self.put(name.into(), [root.to_le_bytes(), [0; 8]].concat())?;
+            self.put(name.as_bytes(), &[root.to_le_bytes(), [0; 8]].concat())?;
         }
         let root = self.end_tree()?;
         Ok(Layout { root, pages: self.next_page })
     }
 
-    fn push(&mut self, level: usize, element: Element) -> io::Result<()> {
+    fn push(&mut self, level: usize, key: &[u8], value: &[u8]) -> io::Result<()> {
         if level == self.levels.len() {
             self.levels.push(Node::default());
         }
-        let size = |(key, value): &Element| {
-            ELEMENT_BYTES + key.len() + if level == 0 { value.len() } else { 0 }
-        };
-        let node = &mut self.levels[level];
-        node.bytes += size(&element);
-        node.elements.push(element);
+        let Node { lengths, data } = &mut self.levels[level];
+        lengths.push((key.len(), value.len()));
+        data.extend_from_slice(key);
+        data.extend_from_slice(value);
         // Enough elements are held back to make the next node valid, even if it is the last.
-        let least = if level == 0 { 1 } else { MIN_CHILDREN };
-        let count = node.elements.len();
-        if HEADER_BYTES + node.bytes <= PAGE_BYTES || count < 2 * least {
+        // A branch has the numbers of its children within the elements.
+        let (least, inline_bytes) =
+            if level == 0 { (1, 0) } else { (MIN_CHILDREN, size_of::<u64>()) };
+        let count = lengths.len();
+        let bytes = HEADER_BYTES + count * (ELEMENT_BYTES - inline_bytes) + data.len();
+        if bytes <= PAGE_BYTES || count < 2 * least {
             return Ok(());
         }
-        let elements = node.elements.split_off(count - least);
-        let rest = Node { bytes: elements.iter().map(size).sum(), elements };
-        let full = std::mem::replace(node, rest);
-        self.write_child(level, full)
+        self.write_child(level, count - least)
     }
 
     /// Writes the remaining nodes of the current tree, and returns its root page.
     fn end_tree(&mut self) -> io::Result<u64> {
         let mut level = 0;
         while level + 1 < self.levels.len() {
-            let last = std::mem::take(&mut self.levels[level]);
-            self.write_child(level, last)?;
+            self.write_child(level, self.levels[level].lengths.len())?;
             level += 1;
         }
-        let root = std::mem::take(&mut self.levels[level]);
+        let root = self.write_node(level, self.levels[level].lengths.len());
         self.levels.truncate(1);
-        self.write_node(level, &root.elements)
+        root
     }
 
-    fn write_child(&mut self, level: usize, mut node: Node) -> io::Result<()> {
-        let page = self.write_node(level, &node.elements)?;
-        let (first_key, _) = node.elements.swap_remove(0);
-        self.push(level + 1, (first_key, page.to_le_bytes().into()))
+    fn write_child(&mut self, level: usize, count: usize) -> io::Result<()> {
+        let Node { lengths, data } = &self.levels[level];
+        let first_key = data[..lengths[0].0].to_vec();
+        let page = self.write_node(level, count)?;
+        self.push(level + 1, &first_key, &page.to_le_bytes())
     }
 
-    fn write_node(&mut self, level: usize, elements: &[Element]) -> io::Result<u64> {
-        let (mut table, mut data) = (Vec::new(), Vec::with_capacity(PAGE_BYTES));
-        for (key, value) in elements {
-            let offset = (elements.len() * ELEMENT_BYTES - table.len() + data.len()) as u32;
-            data.extend_from_slice(key);
+    /// Moves the first `count` elements of a level into a node, and returns its page.
+    fn write_node(&mut self, level: usize, count: usize) -> io::Result<u64> {
+        let (Node { lengths, data }, pages) = (&mut self.levels[level], &mut self.pages);
+        pages.clear();
+        pages.resize(HEADER_BYTES + count * ELEMENT_BYTES, 0);
+        let mut rest = &data[..];
+        for (at, (key_bytes, value_bytes)) in
+            (HEADER_BYTES..).step_by(ELEMENT_BYTES).zip(lengths.drain(..count))
+        {
+            let (offset, pair) = (pages.len() - at, &rest[..key_bytes + value_bytes]);
+            rest = &rest[pair.len()..];
+            let mut element = &mut pages[at..];
             if level == 0 {
-                for field in [self.flags, offset, key.len() as u32, value.len() as u32] {
-                    table.put_u32_le(field);
+                for field in [self.flags, offset as u32, key_bytes as u32, value_bytes as u32] {
+                    element.put_u32_le(field);
                 }
-                data.extend_from_slice(value);
+                pages.extend_from_slice(pair);
             } else {
-                table.put_u32_le(offset);
-                table.put_u32_le(key.len() as u32);
-                table.extend_from_slice(value);
+                element.put_u32_le(offset as u32);
+                element.put_u32_le(key_bytes as u32);
+                element.put_slice(&pair[key_bytes..]);
+                pages.extend_from_slice(&pair[..key_bytes]);
             }
         }
-        let used_bytes = HEADER_BYTES + table.len() + data.len();
-        let (id, pages) = (self.next_page, used_bytes.div_ceil(PAGE_BYTES));
-        let (kind, mut header) = (if level == 0 { LEAF } else { BRANCH }, Vec::new());
-        Header { id, kind, count: elements.len() as u16, overflow: pages as u32 - 1 }
-            .put(&mut header);
-        let padding = &[0; PAGE_BYTES][..pages * PAGE_BYTES - used_bytes];
-        for part in [&header[..], &table, &data, padding] {
-            self.out.write_all(part)?;
-        }
-        self.next_page += pages as u64;
-        Ok(id)
+        data.drain(..data.len() - rest.len());
+        pages.resize(pages.len().next_multiple_of(PAGE_BYTES), 0);
+        let (id, overflow) = (self.next_page, (pages.len() / PAGE_BYTES - 1) as u32);
+        let kind = if level == 0 { LEAF } else { BRANCH };
+        Header { id, kind, count: count as u16, overflow }.put(&mut &mut pages[..]);
+        self.next_page += 1 + u64::from(overflow);
+        self.out.write_all(pages).map(|()| id)
     }
 }
