@@ -215,7 +215,7 @@ impl Actor for ReplicaLinks {
     }
 }
 
-/// Sends calls to another replica, all on one link. So a lease renewal must be sent alone.
+/// Sends calls to another replica, all on one link. So renewals must not be mixed with others.
 #[derive(ActorMessage)]
 #[rtype(result = "()")]
 struct CallReplica {

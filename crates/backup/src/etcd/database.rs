@@ -165,7 +165,7 @@ impl<'a> Database<'a> {
     pub fn live_keys(&self, mut visit: impl FnMut(KeyValue) -> io::Result<()>) -> io::Result<i64> {
         let (mut current, mut latest) = (self.compacted()?.max(1), HashMap::default());
         let (mut is_live, mut number) = (Vec::new(), 0);
-        // The first pass marks the elements that are the latest puts, so the second decodes only those.
+        // The first pass marks each key's latest put, so that the second decodes only those.
         self.bolt.for_each(KEY, &mut |key, value| {
             let record = self.record(&key, value)?;
             is_live.push(record.as_ref().is_some_and(|it| it.kv.version > 0));
