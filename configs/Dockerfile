@@ -3,7 +3,7 @@
 #   docker build -f configs/Dockerfile -t gryadka:0.9.0 .
 ARG BASE=debian:bookworm-slim
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /source
 COPY . .
 # The commit that --version names.

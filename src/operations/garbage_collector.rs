@@ -21,7 +21,7 @@ use config::CollectionSettings;
 use futures::stream::{FuturesUnordered, StreamExt};
 use health::status::CollectorStatus;
 use kv::Key;
-use rand::Rng;
+use rand::RngExt;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 

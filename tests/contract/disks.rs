@@ -2,7 +2,7 @@
 //! stand still, states come and go.
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use storage::{
     Disk, DiskView, Durability, OpenError, Pair, ReplicaIdentity, SimulatedDirectory, Space,
     Writes, claim,

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use storage::{
     Disk, Durability, Pair, Pairs, RESERVE_BYTES, SimulatedDirectory, SnapshotError, SnapshotSink,
     SnapshotSource, Space, Staged, Writes,

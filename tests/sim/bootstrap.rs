@@ -13,7 +13,7 @@ use raft::bootstrap::etcd::agreement::{BootstrapRecord, Candidate, PeerStatus, S
 use raft::bootstrap::etcd::origin::Origin;
 use raft::bootstrap::etcd::peer_discovery::PeerDiscovery;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Flaw {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use config::{ApiConfig, MemoryBudget, NodeConfig};
 use health::capacity::Measurement;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use redis_commands::pipeline::Pause;
 use service::limits::admission::Admitter;
 use service::node::context::Context;

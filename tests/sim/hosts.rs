@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use health::capacity::{Measurement, ResourceAccount};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use service::clients::Session;
 use service::node::context::Context;

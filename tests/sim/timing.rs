@@ -14,7 +14,7 @@ use caspaxos::{
 use identity::{ClusterId, FeatureLevel, Nonce, Raise};
 use kv::{Command, Key, Outcome};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 const CLIENTS_WAIT: Duration = Duration::from_secs(3);
 
@@ -294,8 +294,8 @@ fn proposers_on_a_hot_key_win_most_of_their_rounds() {
 /// The proposer that set the TTL may be one that expires nothing, as if it had crashed.
 fn lateness_of_a_hot_counter(ttl: Duration, has_its_writer: bool) -> Duration {
     let mut world = World::new(3, 3, ONE_MACHINE);
-    for proposer in usize::from(!has_its_writer)..3 {
-        world.proposers[proposer].observe(ObserverSettings::default());
+    for proposer in &mut world.proposers[usize::from(!has_its_writer)..] {
+        proposer.observe(ObserverSettings::default());
     }
     world.increment(Duration::ZERO, 0, Lifetime::Ttl(ttl));
     let created = world.next_answer().expect("it is answered");

@@ -148,7 +148,7 @@ impl Credentials {
             connector = connector.rustls_0_23(tls);
         }
         let client = awc::Client::builder().connector(connector);
-        client.disable_timeout().disable_redirects().no_default_headers().finish()
+        client.disable_timeout().disable_redirects().finish()
     }
 }
 

@@ -191,7 +191,7 @@ mod tests {
         for i in 0..RequestTable::MAX_REQUESTS {
             let id = format!("{i:064}");
             register.ask(&id, set(&"y".repeat(RequestTable::MAX_VALUE_BYTES)));
-            let bytes = postcard::to_stdvec(&register.requests).unwrap().len();
+            let bytes = postcard::to_vec(&register.requests).unwrap().len();
             assert!(bytes <= register.requests.size_bytes());
         }
         assert!(register.requests.size_bytes() < 80_000);

@@ -138,6 +138,6 @@ fn without_condition(command: &Command, before: &Record) -> Command {
 }
 
 fn fingerprint(command: &Command) -> u64 {
-    let bytes = postcard::to_stdvec(command).expect("encoding into memory cannot fail");
+    let bytes = postcard::to_vec(command).expect("encoding into memory cannot fail");
     xxh3_64(&bytes)
 }

@@ -3,7 +3,7 @@
 
 use kv::{Command, Compare, Outcome, Verdict, apply};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 use crate::{End, IndexOrder, Observation, Seen};

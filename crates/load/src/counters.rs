@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use kv::VersionedJson;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use serde_json::Value;

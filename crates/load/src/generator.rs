@@ -12,7 +12,6 @@ use actix::prelude::*;
 use client::Endpoint;
 use config::LoadFormat;
 use futures::channel::oneshot;
-use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use tokio::task::JoinHandle;
 
@@ -107,7 +106,7 @@ impl LoadGenerator {
         let client = |row: usize| {
             let endpoints = self.plan.endpoints.iter();
             let nodes = endpoints.map(|endpoint| self.client(endpoint)).collect();
-            let rng = SmallRng::from_os_rng();
+            let rng = rand::make_rng::<SmallRng>();
             let client = CounterClient::new(nodes, self.plan.keys, rng);
             actix::spawn(client.run(self.tally.clone(), row))
         };

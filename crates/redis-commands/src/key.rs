@@ -86,5 +86,5 @@ pub fn locate_key(name: &str) -> Option<(u8, Vec<u8>)> {
     let database = number.strip_prefix(".db")?.parse().ok()?;
     let is_canonical =
         (1..DATABASES).contains(&database) && name.starts_with(&*prefix_of(database));
-    Some((database, unescape_key(&[KEY_PREFIX, escaped].concat())?)).filter(|_| is_canonical)
+    is_canonical.then_some((database, unescape_key(&[KEY_PREFIX, escaped].concat())?))
 }

@@ -1,7 +1,6 @@
 //! The encoding of stored values: a version byte, then postcard.
 
 use identity::FeatureLevel;
-use postcard::ser_flavors::Size;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -33,12 +32,11 @@ pub fn encoded_level(bytes: &[u8]) -> Result<FeatureLevel, String> {
 /// Encodes a value after a version byte, with spare capacity for `more_bytes`. The value is
 /// measured first, because a growing buffer would copy large values several times.
 pub fn encode_behind<T: Serialize + ?Sized>(version: u8, value: &T, more_bytes: usize) -> Vec<u8> {
-    let encoded =
-        postcard::serialize_with_flavor(value, Size::default()).and_then(|size: usize| {
-            let mut bytes = Vec::with_capacity(1 + size + more_bytes);
-            bytes.push(version);
-            postcard::to_io(value, bytes)
-        });
+    let encoded = postcard::serialized_size(value).and_then(|size| {
+        let mut bytes = Vec::with_capacity(1 + size + more_bytes);
+        bytes.push(version);
+        postcard::serialize_with_flavor(value, bytes)
+    });
     encoded.expect("encoding into memory cannot fail")
 }
 

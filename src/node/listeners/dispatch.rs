@@ -252,7 +252,7 @@ impl ListenerSettings {
         };
         let (http1, cap, certificates) = (http1.clone(), self.cap.clone(), certificates(stream));
         let relay = Relay { http1, cap, peer, host, certificates: certificates.to_vec() };
-        let relay = Some(Rc::new(relay)).filter(|_| !self.rules.is_grpc_only)?;
+        let relay = (!self.rules.is_grpc_only).then(|| Rc::new(relay))?;
         Some(Box::new(move |request, response, connection| {
             let relay = relay.clone();
             Box::pin(async move { relay.serve(request, response, connection).await })

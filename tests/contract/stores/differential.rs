@@ -7,7 +7,7 @@ use caspaxos::{
 use identity::ClusterId;
 use identity::generation::{Claim, Generation};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::subject::*;
 use crate::redis_server::RedisServer;

@@ -46,7 +46,7 @@ fn acknowledged_writes_survive_kill_9() {
 fn write_until_killed(directory: &Path) -> ! {
     let mut store = admitted(EmbeddedStore::open(directory, identity()).unwrap());
     let newest = (0..KEYS).map(|at| counter_of(&mut store, at)).max().unwrap();
-    for counter in newest + 1.. {
+    for counter in newest + 1..u64::MAX {
         let value = value(vec![counter as u8; 64 << 10], ballot(counter));
         let key = format!("k{}", counter % KEYS);
         let call = accept(&key, ballot(counter), value, ballot(counter));

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use client::{ClientError, Connection, Expected, Written};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::support::campaign::rounds;
 use crate::support::fake::Fake;

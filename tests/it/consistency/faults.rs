@@ -3,7 +3,7 @@
 //! may notice the death of a leader, until there is another one.
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::support::campaign::rounds;
 use crate::support::load::Load;

@@ -13,7 +13,7 @@ use identity::ClusterId;
 use kv::{Command, Key};
 use peer::{BATCH_CONTENT_TYPE, Batch, BatchCalls, BatchReplies, WIRE_VERSION, decode, encode_in};
 use rand::rngs::SmallRng;
-use rand::{Rng, RngCore, SeedableRng};
+use rand::{Rng, RngExt, SeedableRng};
 
 use crate::support::campaign::judge;
 use crate::support::{Cluster, Protocol, get, put, request, uninterrupted, wait_until};
@@ -315,9 +315,9 @@ fn assert_false_snapshots_are_refused(cluster: &Cluster, ask: impl Fn(u64, Call)
     let state = get(&format!("{}/raft", cluster.admin_url(0))).json();
     let of = |field: &str| state[field].as_u64().expect("a number");
     let vote = Vote::new_committed(of("term"), of("leader"));
-    let piece = |vote, offset, length: usize, total_bytes| {
+    let piece = |vote: Vote, offset, length: usize, total_bytes| {
         let (meta, data) = (SnapshotMeta::default(), vec![7; length].into());
-        let from = Vote::clone(&vote).leader_id.voted_for;
+        let from = vote.leader_id.voted_for;
         ask(from, Call::Snapshot(SnapshotChunk { vote, meta, offset, data, total_bytes }))
     };
     let is = |reply, expected: SnapshotReply| matches!(reply, Reply::Snapshot(r) if r == expected);

@@ -17,7 +17,7 @@ use std::process::{Command, Output};
 use net::tls::{Files, Tls};
 use peer::{BATCH_CONTENT_TYPE, BATCH_PATH};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::json;
 use tokio_rustls::rustls::ClientConnection;
 

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use storage::engine::{Error, Log, RealDirectory};
 
 use crate::support::campaign::{judge, rounds};

@@ -12,7 +12,7 @@ use kv::{Command, Compare, Key};
 use lab::perform;
 use linearizability::{End, History, IndexOrder, Seen, check_numbered};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::campaign::is_campaign;
 use super::elections::Elections;
@@ -68,8 +68,7 @@ impl Shared {
     /// The least time from the start of a client's next operation to the start of the one after it.
     fn next_period(&self) -> Option<Duration> {
         let take = |left: usize| left.checked_sub(1);
-        let is_in_burst =
-            self.burst.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok();
+        let is_in_burst = self.burst.try_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok();
         if self.period.is_some() || is_in_burst || is_campaign() {
             return self.period;
         }

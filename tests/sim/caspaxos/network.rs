@@ -1,6 +1,6 @@
 //! The links between proposers and acceptors, each direction of its own.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 
 use super::parameters::NetworkParameters;

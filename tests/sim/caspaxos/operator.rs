@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use caspaxos::configuration::plan;
 use caspaxos::configuration::plan::{Lists, Next, NextLists, Operation, PlanError, majority};
 use caspaxos::{AcceptorId, Configuration, ConfigurationStep, Quorum};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand::seq::IteratorRandom;
 

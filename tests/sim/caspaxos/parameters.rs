@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use caspaxos::{AcceptorId, Configuration, Epoch, Settings};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use seeds::pick;
 

@@ -7,7 +7,7 @@ use caspaxos::{AcceptorId, Bug, Call, CommandId, Countdown, Event, Reply, Token}
 use kv::{Command, Key, Record, Submission};
 use linearizability::{History, OperationId};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::acceptor::{IdleDisk, SimAcceptor};
 use super::flaw::Flaw;

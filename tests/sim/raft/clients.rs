@@ -6,7 +6,7 @@ use futures::future::join_all;
 use kv::{Compare, Key, KeyResponse, Record, RequestError, RequestId, Submission};
 use linearizability::{End, Observation, Seen};
 use raft::ReplicaId;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand::seq::IteratorRandom;
 use seeds::draw_command;

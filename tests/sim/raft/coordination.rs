@@ -6,7 +6,7 @@ use std::time::Duration;
 use kv::v2::{Event, Failure, Operation, Write};
 use kv::{Compare, RequestId};
 use raft::{LogCommand, ReplicaId, ShortcutBug};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom;
 use seeds::pick;
 use tokio::sync::oneshot;

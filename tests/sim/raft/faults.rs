@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use raft::{Admission, ChangeError, MemberChange, MemberRequest, Replica, ReplicaId};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom;
 use seeds::pick;
 use tokio::sync::{mpsc, oneshot};

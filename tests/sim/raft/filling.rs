@@ -11,7 +11,7 @@ use std::time::Duration;
 use etcd_proto::PutRequest;
 use kv::{Command, Key, Submission};
 use raft::ReplicaId;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use storage::{RESERVE_BYTES, SimulatedDirectory};
 use tokio::time::{Instant, sleep};

@@ -11,7 +11,7 @@ use etcd_proto::request_op::Request;
 use health::capacity::{Resource, ResourceAccount};
 use mvcc::Command;
 use raft::{ReplicaId, ShortcutBug};
-use rand::Rng;
+use rand::RngExt;
 use tokio::time::sleep;
 
 use super::api::Api;

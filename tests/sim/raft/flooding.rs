@@ -14,7 +14,7 @@ use futures::future::try_join_all;
 use health::capacity::Stage;
 use mvcc::Command;
 use raft::ShortcutBug;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use tokio::time::{Instant, sleep};
 

@@ -10,7 +10,7 @@ use etcd_proto::request_op::Request;
 use etcd_proto::{Error, RequestOp, TxnRequest};
 use health::capacity::ResourceAccount;
 use raft::{ReplicaId, ShortcutBug, State};
-use rand::Rng;
+use rand::RngExt;
 use service::clients;
 use service::node::context::Context;
 use tokio::time::sleep;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kv::{Command, Key};
 use raft::{Admission, MemberChange, MemberRequest, ReplicaId, ShortcutBug};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use tokio::time::{Instant, sleep};
 

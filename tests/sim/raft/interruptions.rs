@@ -18,7 +18,7 @@ use futures::future::{join, join_all};
 use futures::stream::FuturesUnordered;
 use kv::{Command, Key};
 use raft::{ReplicaId, ShortcutBug};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use seeds::{Slowest, pick};
 use tokio::time::{Instant, sleep, sleep_until};

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use futures::future::join_all;
 use raft::ReplicaId;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use seeds::pick;
 

@@ -14,7 +14,7 @@ use raft::{
     Blocking, Clock, DistrustReason, End, Job, Jobs, Profile, ReplicaGenerations, ReplicaId,
     SelfRepair, Settings, SharedLog, Snapshots, State, Store, Syncer,
 };
-use rand::Rng;
+use rand::RngExt;
 use seeds::volume::Volume;
 use service::node::environment::Environment;
 use service::v2::raft_keyspace::Feed;
@@ -179,8 +179,7 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     world.count(|counts| counts.torn_tails += u64::from(disk.log().was_torn()));
     let number = machine.lives;
     let doubt = DistrustReason::in_mode(mode);
-    let record =
-        Some(machine.volume.record.clone()).filter(|_| doubt.is_some()).unwrap_or_default();
+    let record = if doubt.is_some() { machine.volume.record.clone() } else { Default::default() };
     let watcher = Watcher::new(store.state().clone(), world.leases.clone(), id.is_multiple_of(2));
     // The watcher replaces this feed as the observer, because no simulated client watches v2 keys.
     let v2 = Feed::attach(admitter.context.clone(), &mut store);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use raft::{Call, Connection, Lane, Message, Peers, ReplicaId, Reply, RpcError};
-use rand::Rng;
+use rand::RngExt;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};

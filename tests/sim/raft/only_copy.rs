@@ -11,7 +11,7 @@ use std::rc::Rc;
 use identity::{ClusterId, Nonce};
 use kv::{Command, Key};
 use raft::{ReplicaId, ShortcutBug, Store};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use seeds::pick;
 use seeds::volume::Volume;

@@ -10,7 +10,7 @@ use kv::Command;
 use raft::{
     ClusterRecord, Entry, Job, LogId, Member, Membership, Payload, ReplicaId, Request, Store, Vote,
 };
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom;
 use storage::{Disk, Durability, SimulatedDirectory, Space, Writes, encode};
 use tokio::sync::oneshot;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use kv::Command;
 use raft::{DistrustReason, ReplicaId, ShortcutBug};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom;
 use storage::{Disk, SimulatedDirectory};
 use tokio::task::spawn_local;

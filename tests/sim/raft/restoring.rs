@@ -9,7 +9,7 @@ use identity::{FeatureLevel, Raise, RestoreMark, RestoreStep};
 use kv::v2::{Operation, Write};
 use kv::{Command, RequestError};
 use raft::{ReplicaId, RestoreBatch};
-use rand::Rng;
+use rand::RngExt;
 use seeds::restores::{Request, Restores};
 use tokio::sync::oneshot;
 use tokio::task::spawn_local;

@@ -10,7 +10,7 @@ use kv::Key;
 use linearizability::{CheckError, History, check};
 use raft::{Bug, Call, LogCommand, Message, PeerRequest, ReplicaId, Reply, Vote};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{Duration, Instant};

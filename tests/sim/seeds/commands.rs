@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kv::{Command, Compare, Record, VersionedJson};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 
 /// How many kinds of commands there are.

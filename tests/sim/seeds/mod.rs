@@ -14,7 +14,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 pub use commands::draw_command;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 pub use statistics::Slowest;
 

@@ -7,7 +7,7 @@ use std::num::NonZeroU32;
 use bytes::Bytes;
 use identity::{RestoreMark, RestoreStep};
 use kv::Key;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 
 const KEYS: [&str; 2] = ["r0", "r1"];

@@ -172,7 +172,7 @@ impl Configuration {
             ids.sort_unstable();
             (ids, quorum.size as u64)
         });
-        let bytes = postcard::to_stdvec(&canonical).expect("encoding into memory cannot fail");
+        let bytes = postcard::to_vec(&canonical).expect("encoding into memory cannot fail");
         xxhash_rust::xxh3::xxh3_64(&bytes)
     }
 

@@ -54,7 +54,7 @@ use kv::{Cache, Key};
 use observer::Observer;
 pub use observer::{Countdown, Notice, ObserverSettings, WatcherId};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use round::Round;
 use round::queue::{Pending, Requester};
 use round::state::{Phase, Work};

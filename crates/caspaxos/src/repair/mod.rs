@@ -309,7 +309,7 @@ impl RepairTarget {
         is_rescanned: bool,
         is_last: bool,
     ) -> ConfigurationStep {
-        let text = serde_json::to_string(&Some(self).filter(|_| !is_last));
+        let text = serde_json::to_string(&(!is_last).then_some(self));
         let entry = AcceptorAddress(text.expect("it has only plain values").into());
         let mut addresses = BTreeMap::from([(ENTRY.into(), entry)]);
         addresses.extend(self.address.clone().map(|address| (self.id.clone(), address)));

@@ -248,7 +248,7 @@ impl Lifetime {
             // `Duration::MAX` stands for `Keep`, because no real lease has that TTL.
             Lifetime::Keep => (Duration::MAX, false),
         };
-        let request = postcard::to_stdvec(&(&submission.command, options));
+        let request = postcard::to_vec(&(&submission.command, options));
         let command = Command::Set(request.expect("encoding into memory cannot fail").into());
         Some(Submission::new(command, Some(id.clone())))
     }

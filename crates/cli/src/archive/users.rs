@@ -133,7 +133,7 @@ mod tests {
     use std::collections::HashMap;
 
     use rand::rngs::SmallRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
     use crate::archive::name::Link;

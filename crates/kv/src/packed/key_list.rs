@@ -13,7 +13,7 @@ const LEAF_KEYS: usize = if cfg!(test) { 4 } else { 64 };
 #[derive(Default)]
 pub struct KeyList {
     /// All leaves but the last are full.
-    leaves: SmallVec<[Leaf; 1]>,
+    leaves: SmallVec<Leaf, 1>,
 }
 
 impl KeyList {

@@ -16,7 +16,7 @@ const MAX_ENTRIES: usize = if cfg!(test) { 8 } else { 64 };
 const MAX_BYTES: usize = if cfg!(test) { 100 } else { 16 << 10 };
 
 /// A key that is at or below all keys of a leaf. Short ones are inline, which saves cache misses.
-type LowerBound = SmallVec<[u8; 24]>;
+type LowerBound = SmallVec<u8, 24>;
 
 /// An ordered map with prefix-compressed keys. A value has at most 127 bytes.
 #[derive(Default)]
@@ -33,7 +33,7 @@ pub struct PrefixMap {
 
 /// The memory that a leaf takes, including its entries in both trees.
 fn entry_bytes(bound: &LowerBound, leaf: &Leaf) -> usize {
-    let bound_bytes = if bound.len() > bound.inline_size() { block_bytes(bound.len()) } else { 0 };
+    let bound_bytes = if bound.len() > LowerBound::inline_size() { block_bytes(bound.len()) } else { 0 };
     let tree_bytes = tree_entry_bytes::<LowerBound, Leaf>() + tree_entry_bytes::<LowerBound, ()>();
     tree_bytes + 2 * bound_bytes + leaf.memory_bytes()
 }
@@ -131,7 +131,7 @@ impl PrefixMap {
         assert!(bound[..] <= lower[..] && lower < upper, "the keys ascend from the leaf's bound");
         let separator = &upper[..=common_length(&lower, &upper)];
         self.store(bound, leaf.part(0..middle));
-        self.store(LowerBound::from_slice(separator), leaf.part(middle..leaf.len()));
+        self.store(LowerBound::from(separator), leaf.part(middle..leaf.len()));
     }
 
     /// Removes an entry, if it is there.

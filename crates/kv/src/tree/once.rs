@@ -174,7 +174,7 @@ fn as_opaque(write: &Write) -> Submission {
 }
 
 fn encode(value: &impl Serialize) -> Bytes {
-    postcard::to_stdvec(value).expect("encoding into memory cannot fail").into()
+    postcard::to_vec(value).expect("encoding into memory cannot fail").into()
 }
 
 /// The parts of a write's result that cannot be recomputed from the write when it is retried.

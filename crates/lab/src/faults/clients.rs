@@ -16,7 +16,6 @@ use std::time::{Duration, Instant};
 use actix::Arbiter;
 use kv::{Command, Compare, Key, Verdict};
 use linearizability::{End, History, Observation};
-use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 
@@ -113,7 +112,7 @@ impl Clients {
                         number: first_number + node as u64,
                         keys,
                         every,
-                        random: SmallRng::from_os_rng(),
+                        random: rand::make_rng::<SmallRng>(),
                         record,
                     };
                     actix::spawn(worker.run());

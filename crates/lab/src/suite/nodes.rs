@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 
 /// The nodes, by number, of which at most one is dead.

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 
 /// A client's pattern of requests. N is the plan's `requests`.

@@ -74,7 +74,7 @@ pub fn cover<'a>(sets: impl Iterator<Item = &'a Ranges> + Clone, key: &[u8], end
 #[cfg(test)]
 mod tests {
     use rand::rngs::SmallRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
     use crate::key_range::Span;

@@ -399,9 +399,9 @@ pub struct Output {
     /// The revision before the command.
     pub(crate) base: i64,
     /// Whether the comparisons held, for each transaction that ran, in order.
-    pub(crate) branches: SmallVec<[bool; 16]>,
+    pub(crate) branches: SmallVec<bool, 16>,
     /// How many keys each deletion that ran removed.
-    pub(crate) deleted: SmallVec<[i64; 2]>,
+    pub(crate) deleted: SmallVec<i64, 2>,
 }
 
 impl Output {

@@ -23,9 +23,9 @@ const COMPARED_KEY_BYTES: usize = 32;
 #[derive(Default)]
 pub struct Plan<'a> {
     /// Whether the comparisons held, for each transaction on the path.
-    pub branches: SmallVec<[bool; 16]>,
+    pub branches: SmallVec<bool, 16>,
     /// The ranges, puts and deletions on the path, in order.
-    pub operations: SmallVec<[&'a Request; 4]>,
+    pub operations: SmallVec<&'a Request, 4>,
     compared_bytes: usize,
 }
 
@@ -59,9 +59,9 @@ impl<'a> Plan<'a> {
         before: Position,
     ) -> Result<bool, Error> {
         let mut scan = query.index.scan(Span::new(&compare.key, &compare.range_end), before);
-        let (mut chunk, mut is_empty) = (SmallVec::<[_; 1]>::new(), true);
+        let (mut chunk, mut is_empty) = (SmallVec::<_, 1>::new(), true);
         while let Some(scanned) = scan.visit_chunk(|key, versions| {
-            chunk.extend(versions.live_before(before).map(|it| (Key::from_slice(key), it)));
+            chunk.extend(versions.live_before(before).map(|it| (Key::from(key), it)));
         }) {
             query.charge_work(scanned * SCAN_BYTES)?;
             for (key, version) in chunk.drain(..) {

@@ -107,7 +107,7 @@ impl Step {
                 return Ok(None);
             };
             match stored.change()? {
-                Change::Put { key, .. } => changed.current = Some(Key::from_slice(key)),
+                Change::Put { key, .. } => changed.current = Some(Key::from(key)),
                 Change::Delete { key, end, .. } => {
                     changed.rest =
                         Some(index.deleted_from(Span::new(key, end), stored.position, &[]));

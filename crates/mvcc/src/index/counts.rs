@@ -21,7 +21,7 @@ const CHILDREN: usize = if cfg!(test) { 4 } else { 32 };
 const MIN_CHANGES: usize = if cfg!(test) { 2 } else { 16 };
 const KEYS_PER_CHANGE: usize = if cfg!(test) { 4 } else { 64 };
 
-type Bound = SmallVec<[u8; 24]>;
+type Bound = SmallVec<u8, 24>;
 
 /// A tree node for a subrange, which ends where the next one begins. The root covers all keys.
 #[derive(Default)]
@@ -66,7 +66,7 @@ impl Counts {
     pub(crate) fn tally(&self, span: Span, before: Position) -> Tally {
         let mut tally = Tally::default();
         match span.end {
-            [] => tally.uncounted.push((Bound::from_slice(span.key), Bound::new())),
+            [] => tally.uncounted.push((Bound::from(span.key), Bound::new())),
             _ => self.add_to(&mut tally, None, span, before),
         }
         tally
@@ -144,10 +144,10 @@ impl Counts {
             tally.count += live;
         } else if self.children.is_empty() {
             let from = span.key.max(&self.first[..]);
-            let to = Bound::from_slice(end.filter(|_| ends_within).unwrap_or(span.end));
+            let to = Bound::from(end.filter(|_| ends_within).unwrap_or(span.end));
             match tally.uncounted.last_mut() {
                 Some((_, previous)) if previous[..] == *from => *previous = to,
-                _ => tally.uncounted.push((Bound::from_slice(from), to)),
+                _ => tally.uncounted.push((Bound::from(from), to)),
             }
         } else {
             for (at, child) in self.children.iter().enumerate().skip(self.child_of(span.key)) {

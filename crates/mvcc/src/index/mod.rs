@@ -27,7 +27,7 @@ use crate::rows::{Attributes, Position, Version};
 pub const CHUNK_KEYS: usize = if cfg!(test) { 3 } else { 512 };
 
 /// A copy of a key. A short one needs no allocation.
-pub type Key = SmallVec<[u8; 24]>;
+pub type Key = SmallVec<u8, 24>;
 
 /// A chunk of the keys that one range deletion removed: `CHUNK_KEYS`, or fewer in the last chunk.
 pub struct Part {
@@ -123,7 +123,7 @@ impl Index {
             let nth_live = &|from: &[u8], number| {
                 let mut cursor = self.keys.live_cursor(from);
                 cursor.skip(number);
-                Key::from_slice(cursor.key().expect("the counts are those of the live keys"))
+                Key::from(cursor.key().expect("the counts are those of the live keys"))
             };
             self.counts.record(&Transition { key, position, is_creation: new.is_live(), nth_live });
         }
@@ -212,7 +212,7 @@ impl SharedIndex {
 
     /// A pass over the keys of a span. It may omit keys that were deleted before `since`.
     pub fn scan<'a>(&'a self, span: Span<'a>, since: Position) -> Scan<'a> {
-        Scan { index: self, span, since, next: Some(Key::from_slice(span.key)) }
+        Scan { index: self, span, since, next: Some(Key::from(span.key)) }
     }
 }
 
@@ -254,7 +254,7 @@ impl Scan<'_> {
             let mut goes_on = true;
             while let Some(key) = cursor.key().filter(|key| self.span.reaches(key)) {
                 if !goes_on || count == CHUNK_KEYS {
-                    self.next = Some(Key::from_slice(key));
+                    self.next = Some(Key::from(key));
                     break;
                 }
                 goes_on = visit(key, index.older.of(cursor.value()));
@@ -283,7 +283,7 @@ impl Scan<'_> {
         let next_chunk = move || {
             let mut chunk = Vec::new();
             self.visit_chunk(|key, versions| {
-                chunk.extend(pick(versions).map(|picked| (Key::from_slice(key), picked)));
+                chunk.extend(pick(versions).map(|picked| (Key::from(key), picked)));
             })?;
             Some(chunk)
         };

@@ -107,11 +107,11 @@ impl SharedIndex {
         let is_single = span.end.is_empty();
         let parts = (!is_single).then(|| self.read().range_deletions.get(&position).cloned());
         let parts = parts.flatten().unwrap_or_default();
-        let single = (is_single && span.key >= from).then(|| Key::from_slice(span.key));
+        let single = (is_single && span.key >= from).then(|| Key::from(span.key));
         DeletedKeys {
             index: self.clone(),
             position,
-            from: Key::from_slice(from),
+            from: Key::from(from),
             next_part: parts.partition_point(|part| part.last()[..] < *from),
             parts,
             keys: Vec::from_iter(single).into_iter(),

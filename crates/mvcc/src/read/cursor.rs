@@ -102,8 +102,8 @@ fn find_part(
             }
             bytes += ITEM_BYTES + key.len() + version.attributes.value_bytes;
             match found.len() as i64 == wanted || (bytes > PART_BYTES && !found.is_empty()) {
-                true => next = Some(Key::from_slice(key)),
-                false => found.push((Key::from_slice(key), version)),
+                true => next = Some(Key::from(key)),
+                false => found.push((Key::from(key), version)),
             }
             next.is_none()
         });

@@ -166,7 +166,7 @@ impl Collector {
             let (position, count) = (stored.position, self.found.changes.len());
             match stored.change()? {
                 Change::Put { key, attributes } if watched.contains(key) => {
-                    self.add(Key::from_slice(key), Version { position, attributes })?;
+                    self.add(Key::from(key), Version { position, attributes })?;
                 }
                 Change::Put { .. } => {}
                 Change::Delete { key, end, .. } => {
@@ -205,7 +205,7 @@ impl Heads {
     fn add(&mut self, key: &[u8], versions: Versions, start: Position) {
         let next = versions.since(start).next();
         let Some(next) = next.filter(|version| version.position < self.end) else { return };
-        self.changes.push((next.position, Key::from_slice(key)));
+        self.changes.push((next.position, Key::from(key)));
         self.bytes += size_of::<(Position, Key)>() + key.len();
         if self.changes.len() >= self.trim_count {
             let (_, (last, _), _) =

@@ -180,7 +180,7 @@ impl Query<'_> {
                     if found.len() < returned {
                         value_bytes += version.attributes.value_bytes;
                     }
-                    found.push((Key::from_slice(key), version));
+                    found.push((Key::from(key), version));
                 }
                 found.len() < wanted && bytes + value_bytes <= self.budget_bytes
             });
@@ -230,7 +230,7 @@ impl Query<'_> {
                 let Some(version) = versions.live_before(before) else { return true };
                 count += 1;
                 if passes_filters(range, version.attributes) {
-                    let item = (Key::from_slice(key), version);
+                    let item = (Key::from(key), version);
                     held_bytes += size(&item);
                     read_bytes += value_bytes(&version);
                     found.push(item);

@@ -234,7 +234,7 @@ impl Search<'_> {
         while !scan.is_done() && self.work <= SMALL_RANGE_WORK {
             scan.visit_while(|key, versions| {
                 let newest = versions.before(end).filter(|it| it.position >= start);
-                heads.extend(newest.map(|it| (it.position.revision, Key::from_slice(key))));
+                heads.extend(newest.map(|it| (it.position.revision, Key::from(key))));
                 self.work += cost(key.len());
                 self.work <= SMALL_RANGE_WORK
             });

@@ -197,7 +197,8 @@ fn as_bytes<S: Serializer>(key: &&[u8], serializer: S) -> Result<S::Ok, S::Error
 
 impl Change<'_> {
     pub fn write(self, position: Position, value: Bytes) -> RowWrite {
-        let mut row = postcard::to_io(&self, position.prefix()).expect("it encodes to memory");
+        let row = postcard::serialize_with_flavor(&self, position.prefix());
+        let mut row = row.expect("it encodes to memory");
         if row.len() <= MAX_ROW_KEY_BYTES {
             return (row, Some(value));
         }

@@ -164,7 +164,7 @@ fn an_import_keeps_revisions_and_ends_watches() {
 fn rows_and_commands_are_stored_as_they_were() {
     let hex = |bytes: &[u8]| String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")));
     let (mut store, put) = (Store::default(), Command::Put(put("k", "v")));
-    let stored = postcard::to_stdvec(&Proposal::new(&put).unwrap()).unwrap();
+    let stored = postcard::to_vec(&Proposal::new(&put).unwrap()).unwrap();
     assert_eq!(hex(&stored), "01000812060a016b120176");
     store.batch(&[grant(1), put, Command::DeleteRange(delete("a", "z"))]);
     let rows = store.rows.iter().map(|(row, value)| format!("{}={}", hex(row), hex(value)));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use etcd_proto::request_op::Request::{RequestPut, RequestRange};
 use etcd_proto::response_op::Response::ResponseRange;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::model::within;
 use super::*;

@@ -3,7 +3,7 @@
 use etcd_proto::compare::TargetUnion;
 use etcd_proto::{Compare, Event};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::model::{Model, within};
 use super::*;

@@ -1,7 +1,7 @@
 //! Reading the history backward.
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 use crate::index::work;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use etcd_proto::alarm_request::AlarmAction;
 use etcd_proto::{AlarmMember, AlarmRequest, AlarmType, AuthUserGrantRoleRequest, KeyValue, User};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 use crate::{AuthChange, Digests, Import, KeyRange, Logged, Record, Replay, Seed};

@@ -34,7 +34,7 @@ impl Fetch {
             let keys: &mut dyn Iterator<Item = Key> = match row.change()? {
                 Change::Put { key, attributes } if !self.selector.skips_puts => {
                     version.attributes = attributes;
-                    &mut std::iter::once(Key::from_slice(key))
+                    &mut std::iter::once(Key::from(key))
                 }
                 Change::Delete { key, end, .. } if !self.selector.skips_deletes => {
                     let from = if position == start.position { &start.key[..] } else { &[] };

@@ -226,7 +226,7 @@ fn a_call_takes_no_more_than_it_is_counted_for() {
     let calls = raft_calls().into_iter().chain([widest_submit(), widest_append()]);
     for call in calls {
         let counted = call.size_bytes();
-        let bytes = postcard::to_stdvec(&call).unwrap().len();
+        let bytes = postcard::to_vec(&call).unwrap().len();
         assert!(bytes <= counted, "{bytes} > {counted}");
     }
 }

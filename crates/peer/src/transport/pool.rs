@@ -200,7 +200,7 @@ mod tests {
         let url = format!("http://{}/base/", listener.local_addr().unwrap());
         // Responds with the number of the connection, and then closes it if it is asked to.
         actix::spawn(async move {
-            for number in 1.. {
+            for number in 1..=9 {
                 let (mut socket, mut buffer) = (listener.accept().await.unwrap().0, [0; 999]);
                 actix::spawn(async move {
                     while let Ok(1..) = socket.read(&mut buffer).await {

@@ -29,9 +29,9 @@ impl Lines {
     }
 
     fn add<T: Serialize + DeserializeOwned>(&mut self, name: &str, sample: T) {
-        let bytes = postcard::to_stdvec(&sample).unwrap();
+        let bytes = postcard::to_vec(&sample).unwrap();
         let (decoded, rest) = postcard::take_from_bytes::<T>(&bytes).expect(name);
-        assert_eq!((postcard::to_stdvec(&decoded).unwrap(), rest), (bytes.clone(), &[][..]));
+        assert_eq!((postcard::to_vec(&decoded).unwrap(), rest), (bytes.clone(), &[][..]));
         let hex = String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")));
         self.0 += &format!("{name} {hex}\n");
     }
@@ -214,12 +214,12 @@ fn every_record_and_message_has_the_bytes_of_earlier_releases() {
 
 /// Checks the bytes of a request, and that it is a log command exactly if `is_stored`.
 fn assert_encodes(request: PeerRequest, bytes: &[u8], is_stored: bool) {
-    let sent = postcard::to_stdvec(&Call::Execute { request: request.clone(), timeout_ms: 0 });
+    let sent = postcard::to_vec(&Call::Execute { request: request.clone(), timeout_ms: 0 });
     let sent = sent.unwrap();
     assert_eq!(sent, [&[15], bytes, &[0]].concat(), "{request:?}");
     let received = postcard::from_bytes(&sent);
     assert!(matches!(received, Ok(Call::Execute { request: it, .. }) if it == request));
-    let stored = postcard::from_bytes::<LogCommand>(bytes).map(|it| postcard::to_stdvec(&it));
+    let stored = postcard::from_bytes::<LogCommand>(bytes).map(|it| postcard::to_vec(&it));
     assert_eq!(stored.ok(), is_stored.then(|| Ok(bytes.to_vec())), "{request:?}");
 }
 
@@ -246,7 +246,7 @@ fn a_write_keeps_the_numbers_of_earlier_releases_with_and_without_an_id_and_a_lo
         (&LogCommand::V3(proposal), id, false, &[10, 1, 2, 3, 2]),
         (&LogCommand::Receipts(Default::default()), None, false, &[11]),
     ] {
-        let bytes = [numbers, &postcard::to_stdvec(command).unwrap()[1..]].concat();
+        let bytes = [numbers, &postcard::to_vec(command).unwrap()[1..]].concat();
         let request = PeerRequest::Write { command: command.clone(), id, is_authenticated };
         assert_encodes(request, &bytes, numbers.len() == 1);
     }
@@ -259,14 +259,14 @@ fn other_requests_keep_their_bytes_and_only_a_repair_is_a_log_command() {
     assert_encodes(PeerRequest::Priority(9), &[13, 2, 0, 9], false);
     assert_encodes(PeerRequest::Pin(5), &[13, 2, 1, 5], false);
     assert_encodes(PeerRequest::RestartCountdowns, &[13, 1, 5], false);
-    assert_eq!(postcard::to_stdvec(&Envelope::seal(&PeerResponse::Recorded)).unwrap(), [1, 0]);
+    assert_eq!(postcard::to_vec(&Envelope::seal(&PeerResponse::Recorded)).unwrap(), [1, 0]);
 }
 
 #[test]
 fn an_envelope_that_cannot_be_opened_survives_its_batch() {
     for content in [vec![6_u8], vec![99, 1, 2], vec![0, 9, 1], Vec::new(), vec![0; (256 << 10) + 1]]
     {
-        let sealed = postcard::to_stdvec(&content).unwrap();
+        let sealed = postcard::to_vec(&content).unwrap();
         let request = PeerRequest::Unknown(postcard::from_bytes(&sealed).unwrap());
         assert_encodes(request, &[&[13], &sealed[..]].concat(), false);
     }
@@ -283,8 +283,8 @@ fn an_error_keeps_its_cause_between_peers_and_has_the_bytes_of_earlier_releases(
         RequestError::Failed("no quorum; a restore is unfinished".into()),
     ];
     for error in blocked.map(|why| RequestError::Blocked(why.into())).chain(others) {
-        let bytes = postcard::to_stdvec(&error).unwrap();
-        assert_eq!(bytes, postcard::to_stdvec(&(0_u8, error.to_string())).unwrap());
+        let bytes = postcard::to_vec(&error).unwrap();
+        assert_eq!(bytes, postcard::to_vec(&(0_u8, error.to_string())).unwrap());
         assert_eq!(postcard::from_bytes(&bytes), Ok(error));
     }
 }
@@ -293,16 +293,16 @@ fn an_error_keeps_its_cause_between_peers_and_has_the_bytes_of_earlier_releases(
 fn a_v3_error_that_earlier_releases_lack_travels_as_its_code_and_text() {
     use mvcc::Error::{DeadlineExceeded, Other, ResponseTooLarge, TooManyScans};
     for error in [ResponseTooLarge, DeadlineExceeded] {
-        let bytes = postcard::to_stdvec(&error).unwrap();
-        assert_eq!(bytes, postcard::to_stdvec(&Other(error.code(), error.to_string())).unwrap());
+        let bytes = postcard::to_vec(&error).unwrap();
+        assert_eq!(bytes, postcard::to_vec(&Other(error.code(), error.to_string())).unwrap());
         assert_eq!(postcard::from_bytes(&bytes), Ok(error));
     }
-    assert_eq!(postcard::to_stdvec(&TooManyScans).unwrap().len(), 1);
+    assert_eq!(postcard::to_vec(&TooManyScans).unwrap().len(), 1);
 }
 
 #[test]
 fn a_membership_whose_voter_is_not_a_member_does_not_decode() {
     let voters = vec![BTreeSet::from([1_u64])];
-    let bytes = postcard::to_stdvec(&(voters, BTreeMap::<u64, Member>::new())).unwrap();
+    let bytes = postcard::to_vec(&(voters, BTreeMap::<u64, Member>::new())).unwrap();
     assert!(postcard::from_bytes::<Formatted<Membership>>(&bytes).is_err());
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use identity::ReplicaId;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::consensus::ElectionState;

@@ -21,7 +21,7 @@ pub struct UnknownMessage;
 
 impl Envelope {
     pub(crate) fn seal(message: &impl Serialize) -> Envelope {
-        let bytes = postcard::to_stdvec(message).expect("every message can be encoded");
+        let bytes = postcard::to_vec(message).expect("every message can be encoded");
         assert!(bytes.len() <= MAX_BYTES, "the receiver would reject a message of this size");
         Envelope(bytes.into())
     }

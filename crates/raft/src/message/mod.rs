@@ -9,6 +9,7 @@ mod raft_rpcs;
 mod request;
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 
 use bytes::Bytes;
 use identity::generation::Generation;
@@ -322,18 +323,21 @@ const NUMBER_BYTES: usize = 16;
 
 impl Flavor for Size {
     type Output = usize;
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
-    fn try_push(&mut self, _: u8) -> postcard::Result<()> {
-        self.0 += NUMBER_BYTES;
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
+        // A number ends with its only byte that lacks the high bit.
+        self.0 += if byte < 0x80 { 1 + NUMBER_BYTES } else { 1 };
         Ok(())
     }
 
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         self.0 += NUMBER_BYTES + bytes.len();
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<usize> {
+    fn finalize(self) -> Result<usize, Infallible> {
         Ok(self.0)
     }
 }

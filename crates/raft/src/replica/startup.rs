@@ -8,7 +8,7 @@ use futures::future::{LocalBoxFuture, join};
 use identity::{OwnCluster, ReplicaId};
 use os::lock;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep};
 

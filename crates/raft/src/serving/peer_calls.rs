@@ -34,6 +34,7 @@ pub const NO_LEADER: &str = "no leader with a quorum is known";
 
 impl Replica {
     /// Serves a validated call, other than a client's command. `Err` is the reply that rejects it.
+    #[expect(clippy::result_large_err, reason = "`Ok` is just as large")]
     pub(crate) async fn answer(&self, from: ReplicaId, call: Call) -> Result<Reply, Reply> {
         let deadline = |timeout_ms: u32| Instant::now() + Duration::from_millis(timeout_ms.into());
         if self.is_displaced() && !is_served_while_displaced(&call) {
@@ -97,6 +98,7 @@ impl Replica {
     }
 
     /// Serves a request other than a forwarded write.
+    #[expect(clippy::result_large_err, reason = "`Ok` is just as large")]
     async fn serve_request(
         &self,
         from: ReplicaId,

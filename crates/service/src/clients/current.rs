@@ -28,7 +28,7 @@ struct Current {
     session: Arc<Session>,
     account: Arc<ClientEntry>,
     /// The start of the request's first key.
-    key: SmallVec<[u8; 48]>,
+    key: SmallVec<u8, 48>,
     /// The bytes of the request and its response that are not counted yet.
     bytes: usize,
     audit: Option<Box<audit::Entry>>,
@@ -137,7 +137,7 @@ pub fn note_login_attempt(user: &str) {
 /// Records the key, or the start of the range, that the request is about.
 pub fn note_key(key: &[u8]) {
     with(|it| {
-        it.key = SmallVec::from_slice(&key[..key.len().min(MAX_KEY_BYTES)]);
+        it.key = SmallVec::from(&key[..key.len().min(MAX_KEY_BYTES)]);
         if !key.is_empty() && !it.session.has_key() {
             it.session.set_key(&it.key);
         }

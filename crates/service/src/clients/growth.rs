@@ -33,7 +33,7 @@ impl DecayingCount {
     }
 
     fn subtract(&self, bytes: u64) {
-        let _ = self.0.fetch_update(Relaxed, Relaxed, |it| Some(it.saturating_sub(bytes)));
+        let _ = self.0.try_update(Relaxed, Relaxed, |it| Some(it.saturating_sub(bytes)));
     }
 
     pub fn decay(&self) {

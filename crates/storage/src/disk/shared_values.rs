@@ -1,5 +1,6 @@
 //! Locates the large byte strings in an encoded value, so that the store can keep only one copy.
 
+use std::convert::Infallible;
 use std::ops::{Range, RangeInclusive};
 
 use bytes::Bytes;
@@ -27,13 +28,15 @@ struct Locator {
 
 impl Flavor for Locator {
     type Output = Vec<Range<usize>>;
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
-    fn try_push(&mut self, _: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, _: u8) -> Result<(), Infallible> {
         self.position += 1;
         Ok(())
     }
 
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         if SHARED_BYTES.contains(&bytes.len()) {
             self.found.push(self.position..self.position + bytes.len());
         }
@@ -41,7 +44,7 @@ impl Flavor for Locator {
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<Self::Output> {
+    fn finalize(self) -> Result<Self::Output, Infallible> {
         Ok(self.found)
     }
 }

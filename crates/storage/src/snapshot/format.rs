@@ -70,7 +70,7 @@ pub(crate) fn check_magic(magic: &[u8]) -> Result<(), String> {
 }
 
 pub(crate) fn write_block(to: &mut Vec<u8>, block: &[Pair]) {
-    postcard::to_io(block, to).expect("encoding into memory cannot fail");
+    postcard::serialize_with_flavor(block, to).expect("encoding into memory cannot fail");
 }
 
 /// Parses and validates a block, which may come from a peer. The records share its memory.

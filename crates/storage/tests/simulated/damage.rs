@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 use storage::engine::{Bug, Change, Durability, Error, Log, SimulatedDirectory, verify};
 

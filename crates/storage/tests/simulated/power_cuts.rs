@@ -1,7 +1,7 @@
 //! What was durable survives every power cut, and no commit is there by half.
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use storage::engine::{Bug, Durability, Log, SimulatedDirectory};
 
 use crate::seeds;

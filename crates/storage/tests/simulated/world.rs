@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use storage::engine::{Bug, Change, Durability, Error, Log, SimulatedDirectory};
 
 /// So small that segments come and go.

@@ -31,7 +31,7 @@ pub fn target() -> Target {
     }
     seed.finish(&[(7, 60)].into(), &mut rows).unwrap();
     let database = export(rows);
-    let pages = database.chunks_exact(PAGE_BYTES).flat_map(|page| &page[..KEPT_BYTES]);
+    let pages = database.as_chunks::<PAGE_BYTES>().0.iter().flat_map(|page| &page[..KEPT_BYTES]);
     let seeds = vec![[0].iter().chain(pages).copied().collect(), log_seed()];
     let directory = tempfile::tempdir().unwrap();
     for name in ["snap", "wal"] {

@@ -11,7 +11,7 @@ use std::{fs, thread};
 use client::Operator;
 use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom, SliceRandom};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::json;
 
 use self::name_server::{NameServer, with_name_server};

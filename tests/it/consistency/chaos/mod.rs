@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use lab::faults::Host;
 use matrix::Matrix;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
 use crate::support::campaign::{judge, rounds};
@@ -76,9 +76,9 @@ fn messages_take_as_long_as_the_matrix_says(protocol: Protocol) {
     };
     took();
     let mut matrix = Matrix::of(&cluster);
-    for from in 0..3 {
+    for (from, delays) in matrix.delay.iter_mut().enumerate() {
         for to in (0..3).filter(|to| *to != from) {
-            matrix.delay[from][to] = if from == home { "40~10" } else { "30" }.into();
+            delays[to] = if from == home { "40~10" } else { "30" }.into();
         }
     }
     matrix.install();
@@ -227,11 +227,11 @@ fn a_bridge_to_a_leader_without_a_quorum_serves_with_the_others() {
     let others: Vec<usize> = (0..5).filter(|node| *node != leader).collect();
     let (bridge, connected) = (others[0], &others[..3]);
     let mut matrix = Matrix::of(&cluster);
-    for from in 0..5 {
+    for (from, drops) in matrix.drop.iter_mut().enumerate() {
         for to in (0..5).filter(|to| *to != from) {
             let is_bridged = [from, to].contains(&leader) && [from, to].contains(&bridge);
             let is_kept = is_bridged || (connected.contains(&from) && connected.contains(&to));
-            matrix.drop[from][to] = f64::from(u8::from(!is_kept));
+            drops[to] = f64::from(u8::from(!is_kept));
         }
     }
     let write = |node: usize| put(&format!("{}/key", cluster.url(node)), b"v").status;

@@ -13,7 +13,7 @@ use etcd_proto::{
 use futures::future::join_all;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::{sleep, timeout};
 
 use super::history::{History, KEYS, Transaction, WATCHED, keys_read, reached, revision_of};
@@ -66,7 +66,7 @@ impl Clients {
         let (mut all, mut known) = (Vec::new(), Vec::<etcd_proto::KeyValue>::new());
         let mut client = self.connect(number).await;
         while !self.is_stopping.load(SeqCst) {
-            let [key, other] = KEYS.choose_multiple_array(&mut random).unwrap();
+            let [key, other] = KEYS.sample_array(&mut random).unwrap();
             let mut transaction = Transaction {
                 id: format!("{number}.{}", all.len()),
                 key,

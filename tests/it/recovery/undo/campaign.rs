@@ -52,7 +52,7 @@ fn change(url: &str, leases: &mut Vec<i64>) -> Option<(i64, Vec<KeyValue>)> {
                     leases.last().copied().filter(|_| kind == 1).unwrap_or(0),
                 ),
             };
-            let groups = (0..10).choose_multiple(&mut rng(), random_range(1..5));
+            let groups = (0..10).sample(&mut rng(), random_range(1..5));
             let success = groups.into_iter().map(operation).collect();
             try_call(url, TxnRequest { success, ..Default::default() }, PATIENCE).ok()?;
         }
@@ -133,7 +133,7 @@ fn random_revisions_of_an_archive_are_restored_exactly() {
         periods.len()
     );
     assert!(periods.len() > 1 && covered.len() > seen.len() / 2 && covered.len() >= 200);
-    for (revision, expected) in covered.choose_multiple(&mut rng(), 200) {
+    for (revision, expected) in covered.sample(&mut rng(), 200) {
         let target = Cluster::start(Protocol::Raft, 1);
         run(&target, &format!("restore {}/archive --at {revision}", cluster.dir.path().display()));
         assert_eq!(keys(&target, 0), **expected, "revision {revision}");

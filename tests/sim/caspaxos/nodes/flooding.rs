@@ -10,7 +10,7 @@ use std::time::Duration;
 use caspaxos::{Event, Lifetime, TombstoneFloor};
 use kv::{Command, Key, Outcome};
 use raft::ShortcutBug;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use service::memory::Reservation;
 use service::node::context::Context;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use caspaxos::Event;
 use kv::Command;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::super::operator::next_step;

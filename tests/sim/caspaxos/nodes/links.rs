@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use caspaxos::{Call, Event, Token};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 
 use super::{Happening, SECOND, World, name};

@@ -13,7 +13,7 @@ use caspaxos::repair::readiness::OBJECTION_TIME;
 use caspaxos::{Bug, Lifetime, MembershipRequest, RegisterRequest, Reply, Request};
 use identity::Raise;
 use kv::{Command, Compare, Outcome, Verdict};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use seeds::{Slowest, pick};
 

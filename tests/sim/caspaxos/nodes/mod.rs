@@ -35,7 +35,7 @@ use identity::ClusterId;
 use kv::{Key, Outcome};
 use links::Link;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tasks::{Task, Tasks};
 use volume::{Store, Volume};
 

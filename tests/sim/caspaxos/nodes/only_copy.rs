@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use caspaxos::{Bug, Lifetime, Membership};
 use kv::{Command, Outcome};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use seeds::pick;
 

@@ -2,7 +2,7 @@
 
 use caspaxos::Bug;
 use kv::Command;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::links::Link;

@@ -11,7 +11,7 @@ use caspaxos::{
     Reply, Request, Token, TombstoneFloor,
 };
 use kv::Command;
-use rand::Rng;
+use rand::RngExt;
 
 use super::clients::{COUNTER, KEYS};
 use super::{Happening, Process, SECOND, Volume, World, key, name, node_of};

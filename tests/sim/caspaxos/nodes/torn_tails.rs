@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use caspaxos::Bug;
 use kv::Command;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::{Flaw, SECOND, World};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use caspaxos::{CommandId, Event, Failure};
 use kv::{Compare, Key, Outcome, Record, RequestId, Submission};
 use linearizability::{End, IndexOrder, Observation};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use seeds::draw_command;
 
@@ -182,6 +182,6 @@ fn draw_compare(random: &mut SmallRng, seen: &Record) -> Compare {
     let (by_value, by_index) = (random.random_bool(0.5), random.random_bool(0.5));
     Compare {
         value: seen.value.clone().filter(|_| by_value),
-        index: Some(seen.modified_index).filter(|_| by_index),
+        index: by_index.then_some(seen.modified_index),
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use caspaxos::TombstoneFloor;
 use kv::Key;
-use rand::Rng;
+use rand::RngExt;
 use seeds::pick;
 
 use super::{Happening, World};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use caspaxos::Countdown;
-use rand::Rng;
+use rand::RngExt;
 
 use super::{Happening, World};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use caspaxos::{ChangeFunction, CommandId, Event, Failure, Leases, Lifetime};
 use kv::{Command, Key, Outcome, Record};
-use rand::Rng;
+use rand::RngExt;
 
 use super::{Happening, World};
 

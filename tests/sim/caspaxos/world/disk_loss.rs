@@ -3,7 +3,7 @@
 
 use caspaxos::{AcceptorId, Call, Configuration, MembershipRequest, Request, Token};
 use kv::Key;
-use rand::Rng;
+use rand::RngExt;
 use seeds::pick;
 
 use super::super::acceptor::IdleDisk;

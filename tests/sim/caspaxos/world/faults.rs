@@ -1,7 +1,7 @@
 //! Who crashes, and which links are cut.
 
 use caspaxos::Failure;
-use rand::Rng;
+use rand::RngExt;
 
 use super::{Happening, World};
 

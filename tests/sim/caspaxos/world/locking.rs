@@ -7,7 +7,7 @@ use bytes::Bytes;
 use caspaxos::{CommandId, Event, Failure, Lifetime, ObserverSettings};
 use identity::FeatureLevel;
 use kv::{Command, Compare, Key, Outcome, Record, Verdict};
-use rand::Rng;
+use rand::RngExt;
 use seeds::pick;
 
 use super::{Happening, World};

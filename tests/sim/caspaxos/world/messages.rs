@@ -2,7 +2,7 @@
 //! of each message on its way.
 
 use caspaxos::{AcceptorId, Call, Event, MembershipRequest, Reply, Request, Token};
-use rand::Rng;
+use rand::RngExt;
 
 use super::super::acceptor::PendingCall;
 use super::super::network::Fate;

@@ -12,7 +12,7 @@ use caspaxos::{
 };
 use identity::{FeatureLevel, Raise};
 use kv::{Command, Key};
-use rand::Rng;
+use rand::RngExt;
 
 use super::super::operator::{next_step, uneven_step};
 use super::{Flaw, Happening, World};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use caspaxos::{CommandId, Configuration, Effect, Event, Proposer, Settings};
 use identity::ClusterId;
-use rand::Rng;
+use rand::RngExt;
 
 use super::super::proposer::CommandOptions;
 use super::locking::observer_settings;

@@ -15,7 +15,7 @@ use std::rc::Rc;
 
 use futures::FutureExt;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::task::JoinHandle;
 
 use self::clients::Clients;

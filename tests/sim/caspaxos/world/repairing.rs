@@ -3,7 +3,7 @@
 
 use caspaxos::repair::{Next, Repairer, Statuses};
 use caspaxos::{Configuration, ConfigurationStep, Epoch, Reply, Request, StoreVersion};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom;
 
 use super::super::acceptor::IdleDisk;
@@ -78,7 +78,7 @@ impl World {
                     && !may_shrink
                     && self.random.random_bool(if members.len() == 5 { 0.5 } else { 0.1 });
                 self.repairing.has_lost_majority = has_two && members.len() == 3;
-                members.iter().copied().choose_multiple(&mut self.random, 1 + usize::from(has_two))
+                members.iter().copied().sample(&mut self.random, 1 + usize::from(has_two))
             }
             (false, [only]) if self.random.random_bool(0.1) => {
                 self.statistics.damage_during_repairs += 1;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use caspaxos::{CommandId, Event, Failure};
 use identity::{Raise, RestoreMark, RestoreStep};
 use kv::{Command, Key, Outcome};
-use rand::Rng;
+use rand::RngExt;
 use seeds::restores::{Request, Restores, WriteId};
 
 use super::{Happening, World};

@@ -9,7 +9,7 @@ use caspaxos::{
 use identity::ClusterId;
 use identity::generation::Generation;
 use kv::{Key, Record};
-use rand::Rng;
+use rand::RngExt;
 
 use super::super::acceptor::IdleDisk;
 use super::{Happening, World};

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use caspaxos::{Lifetime, Notice, WatcherId};
 use kv::v2::{Action, Cursor, ErrorCode, Event, Failure, Since, Watch};
 use kv::{Command, Key};
-use rand::Rng;
+use rand::RngExt;
 
 use super::locking::{LOCK, LOCKERS, LONGEST_TTL, PERMANENT};
 use super::{Happening, World};

@@ -11,7 +11,7 @@ use etcd_proto::{
 };
 use mvcc::Command;
 use raft::ReplicaId;
-use rand::Rng;
+use rand::RngExt;
 use seeds::pick;
 use service::v3::{Login, Requirement};
 use tokio::time::{Instant, timeout};

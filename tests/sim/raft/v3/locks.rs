@@ -11,7 +11,7 @@ use etcd_proto::{LeaseGrantRequest, TxnRequest};
 use futures::future::{join, join_all};
 use mvcc::Command;
 use raft::{Bug, ReplicaId};
-use rand::Rng;
+use rand::RngExt;
 use seeds::pick;
 use service::v3::locks::queue;
 use service::v3::locks::queue::Entry;

@@ -9,7 +9,7 @@ use etcd_proto::{
 use futures::future::join;
 use kv::Key;
 use mvcc::{AuthChange, Command};
-use rand::Rng;
+use rand::RngExt;
 use seeds::pick;
 
 use super::access::{ROOT, USER};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use etcd_proto::LeaseGrantRequest;
 use mvcc::Command;
 use raft::Bug;
-use rand::Rng;
+use rand::RngExt;
 use tokio::time::{Instant, sleep};
 
 use super::clients::execute;

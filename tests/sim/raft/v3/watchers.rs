@@ -8,7 +8,7 @@ use etcd_proto::watch_request::RequestUnion;
 use etcd_proto::{Error, Event, WatchCreateRequest, WatchProgressRequest, WatchResponse};
 use futures::FutureExt;
 use raft::ReplicaId;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom;
 use seeds::pick;
 use service::v3::WatchStream;

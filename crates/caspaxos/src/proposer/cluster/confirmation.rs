@@ -21,7 +21,7 @@
 use std::collections::BTreeMap;
 
 use kv::Key;
-use rand::Rng;
+use rand::RngExt;
 
 use crate::planted::is_planted;
 use crate::proposer::context::Context;

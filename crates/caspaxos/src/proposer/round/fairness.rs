@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use kv::Key;
-use rand::Rng;
+use rand::RngExt;
 
 use super::Round;
 use super::contention::Contention;

@@ -65,7 +65,7 @@ pub struct Pending {
     leases: Option<Box<Leases>>,
     deadline: Instant,
     /// The attempts whose fate is unknown.
-    attempts: SmallVec<[Attempt; 1]>,
+    attempts: SmallVec<Attempt, 1>,
     /// Whether a value's request table had this request, so an earlier try may have taken effect.
     is_remembered: bool,
     /// How often garbage collection has raised its watermark (`proposer/garbage_collection/mod.rs`)

@@ -7,7 +7,7 @@ use super::queue::CommandQueue;
 use crate::{AcceptorId, Ballot, Instant, Quorum, RegisterValue, Version};
 
 /// Acceptors of one round. The usual three need no allocation.
-pub type Acceptors = SmallVec<[AcceptorId; 3]>;
+pub type Acceptors = SmallVec<AcceptorId, 3>;
 
 /// The current phase of a round.
 #[derive(Clone, Debug, Default)]

@@ -13,7 +13,7 @@
 use std::time::Duration;
 
 use kv::Key;
-use rand::Rng;
+use rand::RngExt;
 
 use super::Round;
 use super::state::Phase;

@@ -57,7 +57,7 @@ impl<'de> Visitor<'de> for Binary {
 #[serde(remote = "Lineage")]
 struct Readable {
     forgotten: u64,
-    last_changes: smallvec::SmallVec<[super::Change; 1]>,
+    last_changes: smallvec::SmallVec<super::Change, 1>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     annotation: Option<Box<super::Annotation>>,
 }

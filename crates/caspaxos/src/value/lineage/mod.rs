@@ -52,7 +52,7 @@ pub struct Lineage {
     /// Changes up to this version may have been dropped from `last_changes`.
     forgotten: u64,
     /// The last change of each proposer, oldest first. Most keys have only one.
-    last_changes: SmallVec<[Change; 1]>,
+    last_changes: SmallVec<Change, 1>,
     /// The action and the TTL of the newest change.
     annotation: Option<Box<Annotation>>,
 }

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 use crate::archive::name::{Kind, Link};

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 use std::{iter, thread};
 
-use rand::Rng;
+use rand::RngExt;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 /// The scheduled times of one connection's requests. Each is delivered when it is due.
@@ -27,7 +27,7 @@ pub fn start(per_second: f64, duration: Duration, connections: usize) -> Vec<Arr
 }
 
 /// Times since the start, with exponentially distributed gaps.
-fn offsets(per_second: f64, mut random: impl Rng) -> impl Iterator<Item = Duration> {
+fn offsets(per_second: f64, mut random: impl RngExt) -> impl Iterator<Item = Duration> {
     let mut seconds = 0.0;
     iter::repeat_with(move || {
         seconds -= (1.0 - random.random::<f64>()).ln() / per_second;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use etcd_proto::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_proto::request_op::Request;
 use etcd_proto::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest};
-use rand::RngCore;
+use rand::Rng;
 
 use super::http2::Call;
 use crate::bench::options::{KEYS, VALUE};

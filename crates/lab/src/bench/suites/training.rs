@@ -20,7 +20,7 @@ use etcd_proto::{
 };
 use futures::executor::block_on;
 use futures::future::try_join_all;
-use rand::RngCore;
+use rand::Rng;
 use redis::{RedisResult, Script, cmd, pipe};
 
 use super::large_store::compact;

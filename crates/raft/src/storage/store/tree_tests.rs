@@ -8,7 +8,7 @@ use kv::v2::{ErrorCode, Event, Failure, Operation, Write};
 use kv::{Key, RequestError, RequestId, Scope, Submission};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use storage::SimulatedDirectory;
 use tokio::time::advance;
 

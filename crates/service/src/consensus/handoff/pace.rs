@@ -47,7 +47,7 @@ impl Drop for Counted {
     fn drop(&mut self) {
         let leave = |value: u64| (value >> 32 == self.period).then(|| value - 1);
         // The update fails if the count was restarted after this request entered.
-        let _ = self.in_flight.0.fetch_update(Relaxed, Relaxed, leave);
+        let _ = self.in_flight.0.try_update(Relaxed, Relaxed, leave);
     }
 }
 

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use kv::RequestError;
-use rand::Rng;
+use rand::RngExt;
 use redis_commands::{Reply, WITHDRAWN};
 
 use super::super::{Happening, World};

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use kv::{Key, RequestError};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use redis_commands::{Reply, Request, State, Verdict, WITHDRAWN};
 use service::redis::RedisQueues;

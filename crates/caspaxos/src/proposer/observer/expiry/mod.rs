@@ -21,7 +21,7 @@ use std::time::Duration;
 
 pub use countdowns::Countdown;
 use kv::Key;
-use rand::Rng;
+use rand::RngExt;
 
 use self::deadlines::Deadlines;
 use super::commands::{Commands, pending};

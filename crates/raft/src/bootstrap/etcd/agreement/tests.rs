@@ -1,7 +1,7 @@
 //! Members that see outdated and missing responses, and tables of cases.
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 
