@@ -75,7 +75,7 @@ build_etcd() {
   [[ -n $version ]] || refuse "etcd $1 is not among the releases that are tested"
   directory=$root/target/etcd-$version
   if [[ ! -x $directory/etcd ]]; then
-    command -v go >/dev/null || refuse "building etcd $1 needs Go 1.26"
+    command -v go >/dev/null || refuse "building etcd $1 needs Go 1.27"
     mkdir -p "$directory"
     # `go install` refuses these modules because of their replace directives.
     echo "module etcd" >"$directory/go.mod"

@@ -30,10 +30,10 @@ jobs:
     timeout-minutes: 300
     container:
       # The same as in check.yml.
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       options: --privileged --init --tmpfs /dev/shm:exec,size=8g
     env:
-      RUSTUP_TOOLCHAIN: 1.95.0
+      RUSTUP_TOOLCHAIN: 1.100.1
       # Run N starts at seed N * 100,000, so each run has new seeds, and a rerun has the same ones.
       SIM_FIRST_SEED: ${{ github.run_number }}00000
       SIM_DIVISOR: 4
@@ -49,6 +49,9 @@ jobs:
       - run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           git config --global --add safe.directory "$GITHUB_WORKSPACE/.git"
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - uses: Swatinem/rust-cache@v2
         with:
           key: ${{ matrix.name }}

@@ -25,11 +25,11 @@ jobs:
     container:
       # The programs must link against the C library of the image's base, which is Debian 12.
       # The version is `rust-version` of Cargo.toml.
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # buildah and the tests need the right to mount and to create namespaces.
       options: --privileged --init --tmpfs /dev/shm:exec,size=8g
     env:
-      RUSTUP_TOOLCHAIN: 1.95.0
+      RUSTUP_TOOLCHAIN: 1.100.1
     steps:
       - uses: actions/checkout@v5
         with:
@@ -60,7 +60,7 @@ jobs:
       packages: write
     container:
       # It has the same buildah as the build jobs, and git for the checkout.
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5

@@ -24,7 +24,7 @@
 #   lack of space, has no critical alert while all puts fail, or still has an alert after the
 #   recovery. It does not wait for `for` clauses: pending alerts are ordered by when they would fire.
 #
-# Needs root or sudo, 2 GB of memory, and Go 1.26 to build etcd. ETCD_RELEASES=3.5 takes Debian's
+# Needs root or sudo, 2 GB of memory, and Go 1.27 to build etcd. ETCD_RELEASES=3.5 takes Debian's
 # etcd and etcdctl instead.
 #
 # Examples:

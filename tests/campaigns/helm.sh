@@ -30,7 +30,7 @@ for variant; do
   [[ $variant =~ ^(raft|caspaxos)(\+tls)?(\+users)?(\+argo|\+kubectl)?$ ]] || refuse "there is no variant \"$variant\""
 done
 ((EUID == 0)) || refuse "run it as root"
-"$python" -c 'import redis, yaml' 2>/dev/null || install_packages python3-redis:python3-redis python3-yaml:python3-yaml
+use_debian_python redis:python3-redis yaml:python3-yaml
 install_kubernetes
 install_from_conda helm:kubernetes-helm=4.2.0 rclone:rclone=1.73.3 weed:seaweedfs=4.18
 PATH=$kube_bin:$PATH "$root/tests/chart/full-volume.sh"

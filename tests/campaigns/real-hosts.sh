@@ -36,7 +36,7 @@ for scene; do
   [[ $scene =~ ^(package|restart|compose|kubeadm|chart)$ ]] || refuse "there is no scene \"$scene\""
 done
 "$campaigns/hosts/real-node.sh" check
-"$python" -c 'import redis' 2>/dev/null || install_packages python3-redis:python3-redis
+use_debian_python redis:python3-redis
 [[ $* != *compose* ]] || install_from_conda docker-compose:docker-compose=2
 if [[ $* =~ kubeadm|chart ]]; then
   install_kubernetes

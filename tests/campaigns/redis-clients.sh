@@ -8,7 +8,7 @@
 # not recover from a fault within --patience seconds. Set CAMPAIGN_VENV to a directory to keep
 # what is installed and compiled.
 #
-# Needs Node.js 20, Go 1.26, and root or sudo.
+# Needs Node.js 26, Go 1.27, and root or sudo.
 #
 # Each node is killed and cut off in turn. Locks must be exclusive, be extendable and expire, counters
 # must be exact, and no key may be left without its TTL. In one more test, a rate limiter and a lock share

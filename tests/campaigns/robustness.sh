@@ -42,7 +42,7 @@
 # first round, so `--seed S --first N --rounds 1` repeats the plan of a round, but not its timing.
 # A round that does not pass leaves its history, logs and data in a temporary directory.
 #
-# It needs Go 1.26, and root or sudo. It builds the previous release from git, unless GRYADKA_BEFORE
+# It needs Go 1.27, and root or sudo. It builds the previous release from git, unless GRYADKA_BEFORE
 # names a directory with its programs. docs/lab/robustness.md says what a pass shows.
 #
 # Examples:

@@ -14,7 +14,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 #   bin/campaign applications [--applications traefik coredns seaweedfs go-zero] [--rounds 20]
 #
 # No application may have more errors on gryadka-etcd than on etcd 3.7. Each completes --rounds
-# rounds before, during and after each fault. Takes about three minutes. Needs Go 1.26, and root or
+# rounds before, during and after each fault. Takes about three minutes. Needs Go 1.27, and root or
 # sudo. The first run needs micromamba, to install the programs from conda-forge into KUBE_PREFIX
 # (default: ~/.cache/kube).
 #
@@ -39,7 +39,7 @@ campaign_applications() {
 # obeys flow control and never retries. A call fails if it is rejected, if the server is killed, or if
 # it has no response after --seconds. The peak memory is the resident size, including mapped files.
 #
-# Takes about four minutes. Needs Go 1.26, and root or sudo. On cgroup v2, --cgroup must name a group
+# Takes about four minutes. Needs Go 1.27, and root or sudo. On cgroup v2, --cgroup must name a group
 # whose children have the memory controller.
 campaign_bursts() {
   provide_etcds 3.7
@@ -149,7 +149,7 @@ campaign_fairness() {
 #   bin/optimize && GRYADKA_BIN=target/optimized/bin bin/campaign feature-costs
 #
 # A round of all rows takes about ten minutes. Needs an idle machine, and root or sudo. It builds etcd
-# 3.7 with Go 1.26, unless ETCD_V3_BIN names a directory with etcd, etcdctl and etcdutl.
+# 3.7 with Go 1.27, unless ETCD_V3_BIN names a directory with etcd, etcdctl and etcdutl.
 campaign_feature-costs() {
   install_packages redis-server:redis-server prlimit:util-linux
   fetch_etcd_35
@@ -168,7 +168,7 @@ campaign_image() {
   source "$campaigns/deployment/images.sh"
   ((EUID == 0)) || refuse "run it as root"
   install_packages curl:curl
-  "$python" -c 'import yaml' 2>/dev/null || install_packages python3-yaml:python3-yaml
+  use_debian_python yaml:python3-yaml
   fetch_etcd_35
   install_kubernetes
   prepare_images
@@ -190,7 +190,7 @@ campaign_image() {
 campaign_kubeadm() {
   read_arguments 0 0 -- "$@"
   install_packages bwrap:bubblewrap ip:iproute2 pgrep:procps
-  "$python" -c 'import yaml' 2>/dev/null || install_packages python3-yaml:python3-yaml
+  use_debian_python yaml:python3-yaml
   install_kubernetes
   run_isolated kube/kubeadm.py "$(binary gryadka-etcd)" "$kube_bin" "$root/configs/kubeadm-patches"
 }
@@ -236,7 +236,7 @@ campaign_leases() {
 #
 # A round's number is its seed, and odd rounds use IPv6 and TLS. The scenes measure fixed set-ups:
 # reads, large-values, narrow, rivals, standby, handshakes and proxies. Our checker and Porcupine both
-# judge each history. It needs /dev/net/tun and Go 1.26.
+# judge each history. It needs /dev/net/tun and Go 1.27.
 #
 # Values have up to 1 MiB. Every member must catch up, and CASPaxos's longest catch-up should be within
 # twice Raft's.
@@ -312,7 +312,7 @@ campaign_mutual-tls() {
 #
 # SERVER defaults to gryadka-etcd; etcd 3.5 passes all 30 checks too. They run with the tools of etcd
 # 3.5, 3.6 and 3.7; ETCD_RELEASES="3.6 3.7" chooses some. Each release takes about two minutes. Needs
-# Go 1.26, and 40 ports from BASE_PORT (default: 11800) on 127.0.0.1 and 127.0.0.2.
+# Go 1.27, and 40 ports from BASE_PORT (default: 11800) on 127.0.0.1 and 127.0.0.2.
 campaign_operator() {
   provide_etcds 3.5 3.6 3.7
   install_packages curl:curl jq:jq openssl:openssl python3:python3
@@ -339,6 +339,7 @@ campaign_operator() {
 campaign_patroni() {
   install_packages pg_ctlcluster:postgresql
   fetch_etcd_35
+  use_debian_python ensurepip:python3-venv
   install_python 'patroni[etcd]==4.1.5' psycopg2-binary
   run_isolated applications/patroni_failover.py "$@"
 }
@@ -366,6 +367,7 @@ campaign_python-etcd3() {
   install_packages pgrep:procps
   fetch_etcd_35
   # It fails with a current protobuf or tenacity, and only its source archive has the tests.
+  use_debian_python ensurepip:python3-venv
   install_python etcd3==0.12.0 protobuf==3.20.3 tenacity==6.1.0 pytest==9.2.0 hypothesis==6.178.0 \
     mock==5.2.0
   "$python" -m pip download --quiet --disable-pip-version-check --no-deps --no-binary :all: \
@@ -416,7 +418,7 @@ campaign_starvation() {
 # Members stop in any order by SIGTERM or SIGKILL, with a learner, a dead member or authentication.
 # Some are killed during the conversion or the restore. As under Debian's unit, only a member that
 # dies of a signal is started again. The seeds take the releases in turn; ETCD_RELEASES="3.6 3.7"
-# chooses some. Needs Go 1.26.
+# chooses some. Needs Go 1.27.
 campaign_switch() {
   fetch_etcd_35
   provide_etcds 3.4 3.5 3.6 3.7
@@ -458,7 +460,7 @@ campaign_upgrade() {
 #   bin/campaign v3-clients [--libraries go jetcd] [--rounds 5] [--server PROGRAM]
 #
 # A round kills, pauses and cuts off the leader and a follower, and takes about a minute for each
-# library. PROGRAM defaults to gryadka-etcd, and may be an etcd. Needs Go 1.26, and root or sudo.
+# library. PROGRAM defaults to gryadka-etcd, and may be an etcd. Needs Go 1.27, and root or sudo.
 campaign_v3-clients() {
   installed=$root/target/v3-workers
   build_go "$campaigns/etcd_api/v3_workers/go" "$installed/go-worker"
@@ -471,7 +473,7 @@ campaign_v3-clients() {
 #   bin/campaign v3-differential [--first 1] [--seeds 100] [--steps 2000] [--jobs 3]
 #
 # The seeds take the releases in turn; ETCD_RELEASES=3.7 chooses some. Takes about ten minutes.
-# Needs Go 1.26, and root or sudo.
+# Needs Go 1.27, and root or sudo.
 #
 # gryadka follows 3.5 in two details: 3.7 omits `lease` under keys_only, and both later releases may report
 # another error for a request with two faults.
@@ -492,7 +494,7 @@ campaign_v3-differential() {
 # day. Each disk has 1,024 MiB. GRYADKA_DEB names a package to use.
 #
 # tests/campaigns/year/main.py has the method. Plots, samples and journals go to target/year.
-# It needs what `bin/campaign real-hosts` needs, five loop devices and Go 1.26.
+# It needs what `bin/campaign real-hosts` needs, five loop devices and Go 1.27.
 #
 # Examples:
 #

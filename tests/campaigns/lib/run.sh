@@ -6,23 +6,32 @@ lib=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$lib/../../../bin/lib.sh"
 # shellcheck source=bin/packages.sh
 source "$root/bin/packages.sh"
-# The system's interpreter, which the postgres user can run too.
-python=/usr/bin/python3
+# The interpreter that .python-version selects. It is a path, because sudo changes PATH.
+python=$(cd "$root" && python3 -c 'import sys; print(sys.executable)')
 previous_release=7d732027
 campaigns=$(dirname "$lib")
 export PYTHONPATH=$lib:$campaigns PYTHONDONTWRITEBYTECODE=1
 
+# use_debian_python [MODULE:PACKAGE...]: switches to Debian's interpreter, which sees Debian's
+# libraries and which the postgres user can run. It installs the packages whose modules are missing.
+use_debian_python() {
+  local pair
+  python=/usr/bin/python3
+  for pair; do
+    "$python" -c "import ${pair%%:*}" 2>/dev/null || install_packages "${pair#*:}:${pair#*:}"
+  done
+}
+
 # install_python REQUIREMENT...: installs into CAMPAIGN_VENV, or into a temporary virtual
 # environment. It is outside the checkout because the postgres user must be able to read it.
 install_python() {
-  "$python" -c 'import ensurepip' 2>/dev/null || install_packages python3-venv:python3-venv
   if [[ -z ${CAMPAIGN_VENV:-} ]]; then
     CAMPAIGN_VENV=$(mktemp -d)
     trap 'rm -rf "$CAMPAIGN_VENV"' EXIT
     chmod 755 "$CAMPAIGN_VENV"
   fi
+  [[ -x $CAMPAIGN_VENV/bin/python ]] || "$python" -m venv "$CAMPAIGN_VENV"
   python=$(absolute "$CAMPAIGN_VENV")/bin/python
-  [[ -x $python ]] || /usr/bin/python3 -m venv "$CAMPAIGN_VENV"
   "$python" -m pip install --quiet --disable-pip-version-check "$@"
 }
 
@@ -46,7 +55,7 @@ install_kubernetes() {
 
 # build_go MODULE PROGRAM
 build_go() {
-  command -v go >/dev/null || refuse "this campaign needs Go 1.26"
+  command -v go >/dev/null || refuse "this campaign needs Go 1.27"
   go -C "$1" build -buildvcs=false -o "$2"
 }
 

@@ -1,6 +1,6 @@
 module go-zero
 
-go 1.26.8
+go 1.27.0
 
 require github.com/zeromicro/go-zero v1.11.0
 

@@ -1,5 +1,5 @@
 module porcupine
 
-go 1.26.8
+go 1.27.0
 
 require github.com/anishathalye/porcupine v1.3.1

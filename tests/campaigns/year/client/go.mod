@@ -1,10 +1,10 @@
 module client
 
-go 1.26.8
+go 1.27.0
 
 require (
 	go.etcd.io/etcd/client/v3 v3.7.4
-	go.uber.org/zap v1.27.1
+	go.uber.org/zap v1.28.0
 )
 
 require (
