@@ -8,7 +8,7 @@ use service::consensus::handoff;
 use service::node::pauses::BootInstant;
 use service::redis::registers::Operation;
 
-use super::messages::{OpenInbox, Submit};
+use super::messages::{ExpectWrites, OpenInbox, Submit};
 use super::{Client, Proposer};
 
 /// The minimum time between two checks for writes whose clients have disconnected.
@@ -70,6 +70,14 @@ impl Handler<Submit> for Proposer {
 
     fn handle(&mut self, command: Submit, ctx: &mut Context<Self>) {
         self.submit_all([command], ctx);
+    }
+}
+
+impl Handler<ExpectWrites> for Proposer {
+    type Result = ();
+
+    fn handle(&mut self, ExpectWrites(keys): ExpectWrites, ctx: &mut Context<Self>) {
+        self.handle_events(keys.into_iter().map(Event::WriteExpected), ctx);
     }
 }
 

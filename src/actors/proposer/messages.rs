@@ -33,6 +33,11 @@ pub(crate) struct Submit {
     pub overdue: Vec<Lease>,
 }
 
+/// Keys that will probably be written soon, so that the proposer can prepare them.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) struct ExpectWrites(pub Vec<Key>);
+
 /// Makes a proposer take commands from this inbox.
 #[derive(Message)]
 #[rtype(result = "()")]

@@ -17,7 +17,7 @@ use service::redis::registers::Operation;
 use tokio::sync::oneshot;
 
 use super::Proposer;
-use super::messages::{OpenInbox, Overdue, Published, Remaining, Submit, TimeLeases};
+use super::messages::{ExpectWrites, OpenInbox, Overdue, Published, Remaining, Submit, TimeLeases};
 
 pub(crate) const STOPPED: &str = "the node stopped before the request finished";
 
@@ -109,6 +109,17 @@ impl<'a> Shards<'a> {
             Box::pin(tokio::time::sleep(delay)).await;
         }
         Ok((answer.unless_refused()?, leases))
+    }
+
+    /// Tells each shard which of its keys will probably be written soon.
+    pub(crate) fn expect_writes(self, mut keys: Vec<Key>) {
+        for (shard, proposer) in self.proposers.iter().enumerate() {
+            let is_own = |key: &mut Key| shard_of(key, self.proposers.len()) == shard;
+            let own = Vec::from_iter(keys.extract_if(.., is_own));
+            if !own.is_empty() {
+                proposer.do_send(ExpectWrites(own));
+            }
+        }
     }
 
     /// How long to hold back the client that created a lease, so that expiry can catch up.

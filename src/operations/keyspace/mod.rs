@@ -274,6 +274,10 @@ impl Proposers for ProposerKeyspace {
         })
     }
 
+    fn expect_writes(&self, keys: Vec<Key>) {
+        self.shards().expect_writes(keys);
+    }
+
     fn run(
         &self,
         key: Key,

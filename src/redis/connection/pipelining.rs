@@ -113,7 +113,10 @@ impl Client {
             Some(Start::Alone(number, _)) if self.is_revoked() => {
                 self.pipeline.on_ended(number, Ok(Reply::error(REVOKED)).into());
             }
-            Some(Start::Alone(number, request)) => self.run_alone(number, request).await,
+            Some(Start::Alone(number, request)) => {
+                self.server.api.queues.expect_writes(self.pipeline.upcoming_writes());
+                self.run_alone(number, request).await;
+            }
             Some(Start::Concurrent(number, request, turn)) => {
                 match self.server.api.queues.submit(request, turn) {
                     Ok(receiver) => self.in_flight.push(number, receiver),

@@ -125,6 +125,17 @@ fn a_redis_renewal_passes_earlier_commands() {
     assert!((0..500).any(passes), "no renewal passes in any seed");
 }
 
+/// Each run checks that only renewals pass, and that the replies fit Redis's.
+#[test]
+fn redis_commands_stay_in_order_while_their_prepares_run_ahead() {
+    let prepares = |seed| {
+        let (seen, result) = run_quietly(seed, Focus::RedisConnections, Flaw::Nothing);
+        assert_eq!(result, Ok(()), "seed {seed}");
+        seen.prepares_ahead
+    };
+    assert!((0..40).map(prepares).sum::<u64>() >= 100, "too few prepares run ahead");
+}
+
 /// Searches for a seed in which an acceptor is wiped after a collection has raised its age.
 #[test]
 fn an_acceptor_that_is_wiped_drops_its_age() {

@@ -122,6 +122,7 @@ impl SimProposer {
             Event::Started
             | Event::Submitted { .. }
             | Event::TurnedAway { .. }
+            | Event::WriteExpected(_)
             | Event::MarkDue
             | Event::FenceLearned(_)
             | Event::Preempted { .. }
@@ -134,6 +135,7 @@ impl SimProposer {
             *deadline = self.local_time(*deadline);
         }
         let now = self.local_time(now);
+        let is_ahead = matches!(event, Event::WriteExpected(_));
         match (event, function, lifetime.or(run.map(|_| Lifetime::Permanent))) {
             (Event::Submitted { id, key, deadline, .. }, Some(function), _) => {
                 self.proposer.submit_function(now, id, key, function, deadline, &mut effects);
@@ -143,6 +145,8 @@ impl SimProposer {
             }
             (event, _, None) => self.proposer.handle(now, event, &mut effects),
         }
+        let sends = || effects.iter().any(|effect| matches!(effect, Effect::Send { .. }));
+        statistics.prepares_ahead += u64::from(is_ahead && sends());
         for effect in &effects {
             if let Effect::Seeks(told) | Effect::Configured(told) = effect {
                 self.reached.extend(told.acceptors().cloned());

@@ -77,6 +77,8 @@ seeds::statistics! {
     redis_releases,
     pipelined_replies,
     renewals_that_passed,
+    /// Prepares that were sent for a pipeline's writes before their turn.
+    prepares_ahead,
     watches_started,
     events_watched,
     expiries_watched,

@@ -41,6 +41,9 @@ pub enum Event {
         /// Deadline of the client's request.
         deadline: Instant,
     },
+    /// A write to this key will probably be submitted soon. This event is optional and changes no
+    /// value: it only saves that write a round trip.
+    WriteExpected(Key),
     /// An acceptor has answered.
     Replied {
         /// The token of the `Effect::Send` that sent the request.

@@ -8,6 +8,7 @@
 //! only reads wait:      Reading ─▶ answer; if the answers differ, as a change
 //! a promise is cached:  Accepting ─▶ answer
 //! none is cached:       Preparing ─▶ Accepting ─▶ answer
+//! a write is expected:  Preparing ─▶ the promise is cached
 //! refused, or too late: BackingOff ─▶ starts again
 //! ```
 //!
@@ -277,6 +278,7 @@ impl Proposer {
             Event::Submitted { id, key, submission, deadline } => {
                 self.submit(key, Pending::new(Requester::Client(id), submission, deadline));
             }
+            Event::WriteExpected(key) => self.prepare_ahead(key),
             Event::Replied { token, from, reply } => self.on_replied(&token, from, reply),
             Event::TurnedAway { by, reply } => drop(self.learn(&by, &reply)),
             Event::FenceLearned(fence) => drop(self.follow(&fence)),

@@ -1,4 +1,4 @@
-//! Expiry and sweeps on three acceptors, where no timer fires unless a test says so.
+//! Expiry, sweeps and early prepares on three acceptors. No timer fires unless a test says so.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -84,6 +84,12 @@ impl Cluster {
 
     fn exists(&mut self, proposer: &mut Proposer, key: Key) -> bool {
         self.run(proposer, key, Command::Get, Lifetime::Permanent).after.is_live()
+    }
+
+    fn expect_write(&mut self, proposer: &mut Proposer, key: Key) {
+        let mut effects = Vec::new();
+        proposer.handle(self.now, Event::WriteExpected(key), &mut effects);
+        assert_eq!(self.deliver(proposer, effects), None);
     }
 
     fn registers(&self) -> usize {
@@ -218,4 +224,51 @@ fn a_round_outlasts_its_deadline_for_a_minute_while_its_messages_advance() {
             assert!(proposer.load().round_trip < SECOND, "a transfer is no round trip");
         }
     }
+}
+
+#[test]
+fn a_prepare_that_runs_ahead_changes_no_value_and_saves_a_round_trip() {
+    let mut cluster = Cluster::new();
+    let proposer = &mut cluster.proposer(1);
+    cluster.expect_write(proposer, key(0));
+    assert!(!cluster.exists(proposer, key(0)));
+    assert_eq!(proposer.load().counts.accepts, 0);
+    assert_eq!(cluster.lock(proposer, key(0), SECOND), Verdict::Done);
+    assert_eq!(proposer.load().counts.one_round_accepts, 1);
+}
+
+#[test]
+fn a_prepare_that_runs_ahead_hides_no_write_of_a_rival() {
+    for is_rival_first in [true, false] {
+        let mut cluster = Cluster::new();
+        let (proposer, rival) = (&mut cluster.proposer(1), &mut cluster.proposer(2));
+        // Each hears of the other's ballot on another key, so that no retry needs a timer.
+        let overtake = |it: &mut Proposer, other: &Proposer| {
+            let heard = Event::Preempted { key: key(1), by: other.last_ballot() };
+            it.handle(Instant::ZERO, heard, &mut Vec::new());
+        };
+        if !is_rival_first {
+            cluster.expect_write(proposer, key(0));
+            overtake(rival, proposer);
+        }
+        assert_eq!(cluster.lock(rival, key(0), SECOND), Verdict::Done);
+        if is_rival_first {
+            overtake(proposer, rival);
+            cluster.expect_write(proposer, key(0));
+        }
+        assert_eq!(proposer.load().cached, 1);
+        assert_ne!(cluster.lock(proposer, key(0), SECOND), Verdict::Done);
+    }
+}
+
+#[test]
+fn a_read_that_meets_a_prepare_that_runs_ahead_writes_nothing() {
+    let mut cluster = Cluster::new();
+    let (proposer, mut effects) = (&mut cluster.proposer(1), Vec::new());
+    let read =
+        Event::Submitted { id: 1, key: key(0), submission: Command::Get.into(), deadline: SECOND };
+    proposer.handle(cluster.now, Event::WriteExpected(key(0)), &mut effects);
+    proposer.handle(cluster.now, read, &mut effects);
+    assert_eq!(cluster.deliver(proposer, effects).unwrap().verdict, Verdict::NotFound);
+    assert_eq!(proposer.load().counts.accepts, 0);
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use kv::Key;
 
+use super::rules::LARGE_BYTES;
 use super::window::Weight;
 use crate::{Reply, Request};
 
@@ -32,6 +33,14 @@ impl<Tag> Default for Group<Tag> {
 impl<Tag> Group<Tag> {
     pub fn key(&self) -> Option<&Key> {
         self.request.as_ref()?.key()
+    }
+
+    /// The key, if the group will probably write a small value to it in its turn. A script may turn
+    /// out to only read, and a possible renewal is tried ahead of its turn.
+    pub(crate) fn written_key(&self) -> Option<&Key> {
+        let request = self.request.as_ref()?;
+        let writes = !request.is_read_only() && !request.has_script() && !request.may_renew();
+        request.key().filter(|_| writes && request.value_bytes() < LARGE_BYTES)
     }
 
     pub(crate) fn may_renew(&self) -> bool {

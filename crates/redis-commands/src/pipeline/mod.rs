@@ -9,7 +9,8 @@
 //! write takes effect. Replies are sent in command order.
 //!
 //! With the order `key`, groups on different keys run concurrently. With the order `connection`,
-//! they run one at a time, and wait in a queue that only renewals may pass (`queue.rs`).
+//! they run one at a time, and wait in a queue that only renewals may pass (`queue.rs`). The keys
+//! of the next writes are announced, so that the node can do early what has no visible effect.
 
 mod group;
 mod node;
@@ -28,7 +29,7 @@ use kv::{Key, RequestError};
 use self::group::Group;
 pub use self::node::{Clock, Ended, Node, Pause};
 pub use self::order::Turn;
-use self::queue::{Passed, Queue};
+use self::queue::{MAX_AHEAD, Passed, Queue};
 pub use self::replies::{Replies, Response};
 use self::rules::Rules;
 use self::window::{Weight, Window};
@@ -75,6 +76,8 @@ pub struct Pipeline<Tag> {
     started: VecDeque<Started<Tag>>,
     /// The sequence number of the first group in `started`.
     first: u64,
+    /// The sequence number of the first group that `upcoming_writes` has not looked at.
+    unannounced: u64,
     /// How many groups in `queue` and `started` put a script in the cache.
     loading: usize,
     window: Window,
@@ -89,6 +92,7 @@ impl<Tag> Pipeline<Tag> {
             queue: Queue::new(node.clone()),
             started: VecDeque::new(),
             first: 1,
+            unannounced: 0,
             loading: 0,
             window: Window::new(node.clone()),
             rules: Rules::new(node.clone()),
@@ -197,6 +201,19 @@ impl<Tag> Pipeline<Tag> {
         let (number, mut request, arrived_at) = self.queue.begin_attempt(now)?;
         self.rules.govern_attempt(&mut request, arrived_at, now);
         Some((number, request))
+    }
+
+    /// The keys that the next few groups will probably write. Call this when a group has started.
+    /// It names each group once, and several at a time, so that they can share a batch.
+    pub fn upcoming_writes(&mut self) -> Vec<Key> {
+        let next = self.first + self.started.len() as u64;
+        if self.unannounced > next {
+            return Vec::new();
+        }
+        let open = Some(&self.open).filter(|group| !group.parts.is_empty());
+        let groups = self.queue.groups().chain(open).take(MAX_AHEAD);
+        self.unannounced = next + groups.clone().count() as u64;
+        groups.filter_map(Group::written_key).cloned().collect()
     }
 
     /// Whether the next group may start. It always may if nothing is in flight.

@@ -21,8 +21,9 @@ use crate::{Request, WITHDRAWN};
 
 /// The memory of a queued group besides its words. It also covers the reply of a renewal.
 const GROUP_BYTES: usize = 2 << 10;
-/// The most attempts that one connection has in flight. Each may transfer a large value.
-const MAX_ATTEMPTS: usize = 16;
+/// The most attempts that one connection has in flight, and the most writes that it announces at a
+/// time. Each may transfer a large value.
+pub(super) const MAX_AHEAD: usize = 16;
 
 /// A renewal that has passed earlier groups, and must not run again.
 pub(super) struct Passed {
@@ -75,6 +76,10 @@ impl<Tag> Queue<Tag> {
 
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    pub(crate) fn groups(&self) -> impl Iterator<Item = &Group<Tag>> + Clone {
+        self.groups.iter().map(|queued| &queued.group)
     }
 
     /// When the first group arrived.
@@ -153,7 +158,7 @@ impl<Tag> Queue<Tag> {
         }
         // Attempts must leave the node room for the commands whose turn it is.
         let is_node_busy = || self.node.weight.load(Relaxed) >= self.node.max_weight / 2;
-        if self.attempts == MAX_ATTEMPTS || self.attempts > 0 && is_node_busy() {
+        if self.attempts == MAX_AHEAD || self.attempts > 0 && is_node_busy() {
             return None;
         }
         let number = self.due.pop_front()?;

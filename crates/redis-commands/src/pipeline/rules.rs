@@ -39,7 +39,7 @@ const LEARNING_FRACTION: u32 = 3;
 const UNREAD_FRACTION: u32 = 100;
 /// A write of a value this large gets `TRANSFER_TIME` extra, as it does from a proposer. On a slow
 /// link, it must wait for the transfer of the key's previous value, and of competing writes.
-const LARGE_BYTES: usize = 16 << 10;
+pub(super) const LARGE_BYTES: usize = 16 << 10;
 const TRANSFER_TIME: Duration = Duration::from_secs(60);
 
 /// The connection state shared with the writes in flight.

@@ -153,6 +153,15 @@ impl RedisQueues {
         delivery.ended.result.expect("only replies to concurrent requests are dropped")
     }
 
+    /// Prepares for the writes that a pipeline has announced. It skips keys with a guess: this node
+    /// has either just written them, or polls a lock whose holder a prepare would disturb.
+    pub fn expect_writes(&self, mut keys: Vec<Key>) {
+        keys.retain(|key| !self.guesses.contains(key));
+        if !keys.is_empty() {
+            self.registers.expect_writes(keys);
+        }
+    }
+
     /// Queues a request immediately, and commits it in another task. For a write, `turn` is its
     /// position in the order of its connection's writes.
     pub fn submit(

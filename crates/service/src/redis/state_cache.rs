@@ -33,6 +33,10 @@ impl StateCache {
         StateCache(Mutex::new(Cache::new(CACHE_BYTES)))
     }
 
+    pub(crate) fn contains(&self, key: &Key) -> bool {
+        self.lock().contains(key)
+    }
+
     pub(crate) fn take(&self, key: &Key) -> Option<State> {
         let CachedState(state, seen_at) = self.lock().take(key)?;
         let age = Some(seen_at.elapsed()).filter(|age| *age < MAX_AGE)?.as_millis() as u64;

@@ -4,6 +4,7 @@
 //! if a prepare quorum replies and an accept quorum holds the newest value (rule 10). Otherwise it
 //! needs a *write-back*: a prepare and an accept that store the newest value again.
 
+mod ahead;
 mod backoff;
 pub mod ballot_floor;
 pub(crate) mod contention;
@@ -98,10 +99,15 @@ impl Round<'_> {
         }
         self.work.yielding_since = None;
         self.leap();
+        self.prepare();
+    }
+
+    fn prepare(&mut self) {
+        let is_ahead = self.work.waiting.is_empty();
         let ballot = self.context.next_ballot();
         let (promised, highest, value) = (Vec::new(), Ballot::ZERO, RegisterValue::default());
         self.work.phase =
-            Phase::Preparing { ballot, promised, holders: Vec::new(), highest, value };
+            Phase::Preparing { ballot, promised, holders: Vec::new(), highest, value, is_ahead };
         self.start(RegisterRequest::Prepare { ballot });
     }
 
@@ -341,7 +347,9 @@ impl Round<'_> {
         let Round { key, work, context } = self;
         context.large_keys.note_value(key, reported.size_bytes());
         let asked_at = work.asked_at(&from);
-        let Phase::Preparing { ballot, promised, holders, highest, value } = &mut work.phase else {
+        let Phase::Preparing { ballot, promised, holders, highest, value, is_ahead } =
+            &mut work.phase
+        else {
             return;
         };
         if context.resumption.is_some() && !accepted.is_zero() {
@@ -366,6 +374,11 @@ impl Round<'_> {
                 true => context.floor.value(),
                 false => std::mem::take(value),
             };
+            if *is_ahead {
+                // Begin anew, so that a read that has arrived meanwhile does not become a write.
+                context.cached.insert(key.clone(), CachedPromise { ballot, value: base });
+                return self.begin();
+            }
             self.note_phase_time(true);
             if self.is_outbid(ballot) {
                 self.work.is_contended = true;

@@ -25,6 +25,8 @@ pub enum Phase {
         holders: Vec<AcceptorId>,
         highest: Ballot,
         value: RegisterValue,
+        /// Whether the phase began before any command was waiting (`ahead.rs`).
+        is_ahead: bool,
     },
     /// Phase two. `outcomes` has the results of the commands at the front of the queue, in order.
     Accepting {

@@ -235,3 +235,28 @@ proptest! {
         prop_assert_eq!(connection.pipeline.queued_bytes(), 0);
     }
 }
+
+#[test]
+fn each_plain_write_is_announced_once_before_its_turn() {
+    let mut lines = Vec::from_iter((0..40).map(|number| format!("SET k{number} 1 NX PX 5000")));
+    let large = format!("SET large {}", "v".repeat(20_000));
+    let others = ["GET read", "PEXPIRE renewed 5000", "EVAL \"return 1\" 1 scripted", &large];
+    lines.splice(20..20, others.map(String::from));
+    let mut connection = Connection::new(false);
+    connection.read_ahead(&lines);
+    let (mut announced, mut written, mut batches) = (Vec::new(), Vec::new(), 0);
+    while connection.pipeline.has_unstarted() {
+        let (number, request) = connection.start_next().unwrap();
+        let key = request.key().unwrap().clone();
+        if number > 1 && lines[number as usize - 1].starts_with("SET k") {
+            assert!(announced.contains(&key), "{key:?}");
+            written.push(key);
+        }
+        let keys = connection.pipeline.upcoming_writes();
+        batches += usize::from(!keys.is_empty());
+        announced.extend(keys);
+        connection.pipeline.on_ended(number, Ok(Reply::OK).into());
+        connection.replies();
+    }
+    assert_eq!((announced, batches), (written, 3));
+}

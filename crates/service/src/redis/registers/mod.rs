@@ -58,6 +58,10 @@ pub trait Proposers: Send + Sync {
     /// Reads from a quorum without a permit, and so learns the feature level and the restore state.
     fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), RequestError>>;
 
+    /// Says that these keys will probably be written soon. This changes no value, and may be
+    /// ignored.
+    fn expect_writes(&self, _keys: Vec<Key>) {}
+
     /// Runs an operation. It may take effect even if the future is dropped.
     fn run(
         &self,
@@ -173,6 +177,21 @@ impl Registers {
             value_bytes(&skipped)?;
         }
         Ok((before, after))
+    }
+
+    /// Lets the proposers prepare for writes to these keys. Preparing an absent key creates its
+    /// register, so nothing is prepared while the writes themselves might be rejected.
+    pub(crate) fn expect_writes(&self, keys: Vec<Key>) {
+        let account = self.admitter.context.accountant.account();
+        let is_short = account.limits_clients()
+            || account.holds_back_deletes()
+            || account.shortage().is_some();
+        if let Some(proposers) = &self.proposers
+            && !is_short
+            && self.check().is_ok()
+        {
+            proposers.expect_writes(keys);
+        }
     }
 
     /// Whether this node reaches a quorum and may serve registers. It takes no permit, since

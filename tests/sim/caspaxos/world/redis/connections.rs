@@ -181,6 +181,10 @@ impl World {
         }
         let has_room = pipeline.has_room();
         if let Some(start) = has_room.then(|| pipeline.start()).flatten() {
+            if let Start::Alone(..) = start {
+                let node = self.redis_node(self.redis.connections.all[index].node);
+                node.queues.expect_writes(pipeline.upcoming_writes());
+            }
             self.run_request(index, start);
         }
         has_room

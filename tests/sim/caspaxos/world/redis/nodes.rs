@@ -61,6 +61,7 @@ struct Submitted {
 #[derive(Default)]
 pub struct Mailbox {
     submitted: Mutex<Vec<Submitted>>,
+    expected_writes: Mutex<Vec<Key>>,
     index_floor: AtomicU64,
     level_and_mark: Mutex<(FeatureLevel, RestoreMark)>,
     /// The time that a majority's clocks have reached, if the node knows it.
@@ -83,6 +84,10 @@ impl Proposers for Mailbox {
     /// The other clients of the world keep a proposer's configuration current.
     fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), RequestError>> {
         Box::pin(async { Ok(()) })
+    }
+
+    fn expect_writes(&self, keys: Vec<Key>) {
+        self.expected_writes.lock().unwrap().extend(keys);
     }
 
     fn run(
@@ -209,6 +214,8 @@ impl World {
             (&mut node.tasks).now_or_never();
         });
         let submitted = std::mem::take(&mut *node.mailbox.submitted.lock().unwrap());
+        let expected = std::mem::take(&mut *node.mailbox.expected_writes.lock().unwrap());
+        expected.into_iter().try_for_each(|it| self.give(index, life, Event::WriteExpected(it)))?;
         submitted.into_iter().try_for_each(|it| self.submit_for_redis(index, life, it))
     }
 
