@@ -272,3 +272,17 @@ fn a_read_that_meets_a_prepare_that_runs_ahead_writes_nothing() {
     assert_eq!(cluster.deliver(proposer, effects).unwrap().verdict, Verdict::NotFound);
     assert_eq!(proposer.load().counts.accepts, 0);
 }
+
+#[test]
+fn a_read_stays_a_read_if_the_prepare_that_ran_ahead_is_rejected() {
+    let mut cluster = Cluster::new();
+    let (proposer, rival) = (&mut cluster.proposer(1), &mut cluster.proposer(2));
+    assert_eq!(cluster.lock(rival, key(0), SECOND), Verdict::Done);
+    let read =
+        Event::Submitted { id: 1, key: key(0), submission: Command::Get.into(), deadline: SECOND };
+    let mut effects = Vec::new();
+    proposer.handle(cluster.now, Event::WriteExpected(key(0)), &mut effects);
+    proposer.handle(cluster.now, read, &mut effects);
+    assert!(cluster.deliver(proposer, effects).unwrap().after.is_live());
+    assert_eq!((proposer.load().counts.accepts, proposer.load().cached), (0, 0));
+}

@@ -96,8 +96,7 @@ pub fn limit_of(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Lim
 /// memory `Full`, the hard limit becomes `Exhausted`, where a follower stops accepting data.
 pub fn own_budget(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Option<u64> {
     let hard_bytes = percent_of(capacity_bytes, Stage::Exhausted.percent());
-    let following =
-        (resource == Resource::Memory).then_some(Limit { target_bytes: 0, hard_bytes });
+    let following = (resource == Resource::Memory).then_some(Limit { target_bytes: 0, hard_bytes });
     let usual = limit_of(resource, capacity_bytes, live_bytes).history_budget(live_bytes);
     usual.or_else(|| following?.history_budget(live_bytes))
 }

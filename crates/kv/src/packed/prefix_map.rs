@@ -33,7 +33,8 @@ pub struct PrefixMap {
 
 /// The memory that a leaf takes, including its entries in both trees.
 fn entry_bytes(bound: &LowerBound, leaf: &Leaf) -> usize {
-    let bound_bytes = if bound.len() > LowerBound::inline_size() { block_bytes(bound.len()) } else { 0 };
+    let bound_bytes =
+        if bound.len() > LowerBound::inline_size() { block_bytes(bound.len()) } else { 0 };
     let tree_bytes = tree_entry_bytes::<LowerBound, Leaf>() + tree_entry_bytes::<LowerBound, ()>();
     tree_bytes + 2 * bound_bytes + leaf.memory_bytes()
 }

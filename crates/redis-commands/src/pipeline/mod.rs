@@ -78,6 +78,8 @@ pub struct Pipeline<Tag> {
     first: u64,
     /// The sequence number of the first group that `upcoming_writes` has not looked at.
     unannounced: u64,
+    /// Whether the latest write succeeded. Otherwise the next ones may well be rejected too.
+    has_written: bool,
     /// How many groups in `queue` and `started` put a script in the cache.
     loading: usize,
     window: Window,
@@ -93,6 +95,7 @@ impl<Tag> Pipeline<Tag> {
             started: VecDeque::new(),
             first: 1,
             unannounced: 0,
+            has_written: false,
             loading: 0,
             window: Window::new(node.clone()),
             rules: Rules::new(node.clone()),
@@ -207,7 +210,7 @@ impl<Tag> Pipeline<Tag> {
     /// It names each group once, and several at a time, so that they can share a batch.
     pub fn upcoming_writes(&mut self) -> Vec<Key> {
         let next = self.first + self.started.len() as u64;
-        if self.unannounced > next {
+        if self.unannounced > next || !self.has_written || self.has_client_gone() {
             return Vec::new();
         }
         let open = Some(&self.open).filter(|group| !group.parts.is_empty());
@@ -293,6 +296,7 @@ impl<Tag> Pipeline<Tag> {
         let Some(group) = group.filter(|group| group.ended.is_none()) else { return };
         let rejection = ended.result.as_ref().and_then(|result| result.as_ref().err());
         if group.may_write {
+            self.has_written = rejection.is_none();
             self.rules.on_write_ended(number, group.turn.as_deref(), rejection);
         }
         group.ended = Some(ended);

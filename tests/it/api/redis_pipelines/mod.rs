@@ -75,6 +75,25 @@ fn neighbours_on_one_key_commit_together() {
 }
 
 #[test]
+fn writes_whose_keys_are_prepared_early_take_effect_in_order() {
+    const KEYS: usize = 200;
+    let cluster = start(3, "connection");
+    let (mut writer, mut reader) = (Client::to(&cluster, 0), Client::to(&cluster, 1));
+    assert_eq!(writer.ask(&["SET first 1"]), ["+OK"]);
+    let before = metric(&cluster, "gryadka_one_round_accepts_total");
+    assert!(writer.send(&Vec::from_iter((0..KEYS).map(|key| format!("SET k{key} 1")))));
+    // The reader goes backwards, so once it has seen a key, it must see all earlier ones.
+    let reads = Vec::from_iter((0..KEYS).step_by(5).rev().map(|key| format!("EXISTS k{key}")));
+    wait_until("all writes are visible", || {
+        let seen = Vec::from_iter(reads.iter().flat_map(|read| reader.ask(&[read])));
+        assert!(seen.is_sorted(), "{seen:?}");
+        seen[0] == ":1"
+    });
+    assert!((0..KEYS).all(|_| writer.read().unwrap() == "+OK"));
+    assert!(metric(&cluster, "gryadka_one_round_accepts_total") - before > KEYS as u64 / 2);
+}
+
+#[test]
 fn replies_keep_their_order_whatever_lies_between_the_commands() {
     let script = "return redis.call('incr', KEYS[1])";
     let digest = ::redis::Script::new(script);

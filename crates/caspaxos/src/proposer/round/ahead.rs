@@ -12,7 +12,7 @@ use crate::proposer::Proposer;
 
 /// With this many keys at work, no prepare runs ahead. This bounds the prepares, which no command's
 /// permit covers. So busy a proposer shares its syncs among many keys anyway.
-const MAX_KEYS_AT_WORK: usize = 256;
+const MAX_KEYS_AT_WORK: usize = 32;
 
 impl Proposer {
     /// Starts a prepare, unless it is needless, likely to fail, or would disturb a rival.
@@ -24,7 +24,8 @@ impl Proposer {
             && works.len() < MAX_KEYS_AT_WORK
             && !works.contains_key(&key)
             && !context.cached.contains(&key)
-            && !context.large_keys.contains(&key)
+            // A reply has the key's stored value, whose size is not known before.
+            && context.large_keys.is_empty()
             && !context.is_contested(&key)
         {
             Round { key: &key, work: works.entry(key.clone()).or_default(), context }.prepare();

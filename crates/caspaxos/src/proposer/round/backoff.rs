@@ -66,6 +66,11 @@ impl Round<'_> {
             self.work.phase = Phase::Idle;
             return;
         }
+        // The reads have not failed, so they need not become a write.
+        let was_ahead = matches!(self.work.phase, Phase::Preparing { is_ahead: true, .. });
+        if was_ahead && self.work.waiting.are_reads() {
+            return self.begin();
+        }
         let mut drawn = self.draw_backoff();
         match self.work.awaits_confirmation && !self.work.is_contended {
             // An acceptor awaits confirmation. Counting a failure would turn a read into a write.

@@ -65,6 +65,10 @@ impl LargeKeys {
         LargeKeys(Cache::new(MEMORY_BYTES))
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub fn contains(&self, key: &Key) -> bool {
         !self.0.is_empty() && self.0.contains(key)
     }

@@ -248,7 +248,7 @@ fn each_plain_write_is_announced_once_before_its_turn() {
     while connection.pipeline.has_unstarted() {
         let (number, request) = connection.start_next().unwrap();
         let key = request.key().unwrap().clone();
-        if number > 1 && lines[number as usize - 1].starts_with("SET k") {
+        if number > 2 && lines[number as usize - 1].starts_with("SET k") {
             assert!(announced.contains(&key), "{key:?}");
             written.push(key);
         }
@@ -259,4 +259,16 @@ fn each_plain_write_is_announced_once_before_its_turn() {
         connection.replies();
     }
     assert_eq!((announced, batches), (written, 3));
+}
+
+#[test]
+fn nothing_is_announced_while_writes_are_rejected() {
+    let mut connection = Connection::new(false);
+    connection.read_ahead(&Vec::from_iter((0..40).map(|number| format!("SET k{number} 1"))));
+    for _ in 0..20 {
+        let (number, _) = connection.start_next().unwrap();
+        assert_eq!(connection.pipeline.upcoming_writes(), []);
+        connection.pipeline.on_ended(number, Err(kv::RequestError::Overloaded).into());
+        connection.replies();
+    }
 }

@@ -182,12 +182,15 @@ impl Registers {
     /// Lets the proposers prepare for writes to these keys. Preparing an absent key creates its
     /// register, so nothing is prepared while the writes themselves might be rejected.
     pub(crate) fn expect_writes(&self, keys: Vec<Key>) {
-        let account = self.admitter.context.accountant.account();
+        let accountant = &self.admitter.context.accountant;
+        let account = accountant.account();
         let is_short = account.limits_clients()
             || account.holds_back_deletes()
-            || account.shortage().is_some();
+            || account.shortage().is_some()
+            || accountant.shared_account.is_displaced();
         if let Some(proposers) = &self.proposers
             && !is_short
+            && self.admitter.check_open().is_ok()
             && self.check().is_ok()
         {
             proposers.expect_writes(keys);
