@@ -81,14 +81,12 @@ pub fn own_address() -> String {
     format!("127.{second}.{third}.{low}")
 }
 
-/// The path of a program of this package, in `GRYADKA_BIN` or else beside the test.
+/// The path of a program of this package, in `GRYADKA_BIN` or else where cargo has built it.
 pub fn program(name: &str) -> PathBuf {
     if let Some(directory) = std::env::var_os("GRYADKA_BIN").filter(|path| !path.is_empty()) {
         return std::path::absolute(directory).expect("a directory").join(name);
     }
-    let this = std::env::current_exe().expect("the test's own path");
-    let target = this.parent().and_then(Path::parent).expect("target/<profile>/deps/<test>");
-    target.join(name)
+    Path::new(env!("CARGO_BIN_EXE_gryadka")).with_file_name(name)
 }
 
 /// A directory with the scripts, the shipped configurations and the matrix in it, as in a
