@@ -18,7 +18,7 @@ esac
 
 tool=$(cd "$root" && realpath -m "${GRYADKA_BIN:-.}/gryadka-migrate")
 if [[ ! -x $tool ]]; then
-  (cd "$root" && cargo build --release --package migrate)
+  (cd "$root" && cargo build --release --package gryadka-migrate)
   tool=$(cd "$root" && realpath "${CARGO_TARGET_DIR:-target}/release/gryadka-migrate")
 fi
 
