@@ -7,5 +7,6 @@ pub use mimalloc::MiMalloc as Allocator;
 /// Left alone, mimalloc does that only while a thread keeps allocating, so a node that rejects
 /// writes would stay full.
 pub fn release_freed_memory() {
-    mimalloc::collect(true);
+    // SAFETY: any thread may call it at any time, and it frees no block that is in use.
+    unsafe { libmimalloc_sys::mi_collect(true) }
 }

@@ -1,8 +1,9 @@
 //! What the other crates need from the operating system and the runtime: files, addresses, kernel
-//! calls, standard error and the allocator. Only `kernel` has unsafe code.
+//! calls, standard error and the allocator. Only `allocator` and `kernel` have unsafe code.
 
 pub mod address;
 #[cfg(feature = "allocator")]
+#[allow(unsafe_code, reason = "mimalloc has a C interface")]
 pub mod allocator;
 pub mod files;
 pub mod journal;
