@@ -12,6 +12,7 @@ use crate::message::{Call, Message, PeerRequest, Reply};
 use crate::replica::Replica;
 use crate::state_machine::command::LogCommand;
 use crate::state_machine::receipts::WriteId;
+use crate::types::elapsed_since;
 use crate::write::batches::CommandBatch;
 use crate::write::entries::Written;
 
@@ -66,6 +67,7 @@ impl Replica {
             let write = async |batch: CommandBatch<(usize, bool, Option<WriteId>)>| {
                 let ids = batch.tags.iter().map(|(.., id)| *id).collect();
                 let deadline = Instant::now() + batch.timeout;
+                self.await_lease(deadline).await;
                 let written = match self.may_append_forwarded(&batch.commands).await {
                     true => self.write_all(batch.commands, ids, deadline).await,
                     false => vec![Ok(Err(RequestError::Failed(UNCALLED.into()))); batch.tags.len()],
@@ -80,6 +82,22 @@ impl Replica {
             others.into_iter().for_each(|(at, reply)| replies[at] = Some(reply));
             replies.into_iter().map(|reply| reply.expect("every call was served")).collect()
         })
+    }
+
+    /// Holds a forwarded write until openraft takes entries, or until its rejection is due.
+    ///
+    /// openraft's lease lasts one election timeout from when an acknowledged message was sent. If the
+    /// round trip is more than half of that, the lease lapses between acknowledgements. A rejected
+    /// write would return a round trip later, and could miss the lease again and again.
+    async fn await_lease(&self, deadline: Instant) {
+        let (lease, round_trip) = (self.settings.election.1, self.placement.quorum_round_trip());
+        while round_trip > lease / 2
+            && Instant::now() + 2 * round_trip < deadline
+            && self.leader() == Some(self.settings.id)
+            && self.metrics().last_quorum_acked.map(elapsed_since) >= Some(lease)
+        {
+            Box::pin(self.pause(deadline)).await;
+        }
     }
 }
 
