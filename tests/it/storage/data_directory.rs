@@ -168,11 +168,12 @@ fn links_bind_mounts_and_overlays_are_no_fault(protocol: Protocol) {
     let (link, key) = (cluster.dir.path().join("data"), format!("{}/k", cluster.url(0)));
     fs::remove_file(&link).and_then(|()| symlink("two", &link)).unwrap();
     // Long enough for several checks, and for the store to rename its manifest and its segments.
-    let (began, mut written_bytes) = (Instant::now(), 0);
-    while began.elapsed() < Duration::from_secs(5) || written_bytes < 140_000_000 {
-        let answer = put(&key, &vec![(written_bytes / 1_000_000) as u8; 1_000_000]);
+    let (began, mut writes) = (Instant::now(), 0_u64);
+    while began.elapsed() < Duration::from_secs(5) || writes < 140 {
+        let bytes = if writes < 140 { 1_000_000 } else { 1 };
+        let answer = put(&key, &vec![writes as u8; bytes]);
         assert!(!answer.text().contains(GONE), "{answer:?}");
-        written_bytes += 1_000_000;
+        writes += 1;
     }
     assert!(!cluster.log(0).contains(GONE), "{}", cluster.log(0));
 }
