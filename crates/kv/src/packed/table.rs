@@ -211,7 +211,16 @@ impl<const K: usize, const N: usize> Table<K, N> {
 
     /// The records from a key on, in order.
     pub fn ascending(&self, key: [u64; K]) -> impl Iterator<Item = [u64; N]> {
-        self.leaves_from(key).flat_map(|(leaf, start)| (start..leaf.len()).map(|at| leaf.get(at)))
+        // `flat_map` would move each record several times.
+        let (mut leaves, mut current) = (self.leaves_from(key), None::<(&Leaf<N>, usize)>);
+        std::iter::from_fn(move || {
+            while current.is_none_or(|(leaf, at)| at == leaf.len()) {
+                current = Some(leaves.next()?);
+            }
+            let (leaf, at) = current.as_mut()?;
+            *at += 1;
+            Some(leaf.get(*at - 1))
+        })
     }
 
     /// The records up to and including a key, highest first.

@@ -35,7 +35,7 @@ use super::files::{create_directory, lock_file};
 use super::open_error::{OpenError, PRE_LOG_FORMAT, failed, unusable};
 use super::shared_account::SharedAccount;
 use crate::engine::{Change, Corruption, Error, Log, RealDirectory, SimulatedDirectory, View};
-pub use crate::engine::{Durability, Usage, Work};
+pub use crate::engine::{Durability, Pair, Usage, Work};
 
 /// The size of the store's segment files. It affects startup time: a node reads the newest one.
 pub(super) const SEGMENT_BYTES: u32 = 64 << 20;
@@ -45,9 +45,6 @@ const MAX_UNWRITTEN_BYTES: usize = 16 << 20;
 /// Why a member whose store [is displaced](Disk::is_displaced) rejects a write.
 pub const DISPLACED: &str =
     "its data directory was deleted, moved or mounted over, so it takes no writes";
-
-/// A key and its value.
-pub type Pair = (Bytes, Bytes);
 
 /// A log-structured store for an acceptor's registers, or for a replica's Raft log and state.
 /// Clones share the same store.
@@ -138,7 +135,7 @@ impl Disk {
         if value.is_none() {
             self.check_state(space);
         }
-        Ok(value.map(Bytes::from))
+        Ok(value)
     }
 
     /// Starts reading ahead the values of keys that will be needed next.
@@ -303,7 +300,7 @@ impl DiskView {
         if value.is_none() {
             self.check_state(space);
         }
-        Ok(value.map(Bytes::from))
+        Ok(value)
     }
 
     /// Reads several keys with fewer disk reads than `get` would need. The values may share memory.
@@ -324,8 +321,19 @@ impl DiskView {
     ) -> Result<Vec<Pair>, StoreError> {
         self.check_state(space);
         let Some(bounds) = bounds(from, to) else { return Ok(Vec::new()) };
-        let pairs = self.0.scan(space.number(), bounds, limit_bytes).map_err(broken)?;
-        Ok(pairs.into_iter().map(|(key, value)| (key.into(), value.into())).collect())
+        self.0.scan(space.number(), bounds, limit_bytes).map_err(broken)
+    }
+
+    /// Like `scan`, but it lends each pair to `visit`, until that returns false.
+    pub fn visit(
+        &self,
+        space: Space,
+        from: &[u8],
+        to: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), StoreError> {
+        self.check_state(space);
+        self.0.visit(space.number(), (from, to), visit).map_err(broken)
     }
 
     /// The first `limit` keys from `from` up to but excluding `to`, without reading their values.
@@ -342,8 +350,7 @@ impl DiskView {
     /// The pair with the highest key.
     pub fn last(&self, space: Space) -> Result<Option<Pair>, StoreError> {
         self.check_state(space);
-        let last = self.0.last(space.number()).map_err(broken)?;
-        Ok(last.map(|(key, value)| (key.into(), value.into())))
+        self.0.last(space.number()).map_err(broken)
     }
 }
 

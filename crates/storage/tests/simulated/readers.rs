@@ -131,11 +131,11 @@ fn reads_and_commits_complete_while_a_frame_is_written() {
 fn a_stopped_reader_delays_nobody_and_outlives_its_segment() {
     let (log, probe, files) = open(8 << 10);
     put(&log, b"key", b"first", Durability::Now);
-    let read = || assert_eq!(log.get(0, b"key").unwrap().unwrap(), b"first");
+    let read = || assert_eq!(log.get(0, b"key").unwrap().unwrap()[..], *b"first");
     probe.during(Call::Read, read, || {
         for _ in 0..40 {
             put(&log, b"key", &[7; 2000], Durability::Now);
-            assert_eq!(log.get(0, b"key").unwrap().unwrap(), [7; 2000]);
+            assert_eq!(log.get(0, b"key").unwrap().unwrap()[..], [7; 2000]);
             while log.tidy().unwrap() {}
         }
         assert!(!files.files().contains_key("0000000001.log"));

@@ -93,7 +93,13 @@ pub fn content(log: &Log) -> Result<Content, Error> {
     let mut content = Content::new();
     for space in 0..=SPACES {
         let pairs = view.scan(space, (Bound::Unbounded, Bound::Unbounded), usize::MAX)?;
-        content.extend(pairs.into_iter().map(|(key, value)| ((space, key), value)));
+        let mut visited = Vec::new();
+        view.visit(space, (b"", &[0xff; 20]), &mut |key, value| {
+            visited.push((key.to_vec().into(), value.to_vec().into()));
+            true
+        })?;
+        assert_eq!(visited, pairs);
+        content.extend(pairs.into_iter().map(|(key, value)| ((space, key.into()), value.into())));
     }
     for space in 0..SPACES {
         let keys = Vec::from_iter((0..12).map(key));

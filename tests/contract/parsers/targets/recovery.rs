@@ -37,7 +37,9 @@ fn run(original: &Files, edits: &[Edit]) -> bool {
     if let Some(log) = open(edited(original, &edits[..edits.len().min(MAX_PLAIN_EDITS)])) {
         for key in 0..KEYS {
             assert!(
-                log.get(0, &[key]).ok().is_none_or(|found| found == Some(value(key))),
+                log.get(0, &[key])
+                    .ok()
+                    .is_none_or(|found| found.as_deref() == Some(&value(key)[..])),
                 "key {key}"
             );
         }
@@ -50,7 +52,7 @@ fn run(original: &Files, edits: &[Edit]) -> bool {
         assert!(!matches!(log.get(0, &key), Ok(None)), "a listed key is absent");
     }
     if log.commit(&[Change::Put { space: 0, key: &[0], value: b"new" }], Durability::Now).is_ok() {
-        assert_eq!(log.get(0, &[0]).unwrap().unwrap(), b"new");
+        assert_eq!(log.get(0, &[0]).unwrap().unwrap(), "new");
     }
     true
 }

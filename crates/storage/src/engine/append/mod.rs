@@ -14,6 +14,8 @@ use std::sync::{
 };
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
+
 use crate::engine::append::deduplication::{Match, RecentValues};
 use crate::engine::error::Error;
 use crate::engine::file_system::displacement::Displacement;
@@ -39,7 +41,7 @@ pub enum Durability {
 }
 
 /// A key and its value.
-pub type Pair = (Vec<u8>, Vec<u8>);
+pub type Pair = (Bytes, Bytes);
 
 /// Once more than this many bytes are unwritten, even a `Durability::Later` commit syncs them.
 const MAX_UNWRITTEN_BYTES: usize = 16 << 20;

@@ -61,7 +61,7 @@ mod tests {
         let count = (1..100).find(|number| put(*number).is_err()).expect("memory is bounded");
         assert!(count > 3 && log.displacement().is_displaced(), "{count}");
         for number in 0..count {
-            assert_eq!(log.get(0, &[number]).unwrap(), Some(vec![number; 20_000]));
+            assert_eq!(log.get(0, &[number]).unwrap(), Some(vec![number; 20_000].into()));
         }
     }
 

@@ -139,12 +139,13 @@ pub(crate) enum Stored<'a> {
 }
 
 impl<'a> Stored<'a> {
-    /// Reads the first record of some bytes. `None` unless it is a whole put.
-    pub fn read(bytes: &'a [u8]) -> Option<Stored<'a>> {
-        let (Change::Put { value, .. }, _) = Change::read(bytes)? else { return None };
+    /// Reads the key and the value of the first record of some bytes. `None` unless it is a whole
+    /// put.
+    pub fn read(bytes: &'a [u8]) -> Option<(&'a [u8], Stored<'a>)> {
+        let (Change::Put { key, value, .. }, _) = Change::read(bytes)? else { return None };
         match bytes[4] {
-            REFERRING => Reference::decode(value).map(Stored::Referring),
-            _ => Some(Stored::Inline(value)),
+            REFERRING => Some((key, Stored::Referring(Reference::decode(value)?))),
+            _ => Some((key, Stored::Inline(value))),
         }
     }
 }

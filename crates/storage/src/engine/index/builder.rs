@@ -41,7 +41,7 @@ impl Builder {
             }
         };
         let places = self.index.spaces.entry(space).or_default();
-        if key.len() > Self::MAX_PENDING_KEY_BYTES || PackedKey::new(key).is_some() {
+        if key.len() > Self::MAX_PENDING_KEY_BYTES || PackedKey::accepts(key) {
             match place {
                 Some(place) => places.update(key, &mut self.index.names, |_| place),
                 None => places.remove(key, &mut self.index.names),

@@ -197,16 +197,42 @@ impl RecordLocations {
         bounds: Bounds<'a>,
         names: &'a Interner,
     ) -> impl Iterator<Item = Entry<'a>> {
-        let (start, end) = bounds;
-        let first = match start {
-            Bound::Included(key) | Bound::Excluded(key) => key,
-            Bound::Unbounded => &[],
-        };
-        let contains = |bounds: Bounds<'_>, key: &[u8]| RangeBounds::<[u8]>::contains(&bounds, key);
-        let packed = (self.packed.ascending(head_of(first)).map(|record| unpack(&record, names)))
-            .skip_while(move |(key, _)| !contains((start, Bound::Unbounded), key))
-            .take_while(move |(key, _)| contains((Bound::Unbounded, end), key));
+        let packed = self.packed_range(bounds, names).map(|record| unpack(&record, names));
         merge(self.whole.range::<[u8], _>(bounds).map(borrow), packed)
+    }
+
+    /// The places of the keys in a range, in order, if all of those keys are packed. This is faster
+    /// than `range`, which must assemble each key.
+    pub fn packed_places<'a>(
+        &'a self,
+        bounds: Bounds<'a>,
+        names: &'a Interner,
+    ) -> Option<impl Iterator<Item = RecordLocation>> {
+        let is_packed = self.whole.range::<[u8], _>(bounds).next().is_none();
+        is_packed.then(|| self.packed_range(bounds, names).map(|record| place_of(&record)))
+    }
+
+    fn packed_range<'a>(
+        &'a self,
+        (start, end): Bounds<'a>,
+        names: &'a Interner,
+    ) -> impl Iterator<Item = Record> {
+        let head = |bound: Bound<&[u8]>, unbounded| match bound {
+            Bound::Included(key) | Bound::Excluded(key) => head_of(key),
+            Bound::Unbounded => [unbounded; HEAD_FIELDS],
+        };
+        let (first, last) = (head(start, 0), head(end, u64::MAX));
+        // Only a key with the head of a bound must be assembled for a comparison with that bound.
+        let contains = move |bounds: Bounds<'_>, record: &Record| {
+            RangeBounds::<[u8]>::contains(&bounds, &key_of(record, names)[..])
+        };
+        let has_head = |record: &Record, head: &Head| record.first_chunk() == Some(head);
+        (self.packed.ascending(first))
+            .skip_while(move |it| has_head(it, &first) && !contains((start, Bound::Unbounded), it))
+            .take_while(move |it| {
+                it.first_chunk() < Some(&last)
+                    || has_head(it, &last) && contains((Bound::Unbounded, end), it)
+            })
     }
 
     /// The highest key that meets a condition.

@@ -412,6 +412,22 @@ impl Index {
         merge(entries(now), entries(before)).filter(|(_, place)| place.is_present())
     }
 
+    /// The places of the first `limit` keys that `range` yields.
+    pub fn places(
+        &self,
+        view: ViewId,
+        space: u32,
+        bounds: Bounds<'_>,
+        limit: usize,
+    ) -> Vec<RecordLocation> {
+        let (now, before) = self.seen_by(Some(view), space);
+        let is_changed = before.is_some_and(|it| it.range(bounds, &self.names).next().is_some());
+        match now.filter(|_| !is_changed).and_then(|it| it.packed_places(bounds, &self.names)) {
+            Some(places) => places.take(limit).collect(),
+            None => self.range(Some(view), space, bounds).take(limit).map(|it| it.1).collect(),
+        }
+    }
+
     /// The highest key in `space` and its place. `view` is as in `get`.
     pub fn last(&self, view: Option<ViewId>, space: u32) -> Option<Entry<'_>> {
         let (now, before) = self.seen_by(view, space);

@@ -69,9 +69,15 @@ impl<'a> PackedKey<'a> {
     /// Packs `key`. Returns `None` if it is too long, or not of a kind that begins with a number.
     #[inline]
     pub fn new(key: &'a [u8]) -> Option<Self> {
+        Self::accepts(key).then(|| Self::split(key))
+    }
+
+    /// Whether `new` packs this key.
+    #[inline]
+    pub fn accepts(key: &[u8]) -> bool {
         let is_numbered =
             matches!(key, [LEASE_ROW | HISTORY_ROW | TIME_ROW, ..] | [0, _, _, _, _, _, _, _]);
-        (is_numbered && key.len() <= HEAD_BYTES + Interner::MAX_BYTES).then(|| Self::split(key))
+        is_numbered && key.len() <= HEAD_BYTES + Interner::MAX_BYTES
     }
 
     fn split(key: &'a [u8]) -> Self {

@@ -82,7 +82,9 @@ fn compare(index: &Index, view: Option<ViewId>, model: &Model, random: &mut Smal
     ends.sort();
     let bounds = (Bound::Excluded(&ends[0][..]), Bound::Included(&ends[1][..]));
     let within = all.iter().filter(|it| ends[0] < it.0 && it.0 <= ends[1]).cloned();
-    assert!(index.range(view, space, bounds).map(exactly).eq(within));
+    assert!(index.range(view, space, bounds).map(exactly).eq(within.clone()));
+    let places = index.places(view.unwrap_or(index.current_view()), space, bounds, 5);
+    assert!(places.into_iter().eq(within.take(5).map(|it| it.1)));
     let keys = Vec::from_iter(all.iter().map(|it| &it.0).chain(&ends).map(Vec::as_slice));
     let found = index.get_many(view.unwrap_or(index.current_view()), space, &keys);
     for (key, found) in keys.iter().zip(found) {

@@ -285,7 +285,7 @@ impl Log {
     }
 
     /// Reads the current value of a key, or `None` if the key does not exist.
-    pub fn get(&self, space: u32, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+    pub fn get(&self, space: u32, key: &[u8]) -> Result<Option<Bytes>, Error> {
         self.shared.note_read();
         self.shared.get(None, space, key)
     }

@@ -17,12 +17,12 @@ fn reads_complete_while_a_writer_and_another_reader_hold_their_locks() {
     thread::spawn(move || {
         let (view, all) = (log.view(), (Bound::Unbounded, Bound::Unbounded));
         for key in [b"a", b"b"] {
-            assert_eq!(log.get(0, key).unwrap().unwrap(), key);
+            assert_eq!(log.get(0, key).unwrap().unwrap(), key[..]);
             assert_eq!(view.get_many(0, &[key]).unwrap(), [Some(Bytes::from_static(key))]);
             assert!(log.contains(0, key) && view.contains(0, key));
         }
         assert_eq!((view.scan(0, all, 999).unwrap().len(), view.keys(0, all, 9).len()), (2, 2));
-        assert_eq!(view.last(0).unwrap().unwrap().1, b"b");
+        assert_eq!(view.last(0).unwrap().unwrap().1, "b");
         drop(view);
         done.send(()).unwrap();
     });

@@ -6,6 +6,8 @@
 use std::sync::atomic::Ordering;
 use std::vec::IntoIter;
 
+use bytes::Bytes;
+
 use super::policy::{CleaningStats, Pressure, Segment};
 use super::stage::{Cleaning, Stage};
 use super::{CHUNK_BYTES, Done, Maintenance, RESERVE_BYTES, Search};
@@ -273,7 +275,7 @@ impl Maintenance {
     }
 
     /// Appends those `puts` that are still live, and returns their frame's sequence number.
-    fn append_copies(&mut self, puts: &[Put], values: &[Vec<u8>]) -> Result<u64, Error> {
+    fn append_copies(&mut self, puts: &[Put], values: &[Bytes]) -> Result<u64, Error> {
         loop {
             let mut state = self.shared.lock();
             let readable = self.shared.readable();

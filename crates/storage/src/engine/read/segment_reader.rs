@@ -1,6 +1,6 @@
 //! Reads values from a segment and verifies their checksums.
 
-use std::borrow::Cow;
+use bytes::{Buf, Bytes};
 
 use crate::engine::error::{Corruption, Error};
 use crate::engine::file_system::Directory;
@@ -18,6 +18,31 @@ const MAX_GAP_BYTES: u32 = 4 << 10;
 /// The maximum size of one read of neighboring records, so that it fits in the CPU cache.
 const MAX_RUN_BYTES: u32 = 64 << 10;
 
+/// A value in a buffer that the next read reuses, or in memory of its own.
+#[derive(derive_more::From)]
+pub enum Value<'a> {
+    Borrowed(&'a [u8]),
+    Owned(Bytes),
+}
+
+impl AsRef<[u8]> for Value<'_> {
+    fn as_ref(&self) -> &[u8] {
+        match self {
+            Value::Borrowed(value) => value,
+            Value::Owned(value) => value,
+        }
+    }
+}
+
+impl Value<'_> {
+    pub fn into_bytes(self) -> Bytes {
+        match self {
+            Value::Borrowed(value) => Bytes::copy_from_slice(value),
+            Value::Owned(value) => value,
+        }
+    }
+}
+
 /// Reads the puts of one segment.
 pub struct SegmentReader<'a> {
     pub directory: &'a dyn Directory,
@@ -28,7 +53,49 @@ pub struct SegmentReader<'a> {
 
 impl SegmentReader<'_> {
     /// The value of a put.
-    pub fn value(&self, place: RecordLocation) -> Result<Vec<u8>, Error> {
+    pub fn value(&self, place: RecordLocation) -> Result<Bytes, Error> {
+        let mut record = Bytes::from(self.record(place)?);
+        let value_bytes = match self.parse(place, &record)? {
+            (_, Value::Borrowed(value)) => value.len(),
+            (_, Value::Owned(value)) => return Ok(value),
+        };
+        record.advance(record.len() - value_bytes);
+        Ok(record)
+    }
+
+    /// Passes the key and the value of each put to `take` in order, with the `usize` that
+    /// accompanies it in `puts`. Neighbors are read together, so `puts` must be sorted by offset.
+    pub fn values(
+        &self,
+        mut puts: &[(RecordLocation, usize)],
+        buffer: &mut Vec<u8>,
+        take: &mut impl FnMut(usize, &[u8], Value<'_>),
+    ) -> Result<(), Error> {
+        while let [(first, number), rest @ ..] = puts {
+            let (count, run_bytes) = run(puts);
+            if count == 0 {
+                let record = Bytes::from(self.record(*first)?);
+                match self.parse(*first, &record)? {
+                    (key, Value::Borrowed(it)) => take(*number, key, record.slice_ref(it).into()),
+                    (key, value) => take(*number, key, value),
+                }
+                puts = rest;
+                continue;
+            }
+            buffer.resize(buffer.len().max(run_bytes), 0);
+            self.read(*first, &mut buffer[..run_bytes], first.offset)?;
+            for (place, number) in &puts[..count] {
+                let bytes = &buffer[(place.offset - first.offset) as usize..run_bytes];
+                let (key, value) = self.parse(*place, &bytes[..self.length(*place, bytes)?])?;
+                take(*number, key, value);
+            }
+            puts = &puts[count..];
+        }
+        Ok(())
+    }
+
+    /// The bytes of a record, which have not been verified.
+    fn record(&self, place: RecordLocation) -> Result<Vec<u8>, Error> {
         // `place.bytes` may exceed the stored length, but the writer checked that a read of that
         // size stays within the file.
         let first_bytes = place.bytes.min(FIRST_READ_BYTES);
@@ -38,38 +105,7 @@ impl SegmentReader<'_> {
         if bytes.len() > first_bytes as usize {
             self.read(place, &mut bytes[first_bytes as usize..], place.offset + first_bytes)?;
         }
-        let value_bytes = match self.parse(place, &bytes)? {
-            Cow::Borrowed(value) => value.len(),
-            Cow::Owned(value) => return Ok(value),
-        };
-        bytes.drain(..bytes.len() - value_bytes);
         Ok(bytes)
-    }
-
-    /// Passes the value of each put to `take`, with the `usize` that accompanies it in `puts`.
-    /// Neighbors are read together, so `puts` must be sorted by offset.
-    pub fn values(
-        &self,
-        mut puts: &[(RecordLocation, usize)],
-        buffer: &mut Vec<u8>,
-        take: &mut impl FnMut(usize, Cow<'_, [u8]>),
-    ) -> Result<(), Error> {
-        while let [(first, number), rest @ ..] = puts {
-            let (count, run_bytes) = run(puts);
-            if count == 0 {
-                take(*number, self.value(*first)?.into());
-                puts = rest;
-                continue;
-            }
-            buffer.resize(buffer.len().max(run_bytes), 0);
-            self.read(*first, &mut buffer[..run_bytes], first.offset)?;
-            for (place, number) in &puts[..count] {
-                let bytes = &buffer[(place.offset - first.offset) as usize..run_bytes];
-                take(*number, self.parse(*place, &bytes[..self.length(*place, bytes)?])?);
-            }
-            puts = &puts[count..];
-        }
-        Ok(())
     }
 
     /// The stored length of the record that begins with these bytes.
@@ -78,12 +114,18 @@ impl SegmentReader<'_> {
         length.ok_or_else(|| self.mismatch(place))
     }
 
-    /// Verifies a complete record and returns its value, borrowed from `bytes` if it is inline.
-    fn parse<'b>(&self, place: RecordLocation, bytes: &'b [u8]) -> Result<Cow<'b, [u8]>, Error> {
+    /// Verifies a complete record, and returns its key and value. An inline value is borrowed.
+    fn parse<'b>(
+        &self,
+        place: RecordLocation,
+        bytes: &'b [u8],
+    ) -> Result<(&'b [u8], Value<'b>), Error> {
         let is_intact = record::is_intact(bytes, place.segment, place.offset);
         match Stored::read(bytes).filter(|_| is_intact) {
-            Some(Stored::Inline(value)) => Ok(value.into()),
-            Some(Stored::Referring(reference)) => self.resolve(place, &reference).map(Cow::Owned),
+            Some((key, Stored::Inline(value))) => Ok((key, value.into())),
+            Some((key, Stored::Referring(reference))) => {
+                Ok((key, Value::Owned(self.resolve(place, &reference)?.into())))
+            }
             None => Err(self.mismatch(place)),
         }
     }

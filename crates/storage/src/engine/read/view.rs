@@ -34,7 +34,7 @@ impl View {
     }
 
     /// Reads the value that a key had when the view began.
-    pub fn get(&self, space: u32, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+    pub fn get(&self, space: u32, key: &[u8]) -> Result<Option<Bytes>, Error> {
         self.shared.get(Some(*self.id), space, key)
     }
 
@@ -53,6 +53,17 @@ impl View {
         limit_bytes: usize,
     ) -> Result<Vec<Pair>, Error> {
         self.shared.scan(Some(*self.id), space, bounds, limit_bytes)
+    }
+
+    /// Calls `visit` with each key from `from` up to but excluding `to`, and its value, in order,
+    /// until it returns false. This is fastest if the keys were written in that order.
+    pub fn visit(
+        &self,
+        space: u32,
+        (from, to): (&[u8], &[u8]),
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), Error> {
+        self.shared.visit(*self.id, space, (from, to), visit)
     }
 
     /// The first `limit` keys in a range, in order. Reads nothing from the disk.
