@@ -3,6 +3,7 @@
 //! The bytes are those of prost, which clones every key and value before it copies them. That
 //! costs an allocation each.
 
+use prost::encoding::int32;
 use prost::{Message, length_delimiter_len};
 
 use crate::{Event, KeyValue, RangeResponse};
@@ -42,7 +43,8 @@ fn key_values(event: &Event, with_previous: bool) -> impl Iterator<Item = (u8, &
 
 fn content_bytes(event: &Event, with_previous: bool) -> usize {
     let pairs = key_values(event, with_previous).map(|(_, kv)| field_bytes(kv.encoded_len()));
-    Event { r#type: event.r#type, ..Event::default() }.encoded_len() + pairs.sum::<usize>()
+    let type_bytes = if event.r#type == 0 { 0 } else { int32::encoded_len(1, &event.r#type) };
+    type_bytes + pairs.sum::<usize>()
 }
 
 fn field_bytes(content_bytes: usize) -> usize {
@@ -50,14 +52,33 @@ fn field_bytes(content_bytes: usize) -> usize {
 }
 
 fn put_key_value(buffer: &mut Vec<u8>, field: u8, kv: &KeyValue) {
-    let KeyValue { key, create_revision, mod_revision, version, value, lease } = kv;
     put_field(buffer, field, DELIMITED, kv.encoded_len() as u64);
-    put_bytes(buffer, 1, key);
-    put_integer(buffer, 2, *create_revision);
-    put_integer(buffer, 3, *mod_revision);
-    put_integer(buffer, 4, *version);
-    put_bytes(buffer, 5, value);
-    put_integer(buffer, 6, *lease);
+    let KeyValue { ref key, create_revision, mod_revision, version, ref value, lease } = *kv;
+    KeyValueRef { key, create_revision, mod_revision, version, value, lease }.put(buffer);
+}
+
+/// A [`KeyValue`] that borrows its key and its value.
+#[derive(Clone, Copy, Default)]
+#[expect(missing_docs, reason = "the fields are those of `KeyValue`")]
+pub struct KeyValueRef<'a> {
+    pub key: &'a [u8],
+    pub create_revision: i64,
+    pub mod_revision: i64,
+    pub version: i64,
+    pub value: &'a [u8],
+    pub lease: i64,
+}
+
+impl KeyValueRef<'_> {
+    /// Appends the message to `buffer`, without its length.
+    pub fn put(&self, buffer: &mut Vec<u8>) {
+        put_bytes(buffer, 1, self.key);
+        put_integer(buffer, 2, self.create_revision);
+        put_integer(buffer, 3, self.mod_revision);
+        put_integer(buffer, 4, self.version);
+        put_bytes(buffer, 5, self.value);
+        put_integer(buffer, 6, self.lease);
+    }
 }
 
 fn put_bytes(buffer: &mut Vec<u8>, field: u8, bytes: &[u8]) {

@@ -8,6 +8,7 @@
 //! | 4 | 8 | 13 | v3 requests beyond etcd's default limits |
 //! | 5 | 9 | 14 | IDs of forwarded writes in the Raft log; leader priorities |
 //! | 6 | 10 | 15 | extensible messages; two-byte row prefixes; revision times; absolute deadlines |
+//! | 7 | 11 | 16 | hashes of the v3 history in the order of revisions |
 //!
 //! A release behaves like its predecessor until the level is raised, so a node can be rolled
 //! back until then. Anything that the predecessor cannot read needs a new level.
@@ -38,7 +39,7 @@ impl FeatureLevel {
     /// The first level with an index floor, which makes all later modified indices exceed a number.
     pub const INDEX_FLOOR: FeatureLevel = FeatureLevel(2);
     /// The highest level of this release. New clusters start here.
-    pub const NEWEST: FeatureLevel = FeatureLevel(6);
+    pub const NEWEST: FeatureLevel = FeatureLevel(7);
 
     /// The level with this number, which this release may not support.
     pub const fn new(number: u8) -> FeatureLevel {

@@ -2,6 +2,7 @@
 //! messages its members may use. An operator raises it once every member has been upgraded.
 
 use identity::FeatureLevel;
+use mvcc::HashOrder;
 
 /// From this level on:
 ///
@@ -35,3 +36,9 @@ pub const LEVEL_5: FeatureLevel = FeatureLevel::new(5);
 /// From this level on, replicas may send the extensible messages of `envelope.rs`, and the state
 /// may have rows with two-byte prefixes (see `state_machine/rows.rs`).
 pub const LEVEL_6: FeatureLevel = FeatureLevel::new(6);
+
+/// The order in which members at this level hash their v3 history. They compare those hashes, so
+/// the faster order must wait for level 7, when every member has it.
+pub fn hash_order(level: FeatureLevel) -> HashOrder {
+    if level >= FeatureLevel::new(7) { HashOrder::Revision } else { HashOrder::Key }
+}

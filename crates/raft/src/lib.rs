@@ -181,5 +181,5 @@ pub use types::{
 };
 pub use write::batches::CommandBatch;
 pub use write::entries::MAX_ENTRY_BYTES;
-pub use write::gathering::gather;
+pub use write::gathering::{Gatherer, gather};
 pub use write::raise::MAX_INDEX_FLOOR;

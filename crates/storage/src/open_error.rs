@@ -68,7 +68,7 @@ pub enum OpenError {
 
 /// The newest store format that this release reads. It is separate from each record's version byte.
 /// A store keeps an older format until the feature level of its cluster is raised.
-pub const STORE_FORMAT: &str = "10";
+pub const STORE_FORMAT: &str = "11";
 
 /// Wraps an I/O error with the operation and the directory.
 pub fn failed(directory: &Path, what: &str, error: &io::Error) -> OpenError {

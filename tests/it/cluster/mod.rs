@@ -2,6 +2,7 @@
 
 mod addresses;
 mod failover;
+mod hashes;
 mod identity;
 mod leader_loss;
 mod link;

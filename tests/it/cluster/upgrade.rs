@@ -17,7 +17,7 @@ use crate::support::{
     wait_for_end, wait_until,
 };
 
-const NEWEST_LEVEL: u64 = 6;
+const NEWEST_LEVEL: u64 = 7;
 /// Those of the previous release. Not every release adds a feature level or a wire version.
 const PREVIOUS_LEVEL: u64 = 6;
 const PREVIOUS_WIRE_VERSION: u64 = 15;
@@ -170,11 +170,11 @@ fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool, self_repair: &st
         cluster.wait_ready(0);
         assert_eq!(values(&cluster, 0), before, "a rollback is still possible");
     } else if on_redis {
-        cluster.wait_for_log(0, "at feature level 6");
+        cluster.wait_for_log(0, "at feature level 7");
         assert_eq!(put(&format!("{}/k", cluster.url(0)), b"v").status, 503);
     } else {
         assert!(!wait_for_end(cluster.node(0)).success());
-        cluster.wait_for_log(0, "format 10");
+        cluster.wait_for_log(0, "format 11");
     }
     // The previous release opens the store before it rejects the stamp, which must do no harm.
     cluster.kill(0);
@@ -232,6 +232,27 @@ fn a_mixed_cluster_survives_transfers_kills_and_snapshots() {
     }
 }
 
+/// The member with the wrong value runs each release in turn, beside one member of each.
+#[test]
+#[ignore = "bin/campaign upgrade builds the previous release and runs this"]
+fn a_mixed_cluster_compares_its_hashes() {
+    let directory = std::env::var_os("GRYADKA_BEFORE").expect("GRYADKA_BEFORE is set");
+    let previous = Path::new(&directory).join("gryadka");
+    for upgraded in [1, 2] {
+        let programs = Programs(tempfile::tempdir().expect("a directory"));
+        let address = own_address();
+        let file = file_at(&address, Protocol::Raft, 3);
+        let mut cluster = programs.start(&previous, Protocol::Raft, &file, address, "false");
+        for node in 0..upgraded {
+            cluster.stop(node);
+            programs.install(node, &program("gryadka"));
+            cluster.launch(node);
+            cluster.wait_ready(node);
+        }
+        super::hashes::expect_only_true_alarms(&mut cluster, 1);
+    }
+}
+
 /// A number in a member's v3 status.
 fn status(cluster: &Cluster, node: usize, field: &str) -> u64 {
     let url = format!("{}/v3/maintenance/status", cluster.url(node));
@@ -268,7 +289,7 @@ fn assert_cannot_finish(cluster: &Cluster, on_redis: bool) {
     assert_eq!(finish(cluster).status.code(), Some(3));
     // A node checks the members itself. It does not know other proposers.
     if !on_redis {
-        let body = Some(("application/json", &br#"{"featureLevel":6}"#[..]));
+        let body = Some(("application/json", &br#"{"featureLevel":7}"#[..]));
         let response =
             request("POST", &format!("{}/v2/admin/upgrade", cluster.url(0)), body).unwrap();
         assert!(

@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use load::cluster::ends_with_stdin;
 use peer::{
-    BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, FORMER_WIRE_VERSION, WIRE_HEADER, encode_in,
+    BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, FORMER_WIRE_VERSION, WIRE_HEADER,
+    WIRE_VERSION, encode_in,
 };
 
 use crate::support::fake::{Behaviour, Fake, Judge};
@@ -28,11 +29,15 @@ fn a_member_serves_no_batch_of_an_old_release(protocol: Protocol) {
     };
     let batch = Batch { cluster: "test".into(), sender: "p2".into(), timeout_ms: 60_000, calls };
     let url = format!("http://{}:8101{BATCH_PATH}", cluster.address);
-    for (version, status) in [(10, 400), (14, 400), (FORMER_WIRE_VERSION, 200)] {
+    // A new cluster is at a level that the previous release lacks.
+    let previous = (FORMER_WIRE_VERSION, 400, "upgrade the sending node");
+    for (version, status, advice) in
+        [(10, 400, ADVICE), (14, 400, ADVICE), previous, (WIRE_VERSION, 200, "")]
+    {
         let body = encode_in(version, &batch);
         let response = request("POST", &url, Some((BATCH_CONTENT_TYPE, &body))).unwrap();
         assert_eq!(response.status, status, "version {version}");
-        assert!(status == 200 || response.text().contains(ADVICE), "{response:?}");
+        assert!(status == 200 || response.text().contains(advice), "{response:?}");
         // A node of 0.9.0 that has fallen back to version 10 needs this header to try again.
         assert!(response.header(WIRE_HEADER).is_some());
     }

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use mvcc::{AuthData, Reader, Record, Timeline};
+use mvcc::{AuthData, Reader, Timeline};
 use prost::Message;
 use sha2::{Digest, Sha256};
 
@@ -119,17 +119,18 @@ impl<'a> Snapshot<'a> {
     }
 
     fn add_history(&self, builder: &mut Builder, with_values: bool) -> io::Result<()> {
-        let (mut last, mut value) = (1, Vec::new());
-        for record in self.timeline.records(with_values) {
-            let Record { revision, sub, kv } = record.map_err(io::Error::other)?;
+        let (mut last, mut value, mut written) = (1, Vec::new(), Ok(()));
+        let visited = self.timeline.visit(with_values, &mut |revision, sub, kv| {
             value.clear();
-            kv.encode(&mut value)?;
-            match kv.version {
-                0 => builder.put(&tombstone_key(revision, sub), &value)?,
-                _ => builder.put(&revision_key(revision, sub), &value)?,
-            }
+            kv.put(&mut value);
+            written = match kv.version {
+                0 => builder.put(&tombstone_key(revision, sub), &value),
+                _ => builder.put(&revision_key(revision, sub), &value),
+            };
             last = revision;
-        }
+            written.is_ok()
+        });
+        written.and(visited.map_err(io::Error::other))?;
         // End with an empty record at the current revision, because etcdutl reports and bumps the
         // last revision in this bucket, not the compacted one.
         if last < self.revision() {

@@ -102,7 +102,10 @@ impl Step {
                 changed.current = (!is_done).then_some(key);
                 continue;
             }
-            let Some(stored) = changes.next().transpose()? else {
+            // The search ends early once no key has more than its live version, as in a restore.
+            let has_history = index.read().has_history();
+            let next = has_history.then(|| changes.next());
+            let Some(stored) = next.flatten().transpose()? else {
                 index.write().counts.compact(Position::start_of(revision));
                 return Ok(None);
             };
@@ -124,11 +127,11 @@ impl Step {
     fn prune(&mut self, index: &mut Index, key: &[u8], revision: i64) -> bool {
         let drops_deletes = is_planted(self.bug, Bug::CompactionDropsDeletes);
         self.examined += 1;
-        while let Some(versions) = index.versions(key) {
-            let latest = versions.latest;
+        let Some(latest) = index.versions(key).map(|it| it.latest) else { return true };
+        loop {
             // A put is obsolete if the key changed again at or before `revision`. A tombstone is
             // obsolete if it is older than `revision`.
-            let (mut oldest, successor) = versions.oldest();
+            let (mut oldest, successor) = index.older.up_to(latest).oldest();
             let successor = successor.filter(|it| it.position.revision <= revision);
             let horizon = revision + i64::from(drops_deletes && !oldest.is_live());
             // Watchers can still read a deletion at the compacted revision. The deletion's row does
@@ -154,6 +157,9 @@ impl Step {
                 }
             }
             index.remove_oldest(key, latest, oldest);
+            if oldest.position == latest.version.position {
+                break;
+            }
         }
         true
     }

@@ -83,6 +83,11 @@ impl Index {
         name_bytes + keys * Version::default().size_bytes(&[])
     }
 
+    /// Whether there is a tombstone, or a version that a later one has replaced.
+    pub(crate) fn has_history(&self) -> bool {
+        self.version_count > self.keys.live_count() as u64
+    }
+
     /// Adds a version of `key`, whose attributes `next` computes from the previous ones.
     pub fn push(
         &mut self,

@@ -116,7 +116,13 @@ impl OlderVersions {
     /// Returns the versions of a key, given the index's [encoded](Latest::encode) value for it.
     #[inline]
     pub fn of(&self, encoded: &[u8]) -> Versions<'_> {
-        Versions { latest: Latest::decode(encoded), older: self }
+        self.up_to(Latest::decode(encoded))
+    }
+
+    /// Returns the versions of the key with this latest version.
+    #[inline]
+    pub fn up_to(&self, latest: Latest) -> Versions<'_> {
+        Versions { latest, older: self }
     }
 }
 

@@ -3,37 +3,100 @@
 use etcd_proto::{Error, HashKvResponse, ResponseHeader};
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::command::validation::require;
 use crate::index::versions::Versions;
 use crate::key_range::Span;
 use crate::read::query::check_revision;
 use crate::read::reader::Reader;
-use crate::rows::{Meta, Position, pages, values};
+use crate::rows::{Change, Meta, Position, Version, pages, values, visit_history};
+
+/// The order in which a hash reads the history. Only hashes of the same order are comparable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HashOrder {
+    /// By key, which takes a disk read for each version. Release 0.9.0 has no other order.
+    Key,
+    /// By revision, as the values lie on disk.
+    Revision,
+}
 
 impl Reader {
     /// Hashes the history up to a revision; 0 means the current one. Replicas with the same
     /// compacted revision agree on the hash. It is not comparable with etcd's.
-    pub fn hash_kv(&self, revision: i64) -> Result<HashKvResponse, Error> {
+    pub fn hash_kv(&self, revision: i64, order: HashOrder) -> Result<HashKvResponse, Error> {
         let (compact_revision, current) = (self.compacted(), self.revision());
         let hash_revision = if revision > 0 { revision } else { current };
         check_revision(hash_revision, compact_revision, current)?;
         let mut hash = Xxh3::new();
-        self.feed(compact_revision, hash_revision, &|| true, &mut |bytes| hash.update(bytes))?;
+        self.feed(order, compact_revision, hash_revision, &|| true, &mut |it| hash.update(it))?;
         let header = Some(ResponseHeader { revision: current, ..ResponseHeader::default() });
         Ok(HashKvResponse { header, hash: hash.digest() as u32, compact_revision, hash_revision })
     }
 
-    /// Feeds the readable contents of the [history rows](crate::HISTORY_ROWS) to `update`.
+    /// Feeds the readable contents of the [history rows](crate::HISTORY_ROWS) to `update`, and the
+    /// versions that the index in memory has for the live keys.
     /// Fails with [`Error::Stopped`] once `is_wanted` returns false.
     pub fn hash_history(
         &self,
+        order: HashOrder,
         is_wanted: &dyn Fn() -> bool,
         update: &mut dyn FnMut(&[u8]),
     ) -> Result<(), Error> {
         let meta = Meta::load(self.query().rows)?;
-        self.feed(meta.compacted, meta.revision, is_wanted, update)
+        self.feed(order, meta.compacted, meta.revision, is_wanted, update)?;
+        // The order of keys has covered the index already.
+        if order == HashOrder::Revision {
+            let end = Position::after(meta.revision);
+            let live = self.query().index.scan(Span::ALL, end).select(|it| it.live_before(end));
+            for (key, version) in live {
+                require(is_wanted(), Error::Stopped)?;
+                update(&version.row(&key));
+            }
+        }
+        Ok(())
     }
 
     fn feed(
+        &self,
+        order: HashOrder,
+        from: i64,
+        to: i64,
+        is_wanted: &dyn Fn() -> bool,
+        update: &mut dyn FnMut(&[u8]),
+    ) -> Result<(), Error> {
+        match order {
+            HashOrder::Key => self.feed_by_key(from, to, is_wanted, update),
+            HashOrder::Revision => self.feed_by_revision(from, to, is_wanted, update),
+        }
+    }
+
+    /// Feeds the versions that are live at revision `from`, and all later changes up to `to`. The
+    /// deletions at `from` are left out, because members that come from etcd may differ in them.
+    fn feed_by_revision(
+        &self,
+        from: i64,
+        to: i64,
+        is_wanted: &dyn Fn() -> bool,
+        update: &mut dyn FnMut(&[u8]),
+    ) -> Result<(), Error> {
+        let (query, later) = (self.query(), Position::after(from));
+        visit_history(query.rows, Position::default()..later, &mut |position, change, value| {
+            if let Change::Put { key, attributes } = change
+                && query.index.get(key, later).is_some_and(|live| live.position == position)
+            {
+                update(&Version { position, attributes }.row(key));
+                update(value);
+            }
+            Ok(is_wanted())
+        })?;
+        query.rows.visit(&later.prefix(), &Position::after(to).prefix(), &mut |row, value| {
+            update(row);
+            update(value);
+            is_wanted()
+        })?;
+        require(is_wanted(), Error::Stopped)
+    }
+
+    fn feed_by_key(
         &self,
         from: i64,
         to: i64,

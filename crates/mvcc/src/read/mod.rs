@@ -3,7 +3,7 @@
 pub(crate) mod cursor;
 pub(crate) mod events;
 pub(crate) mod export;
-mod hash;
+pub(crate) mod hash;
 pub(crate) mod history;
 pub(crate) mod query;
 pub(crate) mod reader;

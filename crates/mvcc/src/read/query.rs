@@ -45,6 +45,23 @@ pub fn with_values<K: AsRef<[u8]>>(
     })
 }
 
+/// The versions that a range returns.
+pub struct Selection {
+    pub found: Vec<(Key, Version)>,
+    /// Their values, if those are known already.
+    values: Option<Vec<Bytes>>,
+    more: bool,
+    count: i64,
+}
+
+impl Selection {
+    /// The response with these values, and without a header.
+    pub fn response(&self, values: Vec<Bytes>) -> RangeResponse {
+        let Selection { ref found, more, count, .. } = *self;
+        RangeResponse { header: None, kvs: with_values(found, values).collect(), more, count }
+    }
+}
+
 /// Reads keys for one request, and charges their size and the work against a budget.
 pub struct Query<'a> {
     pub index: &'a SharedIndex,
@@ -109,6 +126,14 @@ impl Query<'_> {
         range: &RangeRequest,
         before: Position,
     ) -> Result<RangeResponse, Error> {
+        let mut selection = self.select(range, before)?;
+        let values = selection.values.take();
+        let values = values.map_or_else(|| rows::values(self.rows, &selection.found), Ok)?;
+        Ok(selection.response(values))
+    }
+
+    /// Finds the keys that `range` returns, and charges for their values.
+    pub fn select(&mut self, range: &RangeRequest, before: Position) -> Result<Selection, Error> {
         let limit = usize::try_from(range.limit).ok().filter(|it| *it > 0).unwrap_or(usize::MAX);
         let order = Order::of(range);
         // Fetch one key beyond the limit, to find out whether to set `more`.
@@ -130,12 +155,12 @@ impl Query<'_> {
         };
         let more = found.len() > limit;
         found.truncate(limit);
-        let values = match sorted_values {
-            _ if range.keys_only => vec![Bytes::new(); found.len()],
-            Some(values) => self.charge_values(&found).map(|()| values)?,
-            None => self.values(&found)?,
-        };
-        Ok(RangeResponse { header: None, kvs: with_values(&found, values).collect(), more, count })
+        if range.keys_only {
+            found.iter_mut().for_each(|(_, version)| version.attributes.value_bytes = 0);
+            sorted_values = Some(vec![Bytes::new(); found.len()]);
+        }
+        self.charge_values(&found)?;
+        Ok(Selection { found, values: sorted_values, more, count })
     }
 
     /// Reads the key-value pairs that the deletion of `span` at `position` removed.
@@ -156,7 +181,8 @@ impl Query<'_> {
         &mut self,
         found: Vec<(Key, Version)>,
     ) -> Result<Vec<KeyValue>, Error> {
-        Ok(with_values(&found, self.values(&found)?).collect())
+        self.charge_values(&found)?;
+        Ok(with_values(&found, rows::values(self.rows, &found)?).collect())
     }
 
     /// Returns the first `wanted` keys that pass the filters, and the number of keys in the range.
@@ -248,12 +274,6 @@ impl Query<'_> {
             require(held_bytes <= self.budget_bytes, Error::ResponseTooLarge)?;
         }
         Ok((found, count))
-    }
-
-    /// Reads the values of versions. It reads nothing unless all of them fit the budget.
-    fn values(&mut self, found: &[(Key, Version)]) -> Result<Vec<Bytes>, Error> {
-        self.charge_values(found)?;
-        rows::values(self.rows, found)
     }
 
     fn charge_values(&mut self, found: &[(Key, Version)]) -> Result<(), Error> {

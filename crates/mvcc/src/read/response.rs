@@ -2,6 +2,7 @@
 
 use std::slice::Iter;
 
+use bytes::Bytes;
 use etcd_proto::request_op::Request;
 use etcd_proto::response_op::Response;
 use etcd_proto::{
@@ -12,10 +13,11 @@ use etcd_proto::{
 use crate::command::Output;
 use crate::command::txn::{Plan, branch};
 use crate::command::validation::{RequestLimits, check_range, count_reads, is_read_only};
+use crate::index::Key;
 use crate::key_range::Span;
 use crate::read::query::{Query, check_revision};
 use crate::read::reader::Reader;
-use crate::rows::Position;
+use crate::rows::{self, Position, Version};
 
 /// The response limit for a transaction with several reads, which may all return the same data.
 const MAX_COMBINED_BYTES: usize = if cfg!(test) { 32 << 20 } else { 256 << 20 };
@@ -54,7 +56,9 @@ impl Reader {
             replay.query.budget_bytes = replay.query.budget_bytes.min(MAX_COMBINED_BYTES);
             replay.query.spare_work_bytes = replay.query.spare_work_bytes.min(MAX_COMBINED_BYTES);
         }
-        Ok(TxnResponse { header: header(output.revision), ..replay.txn(txn)? })
+        let mut response = replay.txn(txn)?;
+        replay.read_values(&mut response)?;
+        Ok(TxnResponse { header: header(output.revision), ..response })
     }
 
     /// The response to an applied put; see [`Reader::txn_response`].
@@ -78,12 +82,27 @@ impl Reader {
             next: Position::after(output.base),
             branches: output.branches.iter(),
             deleted: output.deleted.iter(),
+            unread: Vec::new(),
+            earliest: Position::LAST,
         }
     }
 }
 
 fn header(revision: i64) -> Option<ResponseHeader> {
     Some(ResponseHeader { revision, ..ResponseHeader::default() })
+}
+
+/// Gives the keys in the responses to a transaction's ranges their values, in order.
+fn set_values(txn: &mut TxnResponse, values: &mut std::vec::IntoIter<Bytes>) {
+    for response in txn.responses.iter_mut().filter_map(|it| it.response.as_mut()) {
+        match response {
+            Response::ResponseRange(range) => {
+                range.kvs.iter_mut().zip(&mut *values).for_each(|(kv, value)| kv.value = value);
+            }
+            Response::ResponseTxn(nested) => set_values(nested, values),
+            Response::ResponsePut(_) | Response::ResponseDeleteRange(_) => {}
+        }
+    }
 }
 
 /// Rebuilds an applied command's response, by reading from history what each operation saw.
@@ -94,6 +113,10 @@ struct Replay<'a> {
     next: Position,
     branches: Iter<'a, bool>,
     deleted: Iter<'a, i64>,
+    /// The versions that a transaction's ranges have returned so far, whose values are still empty.
+    unread: Vec<(Key, Version)>,
+    /// The earliest position at which one of those ranges has read.
+    earliest: Position,
 }
 
 impl Replay<'_> {
@@ -120,8 +143,22 @@ impl Replay<'_> {
 
     fn range(&mut self, range: &RangeRequest) -> Result<RangeResponse, Error> {
         let before = if range.revision > 0 { Position::after(range.revision) } else { self.next };
-        let response = self.read(before, |query| query.range(range, before))?;
+        let mut selection = self.read(before, |query| query.select(range, before))?;
+        let response = selection.response(vec![Bytes::new(); selection.found.len()]);
+        self.unread.append(&mut selection.found);
+        self.earliest = self.earliest.min(before);
         Ok(RangeResponse { header: self.header(), ..response })
+    }
+
+    /// Reads the values for all ranges of a transaction together, which takes fewer disk reads. A
+    /// response that exceeds its budget has failed before that.
+    fn read_values(&mut self, response: &mut TxnResponse) -> Result<(), Error> {
+        let unread = std::mem::take(&mut self.unread);
+        if !unread.is_empty() {
+            let values = self.read(self.earliest, |query| rows::values(query.rows, &unread))?;
+            set_values(response, &mut values.into_iter());
+        }
+        Ok(())
     }
 
     /// Runs a read of the state just before a position, if this replica has that state.
@@ -142,8 +179,11 @@ impl Replay<'_> {
     }
 
     fn put(&mut self, put: &PutRequest) -> Result<PutResponse, Error> {
-        let range = || RangeRequest { key: put.key.clone(), ..RangeRequest::default() };
-        let prev_kv = if put.prev_kv { self.range(&range())?.kvs.pop() } else { None };
+        let before = self.next;
+        let previous = |query: &mut Query| {
+            query.range(&RangeRequest { key: put.key.clone(), ..RangeRequest::default() }, before)
+        };
+        let prev_kv = if put.prev_kv { self.read(before, previous)?.kvs.pop() } else { None };
         self.next.sub += 1;
         Ok(PutResponse { header: self.header(), prev_kv })
     }

@@ -3,23 +3,26 @@
 //! A `Timeline` exports it in two parts: the older versions that were still live at the compacted
 //! revision, and then every change from that revision on.
 
-use bytes::Bytes;
+use std::cell::Cell;
+use std::ops::Range;
+
+use etcd_proto::encoding::KeyValueRef;
 use etcd_proto::{Error, KeyValue};
 
 use crate::command::Lease;
+use crate::command::validation::require;
 use crate::index::versions::Versions;
 use crate::key_range::Span;
-use crate::read::query::key_value;
 use crate::read::reader::Reader;
 use crate::rows::{
-    Change, HistoryRow, Meta, Position, Version, history, load_leases, pages, values,
+    Attributes, Change, ChangeVisitor, Meta, Position, history, load_leases, visit_history,
 };
 
 /// The batch size for sorting versions older than the compaction. Each batch takes one index scan.
 const SORTED_KEYS: usize = if cfg!(test) { 2 } else { 1 << 19 };
 
 /// How many rows are stepped through to reach the next wanted row, before seeking to it instead.
-const NEAR_ROWS: usize = 256;
+const NEAR_ROWS: usize = if cfg!(test) { 2 } else { 8 };
 
 /// One change of one key.
 #[derive(Clone, Debug, PartialEq)]
@@ -52,51 +55,83 @@ impl Reader {
     }
 }
 
+/// Takes a record's revision, its number in that revision and its pair, and returns whether it
+/// wants more.
+pub type RecordVisitor<'a> = dyn FnMut(i64, u32, KeyValueRef) -> bool + 'a;
+
 impl Timeline<'_> {
-    /// Yields the records, which do not depend on how far physical compaction has got. If
+    /// Visits the [records](Record), which do not depend on how far physical compaction has got. If
     /// `with_values` is false, each value is replaced by as many zeros, and none is read from disk.
-    pub fn records(&self, with_values: bool) -> impl Iterator<Item = Result<Record, Error>> {
-        let rows = self.reader.query().rows;
-        let recent =
-            history(rows, Position::start_of(self.compacted)..Position::after(self.revision));
-        let value_bytes =
-            |row: &Result<HistoryRow, Error>| match row.as_ref().map(HistoryRow::change) {
-                Ok(Ok(Change::Put { attributes, .. })) => attributes.value_bytes,
-                _ => 0,
-            };
-        let changes = pages(self.kept_rows().chain(recent), value_bytes).flat_map(move |page| {
-            let (changes, error) = match self.changes(page, with_values) {
-                Ok(changes) => (changes, None),
-                Err(error) => (Vec::new(), Some(Err(error))),
-            };
-            changes.into_iter().flatten().map(Ok).chain(error)
-        });
-        let mut next = Position::default();
-        changes.map(move |change| {
-            let (revision, kv) = change?;
+    pub fn visit(&self, with_values: bool, visit: &mut RecordVisitor) -> Result<(), Error> {
+        let (index, mut next, goes_on) =
+            (self.reader.query().index, Position::default(), Cell::new(true));
+        let mut record = |revision, kv: KeyValueRef| {
             let sub = if revision == next.revision { next.sub } else { 0 };
             next = Position { revision, sub: sub + 1 };
-            Ok(Record { revision, sub, kv })
-        })
+            goes_on.set(visit(revision, sub, kv));
+            goes_on.get()
+        };
+        let mut expand = |position: Position, change: Change, value: &[u8]| match change {
+            Change::Put { key, attributes } => {
+                let Attributes { create_revision, mod_revision, version, lease, .. } = attributes;
+                let kv = KeyValueRef { key, create_revision, mod_revision, version, value, lease };
+                record(mod_revision, kv)
+            }
+            Change::Delete { key, end, .. } => index
+                .deleted_from(Span::new(key, end), position, &[])
+                .all(|key| record(position.revision, KeyValueRef { key: &key, ..<_>::default() })),
+        };
+        let (mut kept, start) = (self.kept().peekable(), Position::start_of(self.compacted));
+        // The kept rows are mostly adjacent, so one pass takes as many of them as it can.
+        while let Some(&first) = kept.peek().filter(|_| goes_on.get()) {
+            let mut passed_rows = 0;
+            self.visit_changes(first..start, with_values, &mut |position, change, value| {
+                passed_rows += 1;
+                if kept.next_if_eq(&position).is_some() {
+                    passed_rows = 0;
+                    if !expand(position, change, value) {
+                        return Ok(false);
+                    }
+                }
+                let Some(&wanted) = kept.peek() else { return Ok(false) };
+                // Imported rows may lie in any order, so the next one is either adjacent or far.
+                let is_imported = matches!(change, Change::Put { attributes, .. }
+                    if attributes.mod_revision != position.revision);
+                Ok(match is_imported {
+                    true => wanted == Position { sub: position.sub + 1, ..position },
+                    false => wanted > position && passed_rows < NEAR_ROWS,
+                })
+            })?;
+            require(kept.peek() != Some(&first), Error::Compacted)?;
+        }
+        if !goes_on.get() {
+            return Ok(());
+        }
+        let recent = start..Position::after(self.revision);
+        self.visit_changes(recent, with_values, &mut |at, change, it| Ok(expand(at, change, it)))
     }
 
-    /// The rows at the positions of [`Timeline::kept`]. They are mostly adjacent, so each is first
-    /// sought among the `NEAR_ROWS` rows after the previous one.
-    fn kept_rows(&self) -> impl Iterator<Item = Result<HistoryRow, Error>> {
-        let (rows, end) = (self.reader.query().rows, Position::start_of(self.compacted));
-        let (mut following, mut last) = (history(rows, Position::default()..end), None);
-        self.kept().map(move |at| {
-            let is_it =
-                |row: &Result<HistoryRow, Error>| row.as_ref().map_or(true, |it| it.position >= at);
-            let near =
-                following.by_ref().take(if last < Some(at) { NEAR_ROWS } else { 0 }).find(is_it);
-            let found = near.or_else(|| {
-                following = history(rows, at..end);
-                following.next()
-            });
-            last = Some(at);
-            found.ok_or(Error::Compacted)?
-        })
+    fn visit_changes(
+        &self,
+        positions: Range<Position>,
+        with_values: bool,
+        visit: &mut ChangeVisitor,
+    ) -> Result<(), Error> {
+        let (rows, mut zeros) = (self.reader.query().rows, Vec::new());
+        if with_values {
+            return visit_history(rows, positions, visit);
+        }
+        for stored in history(rows, positions) {
+            let stored = stored?;
+            let change = stored.change()?;
+            if let Change::Put { attributes, .. } = change {
+                zeros.resize(attributes.value_bytes, 0);
+            }
+            if !visit(stored.position, change, &zeros)? {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// The positions of the older versions that the compaction kept. They are ordered by
@@ -132,42 +167,4 @@ impl Timeline<'_> {
         };
         std::iter::from_fn(next_batch).flatten().map(|(_, position)| position)
     }
-
-    /// Expands each stored change in `page` into the keys that it changed, with their revisions.
-    fn changes(
-        &self,
-        page: Vec<Result<HistoryRow, Error>>,
-        with_values: bool,
-    ) -> Result<Vec<Changed>, Error> {
-        let (query, page) = (self.reader.query(), Result::<Vec<_>, _>::from_iter(page)?);
-        let changes = Result::<Vec<_>, _>::from_iter(page.iter().map(HistoryRow::change))?;
-        let changes = page.iter().map(|row| row.position).zip(changes);
-        let puts = changes.clone().filter_map(|(position, change)| match change {
-            Change::Put { key, attributes } if with_values => {
-                Some((key, Version { position, attributes }))
-            }
-            _ => None,
-        });
-        let mut values = values(query.rows, &Vec::from_iter(puts))?.into_iter();
-        let changed = |(position, change): (Position, Change)| -> Changed {
-            match change {
-                Change::Put { key, attributes } => {
-                    let value =
-                        values.next().unwrap_or_else(|| vec![0; attributes.value_bytes].into());
-                    let kv = key_value(Bytes::copy_from_slice(key), attributes, value);
-                    Box::new(std::iter::once((attributes.mod_revision, kv)))
-                }
-                Change::Delete { key, end, .. } => {
-                    let keys = query.index.deleted_from(Span::new(key, end), position, &[]);
-                    Box::new(keys.map(move |key| {
-                        let key = Bytes::from(key.into_vec());
-                        (position.revision, KeyValue { key, ..KeyValue::default() })
-                    }))
-                }
-            }
-        };
-        Ok(changes.map(changed).collect())
-    }
 }
-
-type Changed = Box<dyn Iterator<Item = (i64, KeyValue)>>;

@@ -54,12 +54,25 @@ pub trait Rows {
     /// The first `limit` row keys in `from..to`.
     fn keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>>;
 
+    /// Calls `visit` with each row in `from..to` and its value, in order, until it returns false.
+    fn visit(&self, from: &[u8], to: &[u8], visit: &mut RowVisitor) -> Result<(), Error> {
+        for row in keys(self, from.to_vec(), to.to_vec()) {
+            if !visit(&row, &self.get(&row)?.ok_or_else(|| corrupt(&row))?) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Runs `read` in a mode where reads fail instead of waiting for disk. False if any failed so.
     fn without_waiting(&self, read: &mut dyn FnMut()) -> bool {
         read();
         true
     }
 }
+
+/// Takes a row key and its value, and returns whether it wants more.
+pub type RowVisitor<'a> = dyn FnMut(&[u8], &[u8]) -> bool + 'a;
 
 /// A row key and its new value; `None` removes the row.
 pub type RowWrite = (Vec<u8>, Option<Bytes>);
@@ -77,9 +90,16 @@ pub fn read(rows: &dyn Rows, row: &[u8]) -> Result<Bytes, Error> {
     rows.get(row)?.ok_or_else(|| corrupt(row))
 }
 
-pub fn keys(rows: &dyn Rows, mut from: Vec<u8>, to: Vec<u8>) -> impl Iterator<Item = Vec<u8>> {
+/// The row keys in `from..to`. Its pages grow, so that a caller who needs few rows pays for few.
+pub fn keys<R: Rows + ?Sized>(
+    rows: &R,
+    mut from: Vec<u8>,
+    to: Vec<u8>,
+) -> impl Iterator<Item = Vec<u8>> {
+    let mut limit = 1;
     let next_page = move || {
-        let page = rows.keys(&from, &to, PAGE_ROWS);
+        limit = PAGE_ROWS.min(4 * limit);
+        let page = rows.keys(&from, &to, limit);
         from = [page.last()?.as_slice(), b"\0"].concat();
         Some(page)
     };
@@ -324,4 +344,30 @@ pub fn history(
 ) -> impl Iterator<Item = Result<HistoryRow, Error>> {
     keys(rows, positions.start.prefix(), positions.end.prefix())
         .map(move |row| HistoryRow::load(rows, row))
+}
+
+/// Takes a stored change and the value of a put, and returns whether it wants more.
+pub type ChangeVisitor<'a> = dyn FnMut(Position, Change, &[u8]) -> Result<bool, Error> + 'a;
+
+/// Like [`history`], with the values. They lie in this order on disk, so they are read in bulk.
+pub fn visit_history(
+    rows: &dyn Rows,
+    positions: Range<Position>,
+    visit: &mut ChangeVisitor,
+) -> Result<(), Error> {
+    let mut visit_row = |row: &[u8], stored: &[u8]| {
+        let position = Position::of(row).ok_or_else(|| corrupt(row))?;
+        let (change, value) = match &row[PREFIX_BYTES..] {
+            [] => postcard::take_from_bytes(stored),
+            encoded => postcard::from_bytes(encoded).map(|change| (change, stored)),
+        }
+        .map_err(|_| corrupt(row))?;
+        visit(position, change, value)
+    };
+    let mut result = Ok(true);
+    rows.visit(&positions.start.prefix(), &positions.end.prefix(), &mut |row, stored| {
+        result = visit_row(row, stored);
+        matches!(result, Ok(true))
+    })?;
+    result.map(drop)
 }

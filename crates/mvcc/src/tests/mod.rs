@@ -4,6 +4,7 @@ mod access;
 mod cases;
 mod costs;
 mod counts;
+mod hashes;
 mod model;
 mod parts;
 mod random;
@@ -20,7 +21,9 @@ use etcd_proto::{
     DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
 
-use crate::{Batch, Changes, Command, Error, Machine, Output, Proposal, Reader, RowWrite, Rows};
+use crate::{
+    Batch, Changes, Command, Error, HashOrder, Machine, Output, Proposal, Reader, RowWrite, Rows,
+};
 
 type Map = BTreeMap<Vec<u8>, Bytes>;
 
@@ -78,6 +81,11 @@ impl Store {
     fn reader(&mut self) -> Reader {
         Reader::new(self.machine.moment(), self.rows.clone())
     }
+}
+
+/// The hashes up to a revision, in both orders.
+fn hashes(reader: &Reader, revision: i64) -> [u32; 2] {
+    [HashOrder::Key, HashOrder::Revision].map(|order| reader.hash_kv(revision, order).unwrap().hash)
 }
 
 fn put(key: impl Into<Bytes>, value: impl Into<Bytes>) -> PutRequest {

@@ -122,7 +122,7 @@ fn run(seed: u64) {
             store.restart();
         }
         let reader = store.reader();
-        assert_eq!(reader.hash_kv(0).unwrap(), unreclaimed.reader().hash_kv(0).unwrap());
+        assert_eq!(hashes(&reader, 0), hashes(&unreclaimed.reader(), 0));
         let status = store.machine.moment().status();
         assert_eq!(status.keys, model.keys().len() as u64);
         let live_bytes: usize =

@@ -1,6 +1,9 @@
 //! History that leaves as a timeline and arrives as a seed.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 use etcd_proto::alarm_request::AlarmAction;
 use etcd_proto::{AlarmMember, AlarmRequest, AlarmType, AuthUserGrantRoleRequest, KeyValue, User};
@@ -8,10 +11,18 @@ use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
+use crate::rows::Position;
 use crate::{AuthChange, Digests, Import, KeyRange, Logged, Record, Replay, Seed};
 
 fn records(store: &mut Store, with_values: bool) -> Vec<Record> {
-    store.reader().timeline().unwrap().records(with_values).map(Result::unwrap).collect()
+    let (reader, mut records) = (store.reader(), Vec::new());
+    let visited = reader.timeline().unwrap().visit(with_values, &mut |revision, sub, kv| {
+        let mut encoded = Vec::new();
+        kv.put(&mut encoded);
+        records.push(Record { revision, sub, kv: prost::Message::decode(&encoded[..]).unwrap() });
+        true
+    });
+    visited.map(|()| records).unwrap()
 }
 
 fn seeded(compacted: i64, records: Vec<Record>) -> Result<(Store, Digests), Error> {
@@ -125,7 +136,7 @@ fn the_digest_ignores_how_far_a_compaction_has_come() {
         let (mut one, digest) = seeded(compacted, whole).unwrap();
         let (mut other, same) = seeded(compacted, finished.clone()).unwrap();
         assert_eq!(digest, same, "{seed}");
-        assert_eq!(one.reader().hash_kv(0), other.reader().hash_kv(0), "{seed}");
+        assert_eq!(hashes(&one.reader(), 0), hashes(&other.reader(), 0), "{seed}");
         assert!(digest.recent.keys().copied().eq(compacted as u64..=30), "{seed}");
         finished.pop();
         assert_ne!(seeded(compacted, finished).unwrap().1.all, digest.all);
@@ -198,4 +209,39 @@ fn a_replay_applies_what_etcd_applied() {
     store.restart();
     assert!(store.machine.moment().alarms().active.is_empty());
     assert_eq!(store.reader().revision(), 5);
+}
+
+#[test]
+fn a_timeline_reads_each_imported_value_once_in_any_order() {
+    struct Counting(Map, Arc<AtomicUsize>);
+
+    impl Rows for Counting {
+        fn get(&self, row: &[u8]) -> Result<Option<Bytes>, Error> {
+            self.1.fetch_add(usize::from(Position::of(row).is_some()), Relaxed);
+            Rows::get(&self.0, row)
+        }
+
+        fn keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>> {
+            Rows::keys(&self.0, from, to, limit)
+        }
+    }
+
+    for step in [1, 37] {
+        let (mut store, reads) = (Store::default(), Arc::new(AtomicUsize::new(0)));
+        let kv = |number: i64| {
+            let (key, mod_revision) = (format!("{number:03}").into(), 2 + number * step % 100);
+            KeyValue { key, create_revision: 2, mod_revision, version: 1, ..KeyValue::default() }
+        };
+        let import = Import { kvs: (0..100).map(kv).collect(), ..Import::default() };
+        store.run(Command::Import(import)).unwrap();
+        let reader = Reader::new(store.machine.moment(), Counting(store.rows, reads.clone()));
+        let mut revisions = Vec::new();
+        let visited = reader.timeline().unwrap().visit(true, &mut |revision, _, _| {
+            revisions.push(revision);
+            true
+        });
+        assert_eq!((visited, revisions), (Ok(()), Vec::from_iter(2..102)));
+        // The first key has the revision of its position, and so is not known to be imported.
+        assert!(reads.load(Relaxed) <= 102, "{reads:?} reads");
+    }
 }

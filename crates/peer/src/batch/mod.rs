@@ -29,7 +29,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use self::numbers::IntegerLimit;
 
 /// The newest version of the wire format that this release reads and writes.
-pub const WIRE_VERSION: u8 = 15;
+pub const WIRE_VERSION: u8 = 16;
 
 /// The wire version of the previous release, 0.9.0, and so the oldest in which calls are served.
 pub const FORMER_WIRE_VERSION: u8 = 15;

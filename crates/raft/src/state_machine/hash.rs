@@ -15,6 +15,7 @@ pub struct Capture {
     pub state_number: u32,
     pub applied: Applied,
     pub v3: mvcc::Reader,
+    pub v3_order: mvcc::HashOrder,
 }
 
 impl Capture {
@@ -30,7 +31,7 @@ impl Capture {
             hash.update(bytes);
             pace(bytes.len());
         };
-        self.v3.hash_history(is_wanted, &mut update).map_err(broken)?;
+        self.v3.hash_history(self.v3_order, is_wanted, &mut update).map_err(broken)?;
         let (space, history) = (Space::State(self.state_number), mvcc::HISTORY_ROWS);
         let before = Pairs::new(&self.view, space, Vec::new(), Some(history.start.into()));
         for row in before.chain(Pairs::new(&self.view, space, history.end.into(), None)) {

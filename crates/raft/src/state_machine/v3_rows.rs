@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use mvcc::{Error, RowWrite, Rows, storage_error};
+use mvcc::{Error, RowVisitor, RowWrite, Rows, storage_error};
 use storage::{Disk, DiskView, Space, StoreError, Writes};
 
 /// The current rows of the state with this number, for the storage thread.
@@ -37,6 +37,10 @@ impl Rows for SnapshotView {
 
     fn keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>> {
         self.0.keys(Space::State(self.1), from, to, limit)
+    }
+
+    fn visit(&self, from: &[u8], to: &[u8], visit: &mut RowVisitor) -> Result<(), Error> {
+        self.0.visit(Space::State(self.1), from, to, visit).map_err(storage_error)
     }
 }
 

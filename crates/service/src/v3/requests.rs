@@ -127,7 +127,8 @@ impl V3 {
     pub async fn hash_kv(&self, revision: i64) -> Result<HashKvResponse, Error> {
         let _admitted = self.prepare_read(true).await?;
         let turn = self.member.admitter.admit_large_read().await.map_err(v3_error)?;
-        let response = self.read_blocking(turn, move |reader| reader.hash_kv(revision)).await?;
+        let order = raft::feature_levels::hash_order(self.replica().state().feature_level());
+        let response = self.read_blocking(turn, move |it| it.hash_kv(revision, order)).await?;
         Ok(HashKvResponse { header: self.complete(response.header), ..response })
     }
 

@@ -35,7 +35,7 @@ fn stamp(fixture: &mut Fixture, kind: &str) -> String {
 fn is_stamped(fixture: &mut Fixture, kind: &str) -> bool {
     match stamp(fixture, kind).as_str() {
         "5" | "a1" => false,
-        "10" | "a1 at feature level 6" => true,
+        "11" | "a1 at feature level 7" => true,
         other => panic!("unknown stamp {other:?}"),
     }
 }
@@ -121,7 +121,7 @@ fn a_restore_at_level_2_holds_clients_off_and_allows_a_rollback() {
         assert_eq!(stamp(&mut fixture, "raft"), "6");
         fixture.run("gryadkactl upgrade finish --cluster cluster.json", 0);
         index("PUT", &urls[0], "after", "?value=1");
-        assert_eq!(stamp(&mut fixture, "raft"), "10");
+        assert_eq!(stamp(&mut fixture, "raft"), "11");
     });
 }
 

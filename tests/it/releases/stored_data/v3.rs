@@ -49,6 +49,21 @@ fn stores_open_and_backups_restore() {
     });
 }
 
+/// Members of both releases compare their hashes until then.
+#[test]
+fn the_hash_is_that_of_0_9_0_until_the_upgrade_is_finished() {
+    isolated(|| {
+        let mut fixture = Fixture::unpack(&releases().join("0.2.0"), "v3");
+        fixture.start_nodes();
+        let url = fixture.urls().remove(0);
+        range(&url, &json!(0));
+        let hash = || call(&url, "maintenance/hashkv", &json!({ "revision": 17 }))["hash"].take();
+        assert_eq!(hash(), 3_329_873_585_u32);
+        fixture.run(&format!("gryadkactl upgrade finish --endpoints {url}"), 0);
+        assert_ne!(hash(), 3_329_873_585_u32);
+    });
+}
+
 #[test]
 fn learners_are_added_and_promoted_as_before_until_the_upgrade_is_finished() {
     isolated(|| {

@@ -108,7 +108,7 @@ end
 -- The format stamp is a suffix of the acceptor's stored name. The scripts of every release
 -- compare that name first, so those that do not know the level touch nothing.
 local STAMP = ' at feature level '
-local NEWEST_LEVEL = 6
+local NEWEST_LEVEL = 7
 
 -- Whether a stored name is the acceptor that the proposer means, at a level that it supports.
 local function is_meant(name)

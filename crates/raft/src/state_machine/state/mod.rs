@@ -23,6 +23,7 @@ use super::forwarded_writes::ForwardedWrites;
 use super::hash::{Capture, StateHash};
 use super::rows::{AFTER_RECORDS, broken_state, decode_row, end_of};
 use super::v3_rows::SnapshotView;
+use crate::feature_levels::hash_order;
 use crate::support::clock::Clock;
 use crate::support::watch;
 use crate::types::SnapshotMeta;
@@ -376,7 +377,8 @@ impl State {
 
     pub(crate) fn capture(&self) -> Result<Capture, RequestError> {
         let (view, summary, v3) = self.full_view()?;
-        Ok(Capture { view, state_number: summary.state_number, applied: summary.applied, v3 })
+        let Summary { state_number, applied, level, .. } = summary;
+        Ok(Capture { view, state_number, applied, v3, v3_order: hash_order(level) })
     }
 
     /// Captures the current state for [`State::next_capture`], replacing any earlier capture.
