@@ -116,6 +116,13 @@ impl Output {
         self.chunks.extend(tail.into_iter().chain([bytes.clone()]));
     }
 
+    /// Like `share` for each part, but the buffer grows only once.
+    pub fn share_all(&mut self, parts: &[Bytes]) {
+        let copied = parts.iter().map(Bytes::len).take_while(|bytes| *bytes < SHARED_BYTES);
+        self.tail.reserve(copied.sum());
+        parts.iter().for_each(|part| self.share(part));
+    }
+
     /// Whether the output should be sent before more is appended.
     pub fn is_full(&self) -> bool {
         !self.chunks.is_empty() || self.tail.len() >= INLINE_BYTES

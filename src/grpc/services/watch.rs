@@ -1,11 +1,15 @@
 //! The Watch service.
 
+use std::task::Poll;
+
 use config::Role;
 use etcd_proto::watch_request::RequestUnion;
 use etcd_proto::{Code, Error, WatchCancelRequest, WatchRequest};
 use futures::StreamExt;
 use futures::stream::{Fuse, try_unfold};
+use prost::Message;
 use service::clients;
+use service::memory::SMALL_BYTES;
 use service::v3::WatchStream;
 use tokio::sync::watch::Receiver;
 
@@ -54,7 +58,7 @@ impl Session {
                 response = self.stream.next() => Some(response?),
                 Ok(()) = self.auth_changes.changed() => None,
                 Some(request) = self.requests.next(), if !self.watchers.is_split() => {
-                    self.submit(request?).await?;
+                    self.submit_ready(request).await?;
                     continue;
                 }
             };
@@ -77,22 +81,39 @@ impl Session {
         }
     }
 
-    async fn submit(&mut self, request: WatchRequest) -> Result<()> {
+    /// Passes a request to the hub, together with those that have arrived after it. Their responses
+    /// then share a write to the socket.
+    async fn submit_ready(&mut self, first: Result<WatchRequest>) -> Result<()> {
+        let (mut batch, mut bytes, mut next) = (Vec::new(), 0, Some(first));
+        while let Some(request) = next.take() {
+            let request = request?;
+            bytes += size_of::<WatchRequest>() + request.encoded_len();
+            batch.push(self.check(request).await?);
+            // A rejection may have waited for the leader, so the stream's events go before another.
+            if bytes < SMALL_BYTES
+                && batch.last().is_some_and(Result::is_ok)
+                && let Poll::Ready(ready) = futures::poll!(self.requests.next())
+            {
+                next = ready;
+            }
+        }
+        self.stream.request_all(batch).await
+    }
+
+    /// The inner error is the reason for rejecting a new watcher. The outer one ends the stream.
+    async fn check(&mut self, request: WatchRequest) -> Result<Result<RequestUnion, String>> {
         let Some(request) = request.request_union else {
             let message =
                 "a watch request needs create_request, cancel_request or progress_request";
             return Err(Error::new(Code::InvalidArgument, message));
         };
-        if let RequestUnion::CreateRequest(create) = &request {
-            clients::note_key(&create.key);
-            let authorized = self.authorize(&create.key, &create.range_end).await;
-            if let Err(reason) =
-                self.watchers.request(self.call.context(), authorized.map(|()| create))
-            {
-                return self.stream.reject(reason).await;
-            }
-        }
-        self.stream.request(request).await
+        let RequestUnion::CreateRequest(create) = &request else { return Ok(Ok(request)) };
+        clients::note_key(&create.key);
+        let authorized = self.authorize(&create.key, &create.range_end).await;
+        Ok(self
+            .watchers
+            .request(self.call.context(), authorized.map(|()| create))
+            .map(|()| request))
     }
 
     async fn authorize(&self, key: &[u8], range_end: &[u8]) -> Result<()> {
@@ -111,7 +132,7 @@ impl Response for Encoded {
 
     fn write_protobuf(&self, output: &mut Output) {
         self.0.head.write_protobuf(output);
-        self.0.events.iter().for_each(|event| output.share(event));
+        output.share_all(&self.0.events);
     }
 
     fn write_json(&self, output: &mut Output) {

@@ -69,8 +69,7 @@ pub(super) enum Input {
         compacted: i64,
     },
     Open(StreamId, mpsc::UnboundedSender<Batch>, Requester, Encoding),
-    Request(StreamId, RequestUnion),
-    Reject(StreamId, String),
+    Requests(StreamId, Vec<Result<RequestUnion, String>>),
     /// The stream is ready for one more batch of responses.
     Demand(StreamId),
     /// A page of history that was read for a lagging watcher of the stream.
@@ -123,8 +122,10 @@ impl Handler<Input> for FanOut {
                 self.streams.insert(id, (sender, requester, encoding));
                 self.hub.open(id);
             }
-            Input::Request(id, request) => self.hub.request(id, &request),
-            Input::Reject(id, reason) => self.hub.reject(id, reason),
+            Input::Requests(id, requests) => requests.into_iter().for_each(|it| match it {
+                Ok(request) => self.hub.request(id, &request),
+                Err(reason) => self.hub.reject(id, reason),
+            }),
             Input::Demand(id) => self.hub.demand(id),
             Input::Fetched(id, Ok(page)) => self.hub.fetched(id, page),
             Input::Fetched(id, Err(error)) => self.send(id, Err(error)),

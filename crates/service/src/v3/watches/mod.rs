@@ -141,12 +141,16 @@ pub struct WatchStream {
 impl WatchStream {
     /// Sends a request and waits until the hub has it, so that a client cannot fill the mailbox.
     pub async fn request(&self, request: RequestUnion) -> Result<(), Error> {
-        self.actor.send(Input::Request(self.id, request)).await.map_err(|_| Error::Stopped)
+        self.request_all(vec![Ok(request)]).await
     }
 
-    /// Rejects a create request, in order with the other responses.
-    pub async fn reject(&self, reason: String) -> Result<(), Error> {
-        self.actor.send(Input::Reject(self.id, reason)).await.map_err(|_| Error::Stopped)
+    /// Like `request`, for several. An error stands for a create request, which the hub rejects for
+    /// that reason, in order with the other responses.
+    pub async fn request_all(
+        &self,
+        requests: Vec<Result<RequestUnion, String>>,
+    ) -> Result<(), Error> {
+        self.actor.send(Input::Requests(self.id, requests)).await.map_err(|_| Error::Stopped)
     }
 
     /// The next response. Cancel-safe.
