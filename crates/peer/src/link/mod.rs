@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use futures::future::LocalBoxFuture;
 use net::chaos::{Chaos, Delivery};
 use prometheus::{Histogram, HistogramVec, exponential_buckets, register_histogram_vec};
-use raft::{RpcError, gather};
+use raft::{Gatherer, RpcError, gather};
 use service::RepeatedWarning;
 use service::node::context::Context;
 use service::node::round_trips::{Meter, unexplained};
@@ -132,6 +132,7 @@ struct State<D: Destination> {
     awaits_window: bool,
     /// Whether a task is already scheduled to send the queued calls.
     sends_soon: bool,
+    gatherer: Gatherer,
     round_trip: Duration,
     /// Measures the network latency to the destination; `None` if that is on this node.
     meter: Option<Meter>,
@@ -163,6 +164,7 @@ impl<D: Destination> Link<D> {
             window,
             awaits_window: false,
             sends_soon: false,
+            gatherer: Gatherer::default(),
             round_trip: Duration::ZERO,
             meter: url.map(|url| context.distances.meter(url, D::EXTENDS_DEADLINES)),
             silent_since: None,
@@ -263,12 +265,14 @@ impl<D: Destination> Link<D> {
         }
     }
 
-    /// Spawns a task that sends the due calls, after letting other ready tasks add theirs.
+    /// Spawns a task that sends the due calls. Unless calls have been arriving singly, it first lets
+    /// other ready tasks add theirs.
     fn send_gathered(&self, state: &mut State<D>) {
         if !state.queue.is_empty() && !std::mem::replace(&mut state.sends_soon, true) {
             let link = self.clone();
+            let gathers = self.0.destination.gathers() && state.gatherer.expects_company();
             actix::spawn(async move {
-                if link.0.destination.gathers() {
+                if gathers {
                     gather(|| link.0.state.borrow().queue.len() >= MAX_BATCH_CALLS).await;
                 }
                 link.0.state.borrow_mut().sends_soon = false;
@@ -299,6 +303,9 @@ impl<D: Destination> Link<D> {
                 let mut state = self.0.state.borrow_mut();
                 state.window.begin(now);
                 state.calls_in_flight += next.calls.len();
+                // A call that overlaps an earlier batch has company too.
+                let calls = state.calls_in_flight;
+                state.gatherer.note(calls);
                 return Some(next);
             }
         }
