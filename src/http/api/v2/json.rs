@@ -2,10 +2,13 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::io::{self, Write};
 use std::time::{Duration, SystemTime};
 
+use bytes::Bytes;
 use kv::v2::{Cursor, Event, Listing, MAX_TTL_SECONDS, Node, Page, Ttl};
 use serde::{Serialize, Serializer};
+use serde_json::ser::Formatter;
 
 /// How deep a recursive listing goes. Deeper directories appear empty.
 pub const MAX_LISTING_DEPTH: usize = 64;
@@ -33,8 +36,9 @@ impl<'a, A> EventJson<'a, A> {
 struct NodeJson<'a> {
     #[serde(skip_serializing_if = "str::is_empty", serialize_with = "as_path")]
     key: &'a str,
+    /// [`TextFormatter`] writes it as a string.
     #[serde(skip_serializing_if = "Option::is_none")]
-    value: Option<Cow<'a, str>>,
+    value: Option<&'a Bytes>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     dir: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -58,6 +62,28 @@ fn as_text(value: &[u8]) -> Cow<'_, str> {
     str::from_utf8(value).map_or_else(|_| String::from_utf8_lossy(value), Cow::Borrowed)
 }
 
+/// Writes bytes as a string. It escapes many bytes at a time, while serde_json tests each alone.
+#[derive(Default)]
+struct TextFormatter(Vec<u8>);
+
+impl Formatter for TextFormatter {
+    fn write_byte_array<W: ?Sized + Write>(&mut self, out: &mut W, value: &[u8]) -> io::Result<()> {
+        /// The library reserves six times as much for each piece, and puts it in quotes.
+        const PIECE_BYTES: usize = 4 << 10;
+        let text = as_text(value);
+        let mut rest = &*text;
+        out.write_all(b"\"")?;
+        while !rest.is_empty() {
+            let piece;
+            (piece, rest) = rest.split_at(rest.floor_char_boundary(PIECE_BYTES));
+            self.0.clear();
+            json_escape_simd::escape_into(piece, &mut self.0);
+            out.write_all(&self.0[1..self.0.len() - 1])?;
+        }
+        out.write_all(b"\"")
+    }
+}
+
 fn as_path<S: Serializer>(name: &str, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(&format_args!("/{name}"))
 }
@@ -72,7 +98,7 @@ impl<'a> NodeJson<'a> {
         });
         NodeJson {
             key: node.key.as_str(),
-            value: node.value.as_deref().map(as_text),
+            value: node.value.as_ref(),
             dir: node.dir,
             expiration,
             ttl: node.ttl.map_or(0, Ttl::seconds),
@@ -80,6 +106,12 @@ impl<'a> NodeJson<'a> {
             modified_index: node.modified_index,
             created_index: node.created_index,
         }
+    }
+
+    /// About the size of its JSON, if little needs escaping.
+    fn expected_bytes(&self) -> usize {
+        let below: usize = self.nodes.iter().map(Self::expected_bytes).sum();
+        96 + self.key.len() + self.value.map_or(0, Bytes::len) + below
     }
 }
 
@@ -90,9 +122,16 @@ pub fn timestamp(time: SystemTime) -> String {
 
 /// Renders one line of JSON.
 pub fn line(body: &impl Serialize) -> String {
-    let mut text = serde_json::to_string(body).expect("plain data is JSON");
-    text.push('\n');
-    text
+    sized_line(body, 128)
+}
+
+fn sized_line(body: &impl Serialize, expected_bytes: usize) -> String {
+    let mut text = Vec::with_capacity(expected_bytes);
+    let mut serializer =
+        serde_json::Serializer::with_formatter(&mut text, TextFormatter::default());
+    body.serialize(&mut serializer).expect("plain data is JSON");
+    text.push(b'\n');
+    String::from_utf8(text).expect("JSON is UTF-8")
 }
 
 /// Renders an event that happened at `time`; the default is now.
@@ -170,8 +209,9 @@ pub fn listing(name: &str, listing: &Listing, shown: Depth) -> String {
         is_beyond
     });
     entries.truncate(end.unwrap_or(usize::MAX));
-    let directory = Directory { stored: listing.directory.as_ref(), entries };
-    line(&EventJson::new("get", Some(directory.render(name, shown))))
+    let node = Directory { stored: listing.directory.as_ref(), entries }.render(name, shown);
+    let expected_bytes = node.expected_bytes();
+    sized_line(&EventJson::new("get", Some(node)), expected_bytes)
 }
 
 #[derive(Default)]
@@ -221,6 +261,17 @@ mod tests {
     use kv::{Key, Record};
 
     use super::*;
+
+    #[test]
+    fn a_value_is_escaped_like_any_other_string() {
+        let all = Vec::from_iter((0..=u8::MAX).chain("é\u{2028}😀".repeat(1000).bytes()));
+        for start in 0..300 {
+            for value in [&all[start..], &all[..start]] {
+                let expected = serde_json::to_string(&String::from_utf8_lossy(value)).unwrap();
+                assert_eq!(line(&Bytes::copy_from_slice(value)), expected + "\n");
+            }
+        }
+    }
 
     #[test]
     fn a_listing_groups_by_directory_and_hides_underscores() {
