@@ -111,9 +111,12 @@ impl<'a> SavedKey<'a> {
 /// Encodes bytes as text, or else as base64. Control characters count as binary, so that JSON's
 /// escapes at most double the size.
 fn encode(bytes: &[u8]) -> (Option<Cow<'_, str>>, Option<String>) {
-    let is_control = |byte: &u8| *byte < b' ' && !matches!(byte, b'\t' | b'\n' | b'\r');
+    let is_control =
+        |byte: &u8| (*byte < b' ') & (*byte != b'\t') & (*byte != b'\n') & (*byte != b'\r');
+    // Unlike `any`, a fold does not stop early, so it can test many bytes at a time.
+    let has_control = || bytes.iter().fold(false, |found, byte| found | is_control(byte));
     match str::from_utf8(bytes) {
-        Ok(text) if !bytes.iter().any(is_control) => (Some(text.into()), None),
+        Ok(text) if !has_control() => (Some(text.into()), None),
         Ok(_) | Err(_) => (None, Some(STANDARD.encode(bytes))),
     }
 }

@@ -17,8 +17,8 @@ use crate::v3_data::spool::explain;
 
 const PART_BYTES: usize = 128 << 10;
 
-/// A temporary backup of the snapshot's live keys, leases, users and roles.
-pub fn to_backup(snapshot: &File, cluster_id: &str) -> io::Result<File> {
+/// A temporary backup of the snapshot's live keys, leases, users and roles, compressed at `level`.
+pub fn to_backup(snapshot: &File, cluster_id: &str, level: i32) -> io::Result<File> {
     if !verify_hash(snapshot)? {
         warn("warning: this is etcd's database without a hash; corrupt values cannot be detected");
     }
@@ -31,7 +31,7 @@ pub fn to_backup(snapshot: &File, cluster_id: &str) -> io::Result<File> {
     let spooled = |error: io::Error| {
         io::Error::new(error.kind(), format!("writing to $TMPDIR failed: {error}"))
     };
-    let mut file = zstd::Encoder::new(tempfile::tempfile().map_err(spooled)?, COMPRESSION)?;
+    let mut file = zstd::Encoder::new(tempfile::tempfile().map_err(spooled)?, level)?;
     file.write_all(&first_line).map_err(spooled)?;
     let mut write = |part: Vec<Entry>| file.write_all(&writer.entries(part)).map_err(spooled);
     let lease = |(&id, &ttl_seconds)| Entry::Lease { id, ttl_seconds };
@@ -71,7 +71,7 @@ pub async fn save(client: &Client, cluster_id: u64, path: &Path) -> Result<(), C
     }
     let mut output = File::options().write(true).open(path).map_err(unwritten(path))?;
     let convert = move || {
-        let mut backup = to_backup(&snapshot, &format!("{cluster_id:x}"))?;
+        let mut backup = to_backup(&snapshot, &format!("{cluster_id:x}"), COMPRESSION)?;
         backup.rewind()?;
         io::copy(&mut backup, &mut output).and_then(|_| output.sync_all())
     };

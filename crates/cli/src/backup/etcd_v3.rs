@@ -18,7 +18,7 @@ use os::terminal::warn;
 use tokio::time::timeout;
 
 use super::input::{HighWaterMark, Input};
-use super::output::{COMPRESSION, unwritten};
+use super::output::{TEMPORARY_COMPRESSION, unwritten};
 use super::pending_file::PendingFile;
 use crate::ControlError;
 use crate::cluster::ClusterHandle;
@@ -153,7 +153,8 @@ impl EtcdSource {
         }
         let directory = std::env::temp_dir();
         let unwritten = unwritten(&directory);
-        let file = tempfile::tempfile().and_then(|file| zstd::Encoder::new(file, COMPRESSION));
+        let file =
+            tempfile::tempfile().and_then(|file| zstd::Encoder::new(file, TEMPORARY_COMPRESSION));
         let mut file = file.map_err(&unwritten)?;
         let copied =
             self.export(keys, &mut |lines| file.write_all(lines).map_err(&unwritten)).await?;

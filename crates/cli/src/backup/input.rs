@@ -9,6 +9,7 @@ use backup::{BackupError, Entry, Origin, Reader, ZSTD_MAGIC, decompressed};
 use indicatif::ProgressBar;
 
 use super::etcd_snapshot::to_backup;
+use super::output::TEMPORARY_COMPRESSION;
 use crate::ControlError;
 use crate::output::spinner;
 use crate::v3_data::selection::Selection;
@@ -44,7 +45,7 @@ impl Input {
         let convert = |mut file: File| {
             file.rewind()?;
             let is_etcds = !are_lines && is_snapshot(&start_of(&file)?);
-            if is_etcds { to_backup(&file, "etcd") } else { Ok(file) }
+            if is_etcds { to_backup(&file, "etcd", TEMPORARY_COMPRESSION) } else { Ok(file) }
         };
         let file = open().and_then(convert).map_err(|error| bad(path, error.into()))?;
         Ok(Input { name: path.into(), file, are_lines })
