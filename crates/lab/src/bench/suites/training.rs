@@ -14,9 +14,11 @@ use client::Connection;
 use client::v3::{Client, Status, prefix_range};
 use etcd_proto::compare::CompareResult::{Equal, Greater};
 use etcd_proto::range_request::{SortOrder, SortTarget};
+use etcd_proto::watch_request::RequestUnion;
 use etcd_proto::{
-    DeleteRangeRequest, HashKvRequest, LeaseGrantRequest, LeaseKeepAliveRequest,
-    LeaseRevokeRequest, PutRequest, RangeRequest, WatchCreateRequest,
+    DefragmentRequest, DeleteRangeRequest, HashKvRequest, LeaseGrantRequest, LeaseKeepAliveRequest,
+    LeaseRevokeRequest, PutRequest, RangeRequest, TxnRequest, WatchCancelRequest,
+    WatchCreateRequest, WatchRequest,
 };
 use futures::executor::block_on;
 use futures::future::try_join_all;
@@ -108,7 +110,9 @@ fn workloads() -> Vec<Workload> {
         }));
         all.push(v2(&format!("v2-reads-by-{who}"), nodes, count, async |it| it.get(&name()).await));
     }
+    let listing = |_| "v2/keys/?recursive=true&sorted=true".into();
     all.extend([
+        Workload { subjects: &[Raftkvd], ..raw("v2-listings", 1, listing, &[]) },
         v2("new-v2-keys", 1, CLIENTS, async |client| {
             let key = format!("services/{:016x}", rand::random::<u64>());
             match rand::random() {
@@ -132,7 +136,7 @@ fn workloads() -> Vec<Workload> {
 }
 
 /// What Kubernetes and its operators do, from transactions and lists to a compaction.
-fn kubernetes() -> [Workload; 14] {
+fn kubernetes() -> [Workload; 17] {
     // The workloads share the number of objects, and live as long as the program.
     let objects: &Cell<u64> = Box::leak(Box::default());
     let any = move || object_key(rand::random_range(0..=objects.get()));
@@ -149,6 +153,8 @@ fn kubernetes() -> [Workload; 14] {
         }),
         v3("lists", KUBERNETES, All, 6, async move |client| client.call(page(any())).await),
         v3("lists-with-options", KUBERNETES, All, 3, async move |it| list(it, any()).await),
+        v3("batched-reads", KUBERNETES, All, 3, async move |it| it.call(read_all(any)).await),
+        v3("watcher-bursts", KUBERNETES, All, 3, async move |it| watch_in_bursts(it, any).await),
         v3("replays", KUBERNETES, All, 6, async move |client| replay(client, any()).await),
         v3("hashes", KUBERNETES, All, 3, async |it| it.call(HashKvRequest { revision: 0 }).await),
         v3("large-values", KUBERNETES, All, 2, use_large_value),
@@ -163,6 +169,10 @@ fn kubernetes() -> [Workload; 14] {
         }),
         Workload::new("compact", KUBERNETES, async |testbed| {
             compact(&clients(testbed, All, 1).await?[0]).await.map(|_| Sample::new())
+        }),
+        Workload::new("defragment", &[GryadkaEtcd], async |testbed| {
+            clients(testbed, All, 1).await?[0].call(DefragmentRequest {}).await?;
+            Ok(Sample::new())
         }),
     ]
 }
@@ -336,6 +346,35 @@ async fn replay(client: &Client, key: Bytes) -> Result<(), Status> {
         .flat_map(|it| &it.kv)
         .any(|it| it.mod_revision >= last)
     {}
+    Ok(())
+}
+
+/// A transaction that reads up to 60 objects if they all exist.
+fn read_all(any: impl Fn() -> Bytes) -> TxnRequest {
+    let mut all = TxnRequest::default();
+    for _ in 0..rand::random_range(2..=60) {
+        let one = put_if(any(), Greater);
+        all.compare.extend(one.compare);
+        all.success.extend(one.failure);
+    }
+    all
+}
+
+/// Creates 200 watchers on one stream without waiting for each, and cancels them in the same way.
+async fn watch_in_bursts(client: &Client, any: impl Fn() -> Bytes) -> Result<(), Status> {
+    let create = |watch_id| WatchCreateRequest { key: any(), watch_id, ..Default::default() };
+    let mut stream = client.watch(create(0)).await?;
+    stream.next().await?;
+    let creations = Vec::from_iter((1..=200).map(|id| RequestUnion::CreateRequest(create(id))));
+    let cancel = |watch_id| RequestUnion::CancelRequest(WatchCancelRequest { watch_id });
+    for requests in [creations, (1..=200).map(cancel).collect()] {
+        for request in requests {
+            stream.send(WatchRequest { request_union: Some(request) }).await?;
+        }
+        for _ in 0..200 {
+            stream.next().await?;
+        }
+    }
     Ok(())
 }
 
