@@ -45,5 +45,8 @@ fn the_hashes_never_change() {
         reader.hash_history(order, &|| true, &mut |more| bytes.extend(more)).unwrap();
         xxhash_rust::xxh3::xxh3_64(&bytes) as u32
     });
-    assert_eq!([hashes(&reader, 0), compared], [[0, 0], [0, 0]]);
+    assert_eq!(
+        [hashes(&reader, 0), compared],
+        [[3_767_546_609, 1_290_467_669], [3_767_546_609, 389_385_316]]
+    );
 }
