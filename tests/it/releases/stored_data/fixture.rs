@@ -210,14 +210,16 @@ pub fn check_values(url: &str, expected: &Expected) -> BTreeMap<String, u64> {
             continue;
         };
         let path = format!("/{key}");
-        let node = listed.remove(&*path).unwrap_or(&Value::Null);
-        assert!(!node.is_null() || path.contains("/_"), "{url}: {key} is not listed");
-        assert_eq!(node["ttl"].is_u64(), record.has_ttl, "{url}: {key}");
         // Only hidden keys and binary values need requests of their own.
+        let node = listed.remove(&*path).cloned().unwrap_or_else(|| {
+            assert!(path.contains("/_"), "{url}: {key} is not listed");
+            send("GET", &format!("{url}/v2/keys/{}", escape(key))).json()["node"].take()
+        });
+        assert_eq!(node["ttl"].is_u64(), record.has_ttl, "{url}: {key}");
         let text = node["value"].as_str().filter(|text| text.is_ascii());
         let value = text.map_or_else(|| read(key, 200), Vec::from);
-        let modified = node["modifiedIndex"].as_u64().unwrap_or_else(|| index("GET", url, key, ""));
-        indices.insert(key.clone(), modified);
+        let modified = node["modifiedIndex"].as_u64();
+        indices.insert(key.clone(), modified.unwrap_or_else(|| panic!("{url}: {key}: {node}")));
         let file = utf8_percent_encode(key, NON_ALPHANUMERIC).to_string();
         fs::write(values.path().join(&file), value).unwrap();
         checksums += &format!("{}  {file}\n", record.sha256);
