@@ -11,10 +11,9 @@ use h2::{Reason, SendStream};
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use service::memory::Outgoing;
 use service::node::context::Context;
-use tonic::Status;
-use tonic::metadata::GRPC_CONTENT_TYPE;
 
 use super::slow_readers::{CHUNK_BYTES, SlowReaderTracker};
 use crate::grpc::call::Messages;
@@ -25,6 +24,10 @@ const QUEUED_CHUNKS: usize = 16;
 
 static STATUS: HeaderName = HeaderName::from_static("grpc-status");
 static OK: HeaderValue = HeaderValue::from_static("0");
+static GRPC_CONTENT_TYPE: HeaderValue = HeaderValue::from_static("application/grpc");
+/// The ASCII characters that gRPC's grammar escapes in a message. Escaping more would break the
+/// clients that compare the header without decoding it, such as Erlang's.
+const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
 
 /// Sends the headers, the messages, and the status in the trailers.
 pub async fn send_reply(
@@ -35,7 +38,7 @@ pub async fn send_reply(
 ) -> Result<(), h2::Error> {
     let mut stream = {
         let mut head = Response::new(());
-        head.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
+        head.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE.clone());
         response.send_response(head, false)?
     };
     let mut error = None;
@@ -54,14 +57,16 @@ pub async fn send_reply(
     let mut trailers = HeaderMap::new();
     match error {
         None => _ = trailers.insert(STATUS.clone(), OK.clone()),
-        Some(error) => status(&error).add_header(&mut trailers).or(Err(Reason::INTERNAL_ERROR))?,
+        Some(error) => add_status(&mut trailers, &error),
     }
     stream.send_trailers(trailers)
 }
 
 /// Ends a call that has sent nothing.
 pub fn send_error(mut response: SendResponse<Bytes>, error: &Error) -> Result<(), h2::Error> {
-    let mut head = status(error).into_http();
+    let mut head = Response::new(());
+    head.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE.clone());
+    add_status(head.headers_mut(), error);
     head.headers_mut().insert("grpc-accept-encoding", HeaderValue::from_static("gzip"));
     response.send_response(head, true).map(drop)
 }
@@ -75,8 +80,10 @@ pub fn advise_http1(request: &Parts, mut response: SendResponse<Bytes>) -> Resul
     response.send_response(head, false)?.send_data(body.into(), true)
 }
 
-fn status(error: &Error) -> Status {
-    Status::new((error.code() as i32).into(), error.to_string())
+fn add_status(headers: &mut HeaderMap, error: &Error) {
+    let message = utf8_percent_encode(&error.to_string(), ESCAPED).to_string();
+    headers.insert(STATUS.clone(), (error.code() as i32).into());
+    headers.insert("grpc-message", message.try_into().expect("it is printable ASCII"));
 }
 
 /// Sends a large message. The last chunk waits for room, so the call stays in flight until then.
@@ -132,4 +139,19 @@ async fn wait_for_room(stream: &mut SendStream<Bytes>) -> Result<(), h2::Error> 
         poll_fn(|context| stream.poll_capacity(context)).await.ok_or(Reason::CANCEL)??;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_proto::Code;
+
+    use super::*;
+
+    #[test]
+    fn a_message_is_escaped_as_etcd_escapes_it() {
+        let mut headers = HeaderMap::new();
+        add_status(&mut headers, &Error::new(Code::NotFound, "a \"b\" <#?{`}>~ 5%\n\x7f\u{e9}"));
+        assert_eq!(headers["grpc-status"], "5");
+        assert_eq!(headers["grpc-message"], "a \"b\" <#?{`}>~ 5%25%0A%7F%C3%A9");
+    }
 }
