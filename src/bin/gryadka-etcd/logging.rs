@@ -8,6 +8,7 @@ use config::etcd::raw_settings::{RawSettings, invalid};
 use gryadka::process::{LIBRARY_LOG_FILTER, LogWriter, log_target, log_tracing_events, lost};
 use log::{LevelFilter, Record};
 use serde_json::Value;
+use url::Url;
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Logging {
@@ -34,12 +35,8 @@ impl Logging {
             Some((_, level)) => *level,
             None => given.choice("log-level", &levels)?,
         };
-        // systemd puts a service's stderr in the journal.
-        let output = |name: String| match name.as_str() {
-            "default" | "systemd/journal" => "stderr".to_owned(),
-            _ => name,
-        };
-        let mut outputs: Vec<_> = given.list("log-outputs").into_iter().map(output).collect();
+        let outputs = given.list("log-outputs").into_iter().map(output);
+        let mut outputs = outputs.collect::<Result<Vec<_>, _>>()?;
         outputs.sort();
         outputs.dedup();
         Ok(Logging {
@@ -93,6 +90,20 @@ impl Logging {
     }
 }
 
+/// Resolves an item of `--log-outputs`. As in etcd, a file may be given as a URL.
+fn output(name: String) -> Result<String, String> {
+    // systemd puts a service's stderr in the journal.
+    if ["default", "systemd/journal"].contains(&name.as_str()) {
+        return Ok("stderr".into());
+    }
+    if !name.get(..6).is_some_and(|start| start.eq_ignore_ascii_case("file:/")) {
+        return Ok(name);
+    }
+    let url = Url::parse(&name).ok().filter(|it| it.query().or(it.fragment()).is_none());
+    let path = url.and_then(|it| it.to_file_path().ok()?.into_os_string().into_string().ok());
+    path.ok_or_else(|| invalid("log-outputs", format!("{name}: expected file:///PATH")))
+}
+
 /// Formats the `caller` field as etcd does: the last directory, the file and the line.
 fn caller(record: &Record<'_>) -> String {
     let file = record.file().unwrap_or(record.target());
@@ -129,6 +140,16 @@ fn open(name: &str) -> io::Result<Box<dyn LogWriter>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_log_file_may_be_a_url() {
+        for name in ["file:///a%20b", "FILE://localhost/a%20b", "file:/a b", "/a b"] {
+            assert_eq!(output(name.into()).as_deref(), Ok("/a b"));
+        }
+        for name in ["file://host/a", "file:///a?b", "file:///a#b"] {
+            assert!(output(name.into()).unwrap_err().contains("expected file:///PATH"));
+        }
+    }
 
     #[test]
     fn members_are_logged_as_etcdctl_shows_them() {

@@ -238,3 +238,18 @@ fn a_member_whose_repairs_keep_failing_exits_with_69() {
     let mut member = site.launch(1, command);
     assert_eq!(wait_for_end(&mut member).code(), Some(69), "{}", member.log());
 }
+
+#[test]
+fn a_log_file_may_be_a_url_and_only_the_first_yaml_document_counts() {
+    let site = Site::new();
+    let (client, peer, directory) = (site.url(1), site.peer(1), site.dir.path().display());
+    let file = format!(
+        "name: first\ndata-dir: first.etcd\nlog-outputs: [stderr, 'file://{directory}/a%20b.log']\n\
+         listen-client-urls: {client}\nadvertise-client-urls: {client}\nlisten-peer-urls: {peer}\n\
+         initial-advertise-peer-urls: {peer}\ninitial-cluster: first={peer}\n---\nname: second\n: ["
+    );
+    std::fs::write(site.path("etcd.yaml"), file).unwrap();
+    wait_until_ready(&site.start(1, "--config-file=etcd.yaml"));
+    let log = std::fs::read_to_string(site.path("a b.log")).unwrap();
+    assert!(log.contains("first YAML document") && site.path("first.etcd").is_dir(), "{log}");
+}

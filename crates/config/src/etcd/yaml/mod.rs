@@ -32,7 +32,8 @@ const ADMISSION: [&str; 13] = [
 
 /// Parses the settings in a file.
 pub fn read(text: &str) -> Result<RawSettings, String> {
-    let entries = match tree::parse(text)? {
+    let (document, has_more) = tree::parse(text)?;
+    let entries = match document {
         Node::Null => return Ok(RawSettings::default()),
         Node::Map(entries) => entries,
         Node::Scalar(_) | Node::List(_) => return Err("expected lines of KEY: VALUE".into()),
@@ -45,6 +46,9 @@ pub fn read(text: &str) -> Result<RawSettings, String> {
     let in_sections = read_entries(&sections)?;
     for (key, node) in &top {
         given.hazards.extend(hazard(key, node, &in_sections));
+    }
+    if has_more {
+        given.warn("as in etcd, only the configuration file's first YAML document is read".into());
     }
     Ok(given)
 }

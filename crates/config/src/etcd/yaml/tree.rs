@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use libyaml_safer::{EventData, Parser, ScalarStyle};
+use libyaml_safer::{Error, Event, EventData, Parser, ScalarStyle};
 
 /// The limit on nesting. etcd's own keys go only three levels deep.
 const MAX_DEPTH: usize = 16;
@@ -29,15 +29,16 @@ struct Open {
     bytes_before: usize,
 }
 
-/// Parses a file, which may hold at most one document.
-pub fn parse(text: &str) -> Result<Node, String> {
+/// Parses the first document of a file that is not empty. Also returns whether anything follows it,
+/// which etcd ignores, even if it is invalid.
+pub fn parse(text: &str) -> Result<(Node, bool), String> {
     // The parser needs a final newline.
     let (text, mut parser) = (format!("{text}\n"), Parser::new());
     parser.set_input(text.as_bytes());
     // The bottom of this stack collects the documents.
     let mut open = vec![Open::default()];
     let (mut anchors, mut bytes) = (BTreeMap::<String, (Node, usize)>::new(), 0);
-    for event in parser {
+    while let Some(event) = parser.next() {
         let event = event.map_err(|error| format!("invalid YAML: {error}"))?;
         let at = |why: &str| format!("line {}: {why}", event.start_mark.line + 1);
         let mut bytes_before = bytes;
@@ -70,6 +71,10 @@ pub fn parse(text: &str) -> Result<Node, String> {
                 bytes += size;
                 (None, node.clone())
             }
+            EventData::DocumentEnd { .. } => match open[0].items.pop() {
+                Some(Node::Null) | None => continue,
+                Some(document) => return Ok((document, parser.any(has_content))),
+            },
             _ => continue,
         };
         bytes += NODE_BYTES;
@@ -79,12 +84,13 @@ pub fn parse(text: &str) -> Result<Node, String> {
         anchors.extend(anchor.map(|anchor| (anchor, (node.clone(), bytes - bytes_before))));
         open.last_mut().expect("the first is never closed").items.push(node);
     }
-    let documents = open.swap_remove(0).items.into_iter();
-    let mut documents = documents.filter(|it| !matches!(it, Node::Null));
-    match (documents.next(), documents.next()) {
-        (document, None) => Ok(document.unwrap_or(Node::Null)),
-        _ => Err("holds several YAML documents; merge them".into()),
-    }
+    Ok((Node::Null, false))
+}
+
+fn has_content(event: Result<Event, Error>) -> bool {
+    event
+        .ok()
+        .is_none_or(|it| matches!(it.data, EventData::Scalar { value, .. } if !value.is_empty()))
 }
 
 /// Builds a map. As in etcd, a key's last value wins, even if it comes from a merge (`<<`). In a
