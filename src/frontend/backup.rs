@@ -78,9 +78,23 @@ impl Local {
             is_current: caught_up.is_ok(),
         })
     }
+
+    /// Returns what a snapshot in etcd's format holds, and whether there are v2 keys besides.
+    pub(crate) fn for_etcd(&self) -> io::Result<(V3Reader, Option<Provenance>, bool)> {
+        let (state, mut has_v2_keys) = (self.replica.state(), false);
+        let look = &mut |nodes: Vec<_>| {
+            has_v2_keys |= !nodes.is_empty();
+            false
+        };
+        let summary = state.summary();
+        let origin = self.cluster.map(|it| provenance(it, summary.applied.last, &summary.members));
+        drop(summary);
+        let (_, reader) = state.export_with_v3(look).map_err(io::Error::other)?;
+        Ok((reader, origin, has_v2_keys))
+    }
 }
 
-fn take_turn(context: &Context) -> Result<Grant, ApiError> {
+pub(crate) fn take_turn(context: &Context) -> Result<Grant, ApiError> {
     let why = "this node is already streaming two backups; wait, or use another node";
     context.backups.try_take(1).ok_or_else(|| ApiError::Conflict(why.into()))
 }
@@ -90,23 +104,14 @@ pub(crate) async fn stream_etcd(
     local: Local,
     has_users_file: bool,
 ) -> Result<(SnapshotMetadata, Parts), ApiError> {
-    let (turn, state, is_current) =
-        (take_turn(&local.context)?, local.replica.state().clone(), local.is_current);
+    let (turn, is_current) = (take_turn(&local.context)?, local.is_current);
     let ((mut lines, parts), (announce, first_line)) =
         (mpsc::channel(MAX_PARTS), oneshot::channel());
-    let cluster = local.cluster;
     let mut out = Sending { lines: lines.clone(), part: Vec::new() };
     let write = move || {
-        let (_turn, mut has_v2_keys) = (turn, false);
-        let look = &mut |nodes: Vec<_>| {
-            has_v2_keys |= !nodes.is_empty();
-            false
-        };
-        let summary = state.summary();
-        let provenance = cluster.map(|it| provenance(it, summary.applied.last, &summary.members));
+        let _turn = turn;
+        let (reader, provenance, has_v2_keys) = local.for_etcd()?;
         let provenance = provenance.map(|it| Provenance { protected: has_users_file, ..it });
-        drop(summary);
-        let (_, reader) = state.export_with_v3(look).map_err(io::Error::other)?;
         let snapshot = Snapshot::new(&reader, provenance)?;
         let (size_bytes, revision) = (snapshot.size_bytes(), snapshot.revision());
         let _ = announce.send(SnapshotMetadata { size_bytes, revision, is_current, has_v2_keys });

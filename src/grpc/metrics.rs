@@ -45,6 +45,28 @@ pub static SENT_BYTES: LazyLock<IntCounter> = LazyLock::new(|| {
     counter("etcd_network_client_grpc_sent_bytes_total", "Bytes of v3 responses.")
 });
 
+static PROMOTIONS: LazyLock<IntCounter> = LazyLock::new(|| {
+    counter("gryadka_learner_promotions_total", "Successful calls to promote a learner.")
+});
+
+static FAILED_PROMOTIONS: LazyLock<IntCounterVec> = LazyLock::new(|| {
+    let help = "Failed calls to promote a learner.";
+    counters("gryadka_learner_promotion_failures_total", help, &["Reason"])
+});
+
+/// Counts the outcome of a `MemberPromote` call.
+pub fn count_promotion(error: Option<&Error>) {
+    let reason = match error {
+        None => return PROMOTIONS.inc(),
+        Some(
+            error @ (Error::LearnerNotReady | Error::MemberNotLearner | Error::MemberNotFound),
+        ) => error.to_string(),
+        // Other texts vary, and each would add a series.
+        Some(error) => format!("{:?}", error.code()),
+    };
+    FAILED_PROMOTIONS.with_label_values(&[reason]).inc();
+}
+
 fn counter(name: &str, help: &str) -> IntCounter {
     register_int_counter!(name, help).expect("it is registered once")
 }
@@ -77,6 +99,7 @@ impl MethodMetrics {
     pub fn new(method: &Method, state: &ClientState) -> Rc<Self> {
         LazyLock::force(&RECEIVED_BYTES);
         LazyLock::force(&SENT_BYTES);
+        LazyLock::force(&PROMOTIONS);
         let (service, name) = method.path[1..].split_once('/').expect("a gRPC path");
         let kind = match method.shape {
             Shape::Unary | Shape::Waiting => "unary",

@@ -20,6 +20,7 @@ pub use access::Access;
 pub use api::v2::response::refuse;
 pub use peer::PeerState;
 pub(crate) use peer::connections::CallingReplica;
+pub use peer::way_back::WayBack;
 pub(crate) use request::authorization::Authorization;
 pub use routes::{ADMIN_ROUTES, CLIENT_ROUTES, Route, add_all as add_routes, peer_routes};
 

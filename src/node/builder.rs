@@ -135,7 +135,7 @@ impl<'a> NodeBuilder<'a> {
         self.peer_state.replica = Some(running.address);
         self.repair = running.repair;
         self.add_service(Serving::Raft, running.clients);
-        self.replica = Some((running.replica, farewell(deployment, actor)));
+        self.replica = Some((running.replica, farewell(&self.context.config, actor)));
         if deployment.self_repair && deployment.actors.acceptor.is_some() {
             log::warn!("self-repair does not cover a store that an acceptor and a replica share");
         }

@@ -21,7 +21,7 @@ use actix::Arbiter;
 use config::{Deployment, NodeConfig};
 pub use error::StartError;
 use futures::FutureExt;
-use futures::future::LocalBoxFuture;
+use futures::future::{LocalBoxFuture, OptionFuture, join_all};
 use identity::ClusterId;
 pub use listeners::{listen_for_bootstrap, try_addresses, try_endpoints};
 use load::LoadHandle;
@@ -47,6 +47,8 @@ use crate::actors::{CorruptionHandler, start_load};
 
 /// How much longer than the request timeout a stopping node waits for requests in flight.
 const DRAIN_MARGIN: Duration = Duration::from_secs(1);
+/// A client that has used its connection this recently may be about to send another request.
+const IDLE_TIME: Duration = Duration::from_secs(1);
 /// The exit code after an invariant violation (`EX_SOFTWARE` of sysexits).
 pub(crate) const BROKEN_STATUS: i32 = 70;
 
@@ -180,11 +182,14 @@ impl Node {
 
     /// Waits for `stop`, or for the replica or a load-only node to end, and then shuts down. If the
     /// cluster has rejected the replica's store and self-repair can help, the process restarts.
-    async fn run_until(self, stop: impl Future<Output = &'static str>) -> Result<(), StartError> {
+    async fn run_until(
+        mut self,
+        stop: impl Future<Output = &'static str>,
+    ) -> Result<(), StartError> {
         let (context, name) = (&self.context, &self.context.config.deployment.node);
         let stop = stop.map(str::to_owned);
-        let mut refused = Ok(());
-        let why = match self.load {
+        let (mut refused, mut stopped_replica) = (Ok(()), None);
+        let why = match self.load.take() {
             // A node that only generates load exits when the load ends.
             Some(mut load) if self.listeners.is_empty() => tokio::select! {
                 why = stop => {
@@ -194,12 +199,12 @@ impl Node {
                 }
                 _ = load.report() => "the load is over".into(),
             },
-            Some(_) | None => match self.replica {
+            Some(_) | None => match self.replica.take() {
                 Some((replica, farewell)) => tokio::select! {
                     why = stop => {
                         // Ask clients to move to other nodes first: the transfer delays writes.
                         self.listeners.iter().for_each(Listener::drain);
-                        replica.hand_over(Instant::now() + replica.transfer_time()).await;
+                        stopped_replica = Some(replica);
                         why
                     }
                     end = replica.ended() => {
@@ -215,7 +220,11 @@ impl Node {
                         };
                         refused = end_if_broken(end, name, &replica, &self.corruption);
                         match &refused {
-                            Ok(()) => farewell,
+                            Ok(()) => {
+                                // systemd counts an exit before this as a failure, and restarts.
+                                notify_systemd("READY=1");
+                                farewell
+                            }
                             Err(_) => "the replica cannot join or bootstrap a cluster".into(),
                         }
                     }
@@ -226,16 +235,7 @@ impl Node {
         log::info!("{name}: {why}; finishing the requests in flight");
         notify_systemd("STOPPING=1");
         self.listeners.iter().for_each(Listener::drain);
-        let close = || futures::future::join_all(self.listeners.iter().map(Listener::close));
-        // Wait for connections to close while still serving them. An HTTP/1 client can be told to
-        // disconnect only in a response, so it may send one last request.
-        let _ = tokio::time::timeout(context.timeout(), close()).await;
-        self.services.iter().for_each(Service::close);
-        let timeout = context.timeout() + DRAIN_MARGIN;
-        let drained = self.services.iter().map(|service| service.drained(timeout));
-        futures::future::join_all(drained).await;
-        // Wait for connections again: watches and the last requests still have a response to send.
-        let _ = tokio::time::timeout(DRAIN_MARGIN, close()).await;
+        self.finish_requests(stopped_replica).await;
         drop((self.listeners, self.pool));
         for arbiter in &self.arbiters {
             arbiter.stop();
@@ -245,6 +245,39 @@ impl Node {
             let _ = arbiter.join();
         }
         refused
+    }
+
+    /// Hands over the leadership of a replica that still runs, and lets the requests in flight
+    /// finish. Without a quorum they cannot, so their clients are told at once.
+    async fn finish_requests(&self, replica: Option<Replica>) {
+        let context = &self.context;
+        let close = async |timeout, idle_time| {
+            let closed = self.listeners.iter().map(|listener| listener.close(idle_time));
+            let _ = tokio::time::timeout(timeout, join_all(closed)).await;
+        };
+        let finish = async {
+            if let Some(replica) = &replica {
+                replica.hand_over(Instant::now() + replica.transfer_time()).await;
+            }
+            // Wait for connections to close while still serving them. An HTTP/1 client can be told
+            // to disconnect only in a response, so it may send one last request.
+            close(context.timeout(), IDLE_TIME).await;
+            self.services.iter().for_each(Service::close);
+            let timeout = context.timeout() + DRAIN_MARGIN;
+            join_all(self.services.iter().map(|service| service.drained(timeout))).await;
+            // Wait for connections again: watches and the last requests have a response to send.
+            close(DRAIN_MARGIN, IDLE_TIME).await;
+        };
+        tokio::select! {
+            () = finish => {}
+            Some(()) = OptionFuture::from(replica.as_ref().map(Replica::until_no_quorum)) => {
+                let name = &context.config.deployment.node;
+                log::info!("{name}: it has no quorum, so pending writes have an unknown outcome");
+                self.services.iter().for_each(Service::close);
+                context.abandoned.cancel();
+                close(DRAIN_MARGIN, Duration::ZERO).await;
+            }
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use actix::{AsyncContext, Recipient};
-use config::{Deployment, NodeConfig, PeerSchemes, RaftActor, ReadDefault};
+use config::{NodeConfig, PeerSchemes, RaftActor, ReadDefault};
 use identity::start::Flags;
 use identity::{ClusterId, Nonce, OwnCluster};
 use kv::Consistency;
@@ -119,6 +119,7 @@ pub async fn start_replica(
         None => InitialMembers::ById(actor.members.clone()),
     };
     spawn_background(initial.warn_of_unknown(replica.clone(), deployment.node.clone()));
+    spawn_background(replica.clone().share_token_uses(api.auth_token_ttl));
     let has_tls = peers.schemes != PeerSchemes::Uniform && client::tls_generation().is_some();
     spawn_background(keep_connections(context.clone(), replica.clone(), has_tls));
     if let Some(disk) = disk.opened() {
@@ -232,8 +233,8 @@ fn settings(config: &NodeConfig, actor: &RaftActor) -> Settings {
 }
 
 /// The message to log when the member exits because it was removed from the cluster.
-pub fn farewell(deployment: &Deployment, actor: &RaftActor) -> String {
-    let (id, data) = (actor.id, deployment.data_dir.display());
+pub fn farewell(config: &NodeConfig, actor: &RaftActor) -> String {
+    let (id, data) = (config.api.show_member(actor.id), config.deployment.data_dir.display());
     format!(
         "member {id} was removed from the cluster permanently; its data in {data} can be deleted"
     )

@@ -62,7 +62,7 @@ pub use deployment::threads::Threads;
 pub use deployment::{ChaosNode, Deployment, Serving, TlsFiles};
 pub use error::{ConfigError, EXIT_BAD_CONFIG};
 pub use load::ConfigFile;
-pub use node::api::ApiConfig;
+pub use node::api::{ApiConfig, FeatureGate};
 pub use node::listeners::{Endpoint, HostNames, Listeners, Serves, is_loopback};
 pub use node::variables::{parse_duration, parse_flag};
 pub use node::{MAX_TIMEOUT, MemberConfig, NodeConfig, PeerConfig, PeerSchemes, TIMEOUT};

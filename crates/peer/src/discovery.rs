@@ -102,6 +102,8 @@ async fn ask(pool: &DiscoveryClient, peer: &HttpUrl) -> Result<Members, Failure>
 /// An HTTP client for GET requests to peer listeners, using this process's peer certificate.
 pub struct DiscoveryClient {
     pub context: Arc<Context>,
+    /// How long a request may take.
+    pub timeout: Duration,
     pool: Pool,
     connected: Cell<Instant>,
 }
@@ -109,7 +111,12 @@ pub struct DiscoveryClient {
 impl DiscoveryClient {
     pub fn new(context: &Arc<Context>) -> Self {
         let (pool, connected) = (Pool::new(context), Cell::new(Instant::now()));
-        DiscoveryClient { context: context.clone(), pool, connected }
+        DiscoveryClient {
+            context: context.clone(),
+            timeout: timeouts::discovery(context),
+            pool,
+            connected,
+        }
     }
 
     /// Sends a GET and returns its status and body. `body` is for an etcd route that expects one.
@@ -141,7 +148,7 @@ impl DiscoveryClient {
             };
             if schemes::learn(&url, failure) { attempt().await } else { first }
         };
-        let limit = timeouts::discovery(&self.context);
+        let limit = self.timeout;
         let silent = |_| Err(format!("no response within {limit:?}").into());
         timeout(limit, exchange).await.unwrap_or_else(silent)
     }

@@ -158,6 +158,7 @@ pub use replica::startup::StartError;
 pub use replication::progress::Lag;
 pub use serving::clients::to_event;
 pub use serving::peer_calls::to_answer;
+pub use serving::token_uses::{TokenId, TokenUses};
 pub use serving::v3::to_v3_output;
 pub use state_machine::adapter::StateMachine;
 pub use state_machine::command::{LogCommand, Observer, Output as MachineOutput, RestoreBatch};

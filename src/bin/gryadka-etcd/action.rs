@@ -7,6 +7,7 @@ use std::path::PathBuf;
 pub enum Action {
     Serve,
     Check,
+    CheckReturn,
     UndoConversion,
     Save(PathBuf),
     Restore { file: PathBuf, drops_later_writes: bool },
@@ -20,6 +21,9 @@ impl Action {
             return Ok(Action::UndoConversion);
         }
         if words.first().is_none_or(|word| word != "snapshot") {
+            if take_flag(words, "check-return") {
+                return Ok(Action::CheckReturn);
+            }
             return Ok(if take_flag(words, "check") { Action::Check } else { Action::Serve });
         }
         let drops_later_writes = words.get(1).is_some_and(|word| word == "restore")

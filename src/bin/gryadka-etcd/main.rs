@@ -8,7 +8,7 @@
 //! | `data_directory` | inspecting, converting and recovering the data before the replica starts |
 //! | `bootstrap` | the calls by which a majority agrees on a new cluster |
 //! | `check` | `--check` |
-//! | `snapshots` | `snapshot save` and `snapshot restore` |
+//! | `snapshots` | the way back: `--check-return`, `snapshot save` and `snapshot restore` |
 
 mod action;
 mod bootstrap;
@@ -33,6 +33,7 @@ use config::EXIT_BAD_CONFIG;
 use config::etcd::certificates::Certificates;
 use config::etcd::raw_settings::RawSettings;
 use config::etcd::sources::Request;
+use config::etcd::way_back::Quota;
 use config::etcd::{help, sources};
 use gryadka::node::{self, StartError};
 use gryadka::process;
@@ -54,20 +55,24 @@ fn main() {
     let plan = || Plan::new(&given).unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
     let said = match action {
         Action::Serve => return run(plan()),
-        Action::Check => match check::check(given) {
-            (report, true) => Ok(report),
-            (report, false) => {
-                let _ = writeln!(std::io::stdout(), "{report}");
-                std::process::exit(1)
-            }
-        },
+        Action::Check => unless_failed(check::check(given)),
+        Action::CheckReturn => unless_failed(snapshots::check::check(&given, &plan())),
         Action::UndoConversion => data_directory::undo::undo_conversion(&plan().member),
-        Action::Save(file) => snapshots::save(&plan().member, &file),
+        Action::Save(file) => snapshots::save(&plan().member, Quota::of(&given), &file),
         Action::Restore { file, drops_later_writes } => {
-            snapshots::restore(&plan().member, &file, drops_later_writes)
+            snapshots::restore(&plan().member, Quota::of(&given), &file, drops_later_writes)
         }
     };
     process::show(&said.unwrap_or_else(|why| fail(1, why)))
+}
+
+/// Returns the report of a check that has passed. Otherwise prints it, and exits.
+fn unless_failed((report, has_passed): (String, bool)) -> Result<String, String> {
+    if !has_passed {
+        let _ = writeln!(std::io::stdout(), "{report}");
+        std::process::exit(1)
+    }
+    Ok(report)
 }
 
 fn fail(status: i32, why: impl Display) -> ! {

@@ -22,6 +22,7 @@ use service::consensus::raft_loop::Task;
 use crate::frontend::body::{MAX_URL_BYTES, peer_url};
 use crate::grpc::call::Call;
 use crate::grpc::error::{Result, api_error};
+use crate::grpc::metrics::count_promotion;
 
 pub async fn list(call: Call, request: MemberListRequest) -> Result<MemberListResponse> {
     let members = if request.linearizable { current(&call).await? } else { known(&call) };
@@ -98,10 +99,13 @@ pub async fn update(call: Call, request: MemberUpdateRequest) -> Result<MemberUp
     Ok(MemberUpdateResponse { header: Some(call.header()), members })
 }
 
-pub async fn promote(
-    call: Call,
-    MemberPromoteRequest { id }: MemberPromoteRequest,
-) -> Result<MemberPromoteResponse> {
+pub async fn promote(call: Call, request: MemberPromoteRequest) -> Result<MemberPromoteResponse> {
+    let result = promote_learner(call, request.id).await;
+    count_promotion(result.as_ref().err());
+    result
+}
+
+async fn promote_learner(call: Call, id: ReplicaId) -> Result<MemberPromoteResponse> {
     let check = |members: &Members| {
         check_exists(members, id)?;
         if members.is_learner(id) { Ok(()) } else { Err(Error::MemberNotLearner) }

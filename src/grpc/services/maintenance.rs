@@ -84,6 +84,7 @@ pub async fn alarm(call: Call, request: AlarmRequest) -> Result<AlarmResponse> {
             let mut full = members_without_room(&call).await.into_iter();
             let full = full.find(|id| [0, *id].contains(&request.member_id));
             if let Some(id) = full.filter(|_| kind != AlarmType::Corrupt) {
+                let id = call.state().api().show_member(id);
                 let why = format!(
                     "member {id} is still out of quota, disk space or memory; freeing some clears the alarm"
                 );

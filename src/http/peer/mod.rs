@@ -4,6 +4,7 @@
 pub(crate) mod connections;
 pub(crate) mod inquiries;
 mod once;
+pub(crate) mod way_back;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;

@@ -29,8 +29,6 @@ const DISPLACE_POLL: Duration = Duration::from_millis(10);
 /// How many sockets may wait for a thread. The rest of a burst waits in the system's backlog,
 /// where it neither counts against the limits nor displaces handshakes.
 const QUEUED_SOCKETS: usize = 4;
-/// A client that has used its connection this recently may be about to send another request.
-const IDLE_TIME: Duration = Duration::from_secs(1);
 const CLOSE_POLL: Duration = Duration::from_millis(100);
 
 /// The task that accepts sockets. Dropping it closes the listener and all of its connections.
@@ -42,15 +40,15 @@ pub struct AcceptLoop {
 }
 
 impl AcceptLoop {
-    /// Rejects new connections, and waits until the open ones are idle. A client whose socket
-    /// closes during a request gets a reset, and cannot know whether the request took effect.
-    pub async fn close(&self) {
+    /// Rejects new connections, and waits until the open ones have been idle for `idle_time`. A
+    /// client whose socket closes during a request cannot know whether the request took effect.
+    pub async fn close(&self, idle_time: Duration) {
         self.closing.cancel();
         self.closed.cancelled().await;
         loop {
             // Sleep before the first check too, so that watches can send their last response.
             sleep(CLOSE_POLL).await;
-            if self.cap.is_idle_for(IDLE_TIME) {
+            if self.cap.is_idle_for(idle_time) {
                 return;
             }
         }

@@ -201,6 +201,7 @@ fn site(
             let (state, disk, replica) = peer_parts.clone();
             let (cluster, bootstrap_record) =
                 (clients.state.cluster_id.clone(), config.member.bootstrap_record.clone());
+            let client_state = clients.state.clone();
             let routes = Routes::Peers(Box::new(move |config| {
                 config.app_data(state.clone()).app_data(disk.clone()).app_data(replica.clone());
                 member_list::add(
@@ -209,6 +210,7 @@ fn site(
                     cluster.clone(),
                     bootstrap_record.clone(),
                 );
+                http::WayBack::add(config, client_state.clone());
                 http::peer_routes(config);
                 http::peer::inquiries::add_room(config);
             }));

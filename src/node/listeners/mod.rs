@@ -24,6 +24,7 @@ mod sockets;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix_web::web;
 use config::is_loopback;
@@ -216,9 +217,9 @@ impl Listener {
 
     /// Closes a listener for clients, and waits until its connections are idle. Does nothing for
     /// the peer listener, which serves until it is dropped.
-    pub async fn close(&self) {
+    pub async fn close(&self, idle_time: Duration) {
         if self.grpc.is_some() || self.redis.is_some() {
-            self.task.close().await;
+            self.task.close(idle_time).await;
         }
     }
 }

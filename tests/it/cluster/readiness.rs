@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::support::site::Site;
 use crate::support::{
     Cluster, Process, Protocol, TIMEOUT, file_at, get, own_address, program, start, uninterrupted,
-    wait_until, write,
+    wait_for_end, wait_until, write,
 };
 
 const THREE: &str =
@@ -22,7 +22,7 @@ on_both_protocols! {
 
 /// A member, and the socket on which it reports to systemd.
 struct Unit {
-    _process: Process,
+    process: Process,
     systemd: UnixDatagram,
     may_be_ready: bool,
 }
@@ -34,7 +34,7 @@ impl Unit {
         let systemd = UnixDatagram::bind_addr(&address).unwrap();
         systemd.set_read_timeout(Some(TIMEOUT)).unwrap();
         command.env("NOTIFY_SOCKET", format!("@{name}"));
-        Unit { _process: launch(command), systemd, may_be_ready: false }
+        Unit { process: launch(command), systemd, may_be_ready: false }
     }
 
     /// Starts one of three members of `gryadka-etcd`.
@@ -165,4 +165,17 @@ fn a_cluster_that_awaits_a_restore_says_so_until_it_meets_a_survivor() {
     let second = second.until("STATUS=not serving: a restore is awaited (--await-restore); run");
     let _survivor = start(3).until("it lacks the data of cluster");
     second.until(&format!("but the member at {} has responded with the data", site.peer(3)));
+}
+
+#[test]
+fn a_member_that_was_removed_while_it_was_down_ends_without_a_failure() {
+    let site = Site::new();
+    let [_first, _second, third] = [1, 2, 3].map(|member| Unit::member(&site, member, ""));
+    let id = &site.call(3, "kv/put", &json!({ "key": "aw==" }))["header"]["member_id"];
+    drop(third);
+    site.call(1, "cluster/member/remove", &json!({ "ID": id }));
+    let mut removed = Unit::member(&site, 3, "").ready().process;
+    assert!(wait_for_end(&mut removed).success());
+    let line = format!("member {:x} was removed", id.as_str().unwrap().parse::<u64>().unwrap());
+    assert!(removed.log().contains(&line), "{}", removed.log());
 }

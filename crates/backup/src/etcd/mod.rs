@@ -36,5 +36,5 @@ pub use history::{History, RaftState};
 pub use members::{Member, Members};
 pub use provenance::{Listed, Provenance};
 pub use restore::NewMember;
-pub use snapshot::{Snapshot, is_snapshot, verify_hash};
+pub use snapshot::{Fit, Snapshot, is_snapshot, verify_hash};
 pub use source::Source;

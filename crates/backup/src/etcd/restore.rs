@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufWriter, Seek, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
@@ -46,8 +46,12 @@ pub struct NewMember<'a> {
 impl NewMember<'_> {
     /// Writes and syncs the files of the directories `snap` and `wal`, which must be empty.
     pub fn write(&self, data: &Database, snap: &Path, wal: &Path) -> io::Result<()> {
-        let layout = self.build(data, &mut io::sink(), Layout::default())?;
-        create(&snap.join("db"), |out| self.build(data, out, layout).map(drop))?;
+        create(&snap.join("db"), |out| {
+            let layout = self.build(data, out)?;
+            // Write the meta pages again, now that the layout is known.
+            out.rewind()?;
+            Builder::new(out, layout).map(drop)
+        })?;
         let name = format!("{TERM:016x}-{INDEX:016x}.snap");
         create(&snap.join(name), |out| out.write_all(&self.snap_file()))?;
         let name = format!("{0:016x}-{0:016x}.wal", 0);
@@ -61,8 +65,9 @@ impl NewMember<'_> {
         ConfState { voters: ids(false), learners: ids(true) }
     }
 
-    fn build(&self, data: &Database, out: &mut dyn Write, layout: Layout) -> io::Result<Layout> {
-        let (mut builder, mut revision) = (Builder::new(out, layout)?, data.compacted()?.max(1));
+    fn build(&self, data: &Database, out: &mut dyn Write) -> io::Result<Layout> {
+        let mut builder = Builder::new(out, Layout::default())?;
+        let mut revision = data.compacted()?.max(1);
         let mut meta =
             BTreeMap::from_iter(data.meta.iter().map(|(key, it)| (key.to_vec(), it.to_vec())));
         data.bolt.for_each(schema::KEY, &mut |key, value| {
@@ -138,7 +143,10 @@ fn directory(path: &str, children: impl IntoIterator<Item = Value>) -> Value {
     json!({ "Path": path, "Value": "", "Children": children })
 }
 
-fn create(path: &Path, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
+fn create(
+    path: &Path,
+    write: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
+) -> io::Result<()> {
     let written =
         File::options().write(true).create_new(true).mode(0o600).open(path).and_then(|file| {
             let mut out = BufWriter::with_capacity(1 << 20, file);

@@ -4,6 +4,7 @@ use std::io::{self, Write};
 
 use mvcc::{AuthData, Reader, Timeline};
 use prost::Message;
+use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::etcd::bolt::{Builder, Layout, has_magic};
@@ -40,6 +41,21 @@ pub fn verify_hash(source: &dyn Source) -> io::Result<bool> {
     }
 }
 
+/// The result of [`Snapshot::fit`].
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Fit {
+    /// The oldest revision of the keyspace.
+    pub oldest: i64,
+    /// The oldest revision of the file.
+    pub compacted: i64,
+    /// The current revision.
+    pub revision: i64,
+    /// The length that the file would have with the whole history.
+    pub whole_bytes: u64,
+    /// The length of the file. It exceeds the limit only if the live data does.
+    pub size_bytes: u64,
+}
+
 /// A point-in-time view of a v3 keyspace, ready to be written in etcd's format.
 pub struct Snapshot<'a> {
     timeline: Timeline<'a>,
@@ -57,6 +73,28 @@ impl<'a> Snapshot<'a> {
         let mut snapshot = Snapshot { timeline, auth, provenance, layout: Layout::default() };
         snapshot.layout = snapshot.build(&mut io::sink(), false)?;
         Ok(snapshot)
+    }
+
+    /// Compacts the oldest history until the file has at most `max_bytes`, or has only live data.
+    /// Of the history that there is room for, it keeps at least 99%, in whole revisions.
+    pub fn fit(&mut self, max_bytes: u64) -> io::Result<Fit> {
+        let (oldest, whole_bytes) = (self.timeline.compacted.max(1), self.size_bytes());
+        if whole_bytes > max_bytes {
+            let newest = (self.revision(), self.compact(self.revision())?);
+            let compacted =
+                find_compaction((oldest, whole_bytes), newest, max_bytes, |it| self.compact(it))?;
+            self.compact(compacted)?;
+        }
+        let (compacted, size_bytes) = (self.timeline.compacted.max(1), self.size_bytes());
+        Ok(Fit { oldest, compacted, revision: self.revision(), whole_bytes, size_bytes })
+    }
+
+    /// Moves the compacted revision, and returns the exact size of the file.
+    fn compact(&mut self, revision: i64) -> io::Result<u64> {
+        if std::mem::replace(&mut self.timeline.compacted, revision) != revision {
+            self.layout = self.build(&mut io::sink(), false)?;
+        }
+        Ok(self.size_bytes())
     }
 
     /// The revision at which etcd continues.
@@ -140,6 +178,28 @@ impl<'a> Snapshot<'a> {
     }
 }
 
+/// Searches for the oldest compaction that fits. `large` and `small` are revisions on either side
+/// of it, each with its size. Each call of `size_at` visits the whole history, so the search
+/// interpolates, which usually ends it at once. Every second step bisects, to bound the worst case.
+fn find_compaction(
+    mut large: (i64, u64),
+    mut small: (i64, u64),
+    max_bytes: u64,
+    mut size_at: impl FnMut(i64) -> io::Result<u64>,
+) -> io::Result<i64> {
+    let (slack_bytes, mut bisects) = (max_bytes.saturating_sub(small.1) / 100, false);
+    while large.0 + 1 < small.0 && small.1 + slack_bytes < max_bytes {
+        let excess_bytes = large.1 - max_bytes + slack_bytes / 2;
+        let share = if bisects { 0.5 } else { excess_bytes as f64 / (large.1 - small.1) as f64 };
+        let step = ((small.0 - large.0) as f64 * share) as i64;
+        let revision = (large.0 + step).clamp(large.0 + 1, small.0 - 1);
+        let found = (revision, size_at(revision)?);
+        *(if found.1 > max_bytes { &mut large } else { &mut small }) = found;
+        bisects = !bisects;
+    }
+    Ok(small.0)
+}
+
 struct Hashing<'a> {
     out: &'a mut dyn Write,
     hash: Sha256,
@@ -154,5 +214,34 @@ impl Write for Hashing<'_> {
 
     fn flush(&mut self) -> io::Result<()> {
         self.out.flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn few_steps_find_a_compaction_that_keeps_nearly_all_that_fits() {
+        let (last, live, max) = (1_000_000_i64, 5_000_000, 25_000_000);
+        let shapes: [(fn(u64) -> u64, u32); 4] = [
+            (|kept| 100 * kept, 1),
+            (|kept| kept * kept, 40),
+            (|kept| 1000 * kept.saturating_sub(900_000), 40),
+            (|kept| if kept > 7 { 1 << 40 } else { kept }, 40),
+        ];
+        for (history_bytes, max_steps) in shapes {
+            let size = |revision: i64| live + history_bytes(last.abs_diff(revision));
+            let mut steps = 0;
+            let found = find_compaction((1, size(1)), (last, live), max, |revision| {
+                steps += 1;
+                Ok(size(revision))
+            });
+            let found = found.unwrap();
+            assert!(size(found) <= max && steps <= max_steps, "{found} in {steps} steps");
+            assert!(size(found - 1) > max || size(found) >= max - (max - live) / 100, "{found}");
+        }
+        let too_large = find_compaction((1, 99), (last, 11), 10, |_| unreachable!());
+        assert_eq!(too_large.unwrap(), last);
     }
 }

@@ -6,16 +6,23 @@ use log::Level;
 
 use crate::etcd::raw_settings::{Note, RawSettings, invalid};
 use crate::etcd::table::NEEDLESS_GATES;
-use crate::parse_flag;
+use crate::{FeatureGate, parse_flag};
 
 const FLAG: &str = "feature-gates";
-const COMPACT_HASH_CHECK: &str = "CompactHashCheck";
-/// The gate whose value is the default for every alpha gate that `--feature-gates` does not name.
+/// The only gate that has an effect here.
+pub const COMPACT_HASH_CHECK: &str = "CompactHashCheck";
+/// The gates whose values are the defaults for the gates of their stage.
 const ALL_ALPHA: &str = "AllAlpha";
+const ALL_BETA: &str = "AllBeta";
+/// The gates that etcd turns on by default. The others are in the stage `ALPHA`.
+const BETA: [&str; 2] = ["FastLeaseKeepAlive", "TxnModeWriteWithSharedBuffer"];
 
-/// Whether `CompactHashCheck`, the only gate that has an effect here, is on. An unknown gate is an
-/// error, because a gate of a later etcd release might affect security or durability.
-pub fn compact_hash_check(given: &RawSettings, notes: &mut Vec<Note>) -> Result<bool, String> {
+/// Returns all gates with their values. An unknown gate is an error, because a gate of a later etcd
+/// release might affect security or durability.
+pub fn feature_gates(
+    given: &RawSettings,
+    notes: &mut Vec<Note>,
+) -> Result<Vec<FeatureGate>, String> {
     let list = given.list(FLAG);
     let mut gates = BTreeMap::new();
     for gate in &list {
@@ -29,5 +36,16 @@ pub fn compact_hash_check(given: &RawSettings, notes: &mut Vec<Note>) -> Result<
         let malformed = || invalid(FLAG, format!("{gate:?} is not NAME=true or NAME=false"));
         gates.insert(name, parse_flag(value.trim()).ok_or_else(malformed)?);
     }
-    Ok(gates.get(COMPACT_HASH_CHECK).or(gates.get(ALL_ALPHA)) == Some(&true))
+    if given.is_on("compact-hash-check-enabled") {
+        gates.insert(COMPACT_HASH_CHECK, true);
+    }
+    let gate = |name| {
+        let is_default = BETA.contains(&name);
+        let (stage, all) =
+            if is_default || name == ALL_BETA { ("BETA", ALL_BETA) } else { ("ALPHA", ALL_ALPHA) };
+        let is_on = gates.get(name).or(gates.get(all)).copied().unwrap_or(is_default);
+        FeatureGate { name, stage, is_on }
+    };
+    let needless = NEEDLESS_GATES.map(|(name, _)| name);
+    Ok([ALL_ALPHA, COMPACT_HASH_CHECK].into_iter().chain(needless).map(gate).collect())
 }

@@ -13,4 +13,5 @@ pub mod sources;
 pub mod table;
 pub mod translation;
 pub mod values;
+pub mod way_back;
 mod yaml;

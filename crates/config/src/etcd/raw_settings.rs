@@ -1,6 +1,6 @@
 //! The operator's settings, merged from flags, variables and the configuration file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -15,6 +15,8 @@ pub struct RawSettings {
     values: BTreeMap<&'static str, String>,
     /// The flag, variable or file key that set each value, for messages.
     sources: BTreeMap<&'static str, String>,
+    /// The names of the flags on the command line, as they were spelled.
+    pub flags: BTreeSet<String>,
     /// The settings that have no flag, keyed by their `GRYADKA_` variable names.
     pub variables: BTreeMap<String, String>,
     /// Messages about the settings, which are logged once the logger has started.
@@ -26,7 +28,7 @@ pub struct RawSettings {
     /// Security settings from sources that have no effect: the source, the setting and its value.
     ignored_protections: Vec<(String, &'static str, String)>,
     /// The names of the settings that were read, so a test can prove that all supported ones are.
-    pub read: std::cell::RefCell<std::collections::BTreeSet<&'static str>>,
+    pub read: std::cell::RefCell<BTreeSet<&'static str>>,
 }
 
 /// A deferred log message and its level. The logger starts only after the settings are read.

@@ -5,7 +5,6 @@
 //! from its `GRYADKA_` variable. Whatever is ignored causes a warning, which omits the value,
 //! because that may be a password. An ignored security setting prevents the start.
 
-use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 
@@ -51,9 +50,9 @@ pub fn read(
     environment: impl IntoIterator<Item = (OsString, OsString)>,
     read_file: impl FnOnce(&Path) -> Result<String, String>,
 ) -> Result<Request, String> {
-    let (mut given, mut spelled) = (RawSettings::default(), BTreeSet::new());
+    let mut given = RawSettings::default();
     let variables = Variable::all(environment);
-    match read_flags(arguments, &mut given, &mut spelled)? {
+    match read_flags(arguments, &mut given)? {
         Some(InfoFlag::Help) => return Ok(Request::Help),
         Some(InfoFlag::Version) => return version(given, &variables).map(Request::Version),
         None => {}
@@ -66,7 +65,7 @@ pub fn read(
     }
     for variable in variables {
         let (name, flag) = (variable.name(), variable.flag());
-        if variable.is_etcds() && spelled.contains(&flag) {
+        if variable.is_etcds() && given.flags.contains(&flag) {
             return Err(format!("{name} conflicts with --{flag}; remove one of them"));
         }
         variable.apply(&mut given, false)?;
@@ -84,6 +83,7 @@ fn complete_file(
     variables: &[Variable],
 ) -> Result<RawSettings, String> {
     let mut replaced = Vec::new();
+    file.flags.clone_from(&flags.flags);
     for (setting, value) in flags.iter().filter(|(_, value)| !value.is_empty()) {
         let flag = format!("--{}", setting.name);
         // Extra flags override the file, except `--listen-*`: the file alone decides on ports.
@@ -128,7 +128,6 @@ fn version(mut given: RawSettings, variables: &[Variable]) -> Result<ReportedVer
 fn read_flags(
     arguments: impl IntoIterator<Item = OsString>,
     given: &mut RawSettings,
-    spelled: &mut BTreeSet<String>,
 ) -> Result<Option<InfoFlag>, String> {
     let text = |word: OsString| word.into_string().map_err(|it| format!("{it:?} is not UTF-8"));
     let mut words = arguments.into_iter().map(text).peekable();
@@ -164,7 +163,7 @@ fn read_flags(
             None => words.next().ok_or_else(|| invalid(name, "needs a value"))??,
         };
         given.set(setting, &source, &value)?;
-        spelled.insert(name.to_owned());
+        given.flags.insert(name.to_owned());
     }
     Ok(request)
 }

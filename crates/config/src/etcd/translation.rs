@@ -7,7 +7,7 @@ use log::Level;
 use mvcc::RequestLimits;
 
 use super::addresses::urls;
-use super::feature_gates::compact_hash_check;
+use super::feature_gates::{COMPACT_HASH_CHECK, feature_gates};
 use super::raw_settings::{Note, RawSettings, invalid};
 use super::table::{NO_DISCOVERY, Treatment};
 use super::values;
@@ -160,8 +160,8 @@ fn api(given: &RawSettings, notes: &mut Vec<Note>) -> Result<ApiConfig, String> 
     api.watch_progress_interval = given.duration("watch-progress-notify-interval");
     api.scrub_interval = given.duration("corrupt-check-time").filter(|it| !it.is_zero());
     let interval = given.duration("compact-hash-check-time").or(Some(Duration::from_secs(60)));
-    let is_gate_on = compact_hash_check(given, notes)?;
-    let is_enabled = given.is_on("compact-hash-check-enabled") || is_gate_on;
+    api.feature_gates = feature_gates(given, notes)?;
+    let is_enabled = api.feature_gates.iter().any(|it| it.name == COMPACT_HASH_CHECK && it.is_on);
     api.compaction_check_interval = interval.filter(|_| is_enabled);
     api.extensive_metrics = given.text("metrics") == "extensive";
     if let Err(why) = given.choice("metrics", &[("basic", ()), ("extensive", ())]) {

@@ -5,6 +5,17 @@ use std::time::Duration;
 
 use crate::ReportedVersion;
 
+/// One of etcd's feature gates, as it is configured.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FeatureGate {
+    /// The name in `--feature-gates`.
+    pub name: &'static str,
+    /// `ALPHA` or `BETA`.
+    pub stage: &'static str,
+    /// Whether it is on, by default or on request.
+    pub is_on: bool,
+}
+
 /// How a node serves etcd's API. The defaults are those of `gryadka` and `raftkvd`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApiConfig {
@@ -45,6 +56,8 @@ pub struct ApiConfig {
     pub scrub_interval: Option<Duration>,
     /// How often the members compare their states, provided that the history has been compacted.
     pub compaction_check_interval: Option<Duration>,
+    /// etcd's feature gates, for its metric of them.
+    pub feature_gates: Vec<FeatureGate>,
     /// Whether to record the duration of each gRPC method.
     pub extensive_metrics: bool,
     /// How long a token of the Auth service is valid.
@@ -59,6 +72,13 @@ pub struct ApiConfig {
     pub root_password_file: Option<PathBuf>,
     /// Replaces the etcd version that the node reports to clients.
     pub reported_version: Option<ReportedVersion>,
+}
+
+impl ApiConfig {
+    /// A member's ID as this node's operators see it in their tools.
+    pub fn show_member(&self, id: u64) -> String {
+        if self.long_member_ids { format!("{id:x}") } else { id.to_string() }
+    }
 }
 
 impl Default for ApiConfig {
@@ -82,6 +102,7 @@ impl Default for ApiConfig {
             watch_progress_interval: None,
             scrub_interval: None,
             compaction_check_interval: None,
+            feature_gates: Vec::new(),
             extensive_metrics: false,
             auth_token_ttl: Duration::from_secs(300),
             bcrypt_cost: 10,

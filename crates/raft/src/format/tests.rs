@@ -259,6 +259,9 @@ fn other_requests_keep_their_bytes_and_only_a_repair_is_a_log_command() {
     assert_encodes(PeerRequest::Priority(9), &[13, 2, 0, 9], false);
     assert_encodes(PeerRequest::Pin(5), &[13, 2, 1, 5], false);
     assert_encodes(PeerRequest::RestartCountdowns, &[13, 1, 5], false);
+    let uses = PeerRequest::TokenUses(vec![([9; 16], std::time::Duration::new(3, 4))]);
+    assert_encodes(uses, &[&[13, 20, 6, 1], &[9; 16][..], &[3, 4]].concat(), false);
+    assert_encodes(PeerRequest::TokenAge([9; 16]), &[&[13, 17, 7], &[9; 16][..]].concat(), false);
     assert_eq!(postcard::to_vec(&Envelope::seal(&PeerResponse::Recorded)).unwrap(), [1, 0]);
 }
 

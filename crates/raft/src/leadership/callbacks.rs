@@ -83,7 +83,7 @@ impl Replica {
         let _ = timeout(self.settings.election.0, join_all(calls)).await;
     }
 
-    fn ask_member(
+    pub(crate) fn ask_member(
         &self,
         id: ReplicaId,
         request: PeerRequest,

@@ -1,17 +1,22 @@
 //! Gives up leadership on request, or when the [placement](crate::leadership::placement) finds a
-//! better leader.
+//! better leader. Also tells a stopping member when it has no quorum left to wait for.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures::future::LocalBoxFuture;
+use futures::FutureExt;
+use futures::future::{LocalBoxFuture, join_all};
 use identity::ReplicaId;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::leadership::placement::handover::STEP_TIMEOUT;
 use crate::leadership::placement::policy::{Advice, Policy};
+use crate::message::{Call, Lane, Reply};
 use crate::replica::Replica;
 use crate::state_machine::command::LogCommand;
 use crate::state_machine::receipts::Receipts;
+use crate::transport::peers::RpcError;
+use crate::transport::reachability::is_quorum;
 
 /// How often a leader appends an empty entry to measure a preferred voter whose disk is slow or
 /// unmeasured. The interval is a tenth of the time spent measuring so far, within these bounds.
@@ -22,6 +27,40 @@ impl Replica {
     /// Hands leadership to an up-to-date member, if this replica leads, and waits for the transfer.
     pub fn hand_over(&self, deadline: Instant) -> LocalBoxFuture<'_, ()> {
         Box::pin(self.placement.hand_over(deadline))
+    }
+
+    /// Resolves once this replica has no quorum. A stopping member uses it in place of the periodic
+    /// check, which needs an election timeout even if the other members' ports are closed.
+    pub fn until_no_quorum(&self) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            while self.takes_part() && self.may_have_quorum().await {
+                sleep(self.settings.heartbeat).await;
+            }
+        })
+    }
+
+    async fn may_have_quorum(&self) -> bool {
+        let (me, (shortest, longest)) = (self.settings.id, self.settings.election);
+        let membership = self.consensus.with_membership(Clone::clone);
+        let probes = membership.voter_ids().filter(|id| *id != me).filter_map(|id| {
+            let url = self.consensus.url_of(id)?;
+            let reply = self.peers.call(id, &url, Lane::Control, Call::Probe, longest);
+            Some(reply.map(move |reply| (id, reply)))
+        });
+        let mut present = BTreeSet::from([me]);
+        for (id, reply) in join_all(probes).await {
+            let is_present = match reply {
+                Ok(reply) => matches!(reply, Reply::Probed(_) | Reply::Refused(_)),
+                // A member that is merely slow counts for as long as there is a leader.
+                Err(RpcError::MaybeDelivered(_)) => self.hears_leader(),
+                Err(RpcError::NotSent(_)) => false,
+            };
+            present.extend(is_present.then_some(id));
+        }
+        // The leader may reach members that this follower does not.
+        is_quorum(&present, &membership)
+            || self.leader().is_some_and(|leader| leader != me && present.contains(&leader))
+                && self.read_index(Instant::now() + shortest).await.is_ok()
     }
 
     /// How long to wait for a transfer of leadership to a member that keeps up.

@@ -5,11 +5,14 @@
 //! [`Reply`](crate::Reply) get no new variant, because a member that cannot decode one rejects its
 //! whole batch.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use super::envelope::Envelope;
 use crate::membership::admission::MemberRequest;
 use crate::repair::reports::RepairCall;
+use crate::serving::token_uses::TokenId;
 use crate::state_machine::command::LogCommand;
 use crate::state_machine::receipts::WriteId;
 
@@ -34,6 +37,10 @@ pub enum PeerRequest {
     CallBack,
     /// For a follower: restart the timers of all leases and TTLs, as clients could not renew them.
     RestartCountdowns,
+    /// For any member: the sender has served these login tokens, this long ago.
+    TokenUses(Vec<(TokenId, Duration)>),
+    /// For any member: how long ago was this login token last used?
+    TokenAge(TokenId),
     /// For the leader: append a command to the Raft log.
     #[serde(skip)]
     Write {
@@ -73,6 +80,8 @@ pub enum PeerResponse {
     Revoked(u64),
     /// Whether the follower could call the sender.
     CalledBack(bool),
+    /// The time since the token's last use, if the receiver knows of one.
+    TokenAge(Option<Duration>),
 }
 
 /// A message between voters about which of them should lead, at feature level 5.

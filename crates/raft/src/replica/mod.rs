@@ -22,6 +22,7 @@ use super::leadership::placement::transfers::Placement;
 use super::membership::generations::ReplicaGenerations;
 use super::membership::participation::Participation;
 use super::repair::state::Repair;
+use super::serving::token_uses::TokenUses;
 use super::state_machine::state::State;
 use super::storage::compaction::Retention;
 use super::storage::incoming::Incoming;
@@ -73,6 +74,7 @@ pub struct Inner {
     pub(super) commit_seen: std::sync::Mutex<Option<(Option<u64>, tokio::time::Instant)>>,
     /// Held during a membership change, so that only one runs at a time.
     pub(super) changing: tokio::sync::Mutex<()>,
+    pub(super) token_uses: TokenUses,
     pub(super) warnings: Warnings,
 }
 

@@ -137,6 +137,7 @@ impl Replica {
                 commit_seen: Default::default(),
                 refresh_bytes: tokio::sync::Semaphore::new(REFRESH_BYTES as usize),
                 changing: Default::default(),
+                token_uses: Default::default(),
                 warnings: Default::default(),
             }));
             if !replica.settings.ignores_address {

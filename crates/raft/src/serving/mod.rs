@@ -10,4 +10,5 @@ pub mod displacement;
 pub mod peer_calls;
 pub mod peer_checks;
 pub mod reads;
+pub mod token_uses;
 pub mod v3;

@@ -121,6 +121,11 @@ impl Replica {
                 self.placement.pin(term);
             }
             PeerRequest::RestartCountdowns => self.state.restart_countdowns(),
+            PeerRequest::TokenUses(ref uses) => self.token_uses.note(uses, Instant::now()),
+            PeerRequest::TokenAge(token) => {
+                let age = self.token_uses.age(token, Instant::now());
+                return Ok(respond(PeerResponse::TokenAge(age)));
+            }
             PeerRequest::Revoke(last) => {
                 let index = Box::pin(self.revoke_writes(last, deadline)).await.map_err(refused)?;
                 return Ok(respond(PeerResponse::Revoked(index)));

@@ -12,7 +12,7 @@ use kv::v2::Indexed;
 use kv::{Key, KeyResponse, RequestError, Submission};
 use raft::{
     ChangeError, Changed, CommandBatch, LogCommand, MachineOutput, MemberChange, MemberRequest,
-    Replica, ReplicaId, RestoreBatch, to_answer,
+    Replica, ReplicaId, RestoreBatch, TokenId, to_answer,
 };
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -53,6 +53,8 @@ pub enum Task {
     /// Makes the members compare their states. The reply is the log index at which they do so.
     Compare(oneshot::Sender<Result<u64, RequestError>>),
     Defragment(oneshot::Sender<()>),
+    /// Asks the other members when they last saw a login token. It is canceled with its client.
+    FindTokenUse(TokenId, Duration, oneshot::Sender<()>),
     /// Raises the feature level, the lowest index for new writes, or the state of a restore.
     Raise(Raise, oneshot::Sender<Result<(), ChangeError>>),
     /// Applies a batch of restored data. The `RestoreMark` identifies the restore that sent it.
@@ -78,6 +80,10 @@ impl Task {
             Task::Defragment(reply) => {
                 _ = replica.defragment(deadline).map(|()| reply.send(())).await
             }
+            Task::FindTokenUse(token, ttl, mut reply) => tokio::select! {
+                () = replica.find_token_use(token, ttl, deadline) => { _ = reply.send(()) }
+                () = reply.closed() => {}
+            },
             Task::Raise(raise, reply) => _ = reply.send(replica.raise(raise, deadline).await),
             Task::Restore(run, batch, client) => {
                 client.respond(replica.restore(run, batch, deadline).await)
@@ -103,14 +109,16 @@ pub fn serve(replica: &Replica, context: &Arc<Context>, requests: Vec<Request>) 
                 Some((shared, clients)) if *shared == timeout => clients.push(client),
                 _ => reads.push((timeout, vec![client])),
             },
-            Request::Task(task, deadline) => _ = actix::spawn(task.run(replica.clone(), deadline)),
+            Request::Task(task, deadline) => {
+                context.spawn_request(task.run(replica.clone(), deadline))
+            }
         }
     }
     for CommandBatch { commands, tags: clients, timeout, .. } in writes {
         let replica = replica.clone();
         let clock = context.environment.clone();
         let deadline = Instant::now() + timeout;
-        actix::spawn(async move {
+        context.spawn_request(async move {
             let arrived = clock.now();
             let was_paused =
                 || clock.latest_pause(clock.now()).is_some_and(|it| it.resumed_at > arrived);
@@ -124,7 +132,7 @@ pub fn serve(replica: &Replica, context: &Arc<Context>, requests: Vec<Request>) 
     for (timeout, clients) in reads {
         let replica = replica.clone();
         let deadline = Instant::now() + timeout;
-        actix::spawn(async move {
+        context.spawn_request(async move {
             let result = replica.catch_up(deadline).await;
             clients.into_iter().for_each(|client| client.respond(result.clone()));
         });

@@ -9,6 +9,7 @@ use config::NodeConfig;
 pub use config::{MAX_TIMEOUT, TIMEOUT};
 use kv::RequestError;
 use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
 use crate::clients::{Limit, Registry, SlowLog};
 use crate::limits::accountant::Accountant;
@@ -56,6 +57,8 @@ pub struct Context {
     pub keeps_safety_copy: AtomicBool,
     /// Whether another replica has called this one since the process started.
     pub is_called: AtomicBool,
+    /// Canceled when a stopping node gives up on its requests in flight, for lack of a quorum.
+    pub abandoned: CancellationToken,
     /// Advice sent instead of the error asking for a restore, if a peer has an old cluster's data.
     pub survivor_advice: OnceLock<String>,
     /// On a learner that has caught up at least once, the time up to which it has every write.
@@ -100,6 +103,7 @@ impl Context {
             scrub: Mutex::default(),
             keeps_safety_copy: AtomicBool::default(),
             is_called: AtomicBool::default(),
+            abandoned: CancellationToken::new(),
             survivor_advice: OnceLock::new(),
             complete_until: Mutex::default(),
         }
@@ -119,6 +123,12 @@ impl Context {
         let is_slow = bytes >= LARGE_BYTES && self.distances.has_slow_link();
         let time_per_byte = if is_slow { SLOW_TIME_PER_BYTE } else { TIME_PER_BYTE };
         self.timeout() + time_per_byte * bytes as u32
+    }
+
+    /// Runs a request's task on the current event loop, until it ends or is abandoned. Its clients
+    /// then see their reply channels close, which means that a write's outcome is unknown.
+    pub(crate) fn spawn_request(&self, task: impl Future<Output = ()> + 'static) {
+        actix::spawn(self.abandoned.clone().run_until_cancelled_owned(task));
     }
 
     pub(crate) fn random<const BYTES: usize>(&self) -> [u8; BYTES] {

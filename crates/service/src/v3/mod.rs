@@ -32,7 +32,6 @@ use tokio::time::timeout;
 
 pub use self::auth::login::{Login, Requirement};
 use self::auth::passwords::Passwords;
-use self::auth::tokens::Tokens;
 use self::errors::explain;
 pub use self::errors::v3_error;
 pub use self::feed::{FeedSettings, V3Feed};
@@ -90,7 +89,6 @@ struct Member {
     feed: V3Feed,
     admitter: Arc<Admitter>,
     renewals: Handoff<Renew>,
-    tokens: Tokens,
     passwords: Passwords,
     /// Whether the oldest history is discarded when space runs short.
     fits_history: AtomicBool,
@@ -148,7 +146,6 @@ impl V3 {
             cluster,
             feed,
             renewals,
-            tokens: Tokens::new(id, api.auth_token_ttl),
             passwords: Passwords::new(admitter.context.clone(), api.bcrypt_cost),
             admitter,
             fits_history: AtomicBool::default(),

@@ -4,19 +4,24 @@ use std::io;
 
 use backup::etcd::{Database, Provenance};
 use etcd_proto::KeyValue;
-use mvcc::Reader;
 use prost::Message;
+use raft::OfflineState;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Describes data of the member (`held`) that the snapshot lacks, or returns `None` if it has all.
 /// `own` has the member's cluster and the position at which its Raft log ends.
-pub fn lacking(held: &Reader, own: &Provenance, snapshot: &Database) -> io::Result<Option<String>> {
+pub fn lacking(
+    held: &OfflineState,
+    own: &Provenance,
+    snapshot: &Database,
+) -> io::Result<Option<String>> {
     // Nothing is lacking if the snapshot's log is as up to date, by Raft's election rule.
     let saved = snapshot.provenance()?;
     if saved.is_some_and(|it| it.cluster == own.cluster && it.position >= own.position) {
         return Ok(None);
     }
     // The member's extra entries may be only lease renewals or elections, so compare the data.
+    let held = held.load_v3().map_err(io::Error::other)?;
     let digest = |kv: &KeyValue| xxh3_64(&kv.encode_to_vec());
     let mut keys = 0_u64;
     let revision = snapshot.live_keys(|kv| {

@@ -4,6 +4,7 @@
 //! place of the guard (the directory at `snap/db`). Until then etcd cannot start, and the command
 //! can be repeated from any point.
 
+pub mod check;
 mod comparison;
 
 use std::fs::{self, File};
@@ -12,12 +13,13 @@ use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
 use ::identity::Nonce;
-use backup::etcd::{Database, Listed, NewMember, Provenance, Snapshot, verify_hash};
+use backup::etcd::{Database, Fit, Listed, NewMember, Provenance, Snapshot, verify_hash};
 use backup::replace::commit_backup;
+use config::etcd::way_back::Quota;
 use gryadka::http::provenance;
 use kv::DEFAULT_INDEX_BUMP;
+use raft::OfflineState;
 use raft::bootstrap::etcd::directory::{Identity, Owner, Record};
-use raft::{OfflineState, Store};
 use storage::Disk;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -60,9 +62,8 @@ impl MemberData {
         let Identity { id, .. } =
             identity::read(own)?.ok_or_else(|| identity::unusable(own, "missing"))?;
         let disk = Disk::open(&own.join(STORE)).map_err(|error| error.to_string())?;
-        let store = Store::open(disk, Nonce(rand::random()), None).map_err(|it| it.to_string())?;
-        let Some(cluster) = store.cluster() else { return Ok(None) };
-        let offline = store.into_offline_state()?;
+        let offline = OfflineState::open(disk, Nonce(rand::random()))?;
+        let Some(cluster) = offline.cluster else { return Ok(None) };
         Ok(Some(MemberData {
             id,
             provenance: provenance(cluster, offline.last, &offline.members),
@@ -71,45 +72,64 @@ impl MemberData {
     }
 }
 
-/// Saves all of the member's data, including Raft entries that may not have been committed.
-pub fn save(member: &Member, file: &Path) -> Result<String, String> {
+/// Saves the member's data, including Raft entries that may not have been committed. Only this
+/// step shortens the history, so that all members restore the same.
+pub fn save(member: &Member, quota: Quota, file: &Path) -> Result<String, String> {
     let layout = &member.layout;
     as_owner(layout, || {
         let held = MemberData::current(member)?.filter(|it| !it.provenance.members.is_empty());
         let nothing =
             || format!("{} holds no data of a gryadka-etcd cluster", layout.data_dir.display());
         let MemberData { provenance, offline, .. } = held.ok_or_else(nothing)?;
+        let keys = offline.load_v3().map_err(|error| error.to_string())?;
+        let mut snapshot = Snapshot::new(&keys, Some(provenance)).map_err(failed(file))?;
+        let fit = snapshot.fit(quota.max_snapshot_bytes()).map_err(failed(file))?;
+        let left_out = left_out(fit, quota)?.map(|it| format!("\nThe file lacks {it}."));
         let write = || {
-            let snapshot = Snapshot::new(&offline.v3, Some(provenance))?;
             let mut out =
                 BufWriter::with_capacity(1 << 20, os::files::Replacement::begin(file, 0o600)?);
             snapshot.write(&mut out)?;
             out.flush()?;
-            commit_backup(out.into_parts().0).map(|()| snapshot.revision())
+            commit_backup(out.into_parts().0)
         };
-        let revision = write().map_err(failed(file))?;
+        write().map_err(failed(file))?;
         let omitted = if offline.has_other_keys { ", without the v2 keys" } else { "" };
-        Ok(format!("Saved revision {revision} to {}{omitted}.", file.display()))
+        let (revision, left_out) = (fit.revision, left_out.unwrap_or_default());
+        Ok(format!("Saved revision {revision} to {}{omitted}.{left_out}", file.display()))
     })
 }
 
+/// Describes the history that a snapshot lacks, if any. Fails if even the live data does not fit.
+fn left_out(fit: Fit, quota: Quota) -> Result<Option<String>, String> {
+    let Fit { oldest, compacted, revision, whole_bytes, size_bytes } = fit;
+    quota.check("the live data alone", size_bytes)?;
+    Ok((compacted > oldest).then(|| {
+        format!(
+            "the history before revision {compacted} ({} of {} revisions, {} MiB), so that it fits \
+             etcd's quota of {} bytes",
+            compacted - oldest,
+            revision - oldest + 1,
+            whole_bytes.saturating_sub(size_bytes).div_ceil(1 << 20),
+            quota.bytes
+        )
+    }))
+}
+
+/// The setting that etcd needs for this many learners, if it needs one.
+fn learners_setting(count: usize) -> Option<String> {
+    (count > 1).then(|| format!("From release 3.6 on, etcd needs --max-learners={count}."))
+}
+
 /// Leaves a directory from which etcd starts with the snapshot's data and the current members.
-pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result<String, String> {
+pub fn restore(
+    member: &Member,
+    quota: Quota,
+    file: &Path,
+    drops_later_writes: bool,
+) -> Result<String, String> {
     let (layout, opened) = (&member.layout, File::open(file).map_err(failed(file))?);
-    let has_hash = verify_hash(&opened).map_err(failed(file))?;
-    let data = Database::open(&opened).map_err(failed(file))?;
-    if !has_hash {
-        return Err(format!("{} has no hash; take it with `snapshot save`", file.display()));
-    }
+    let (data, saved) = open_snapshot(file, &opened, quota)?;
     as_owner(layout, || {
-        let saved = data.provenance().map_err(failed(file))?;
-        if saved.as_ref().is_some_and(|it| it.protected) {
-            return Err(format!(
-                "{} comes from a cluster with a users file, which it lacks, so everybody could \
-                 read its keys; restore it with `gryadkactl restore`",
-                file.display()
-            ));
-        }
         let current = MemberData::current(member)?;
         let is_own = current.is_some();
         let etcd = if is_own { None } else { etcd_that_ran(layout)? };
@@ -165,10 +185,8 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
             check_nothing_is_lost(held, &data)?;
         }
         install(layout, &NewMember { id, cluster, members, skipped_revisions }, &data, is_own)?;
-        let learners = match members.iter().filter(|it| it.is_learner).count() {
-            0 | 1 => String::new(),
-            count => format!(" From release 3.6 on, it needs --max-learners={count}."),
-        };
+        let learners = learners_setting(members.iter().filter(|it| it.is_learner).count());
+        let learners = learners.map(|it| format!(" {it}")).unwrap_or_default();
         let count = members.len();
         Ok(format!(
             "Restored member {id:x} of {count} in cluster {cluster:x}; start etcd.{learners}"
@@ -176,8 +194,33 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
     })
 }
 
+/// Opens a snapshot, and checks that etcd can safely start from it.
+fn open_snapshot<'a>(
+    file: &Path,
+    opened: &'a File,
+    quota: Quota,
+) -> Result<(Database<'a>, Option<Provenance>), String> {
+    let (name, has_hash) = (file.display(), verify_hash(opened).map_err(failed(file))?);
+    let data = Database::open(opened).map_err(failed(file))?;
+    if !has_hash {
+        return Err(format!("{name} has no hash; take it with `snapshot save`"));
+    }
+    let saved = data.provenance().map_err(failed(file))?;
+    if saved.as_ref().is_some_and(|it| it.protected) {
+        return Err(format!(
+            "{name} comes from a cluster with a users file, which it lacks, so everybody could \
+             read its keys; restore it with `gryadkactl restore`"
+        ));
+    }
+    let size_bytes = opened.metadata().map_err(failed(file))?.len();
+    quota.check(&name.to_string(), size_bytes).map_err(|why| {
+        format!("{why}, or let `gryadka-etcd snapshot save` fit the history to this quota. Nothing was changed")
+    })?;
+    Ok((data, saved))
+}
+
 fn check_nothing_is_lost(held: &MemberData, snapshot: &Database) -> Result<(), String> {
-    let lacking = comparison::lacking(&held.offline.v3, &held.provenance, snapshot);
+    let lacking = comparison::lacking(&held.offline, &held.provenance, snapshot);
     let (what, remedy) = match lacking.map_err(|error| error.to_string())? {
         Some(what) => (what, "Take a snapshot here with `snapshot save`, or"),
         None if held.offline.has_other_keys => {
@@ -195,7 +238,8 @@ fn check_nothing_is_lost(held: &MemberData, snapshot: &Database) -> Result<(), S
 /// rounded, so that lagging members compute the same one.
 fn revisions_to_skip(held: Option<&MemberData>, snapshot: &Database) -> io::Result<i64> {
     let (step, revision) = (DEFAULT_INDEX_BUMP as i64, snapshot.live_keys(|_| Ok(()))?);
-    let ahead = held.map_or(0, |it| it.offline.v3.revision().saturating_sub(revision).max(0));
+    let held = held.map(|it| it.offline.load_v3()).transpose().map_err(io::Error::other)?;
+    let ahead = held.map_or(0, |it| it.revision().saturating_sub(revision).max(0));
     Ok((ahead + step / 2) / step * step + step)
 }
 

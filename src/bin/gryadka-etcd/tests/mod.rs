@@ -1,6 +1,7 @@
 //! Settings in, a plan or an error out.
 
 mod tls;
+mod way_back;
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -375,7 +376,6 @@ fn bad_files_name_the_key_or_the_line() {
         ("name: [", "invalid YAML"),
         ("- a", "KEY: VALUE"),
         ("name: {a: b}", "name: expected a value"),
-        ("name: a\n---\nname: b", "several YAML documents"),
         ("election-timeout: 1.5", "election-timeout: invalid value"),
         ("peer-transport-security: on", "indented lines"),
         (

@@ -55,12 +55,16 @@ async fn from_status(state: &ClientState) -> Samples {
         table::add_raft(&mut out, &status, (&server, &cluster));
         table::add_v3(&mut out, v3, context.environment.unix_ms());
     }
+    for gate in &state.api().feature_gates {
+        let labels = [("name", gate.name), ("stage", gate.stage)];
+        out.gauge("etcd_server_feature_enabled", &labels, gate.is_on, "1 if a feature gate is on.");
+    }
     out
 }
 
 /// Pairs of a metric's name here and etcd's name for it. Some of etcd's names break Prometheus's
 /// naming rules, so only `gryadka-etcd` exports them.
-const ETCD_NAMES: [(&str, &str); 15] = [
+const ETCD_NAMES: [(&str, &str); 17] = [
     ("gryadka_v3_keys", "etcd_debugging_mvcc_keys_total"),
     ("gryadka_v3_watchers", "etcd_debugging_mvcc_watcher_total"),
     ("gryadka_v3_watch_streams", "etcd_debugging_mvcc_watch_stream_total"),
@@ -74,6 +78,8 @@ const ETCD_NAMES: [(&str, &str); 15] = [
     ("gryadka_health_successes_total", "etcd_server_health_success"),
     ("gryadka_health_failures_total", "etcd_server_health_failures"),
     ("gryadka_expired_keys_total", "etcd_debugging_store_expires_total"),
+    ("gryadka_learner_promotions_total", "etcd_server_learner_promote_successes"),
+    ("gryadka_learner_promotion_failures_total", "etcd_server_learner_promote_failures"),
     ("process_open_fds", "os_fd_used"),
     ("process_max_fds", "os_fd_limit"),
 ];

@@ -1,9 +1,125 @@
-//! `gryadka-etcd snapshot save` and `snapshot restore`.
+//! `gryadka-etcd --check-return`, `snapshot save` and `snapshot restore`.
 
 use super::servers::{ETCD, GRYADKA};
 use crate::support::hosts::with_hosts;
 use crate::support::site::Site;
-use crate::support::{wait_for_log, wait_for_value};
+use crate::support::{deadlines, program, request, wait_for_log, wait_for_value, with_own_mounts};
+
+const QUOTA: &str = "--quota-backend-bytes=4000000";
+
+/// The number that follows `words` in `text`.
+fn number_after(text: &str, words: &str) -> u64 {
+    let (_, rest) = text.split_once(words).unwrap_or_else(|| panic!("no {words:?} in {text}"));
+    rest.split(' ').next().unwrap().parse().unwrap()
+}
+
+fn put_large(site: &Site, key: &str, byte: u8) {
+    site.pipe(1, &format!("put {key}"), &vec![b'a' + byte % 26; 60_000]);
+}
+
+#[test]
+fn only_the_history_that_exceeds_etcds_quota_is_left_out() {
+    deadlines::lengthen();
+    let (site, numbers) = (Site::of(2), [1, 2]);
+    let mut members = numbers.map(|it| site.start_as(GRYADKA, it, ""));
+    site.wait_for(1);
+    for line in ["put old 1", "put gone 1", "del gone"] {
+        site.ctl(1, line);
+    }
+    let report = site.offline(2, "--check-return", QUOTA, 0);
+    assert!(report.contains("the whole history") && report.contains("is ready"), "{report}");
+    (0..100).for_each(|turn| put_large(&site, &format!("k{}", turn % 3), turn));
+
+    let report = site.offline(2, "--check-return", QUOTA, 0);
+    let compacted = number_after(&report, "will lack the history before revision ");
+    let before = (compacted..=104).map(|revision| site.range(1, revision));
+    let before = Vec::from_iter(before);
+    site.ctl(1, "snapshot save whole.db");
+    members.iter_mut().for_each(|member| site.stop(member));
+    let rejection = site.offline(1, "snapshot restore whole.db", QUOTA, 1);
+    assert!(rejection.contains("set quota-backend-bytes to"), "{rejection}");
+    let saved = site.offline(1, "snapshot save back.db", QUOTA, 0);
+    assert_eq!(number_after(&saved, "lacks the history before revision "), compacted);
+    let size_bytes = site.path("back.db").metadata().unwrap().len();
+    assert!((3_500_000..=3_600_000).contains(&size_bytes), "{size_bytes}");
+    for number in numbers {
+        site.offline(number, "snapshot restore back.db", QUOTA, 0);
+        let kept = format!("{number}/member/gryadka-before-restore-1");
+        assert!(site.path(&kept).is_dir());
+    }
+
+    let _etcds = numbers.map(|number| site.start_as(ETCD, number, QUOTA));
+    for number in numbers {
+        site.wait_for(number);
+        assert!((compacted..=104).map(|it| site.range(number, it)).eq(before.iter().cloned()));
+        let read = site.try_ctl(number, &format!("get old --rev {}", compacted - 1), b"");
+        assert!(read.unwrap_err().contains("compacted"));
+    }
+    (0..3).for_each(|turn| put_large(&site, "new", turn));
+    assert_eq!(site.ctl(2, "alarm list"), "");
+}
+
+#[test]
+fn live_data_beyond_the_quota_fails_the_check_and_the_named_quota_works() {
+    deadlines::lengthen();
+    let (site, small) = (Site::of(1), "--quota-backend-bytes=1000000");
+    let mut member = site.serve(GRYADKA, 1, "");
+    (0..20).for_each(|turn| put_large(&site, &format!("k{turn}"), turn));
+    let report = site.offline(1, "--check-return", small, 1);
+    assert!(report.contains("problem: the live data alone"), "{report}");
+    let enough = format!("--quota-backend-bytes={}", number_after(&report, "backend-bytes to "));
+    site.offline(1, "--check-return", &enough, 0);
+    site.stop(&mut member);
+
+    assert!(site.offline(1, "snapshot save back.db", small, 1).contains("the live data alone"));
+    assert!(!site.path("back.db").exists());
+    assert!(!site.offline(1, "snapshot save back.db", &enough, 0).contains("lacks"));
+    site.offline(1, "snapshot restore back.db", &enough, 0);
+    let _etcd = site.serve(ETCD, 1, &enough);
+    put_large(&site, "new", 0);
+}
+
+#[test]
+fn the_check_names_each_obstacle_and_needs_no_login() {
+    let (site, tls) = (
+        Site::of(1),
+        "--peer-auto-tls --enable-v2 --initial-cluster=m1=https://HOST:11380 \
+        --listen-peer-urls=https://HOST:11380 --initial-advertise-peer-urls=https://HOST:11380",
+    );
+    let check = |more, code| site.offline(1, "--check-return", &format!("{tls} {more}"), code);
+    assert!(check("", 1).contains("holds no data") && !site.path("1").exists());
+    let mut member = site.serve(GRYADKA, 1, tls);
+    let url = format!("{}/v2/keys/old?value=1", site.url(1));
+    assert_eq!(request("PUT", &url, None).unwrap().status, 201);
+    assert!(check("", 1).contains("problem: etcd will not get the v2 keys"));
+    assert_eq!(
+        request("DELETE", &format!("{}/v2/keys/old", site.url(1)), None).unwrap().status,
+        200
+    );
+    for line in ["user add root:secret", "user grant-role root root", "auth enable"] {
+        site.ctl(1, line);
+    }
+    check("", 0);
+    let report = check("--auto-compaction-mode=fit --audit-log=audit", 1);
+    for text in ["etcd lacks the mode fit", "--audit-log: etcd lacks", "2 problems"] {
+        assert!(report.contains(text), "{report}");
+    }
+    site.stop(&mut member);
+    assert!(check("", 1).contains("it must be running"));
+}
+
+#[test]
+fn the_check_fails_if_etcds_files_do_not_fit_on_the_disk() {
+    let (site, mut command) = (Site::of(1), with_own_mounts());
+    let _member = site.serve(GRYADKA, 1, "");
+    let script = "mkdir wal && mount -t tmpfs -o size=50m none wal && exec \"$@\"";
+    command.args(["sh", "-c", script, "sh"]).arg(program(GRYADKA)).arg("--check-return");
+    command.args(site.flags(1, "--wal-dir=wal").split_whitespace()).current_dir(&site.dir);
+    let output = command.output().unwrap();
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(report.contains("problem: the way back needs 123 MiB"), "{output:?}");
+    assert!(report.contains("1 problem.") && output.status.code() == Some(1), "{output:?}");
+}
 
 #[test]
 fn a_cluster_goes_back_with_authentication_and_todays_members() {

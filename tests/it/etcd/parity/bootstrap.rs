@@ -2,11 +2,9 @@
 
 use serde_json::{Value, json};
 
-use super::Site;
+use super::{Site, THREE};
 use crate::support::{Process, program, wait_for_log, wait_until};
 
-const THREE: &str =
-    "--initial-cluster=m1=http://HOST:11380,m2=http://HOST:12380,m3=http://HOST:13380";
 const UNKNOWN: &str = "members that its cluster does not have";
 
 fn start(site: &Site, member: u8, more: &str) -> Process {

@@ -4,11 +4,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::{Site, wait_until_ready};
+use super::{Site, THREE, wait_until_ready};
 use crate::support::{get, program, request_with, wait_until, with_fake_wall_clock};
 
-const THREE: &str =
-    "--initial-cluster=m1=http://HOST:11380,m2=http://HOST:12380,m3=http://HOST:13380";
 const ETCDCTL: &str = "etcdctl --dial-timeout 100s --command-timeout 100s --endpoints HOST:11379";
 
 #[test]

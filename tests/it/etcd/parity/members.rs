@@ -142,3 +142,28 @@ fn a_learner_becomes_the_cluster_and_says_from_when_writes_may_be_lost() {
     let said = humantime::parse_rfc3339(said.unwrap_or_else(|| panic!("{log}")).0).unwrap();
     assert!((before..=stopped).contains(&said), "{log}");
 }
+
+#[test]
+fn promotions_and_feature_gates_have_etcds_metrics() {
+    let site = Site::new();
+    let _voter = site.start(1, "--feature-gates=LeaseCheckpoint=true,AllBeta=false");
+    let learner = json!({ "peerURLs": [site.peer(2)], "isLearner": true });
+    let promote = json!({ "ID": site.call(1, "cluster/member/add", &learner)["member"]["ID"] });
+    assert!(site.try_call(1, "cluster/member/promote", &promote)["message"].is_string());
+    let _learner = site.start(2, &format!("{PAIR} --initial-cluster-state=existing"));
+    site.call(1, "cluster/member/promote", &promote);
+    for (member, line) in [
+        (1, "etcd_server_learner_promote_successes 1"),
+        (
+            1,
+            r#"etcd_server_learner_promote_failures{Reason="etcdserver: can only promote a learner member which is in sync"#,
+        ),
+        (1, r#"etcd_server_feature_enabled{name="LeaseCheckpoint",stage="ALPHA"} 1"#),
+        (1, r#"etcd_server_feature_enabled{name="FastLeaseKeepAlive",stage="BETA"} 0"#),
+        (2, r#"etcd_server_feature_enabled{name="LeaseCheckpoint",stage="ALPHA"} 0"#),
+        (2, r#"etcd_server_feature_enabled{name="FastLeaseKeepAlive",stage="BETA"} 1"#),
+        (2, "etcd_server_learner_promote_successes 0"),
+    ] {
+        wait_until(line, || get(&format!("{}/metrics", site.url(member))).text().contains(line));
+    }
+}

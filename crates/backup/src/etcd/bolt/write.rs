@@ -1,7 +1,7 @@
 //! Writes a database front to back, holding one node per level in memory.
 //!
-//! Children precede their parents. The meta pages come first, but depend on everything else, so the
-//! caller builds twice: once into a sink, to learn the [`Layout`], and once into the output.
+//! Children precede their parents. The meta pages come first, but depend on everything else, so a
+//! caller that cannot seek back builds twice, first into a sink to learn the [`Layout`].
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};

@@ -91,6 +91,17 @@ impl Store {
         bug: Option<Bug>,
         clock: Clock,
     ) -> Result<Self, StoreError> {
+        Self::open_parts(disk, drawn, bug, clock, true)
+    }
+
+    /// Opens the store. Without `with_v3` that is much quicker, but its v3 keyspace seems empty.
+    fn open_parts(
+        disk: Disk,
+        drawn: Nonce,
+        bug: Option<Bug>,
+        clock: Clock,
+        with_v3: bool,
+    ) -> Result<Self, StoreError> {
         let view = disk.view();
         let kept: StoredGeneration = read_fact(&view, fact::STORE_GENERATION)?.unwrap_or_default();
         let opened = kept.open(drawn.0);
@@ -130,7 +141,9 @@ impl Store {
         let members: Members = read_fact(&view, fact::MEMBERS)?.unwrap_or_default();
         let level = read_fact(&view, fact::LEVEL)?.unwrap_or_default();
         let mut v3 = mvcc::Machine::with_bug(bug.and_then(Bug::v3));
-        v3.load(&Current(&disk, state_number)).map_err(broken)?;
+        if with_v3 {
+            v3.load(&Current(&disk, state_number)).map_err(broken)?;
+        }
         let (members, restore) = (Arc::new(members), restore_mark(&disk, state_number)?);
         let summary = Summary { applied, members, state_number, level, v3: v3.moment(), restore };
         drop(view);

@@ -6,31 +6,40 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use identity::{ClusterId, Nonce};
 use mvcc::{Error, Rows};
-use storage::StoreError;
+use storage::{Disk, StoreError};
 
 use super::Store;
 use crate::state_machine::command::{LogCommand, RestoreBatch};
 use crate::state_machine::state::Members;
 use crate::state_machine::v3_rows::{Current, SnapshotView, broken};
+use crate::support::clock::Clock;
 use crate::types::{LogId, Payload, Request};
 
 /// The contents of a stopped replica.
 pub struct OfflineState {
-    /// A reader of the v3 keyspace after the last entry of the log.
-    pub v3: mvcc::Reader,
+    /// The replica's cluster, if it is known.
+    pub cluster: Option<ClusterId>,
     /// The membership after the last entry of the log.
     pub members: Members,
     /// The last entry of the log, whether or not it was committed.
     pub last: Option<LogId>,
-    /// Whether the replica may also hold keys of the raw or v2 API, which `v3` does not show.
+    /// Whether the replica may also hold keys of the raw or v2 API, besides those of v3.
     pub has_other_keys: bool,
+    store: Store,
 }
 
-impl Store {
-    /// Reads the state and the log. Fails while a restore is unfinished.
-    pub fn into_offline_state(mut self) -> Result<OfflineState, String> {
-        if !self.state.restore_mark().admits(None) {
+impl OfflineState {
+    /// Reads the state and the log, except for the v3 keyspace. `drawn` is as in [`Store::open`].
+    /// Fails while a restore is unfinished.
+    pub fn open(disk: Disk, drawn: Nonce) -> Result<OfflineState, String> {
+        let store = Store::open_parts(disk, drawn, None, Clock::default(), false);
+        OfflineState::of(store.map_err(|error| error.to_string())?)
+    }
+
+    pub(super) fn of(store: Store) -> Result<OfflineState, String> {
+        if store.cluster().is_some() && !store.state.restore_mark().admits(None) {
             return Err("a restore with gryadkactl is unfinished".into());
         }
         let mut has_other_keys = false;
@@ -38,41 +47,52 @@ impl Store {
             has_other_keys |= !nodes.is_empty();
             false
         };
-        self.state.export_with_v3(look).map_err(|error| error.to_string())?;
-        self.apply_in_memory(has_other_keys).map_err(|error| error.to_string())
-    }
-
-    fn apply_in_memory(&mut self, mut has_other_keys: bool) -> Result<OfflineState, StoreError> {
-        let (summary, mut machine) = (self.state.summary(), std::mem::take(&mut self.v3));
+        store.state.export_with_v3(look).map_err(|error| error.to_string())?;
+        let summary = store.state.summary();
         let (mut members, mut last) = (Members::clone(&summary.members), summary.applied.last);
-        let mut batch =
-            mvcc::Batch::new(&mut machine, Current(&self.disk, summary.state_number), false);
-        let mut failure = None;
-        self.for_each_unapplied(|entry| {
+        let is_other = |command: &LogCommand| {
+            !matches!(command, LogCommand::Receipts(_) | LogCommand::Repair(_))
+                && v3_proposal(command).is_none()
+        };
+        let read = store.for_each_unapplied(|entry| {
             last = Some(entry.log_id);
             match entry.payload {
                 Payload::Membership(membership) => members.change(entry.log_id, membership),
                 Payload::Normal(Request::Publish(it)) => drop(members.publish(&it)),
                 Payload::Normal(Request::Submit(_)) => has_other_keys = true,
-                Payload::Normal(Request::Execute(commands)) => {
-                    for command in commands {
-                        match command {
-                            LogCommand::V3(it) | LogCommand::Restore(_, RestoreBatch::V3(it)) => {
-                                failure = failure.take().or_else(|| batch.apply(&it).err());
-                            }
-                            LogCommand::Receipts(_) | LogCommand::Repair(_) => {}
-                            _ => has_other_keys = true,
-                        }
-                    }
-                }
+                Payload::Normal(Request::Execute(it)) => has_other_keys |= it.iter().any(is_other),
                 Payload::Normal(Request::Raise(_)) | Payload::Blank => {}
+            }
+        });
+        read.map_err(|error| error.to_string())?;
+        Ok(OfflineState { cluster: store.cluster(), members, last, has_other_keys, store })
+    }
+
+    /// Loads the v3 keyspace after the last entry of the log, which takes time for each version.
+    pub fn load_v3(&self) -> Result<mvcc::Reader, StoreError> {
+        let (disk, state_number) = (&self.store.disk, self.store.state.summary().state_number);
+        let mut machine = mvcc::Machine::default();
+        machine.load(&Current(disk, state_number)).map_err(broken)?;
+        let mut batch = mvcc::Batch::new(&mut machine, Current(disk, state_number), false);
+        let mut failure = None;
+        self.store.for_each_unapplied(|entry| {
+            if let Payload::Normal(Request::Execute(commands)) = entry.payload {
+                for proposal in commands.iter().filter_map(v3_proposal) {
+                    failure = failure.take().or_else(|| batch.apply(proposal).err());
+                }
             }
         })?;
         failure.map_or(Ok(()), |error| Err(broken(error)))?;
         let newer = batch.finish().into_iter().flat_map(|(rows, _)| rows).collect();
-        let stored = SnapshotView(self.disk.view().into(), summary.state_number);
-        let v3 = mvcc::Reader::new(machine.moment(), Overlay { stored, newer });
-        Ok(OfflineState { v3, members, last, has_other_keys })
+        let stored = SnapshotView(disk.view().into(), state_number);
+        Ok(mvcc::Reader::new(machine.moment(), Overlay { stored, newer }))
+    }
+}
+
+fn v3_proposal(command: &LogCommand) -> Option<&mvcc::Proposal> {
+    match command {
+        LogCommand::V3(it) | LogCommand::Restore(_, RestoreBatch::V3(it)) => Some(it),
+        _ => None,
     }
 }
 

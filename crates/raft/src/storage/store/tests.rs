@@ -116,6 +116,6 @@ fn unapplied_receipts_and_comparisons_are_no_keys() {
             .put_entry(&mut writes, &Entry { log_id: LogId::new_term_index(1, 0), payload })
             .unwrap();
         disk.commit(writes, Durability::Now).unwrap();
-        assert_eq!(store.into_offline_state().unwrap().has_other_keys, is_key);
+        assert_eq!(super::OfflineState::of(store).unwrap().has_other_keys, is_key);
     }
 }

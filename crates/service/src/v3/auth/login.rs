@@ -9,13 +9,11 @@ use base64::engine::general_purpose::STANDARD;
 use config::Token;
 use etcd_proto::Error;
 use mvcc::{Auth, Principal};
-use tokio::time::Instant;
+use raft::TokenId;
 
 use super::password_file::PasswordFile;
-use super::passwords::Passwords;
-use super::tokens::Tokens;
 use crate::clients;
-use crate::node::clocks::Clocks;
+use crate::v3::V3;
 
 static ANONYMOUS: LazyLock<Principal> = LazyLock::new(Principal::default);
 
@@ -33,6 +31,8 @@ pub struct Login {
     requirement: Requirement,
     credentials: Option<Vec<u8>>,
     proved: OnceLock<Principal>,
+    /// The token that has proved the user, if one has.
+    pub(super) token: OnceLock<TokenId>,
     /// The version (epoch) of the stored password that failed to match, so a retry skips the hash.
     failed_epoch: AtomicU64,
 }
@@ -48,7 +48,7 @@ impl Login {
         let name = common_name.filter(|_| credentials.is_none());
         let certified = name.map(|name| Principal { name: name.into(), ..Principal::default() });
         let proved = certified.map_or_else(OnceLock::new, OnceLock::from);
-        Login { requirement, credentials, proved, failed_epoch: AtomicU64::new(0) }
+        Login { requirement, credentials, proved, token: OnceLock::new(), failed_epoch: 0.into() }
     }
 
     pub(crate) fn principal(&self) -> &Principal {
@@ -84,13 +84,8 @@ impl Login {
     }
 
     /// Verifies the credentials: a token or `NAME:PASSWORD`, optionally after `Bearer` or `Basic`.
-    pub(crate) async fn prove(
-        &self,
-        auth: &Auth,
-        tokens: &Tokens,
-        passwords: &Passwords,
-        clocks: &Clocks,
-    ) -> Result<(), Error> {
+    pub(crate) async fn prove(&self, auth: &Auth, v3: &V3) -> Result<(), Error> {
+        let passwords = &v3.member.passwords;
         let unproved = self.credentials.as_deref().filter(|_| self.proved.get().is_none());
         let Some(credentials) = unproved else { return Ok(()) };
         let secret = without_scheme(credentials).ok_or(Error::InvalidAuthToken)?;
@@ -116,13 +111,11 @@ impl Login {
                 verified?;
                 Principal { name: name.into(), epoch: account.epoch, is_member: false }
             }
-            None => auth
-                .token_key()
-                .and_then(|key| {
-                    tokens
-                        .verify(key, &secret, Instant::now(), || clocks.of_replicas(tokens.member))
-                })
-                .ok_or(Error::InvalidAuthToken)?,
+            None => {
+                let claims = v3.use_token(&secret).await.ok_or(Error::InvalidAuthToken)?;
+                self.token.get_or_init(|| claims.id);
+                claims.user
+            }
         };
         clients::identify(&self.proved.get_or_init(|| principal).name);
         Ok(())

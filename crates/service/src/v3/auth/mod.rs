@@ -6,7 +6,7 @@
 pub(crate) mod login;
 mod password_file;
 pub(crate) mod passwords;
-pub(crate) mod tokens;
+mod tokens;
 
 use std::sync::Arc;
 
@@ -16,7 +16,6 @@ use login::Login;
 use mvcc::{Auth, AuthChange, Principal, Proposal, Rights};
 use password_file::PasswordFile;
 use passwords::check_hash;
-use tokens::Tokens;
 use tokio::sync::watch;
 
 use super::{Caller, V3};
@@ -126,9 +125,7 @@ impl V3 {
         let (Caller::Client(login), true) = (&self.caller, auth.is_enabled()) else {
             return Ok(());
         };
-        login
-            .prove(&auth, &self.member.tokens, &self.member.passwords, &self.context().clocks)
-            .await
+        login.prove(&auth, self).await
     }
 
     /// Adds the caller's identity to a proposal, but only if auth is enabled, to save the bytes.
@@ -172,7 +169,7 @@ impl V3 {
         let clocks = self.context().clocks.of_replicas(self.member_id());
         let leader = self.replica().leader();
         let now = clocks.iter().copied().find(|(id, _)| Some(*id) == leader).unwrap_or(clocks[0]);
-        Ok(Tokens::issue(auth.token_key().ok_or(Error::AuthNotEnabled)?, &user, now))
+        Ok(tokens::issue(auth.token_key().ok_or(Error::AuthNotEnabled)?, &user, now))
     }
 
     /// Whether a user's stored hash matches `plain`, or equals `hash` if `plain` is empty.

@@ -39,7 +39,9 @@ impl Renew {
         };
         let keys = v3.status().keys.min(MAX_TIMED_KEYS) as u32;
         let timeout = TIMEOUT.min(v3.context().timeout()) + TIME_PER_KEY * keys;
-        let _ = reply.send(v3.renew_with_leader(holder, &ids, timeout).await);
+        let renewing = v3.renew_with_leader(holder, &ids, timeout);
+        let results = v3.context().abandoned.run_until_cancelled(renewing).await;
+        let _ = reply.send(results.unwrap_or_else(|| vec![Err(Error::Timeout)]));
     }
 }
 
@@ -49,6 +51,7 @@ impl V3 {
         if ids.is_empty() {
             return (Vec::new(), None);
         }
+        self.renew_token();
         let mut ttls = Vec::with_capacity(ids.len());
         let (reply, results) = oneshot::channel();
         let renewals = &self.member.renewals;
