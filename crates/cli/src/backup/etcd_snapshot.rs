@@ -6,13 +6,12 @@ use std::path::Path;
 
 use backup::etcd::{Database, verify_hash};
 use backup::{Entry, Format, Writer};
-use client::v3::{Client, Status};
-use etcd_proto::{SnapshotRequest, SnapshotResponse};
+use client::v3::{Client, Status, read_snapshot};
+use futures::TryStreamExt;
 use os::terminal::warn;
 
 use super::output::{COMPRESSION, unwritten};
 use crate::ControlError;
-use crate::restore::writes::TIMEOUT;
 use crate::v3_data::spool::explain;
 
 const PART_BYTES: usize = 128 << 10;
@@ -60,14 +59,10 @@ pub async fn save(client: &Client, cluster_id: u64, path: &Path) -> Result<(), C
     let failed =
         |status: Status| ControlError::NotNow(format!("its snapshot: {}", status.message()));
     let unspooled = |error| ControlError::of_write(error, explain);
-    let parts = client.stream_at("/etcdserverpb.Maintenance/Snapshot", SnapshotRequest {});
-    let (mut parts, mut snapshot) =
-        (parts.await.map_err(failed)?, tempfile::tempfile().map_err(unspooled)?);
-    loop {
-        let part = tokio::time::timeout(TIMEOUT, parts.message()).await;
-        let part = part.unwrap_or(Err(Status::deadline_exceeded("it has stalled")));
-        let Some(SnapshotResponse { blob, .. }) = part.map_err(failed)? else { break };
-        snapshot.write_all(&blob).map_err(unspooled)?;
+    let mut parts = read_snapshot(client).await.map_err(failed)?;
+    let mut snapshot = tempfile::tempfile().map_err(unspooled)?;
+    while let Some(part) = parts.try_next().await.map_err(failed)? {
+        snapshot.write_all(&part.blob).map_err(unspooled)?;
     }
     let mut output = File::options().write(true).open(path).map_err(unwritten(path))?;
     let convert = move || {

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use backup::{Entry, Format, Writer};
-use client::v3::{Client, Status, Unary, prefix_range};
+use client::v3::{CONCURRENT_READS, Client, Pager, Status, Unary, prefix_range};
 use client::{Endpoint, Security};
 use etcd_proto::event::EventType;
 use etcd_proto::{KeyValue, LeaseLeasesRequest, LeaseTimeToLiveRequest, ResponseHeader};
@@ -25,14 +25,12 @@ use crate::cluster::ClusterHandle;
 use crate::restore::access::is_v3_protected;
 use crate::restore::restorer::{RestoreOptions, restore_input};
 use crate::v3_data::changes::{Changes, EVENT_TIMEOUT, WatchEnd, header, state_after};
-use crate::v3_data::pager::Pager;
 use crate::v3_data::sorter::Sorter;
 use crate::v3_data::spool::explain;
 
 /// The maximum number of keys between two checksums of the backup.
 const PART_KEYS: usize = 1000;
 const PART_BYTES: usize = 4 << 20;
-const CONCURRENT_LEASE_READS: usize = 32;
 /// Writers count as stopped after this long without a write.
 const QUIET_TIME: Duration = Duration::from_secs(1);
 /// How long an import waits for writers to stop.
@@ -278,7 +276,7 @@ impl EtcdSource {
     ) -> Result<Vec<Entry>, ControlError> {
         ids.retain(|id| *id != 0 && !leases.contains_key(id));
         let read = async |id| (id, self.call(LeaseTimeToLiveRequest { id, keys: false }).await);
-        let mut responses = stream::iter(ids).map(read).buffered(CONCURRENT_LEASE_READS);
+        let mut responses = stream::iter(ids).map(read).buffered(CONCURRENT_READS);
         let mut entries = Vec::new();
         while let Some((id, response)) = responses.next().await {
             let ttl_seconds = response?.granted_ttl;

@@ -35,19 +35,11 @@ impl Input {
     /// Opens `path`, where `-` is standard input. A pipe is first copied to a temporary file, so
     /// that all of it can be checked before anything is written to the cluster.
     pub fn open(path: &Path, are_lines: bool) -> Result<Input, ControlError> {
-        let open = || {
-            if path == Path::new("-") {
-                return spool(io::stdin());
-            }
-            let file = File::open(path)?;
-            if file.metadata()?.is_file() { Ok(file) } else { spool(file) }
+        let convert = |(file, is_snapshot)| match is_snapshot && !are_lines {
+            true => to_backup(&file, "etcd", TEMPORARY_COMPRESSION),
+            false => Ok(file),
         };
-        let convert = |mut file: File| {
-            file.rewind()?;
-            let is_etcds = !are_lines && is_snapshot(&start_of(&file)?);
-            if is_etcds { to_backup(&file, "etcd", TEMPORARY_COMPRESSION) } else { Ok(file) }
-        };
-        let file = open().and_then(convert).map_err(|error| bad(path, error.into()))?;
+        let file = open_file(path).and_then(convert).map_err(|error| bad(path, error.into()))?;
         Ok(Input { name: path.into(), file, are_lines })
     }
 
@@ -86,6 +78,20 @@ impl Input {
         }
         Ok(revision)
     }
+}
+
+/// Opens `path`, or a copy of it if it is a stream. Also returns whether it is an etcd snapshot.
+pub(crate) fn open_file(path: &Path) -> io::Result<(File, bool)> {
+    let mut file = match path == Path::new("-") {
+        true => spool(io::stdin())?,
+        false => match File::open(path)? {
+            file if file.metadata()?.is_file() => file,
+            pipe => spool(pipe)?,
+        },
+    };
+    file.rewind()?;
+    let is_snapshot = is_snapshot(&start_of(&file)?);
+    Ok((file, is_snapshot))
 }
 
 pub(crate) fn reading_progress() -> ProgressBar {

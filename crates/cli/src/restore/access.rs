@@ -3,14 +3,13 @@
 
 use client::OperatorError;
 use client::v3::{Client, Code, Status};
-use etcd_proto::{AuthStatusRequest, AuthenticateRequest, Error};
+use etcd_proto::AuthStatusRequest;
 
 use super::run::ROUTE;
 use super::writes::START_TIMEOUT;
 use crate::ControlError;
 use crate::cluster::login_errors::{is_denied, is_denied_call};
 use crate::cluster::{ClusterHandle, Node, REQUEST_TIMEOUT};
-use crate::v3_data::nodes::etcd_error;
 
 /// The route at which etcd says whether its v2 API requires logins.
 pub const V2_AUTH_ROUTE: &str = "/v2/auth/enable";
@@ -21,14 +20,7 @@ pub async fn is_v3_protected(client: &Client) -> Result<bool, Status> {
         Ok(status) => Ok(status.enabled),
         // etcd 3.5 responds only to root, unless authentication is off.
         Err(status) if is_denied_call(&status) => Ok(true),
-        // etcd 3.4 shows it only in how it rejects a login.
-        Err(status) if status.code() == Code::Unimplemented => {
-            match client.call(AuthenticateRequest::default()).await {
-                Err(status) if etcd_error(&status) == Error::AuthNotEnabled => Ok(false),
-                Err(status) if etcd_error(&status) != Error::AuthFailed => Err(status),
-                Ok(_) | Err(_) => Ok(true),
-            }
-        }
+        Err(status) if status.code() == Code::Unimplemented => client.rejects_empty_login().await,
         Err(status) => Err(status),
     }
 }

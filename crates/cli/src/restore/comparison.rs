@@ -2,13 +2,12 @@
 
 use std::iter::Peekable;
 
-use client::v3::Status;
+use client::v3::{Pager, Status};
 use etcd_proto::KeyValue;
 
 use crate::ControlError;
 use crate::backup::input::{Input, unspooled};
 use crate::v3_data::nodes::Nodes;
-use crate::v3_data::pager::Pager;
 use crate::v3_data::selection::Selection;
 use crate::v3_data::sorter::{Keys, Sorter};
 

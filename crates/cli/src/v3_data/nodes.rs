@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::OperatorError;
-use client::v3::{Client, Code, Status, Unary};
+use client::v3::{Client, Code, Status, Unary, etcd_error, read_page};
 use etcd_proto::{Error, RangeRequest, RangeResponse, ResponseHeader};
 use tokio::time::{Instant, timeout_at};
 
@@ -167,22 +167,6 @@ impl Nodes {
     }
 }
 
-/// Reads a range. While the node lacks the memory for it, retries with a lower `range.limit`.
-pub async fn read_page(client: &Client, mut range: RangeRequest) -> Result<RangeResponse, Status> {
-    loop {
-        match client.call(range.clone()).await {
-            Err(status)
-                if status.code() == Code::ResourceExhausted
-                    && !is_rejection(&status)
-                    && range.limit > 1 =>
-            {
-                range.limit = (range.limit / 16).max(1)
-            }
-            result => return result,
-        }
-    }
-}
-
 /// Whether another node, or the same one later, may succeed.
 fn is_temporary(status: &Status) -> bool {
     !is_rejection(status) || matches!(etcd_error(status), Error::NoLeader | Error::TooManyRequests)
@@ -202,8 +186,4 @@ pub fn is_rejection(status: &Status) -> bool {
             matches!(etcd_error(status), Error::NoLeader | Error::TooManyRequests | Error::NoSpace)
         }
     }
-}
-
-pub fn etcd_error(status: &Status) -> Error {
-    Error::new(i32::from(status.code()).into(), status.message())
 }

@@ -1,11 +1,11 @@
 //! `gryadkactl v3 compact`: discards history.
 
-use client::v3::prefix_range;
+use client::v3::{etcd_error, prefix_range};
 use etcd_proto::{CompactionRequest, CompactionResponse, Error};
 use os::terminal::warn;
 
 use crate::KeyError;
-use crate::v3_data::nodes::{Nodes, etcd_error};
+use crate::v3_data::nodes::Nodes;
 use crate::v3_data::times::resolve;
 use crate::v3_data::when::When;
 

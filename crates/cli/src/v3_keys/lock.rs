@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::v3::{Client, Code, Status, prefix_range};
+use client::v3::{Client, Code, Status, etcd_error, prefix_range};
 use client::{BootInstant, Lease, LeaseKeeper, LockLost};
 use etcd_proto::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_proto::range_request::{SortOrder, SortTarget};
@@ -25,7 +25,7 @@ use crate::KeyError;
 use crate::cluster::ClusterHandle;
 use crate::lock::{Contender, contend};
 use crate::output::{is_output_closed, say};
-use crate::v3_data::nodes::{Nodes, etcd_error};
+use crate::v3_data::nodes::Nodes;
 
 /// An observer reads again after this long, in case its node has hung.
 const OBSERVER_INTERVAL: Duration = Duration::from_secs(5);

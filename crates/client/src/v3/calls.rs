@@ -20,7 +20,7 @@ use super::methods::{Bidirectional, Unary};
 use super::transport::Transport;
 use crate::security::{Credentials, Security};
 
-const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The largest response that is accepted, as in etcd's own client.
 const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
 /// How many requests a [`Duplex`] buffers before `send` waits.
@@ -88,6 +88,16 @@ impl Client {
         let (name, password) =
             basic.as_deref().or(header.strip_prefix("Bearer "))?.split_once(':')?;
         Some((name.replace("%3A", ":"), password.into()))
+    }
+
+    /// Whether authentication is enabled. etcd 3.4 shows that only in how it rejects a login.
+    #[doc(hidden)]
+    pub async fn rejects_empty_login(&self) -> Result<bool, Status> {
+        match self.call(pb::AuthenticateRequest::default()).await {
+            Err(status) if etcd_error(&status) == pb::Error::AuthNotEnabled => Ok(false),
+            Err(status) if etcd_error(&status) != pb::Error::AuthFailed => Err(status),
+            Ok(_) | Err(_) => Ok(true),
+        }
     }
 
     /// Limits each unary call and the opening of each stream (default: 30 s).
@@ -183,6 +193,11 @@ impl Client {
         };
         response.map(Response::into_inner)
     }
+}
+
+/// The error of etcd that a status stands for.
+pub fn etcd_error(status: &Status) -> pb::Error {
+    pb::Error::new(i32::from(status.code()).into(), status.message())
 }
 
 /// A header value that `Debug` does not show.

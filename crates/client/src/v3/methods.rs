@@ -52,6 +52,10 @@ methods! {
     "Maintenance/MoveLeader": MoveLeaderRequest => MoveLeaderResponse,
     "Auth/AuthStatus": AuthStatusRequest => AuthStatusResponse,
     "Auth/Authenticate": AuthenticateRequest => AuthenticateResponse,
+    "Auth/UserList": AuthUserListRequest => AuthUserListResponse,
+    "Auth/UserGet": AuthUserGetRequest => AuthUserGetResponse,
+    "Auth/RoleList": AuthRoleListRequest => AuthRoleListResponse,
+    "Auth/RoleGet": AuthRoleGetRequest => AuthRoleGetResponse,
 }
 
 impl Unary for pb::times::TimesRequest {

@@ -1,7 +1,7 @@
 //! The position at which an archive continues. Before appending, `backup --follow` checks that the
 //! cluster still has the last archived revision unchanged, which detects a rollback.
 
-use client::v3::{Client, prefix_range};
+use client::v3::{Client, Pager, etcd_error, prefix_range, read_page};
 use etcd_proto::{Error, KeyValue, RangeRequest};
 
 use super::stop::Stop;
@@ -13,8 +13,6 @@ use crate::archive::directory::Directory;
 use crate::archive::fingerprint;
 use crate::archive::name::{FileName, Kind, Link};
 use crate::archive::users::StatedVersion;
-use crate::v3_data::nodes::{etcd_error, read_page};
-use crate::v3_data::pager::Pager;
 use crate::v3_data::spool::detached;
 use crate::v3_data::times::TimeCursor;
 use crate::v3_data::when::Time;

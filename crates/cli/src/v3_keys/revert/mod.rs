@@ -12,6 +12,7 @@ mod writing;
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use client::v3::{Pager, etcd_error};
 use etcd_proto::{Error, KeyValue};
 use os::terminal::warn;
 
@@ -21,8 +22,7 @@ use crate::KeyError;
 use crate::capacity::{Members, history};
 use crate::other_keyspace::explain_no_match;
 use crate::output::{say, spinner};
-use crate::v3_data::nodes::{Nodes, etcd_error};
-use crate::v3_data::pager::Pager;
+use crate::v3_data::nodes::Nodes;
 use crate::v3_data::selection::Selection;
 use crate::v3_data::spool::explain;
 use crate::v3_data::times::describe_start;

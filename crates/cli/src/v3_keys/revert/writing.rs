@@ -6,7 +6,7 @@
 
 use std::cell::{Cell, RefCell};
 
-use client::v3::{Client, Status};
+use client::v3::{Client, Status, etcd_error};
 use etcd_proto::compare::{CompareTarget, TargetUnion};
 use etcd_proto::request_op::Request;
 use etcd_proto::response_op::Response;
@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use crate::KeyError;
 use crate::output::{key_bar, say};
-use crate::v3_data::nodes::{Nodes, etcd_error, is_rejection};
+use crate::v3_data::nodes::{Nodes, is_rejection};
 use crate::v3_data::sorter::Keys;
 use crate::v3_data::spool::{detached, explain, size_bytes};
 use crate::v3_keys::format::text;

@@ -23,6 +23,7 @@ const GROWTH_BITS: usize = 4;
 /// As the end of a range, this key means that there is no upper bound.
 const OPEN: &[u8] = b"\0";
 
+/// The position of a read of all keys in a range.
 pub struct Pager {
     /// The first key of the next page; `None` after the last page.
     start: Option<Bytes>,
@@ -37,6 +38,7 @@ pub struct Pager {
 }
 
 impl Pager {
+    /// Starts at the beginning of a range, which is a key and a `range_end`.
     pub fn new((start, end): (Bytes, Bytes)) -> Pager {
         Pager { start: Some(start), end, limit: FIRST_PAGE_KEYS, bits: 0, block_keys: 0, gaps: 0 }
     }
