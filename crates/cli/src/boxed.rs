@@ -59,6 +59,8 @@ boxed! {
         options: RestoreOptions) -> Counted = crate::restore::restorer::restore;
     follow(cluster: &'a ClusterHandle, path: &'a Path, retention: Retention, health: &'a ArchiveHealth)
         -> Done = crate::archive::recorder::follow;
+    compare(operands: [crate::Operand; 2], prefix: Bytes, revision: Option<i64>)
+        -> Result<bool, String> = crate::compare::compare;
     abort_restore(cluster: &'a ClusterHandle) -> Done = crate::restore::hold::abort_restore;
     import(import: Import, cluster: &'a ClusterHandle, timeout: Duration) -> Done = Import::perform;
     connect_to_etcd(endpoint: &'a Endpoint, security: &'a Security, login: Option<(&'a str,

@@ -8,6 +8,7 @@
 //! | `lock` | `lock` and `elect` |
 //! | `status` | `status`, `top`, `clients` and `debug` |
 //! | `backup`, `archive`, `restore` | single backups, continuous backups, and restores |
+//! | `compare` | compares two clusters or snapshots |
 //! | `capacity` | checks that the members have space for a restore or a revert |
 //! | `acceptors` | changes the members of a CASPaxos cluster |
 //! | `helm_rollout` | plans the steps of the Helm chart's hooks |
@@ -18,6 +19,7 @@ pub mod backup;
 pub mod boxed;
 mod capacity;
 pub mod cluster;
+mod compare;
 mod error;
 pub mod helm_rollout;
 mod import_gryadka_js;
@@ -42,6 +44,7 @@ pub use backup::{EtcdSource, back_up_listed, verify as verify_backup};
 pub use cluster::certificates::reload_certificates;
 pub use cluster::login_errors::{explain as explain_login, lacked_login};
 pub use cluster::{ClusterHandle, Timeouts, check_release};
+pub use compare::Operand;
 pub use error::ControlError;
 pub use import_gryadka_js::Import;
 pub use lock::{hold_lock, pass_on_ctrl_c, run_if_lock_guard};

@@ -217,6 +217,7 @@ enum Command {
     Backup(commands::backup::Backup),
     Restore(commands::backup::Restore),
     AbortRestore(commands::backup::AbortRestore),
+    Compare(commands::compare::Arguments),
     Recover(commands::recover::Arguments),
     Clients(commands::clients::Arguments),
     Scrub(commands::scrub::Arguments),
@@ -325,6 +326,7 @@ fn main() {
         Command::Clients(arguments) => commands::clients::run(arguments),
         Command::Scrub(arguments) => commands::scrub::run(arguments),
         Command::Upgrade(command) => commands::upgrade::run(command),
+        Command::Compare(arguments) => commands::compare::run(arguments),
         Command::Recover(arguments) => commands::recover::run(arguments),
         Command::Completions { shell } => {
             let mut script = Vec::new();

@@ -6,6 +6,7 @@ pub(crate) mod certificates;
 pub(crate) mod chaos;
 pub(crate) mod check;
 pub(crate) mod clients;
+pub(crate) mod compare;
 pub(crate) mod coordination;
 pub(crate) mod deploy;
 mod follow;

@@ -13,7 +13,7 @@ use client::{Security, TOKEN_VARIABLE};
 use net::tls::{Files, Policy, Tls, system_bundle};
 use structopt::StructOpt;
 
-#[derive(StructOpt)]
+#[derive(Clone, Default, StructOpt)]
 pub struct Credentials {
     /// The CA certificate to trust; addresses without a scheme then use https
     #[structopt(long, value_name = "FILE", empty_values = false, parse(from_os_str))]
@@ -124,6 +124,22 @@ impl Certificates {
 }
 
 impl Credentials {
+    /// The credentials for a second cluster, whose own options replace these where they are given.
+    pub fn replaced_by(
+        mut self,
+        cacert: Option<PathBuf>,
+        own: Option<(PathBuf, PathBuf)>,
+        user: Option<String>,
+    ) -> Credentials {
+        if let Some((cert, key)) = own {
+            (self.cert, self.key) = (Some(cert), Some(key));
+        }
+        if user.is_some() {
+            (self.user, self.password, self.auth_jwt_token) = (user, None, None);
+        }
+        Credentials { cacert: cacert.or(self.cacert), ..self }
+    }
+
     /// Whether an option asks for TLS.
     pub fn has_tls_option(&self) -> bool {
         [&self.cacert, &self.cert, &self.key].iter().any(|file| file.is_some())

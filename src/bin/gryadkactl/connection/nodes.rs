@@ -24,7 +24,7 @@ const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
 const HOW_TO_NAME: &str = "give --cluster CLUSTER.json or --endpoints HOST:PORT, or set \
                            GRYADKA_CLUSTER or GRYADKA_ENDPOINTS";
 
-#[derive(StructOpt)]
+#[derive(Default, StructOpt)]
 pub struct Nodes {
     #[structopt(
         long,
@@ -66,6 +66,11 @@ pub struct Nodes {
 }
 
 impl Nodes {
+    /// The nodes that a command's argument names.
+    pub fn at(endpoints: Vec<Address>, credentials: Credentials) -> Nodes {
+        Nodes { endpoints, credentials, option: Some("an argument"), ..Nodes::default() }
+    }
+
     /// Replaces the nodes with the single node of `--etcd` or `--into`, if that is given.
     pub fn or_only(self, option: &'static str, node: Option<Address>) -> Nodes {
         match node {

@@ -84,6 +84,7 @@ const GROUPS: &[Group] = &[
         &[
             ("backup saved", 0, Some(3)),
             ("export-etcd saved.db", 0, Some(3)),
+            ("compare saved.db NODES", 0, Some(2)),
             ("restore earlier --merge replace", 0, Some(3)),
             ("abort-restore", 0, Some(3)),
             ("import REDIS", 0, Some(3)),
@@ -205,6 +206,8 @@ impl<'a> Target<'a> {
             .env("GRYADKA_TOKEN", token)
             .env("GRYADKA_TIMEOUT", "100s")
             .env("XDG_STATE_HOME", dir);
+        let nodes = first.map(|[client, _]| format!("{client},")).unwrap_or_default();
+        let nodes = nodes + &self.cluster.host(0);
         if self.group.has_file {
             let mut file = self.file.clone();
             if let Some([client, admin]) = first {
@@ -214,10 +217,10 @@ impl<'a> Target<'a> {
             fs::write(dir.join("seen.json"), file.to_string()).unwrap();
             command.env("GRYADKA_CLUSTER", "seen.json");
         } else {
-            let first = first.map(|[client, _]| format!("{client},")).unwrap_or_default();
-            command.env("GRYADKA_ENDPOINTS", first + &self.cluster.host(0));
+            command.env("GRYADKA_ENDPOINTS", &nodes);
         }
         let line = line.replace("REDIS", &self.other.redis).replace("OTHER", &self.other.host);
+        let line = line.replace("NODES", &nodes);
         let output = command.args(line.split(' ')).output().unwrap();
         let text = String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into();
         (output, text)

@@ -1,0 +1,97 @@
+//! `gryadkactl compare`: lists the differences between two clusters or snapshots.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use cli::{Operand, boxed, is_stream, output_failure};
+use client::Security;
+use config::EXIT_BAD_CONFIG;
+use gryadka::process::fail;
+use structopt::StructOpt;
+
+use super::v3_options::bytes;
+use crate::connection::address::Address;
+use crate::connection::credentials::Credentials;
+use crate::connection::nodes::Nodes;
+use crate::connection::variables::Effect;
+use crate::runtime;
+
+/// List the v3 keys, leases, users and roles in which two clusters or snapshots differ
+///
+/// A cluster is read at the revision of the snapshot that it is compared with. Two clusters or two
+/// snapshots are each read at their latest revision. Leases, users and roles have no history, so
+/// those that may have changed since then are listed apart, and do not count as differences.
+#[derive(StructOpt)]
+#[structopt(after_help = "EXAMPLES:
+    gryadkactl compare before.db 127.0.0.1:2379
+    gryadkactl compare before.db back.db --rev 1042
+    gryadkactl compare https://etcd-1:2379 https://m1:2379 --prefix /registry/
+
+EXIT CODES:
+    0  there are no differences
+    1  there are differences
+    2  a side cannot be read, its revision has been compacted, or an argument
+       is invalid")]
+pub struct Arguments {
+    /// A snapshot or backup file, or comma-separated client addresses of etcd or gryadka
+    #[structopt(name = "A", parse(from_os_str))]
+    a: OsString,
+    /// The other side, in the same form
+    #[structopt(name = "B", parse(from_os_str))]
+    b: OsString,
+    /// Compare only the keys that start with PREFIX, and their leases
+    #[structopt(long, value_name = "PREFIX", parse(from_os_str = bytes))]
+    prefix: Option<Bytes>,
+    /// Read both sides at revision N; with 0, read each at its latest
+    #[structopt(long, value_name = "N")]
+    rev: Option<u64>,
+    #[structopt(flatten)]
+    credentials: Credentials,
+    /// The CA certificate for B, if it differs
+    #[structopt(long, value_name = "FILE", parse(from_os_str))]
+    b_cacert: Option<PathBuf>,
+    /// The client certificate for B, if it differs
+    #[structopt(long, value_name = "FILE", parse(from_os_str), requires = "b-key")]
+    b_cert: Option<PathBuf>,
+    /// The private key of that certificate
+    #[structopt(long, value_name = "FILE", parse(from_os_str), requires = "b-cert")]
+    b_key: Option<PathBuf>,
+    /// The login for B, if it differs
+    #[structopt(long, value_name = "NAME[:PASSWORD]")]
+    b_user: Option<String>,
+}
+
+/// An existing file goes before an address of the same spelling.
+async fn operand(word: OsString, credentials: Credentials) -> Operand {
+    let path = Path::new(&word);
+    if is_stream(path) || path.exists() {
+        return Operand::File(word.into());
+    }
+    let text = word.to_string_lossy();
+    let addresses = text.split(',').map(str::parse).collect::<Result<Vec<Address>, _>>();
+    let Ok(addresses) = addresses else {
+        fail(EXIT_BAD_CONFIG, format!("{text:?} is neither an existing file nor HOST:PORT"))
+    };
+    let settings = Nodes::at(addresses, credentials).settings(Effect::Reads);
+    let cluster = settings.open().await.unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
+    // Finding the scheme of the endpoints may have selected certificates.
+    Operand::member_of(&cluster, Security { tls: Security::tls_of_process(), ..settings.security })
+}
+
+/// Compares, and exits as diff does.
+pub fn run(arguments: Arguments) -> ! {
+    let Arguments { a, b, prefix, rev, credentials, b_cacert, b_cert, b_key, b_user } = arguments;
+    let of_b = credentials.clone().replaced_by(b_cacert, b_cert.zip(b_key), b_user);
+    let done = async {
+        let operands = [operand(a, credentials).await, operand(b, of_b).await];
+        let revision = rev.map(|it| it.try_into().unwrap_or(i64::MAX));
+        let is_same = boxed::compare(operands, prefix.unwrap_or_default(), revision).await?;
+        match output_failure() {
+            Some(error) => Err(format!("the output cannot be written: {error}")),
+            None if is_same => Ok(()),
+            None => std::process::exit(1),
+        }
+    };
+    runtime::run(done, |_| EXIT_BAD_CONFIG, "interrupted")
+}
