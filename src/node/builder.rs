@@ -14,7 +14,7 @@ use service::node::context::Context;
 
 use super::caspaxos::{start_own_acceptor, start_proposer};
 use super::error::StartError;
-use super::listeners::{Clients, Listener, listen_as_etcd, listen_for_peers};
+use super::listeners::{Clients, Listener, ReservedPorts, listen_as_etcd, listen_for_peers};
 use super::monitors::health::HealthWatch;
 use super::monitors::memory::MemoryWatch;
 use super::monitors::voters::Voters;
@@ -223,9 +223,13 @@ impl<'a> NodeBuilder<'a> {
     }
 
     /// Opens the listeners for peers, clients and operators.
-    pub fn listen(&mut self, pool: &Pool) -> Result<Vec<Listener>, StartError> {
+    pub fn listen(
+        &mut self,
+        pool: &Pool,
+        reserved: ReservedPorts,
+    ) -> Result<Vec<Listener>, StartError> {
         if self.context.config.has_endpoints() {
-            return self.listen_as_etcd(pool);
+            return self.listen_as_etcd(pool, reserved);
         }
         let mut listeners = Vec::from_iter(self.listen_for_peers(pool)?);
         if let Some(mut state) = self.clients.take() {
@@ -241,12 +245,17 @@ impl<'a> NodeBuilder<'a> {
         Ok(listeners)
     }
 
-    fn listen_as_etcd(&mut self, pool: &Pool) -> Result<Vec<Listener>, StartError> {
+    fn listen_as_etcd(
+        &mut self,
+        pool: &Pool,
+        reserved: ReservedPorts,
+    ) -> Result<Vec<Listener>, StartError> {
         let parts = self.disk.opened().zip(self.replica.clone()).zip(self.clients.take());
         let ((disk, (replica, _)), state) = parts.expect("it runs a replica");
         state.service.start_monitor();
         let clients = Clients::new(self.deployment, &self.security, pool, state);
-        let listeners = listen_as_etcd((self.peer_state.clone(), disk, replica), &clients)?;
+        let listeners =
+            listen_as_etcd((self.peer_state.clone(), disk, replica), &clients, reserved)?;
         spawn_background(reload_when_replaced(self.context.clone()));
         Ok(listeners)
     }

@@ -23,7 +23,7 @@ pub use error::StartError;
 use futures::FutureExt;
 use futures::future::{LocalBoxFuture, OptionFuture, join_all};
 use identity::ClusterId;
-pub use listeners::{listen_for_bootstrap, try_addresses, try_endpoints};
+pub use listeners::{ReservedPorts, listen_for_bootstrap, try_addresses, try_endpoints};
 use load::LoadHandle;
 pub use monitors::systemd::{SystemdReports, notify_systemd, systemd_listens};
 use os::spawn_background;
@@ -54,7 +54,11 @@ pub(crate) const BROKEN_STATUS: i32 = 70;
 
 /// Runs a node until `stop` resolves, then shuts it down cleanly: it stops accepting connections,
 /// finishes the requests in flight and closes its stores.
-pub fn run(config: NodeConfig, stop: LocalBoxFuture<'_, &'static str>) -> Result<(), StartError> {
+pub fn run(
+    config: NodeConfig,
+    reserved: ReservedPorts,
+    stop: LocalBoxFuture<'_, &'static str>,
+) -> Result<(), StartError> {
     // The default limit is often 1,024, for the sake of programs that use select(2).
     if let Err(error) = rlimit::increase_nofile_limit(u64::MAX) {
         log::warn!("could not raise the open file limit: {error}");
@@ -78,7 +82,7 @@ pub fn run(config: NodeConfig, stop: LocalBoxFuture<'_, &'static str>) -> Result
     let runtime = threads::new_runtime()
         .map_err(|error| StartError::Thread { of: "the event loop".into(), error })?;
     let (disk, result) = actix::System::with_tokio_rt(|| runtime).block_on(async {
-        let mut node = Node::start(&context, &mut threads).await?;
+        let mut node = Node::start(&context, reserved, &mut threads).await?;
         if let Some(v3) = node.services.iter().find_map(Service::v3)
             && let Some(raft) = &deployment.actors.raft
         {
@@ -140,6 +144,7 @@ impl Node {
     /// Opens the stores, starts the actors, and listens.
     async fn start(
         context: &Arc<Context>,
+        reserved: ReservedPorts,
         threads: &mut Vec<JoinHandle<()>>,
     ) -> Result<Node, StartError> {
         let NodeConfig { deployment, request_timeout, .. } = &context.config;
@@ -148,7 +153,10 @@ impl Node {
         if let Some(old) = deployment.old_data() {
             return Err(StartError::OldData(old));
         }
-        try_addresses(deployment)?;
+        // `gryadka-etcd` has tried its endpoints, and may hold some of them.
+        if !context.config.has_endpoints() {
+            try_addresses(deployment)?;
+        }
 
         let mut builder = NodeBuilder::prepare(context)?;
         builder.start_acceptor()?;
@@ -159,7 +167,7 @@ impl Node {
         let pool = builder.start_connection_threads(threads)?;
         builder.restrict_clients();
         let health = builder.health_watch();
-        let listeners = builder.listen(&pool)?;
+        let listeners = builder.listen(&pool, reserved)?;
 
         let (disk, corruption) = (builder.disk.opened(), builder.disk.corruption.clone());
         let NodeBuilder { security, services, replica, repair, arbiters, .. } = builder;

@@ -191,7 +191,8 @@ pub fn run_node(source: impl Display, deployment: Deployment, exits_with_stdin: 
     let variable = |name: &str| Some(env::var_os(name)?.to_string_lossy().into());
     let config = NodeConfig::new(deployment).with_variables(variable);
     let config = config.unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
-    if let Err(error) = node::run(config, Box::pin(told_to_stop(exits_with_stdin))) {
+    if let Err(error) = node::run(config, <_>::default(), Box::pin(told_to_stop(exits_with_stdin)))
+    {
         fail(error.disk_status().unwrap_or(EXIT_BAD_CONFIG), format!("{source}: {error}"));
     }
 }

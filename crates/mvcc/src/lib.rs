@@ -56,5 +56,6 @@ pub use read::history::History;
 pub use read::reader::Reader;
 pub use read::recent::{RecentCursor, RecentQuery, RevisionSummary};
 pub use read::timeline::{Record, RecordVisitor, Timeline};
+pub use rows::inventory::Inventory;
 pub use rows::seed::{Digests, Seed, check_size};
 pub use rows::{HISTORY_ROWS, RowVisitor, RowWrite, Rows, storage_error};

@@ -8,6 +8,7 @@ pub enum Action {
     Serve,
     Check,
     CheckReturn,
+    Rehearse,
     UndoConversion,
     Save(PathBuf),
     Restore { file: PathBuf, drops_later_writes: bool },
@@ -21,10 +22,13 @@ impl Action {
             return Ok(Action::UndoConversion);
         }
         if words.first().is_none_or(|word| word != "snapshot") {
-            if take_flag(words, "check-return") {
-                return Ok(Action::CheckReturn);
-            }
-            return Ok(if take_flag(words, "check") { Action::Check } else { Action::Serve });
+            return match ["check", "rehearse", "check-return"].map(|name| take_flag(words, name)) {
+                [false, false, false] => Ok(Action::Serve),
+                [true, false, false] => Ok(Action::Check),
+                [_, true, false] => Ok(Action::Rehearse),
+                [false, false, true] => Ok(Action::CheckReturn),
+                _ => Err("--check-return cannot be combined with --check or --rehearse".into()),
+            };
         }
         let drops_later_writes = words.get(1).is_some_and(|word| word == "restore")
             && take_flag(words, "drop-later-writes");

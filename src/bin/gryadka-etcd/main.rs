@@ -7,7 +7,7 @@
 //! | `plan`, `initial_cluster`, `logging` | what this program derives from the settings |
 //! | `data_directory` | inspecting, converting and recovering the data before the replica starts |
 //! | `bootstrap` | the calls by which a majority agrees on a new cluster |
-//! | `check` | `--check` |
+//! | `check` | `--check` and `--rehearse` |
 //! | `snapshots` | the way back: `--check-return`, `snapshot save` and `snapshot restore` |
 
 mod action;
@@ -55,7 +55,8 @@ fn main() {
     let plan = || Plan::new(&given).unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
     let said = match action {
         Action::Serve => return run(plan()),
-        Action::Check => unless_failed(check::check(given)),
+        Action::Check => unless_failed(check::check(given, false)),
+        Action::Rehearse => unless_failed(check::check(given, true)),
         Action::CheckReturn => unless_failed(snapshots::check::check(&given, &plan())),
         Action::UndoConversion => data_directory::undo::undo_conversion(&plan().member),
         Action::Save(file) => snapshots::save(&plan().member, Quota::of(&given), &file),
@@ -128,6 +129,9 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     }
     data_directory::layout::create_private(&layout.data_dir)?;
     let _lock = layout.lock()?;
+    // etcd's clients are reconnecting. No member serves them before the conversion has ended.
+    let early = if layout.database().is_file() { &plan.node.listeners.endpoints[..] } else { &[] };
+    let reserved = actix::System::new().block_on(async { node::ReservedPorts::open(early) })?;
 
     let mut config = plan.node.clone();
     config.client_tls = plan.client_tls.clone().map(Certificates::load).transpose()?;
@@ -165,7 +169,8 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
         data_directory::forced_recovery::recover(&mut config.deployment, &member.peer_url)?;
     }
     data_directory::forced_recovery::record(layout, plan.forces_new_cluster)?;
-    node::run(config, stop).map_err(|error| with_etcds_remedy(error, id, member.self_repair))
+    node::run(config, reserved, stop)
+        .map_err(|error| with_etcds_remedy(error, id, member.self_repair))
 }
 
 fn with_etcds_remedy(error: StartError, id: ReplicaId, self_repair: bool) -> Box<dyn Error> {

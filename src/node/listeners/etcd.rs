@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,9 +16,7 @@ use peer::{BATCH_PATH, BatchCalls, FOUNDING_PATH, decode_batch};
 use raft::bootstrap::etcd::peer_discovery::ClusterCall;
 use raft::{Call, Replica};
 use service::node::context::Context;
-use socket2::SockRef;
 use storage::Disk;
-use tokio::net::TcpSocket;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 
@@ -27,8 +24,8 @@ use super::caps::{Cap, Descriptors};
 use super::dispatch::ListenerSettings;
 use super::host_rule::HostRule;
 use super::http1::{HttpSettings, Routes};
-use super::sockets::Socket;
-use super::{Clients, Listener, bind, bind_socket, serve};
+use super::ports::{ReservedPorts, bind_endpoint};
+use super::{Clients, Listener, serve};
 use crate::http::routes::etcd::{
     DASHBOARD_ROUTES, METRICS_ROUTES, V2_AND_V3_ROUTES, V2_DASHBOARD_ROUTES, V3_ROUTES,
 };
@@ -47,6 +44,7 @@ const ALONE_AFTER: Duration = Duration::from_millis(1500);
 pub fn listen_as_etcd(
     (peer_state, disk, replica): (PeerState, Disk, Replica),
     clients: &Clients,
+    mut reserved: ReservedPorts,
 ) -> Result<Vec<Listener>, StartError> {
     let (context, config) = (clients.state.context(), &clients.state.context().config);
     let (descriptors, local) =
@@ -65,7 +63,7 @@ pub fn listen_as_etcd(
         let mut listener_settings = listener_settings(config, endpoint, cap.clone());
         listener_settings.has_joined = Some(has_joined.clone());
         let site = site(config, endpoint, clients, &peer_parts);
-        let socket = bind_endpoint(endpoint)?;
+        let socket = reserved.take_or_bind(endpoint)?;
         log::info!("{}: {} listener at {}", clients.state.node, serves.name(), socket.url(is_tls));
         let listener = serve(socket, listener_settings, site, pool);
         Ok(if serves == Serves::Peers { listener } else { clients.drained(listener) })
@@ -229,31 +227,4 @@ fn site(
             ..with(if has_v2 { V2_AND_V3_ROUTES } else { V3_ROUTES })
         },
     }
-}
-
-/// Checks that all addresses can be bound together, before anything is written. Needs a runtime.
-pub fn try_endpoints(endpoints: &[Endpoint]) -> Result<(), StartError> {
-    endpoints.iter().map(bind_endpoint).collect::<Result<Vec<_>, _>>().map(drop)
-}
-
-/// As in Go, `0.0.0.0` and `[::]` both mean IPv4 and IPv6, where the system has IPv6.
-fn bind_endpoint(endpoint: &Endpoint) -> Result<Socket, StartError> {
-    let Endpoint { serves, address, .. } = *endpoint;
-    if let Some(path) = &endpoint.path {
-        // Use the `Security` error: `Listen` needs an IP address, and no variant can be added.
-        let why = |error| format!("cannot listen at {}: {error}", path.display());
-        return Socket::bind_unix(path).map_err(|error| StartError::Security(why(error)));
-    }
-    let dual_stack = || {
-        let socket = TcpSocket::new_v6()?;
-        SockRef::from(&socket).set_only_v6(false)?;
-        bind_socket(socket, (Ipv6Addr::UNSPECIFIED, address.port()).into())
-    };
-    let ipv4 = SocketAddr::from((Ipv4Addr::UNSPECIFIED, address.port()));
-    let bound = match address.ip().is_unspecified() {
-        true => dual_stack().or_else(|_| bind(ipv4)),
-        false => bind(address),
-    };
-    let listener = serves.name();
-    bound.map(Socket::Tcp).map_err(|error| StartError::Listen { listener, address, error })
 }

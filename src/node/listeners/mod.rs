@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `caps` | divides the file descriptors among listeners |
 //! | `sockets` | listens on TCP or on a Unix socket |
+//! | `ports` | binds the endpoints of `gryadka-etcd` |
 //! | `accept` | accepts sockets and hands each to a thread |
 //! | `dispatch` | begins TLS and chooses the protocol |
 //! | `http1` | the HTTP/1 server and its checks |
@@ -18,6 +19,7 @@ mod etcd;
 pub(crate) mod host_rule;
 mod hosts;
 mod http1;
+mod ports;
 mod relay;
 mod sockets;
 
@@ -37,8 +39,9 @@ use tokio::net::{TcpListener, TcpSocket};
 
 use self::caps::{Cap, Descriptors};
 use self::dispatch::{Client, Handler, ListenerSettings, Server};
-pub use self::etcd::{listen_as_etcd, listen_for_bootstrap, try_endpoints};
+pub use self::etcd::{listen_as_etcd, listen_for_bootstrap};
 use self::http1::{Apis, HttpSettings, Routes};
+pub use self::ports::{ReservedPorts, try_endpoints};
 use self::sockets::Socket;
 use super::error::StartError;
 use super::security::Security;

@@ -14,6 +14,7 @@
 //! The store relies on these key formats to save memory
 //! (`crates/storage/src/engine/index/packed_key.rs`).
 
+pub(crate) mod inventory;
 pub(crate) mod seed;
 
 use std::fmt::Display;

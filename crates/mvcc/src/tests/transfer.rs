@@ -12,7 +12,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::*;
 use crate::rows::Position;
-use crate::{AuthChange, Digests, Import, KeyRange, Logged, Record, Replay, Seed};
+use crate::{AuthChange, Digests, Import, Inventory, KeyRange, Logged, Record, Replay, Seed};
 
 fn records(store: &mut Store, with_values: bool) -> Vec<Record> {
     let (reader, mut records) = (store.reader(), Vec::new());
@@ -33,6 +33,36 @@ fn seeded(compacted: i64, records: Vec<Record>) -> Result<(Store, Digests), Erro
     store.commit(rows);
     store.restart();
     Ok((store, digest))
+}
+
+fn inventory(compacted: i64, records: &[Record]) -> Inventory {
+    let mut inventory = Inventory::new(compacted, [(7, 60)].into(), <_>::default());
+    records.iter().for_each(|record| inventory.add(record));
+    inventory
+}
+
+#[test]
+fn an_inventory_shows_whatever_a_conversion_has_changed() {
+    let mut store = Store::default();
+    let changes = [Command::Put(put("a", "1")), Command::Put(put("b", "1"))];
+    for command in changes.into_iter().chain([Command::DeleteRange(delete("a", ""))]) {
+        store.run(command).unwrap();
+    }
+    let exported = records(&mut store, true);
+    let difference = |compacted, damage: fn(&mut Vec<Record>)| {
+        let mut converted = exported.clone();
+        damage(&mut converted);
+        let stored = Inventory::of_rows(&seeded(compacted, converted).unwrap().0.rows).unwrap();
+        stored.difference(&inventory(-1, &exported))
+    };
+    assert_eq!(difference(-1, |_| ()), None);
+    assert_eq!(difference(-1, |it| it[0].kv.value = "2".into()), Some("keys"));
+    assert_eq!(difference(-1, |it| it[1].kv.lease = 7), Some("keys"));
+    assert_eq!(difference(-1, |it| drop(it.remove(1))), Some("keys"));
+    assert_eq!(difference(-1, |it| drop(it.pop())), Some("revisions"));
+    assert_eq!(difference(2, |_| ()), Some("revisions"));
+    let without_lease = Inventory::new(-1, BTreeMap::new(), <_>::default());
+    assert_eq!(without_lease.difference(&inventory(-1, &[])), Some("leases"));
 }
 
 fn random_command(random_source: &mut SmallRng, revision: i64, imports: bool) -> Command {
@@ -93,6 +123,8 @@ fn a_seeded_copy_answers_every_read_and_watch_alike() {
 
         let original = store.reader();
         let (mut copy, _) = seeded(original.compacted(), exported.clone()).unwrap();
+        let source = inventory(original.compacted(), &exported);
+        assert_eq!(Inventory::of_rows(&copy.rows).unwrap(), source, "{seed}");
         copy.reclaim(random_source.random_range(0..9));
         copy.restart();
         assert_eq!(records(&mut copy, true), exported, "{seed}");

@@ -17,6 +17,8 @@ pub struct CallError {
     pub tls: Option<Box<rustls::Error>>,
     /// Whether a TLS listener has rejected the request for being plain HTTP.
     pub needs_tls: bool,
+    /// Whether the peer accepted the connection, and then ended it.
+    pub was_connected: bool,
 }
 
 impl CallError {
@@ -28,7 +30,7 @@ impl CallError {
 
 impl From<String> for CallError {
     fn from(text: String) -> Self {
-        CallError { text, tls: None, needs_tls: false }
+        CallError { text, tls: None, needs_tls: false, was_connected: false }
     }
 }
 
@@ -41,7 +43,11 @@ impl From<ConnectError> for CallError {
             ConnectError::Io(error) => error.to_string(),
             error => return ErrorKind::from(SendRequestError::Connect(error)).to_string().into(),
         };
-        CallError { tls, ..ErrorKind::Connect(why).to_string().into() }
+        CallError {
+            was_connected: tls.is_some(),
+            tls,
+            ..ErrorKind::Connect(why).to_string().into()
+        }
     }
 }
 
@@ -50,6 +56,7 @@ impl From<io::Error> for CallError {
     fn from(error: io::Error) -> Self {
         CallError {
             tls: tls_cause(&error),
+            was_connected: true,
             ..ErrorKind::Closed(error.to_string()).to_string().into()
         }
     }

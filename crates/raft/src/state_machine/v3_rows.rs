@@ -18,6 +18,10 @@ impl Rows for Current<'_> {
         self.0.view().keys(Space::State(self.1), from, to, limit)
     }
 
+    fn visit(&self, from: &[u8], to: &[u8], visit: &mut RowVisitor) -> Result<(), Error> {
+        self.0.view().visit(Space::State(self.1), from, to, visit).map_err(storage_error)
+    }
+
     fn without_waiting(&self, read: &mut dyn FnMut()) -> bool {
         storage::without_waiting(read).is_some()
     }

@@ -18,7 +18,7 @@
 mod budget;
 pub(crate) mod calls;
 pub mod connections;
-pub(crate) mod machine;
+pub mod machine;
 pub(crate) mod meter;
 mod outgoing;
 mod queue;

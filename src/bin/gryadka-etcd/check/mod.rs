@@ -1,7 +1,9 @@
 //! `--check`: reports what would block a switch from etcd, or behave differently, without changing
-//! anything. Start at `check`, which fills in a `Report`.
+//! anything. Start at `check`, which fills in a `Report`. `--rehearse` adds a `rehearsal` to it.
 
+mod behaviour;
 mod peers;
+mod rehearsal;
 mod report;
 
 use std::io::ErrorKind;
@@ -13,30 +15,35 @@ use config::{Endpoint, Listeners};
 use gryadka::node::{self, StartError};
 use net::tls::Tls;
 use raft::bootstrap::etcd::directory::{Owner, check_empty};
-use rustix::fs::{Access, access, statvfs};
+use rustix::fs::{Access, access};
 
-use self::report::Report;
+use self::report::{LiveData, MAX_LISTED_KEYS, Report};
 use crate::data_directory::conversion::{Source, discard};
 use crate::data_directory::inspection::{explain, survey};
+use crate::data_directory::layout::free_bytes;
 use crate::plan::Plan;
 
 /// The store's overhead per version of a key, including the space reserved for deleting it.
 const RECORD_BYTES: u64 = 100;
 /// The space for the store's open segment, its next segment and its reserve.
 const FIXED_BYTES: u64 = 160 << 20;
-const MAX_LISTED_KEYS: usize = 20;
+/// The memory that a conversion needs for each version, apart from its key.
+const VERSION_MEMORY_BYTES: u64 = 300;
 /// The most attempts to read etcd's files. A running etcd may compact or rotate its WAL during one.
 const ATTEMPTS: usize = 3;
 
 /// Returns the text to print, and whether the switch will work.
-pub fn check(given: RawSettings) -> (String, bool) {
+pub fn check(mut given: RawSettings, rehearses: bool) -> (String, bool) {
     let mut report = Report::default();
-    if let Some(plan) = report.plan(given) {
+    if let Some(plan) = report.plan(&mut given) {
         report.listeners(&plan);
         let peer_tls = report.certificates(&plan);
         report.directory(&plan, peer_tls);
+        if rehearses && report.problems.is_empty() {
+            rehearsal::rehearse(&mut report, &plan, &given);
+        }
     }
-    let Report { problems, notes } = report;
+    let Report { problems, notes, results, .. } = report;
     let verdict = match problems.len() {
         0 => "This member is ready for the switch.".into(),
         1 => "This member is not ready: 1 problem.".into(),
@@ -45,16 +52,17 @@ pub fn check(given: RawSettings) -> (String, bool) {
     let line =
         |kind, text: &String| format!("{kind}: {}", text.replace(char::is_control, "\u{fffd}"));
     let notes = notes.iter().map(|it| line("note", it));
-    let lines = notes.chain(problems.iter().map(|it| line("problem", it))).chain([verdict]);
+    let lines = notes.chain(results.iter().map(|it| line("rehearsal", it)));
+    let lines = lines.chain(problems.iter().map(|it| line("problem", it))).chain([verdict]);
     (Vec::from_iter(lines).join("\n"), problems.is_empty())
 }
 
 impl Report {
     /// Builds the plan. Each rejected setting is reported and dropped, to find further problems.
-    fn plan(&mut self, mut given: RawSettings) -> Option<Plan> {
+    fn plan(&mut self, given: &mut RawSettings) -> Option<Plan> {
         self.problems.append(&mut given.hazards);
         let plan = loop {
-            match Plan::new(&given) {
+            match Plan::new(given) {
                 Ok(plan) => break plan,
                 Err(why) => {
                     let name = why.strip_prefix("--").and_then(|it| it.split_once(':'));
@@ -149,6 +157,7 @@ impl Report {
                 let (report, source) = read.unwrap_or_else(|| Report::of_data(plan));
                 self.problems.extend(report.problems);
                 self.notes.extend(report.notes);
+                self.data = report.data;
                 if let Some((source, revision)) = source {
                     peers::check(self, plan, (&source, revision), peer_tls);
                 }
@@ -175,9 +184,10 @@ impl Report {
                 "--force-new-cluster would make this the only member of a new cluster".into(),
             );
         }
-        let (mut bytes, mut too_large) = (0, 0);
+        let (mut bytes, mut versions, mut key_bytes, mut too_large) = (0, 0, 0, 0);
         let inspect = |record: &mut mvcc::Record| {
             bytes += RECORD_BYTES + (2 * record.kv.key.len() + record.kv.value.len()) as u64;
+            (versions, key_bytes) = (versions + 1, key_bytes + record.kv.key.len() as u64);
             if let Err(error) = mvcc::check_size(&record.kv.key, &record.kv.value) {
                 too_large += 1;
                 self.problems.extend((too_large <= MAX_LISTED_KEYS).then(|| error.to_string()));
@@ -199,12 +209,17 @@ impl Report {
         // Double the space in a cluster: a snapshot is a file on both its sender and its receiver.
         let copies = if source.history.members.current.len() > 1 { 2 } else { 1 };
         self.space(&plan.member.layout.member(), copies * bytes + FIXED_BYTES);
+        self.data = source.directory.is_live().then(|| LiveData {
+            member: source.history.id,
+            versions,
+            store_bytes: bytes + FIXED_BYTES,
+            memory_bytes: versions * VERSION_MEMORY_BYTES + 2 * key_bytes + FIXED_BYTES,
+        });
         Ok((source, revision))
     }
 
     fn space(&mut self, directory: &Path, needed: u64) {
-        let Ok(disk) = statvfs(directory) else { return };
-        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+        let Some(free) = free_bytes(directory) else { return };
         let line =
             format!("the switch needs up to {} MiB, and {} MiB are free", needed >> 20, free >> 20);
         if free < needed { self.problems.push(line) } else { self.notes.push(line) }

@@ -10,6 +10,7 @@ use net::tls;
 use net::tls::{Callers, Tls};
 use os::address::HttpUrl;
 use peer::DiscoveryClient;
+use peer::transport::error::CallError;
 use raft::bootstrap::etcd::origin::Origin;
 use serde_json::Value;
 use tokio_rustls::rustls::pki_types::ServerName;
@@ -100,7 +101,7 @@ async fn ask_members(
         for one in urls {
             match inquirer.call(one, "/version", "").await {
                 Err(why) if !(is_generated && why.tls.as_deref() == Some(no_common_key)) => {
-                    failures.push(format!("member {id:x} at {one} does not respond: {why}"));
+                    failures.push(unreachable(*id, one, &why));
                 }
                 Ok(_) | Err(_) => url = url.or(Some(one)),
             }
@@ -130,6 +131,22 @@ async fn ask_members(
             )),
         }
     }
+}
+
+/// Says why a call to a member has failed.
+fn unreachable(id: u64, url: &HttpUrl, why: &CallError) -> String {
+    let hint = match why.tls.as_deref() {
+        Some(rustls::Error::InvalidCertificate(_)) => {
+            "; this member rejects its certificate, so check --peer-trusted-ca-file"
+        }
+        // etcd closes the connection without an alert if it rejects a certificate's host or name.
+        _ if url.is_tls() && why.was_connected => {
+            "; it probably rejects this member's certificate, so check that --peer-cert-file is \
+             from the peers' CA, names this host's address, and has a name that the peers allow"
+        }
+        _ => "",
+    };
+    format!("member {id:x} at {url} does not respond: {why}{hint}")
 }
 
 /// The compacted revision of a member, and the hash of its history from there to `revision`.

@@ -1,15 +1,18 @@
 //! Builds a replica's store from etcd's database and WAL, without changing them. `Source` opens
-//! them, and `Source::convert` copies the database and then replays the WAL's later requests.
+//! them, and `Source::convert` copies the database, checks the copy, and then replays the WAL's later
+//! requests.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use backup::etcd::{Change, DataDirectory, History, Members};
+use backup::etcd::{Change, DataDirectory, Database, History, Members};
 use bcrypt::Version;
 use etcd_proto::{Code, Error};
 use identity::ReplicaId;
-use mvcc::{AuthChange, AuthCommand, Command, Digests, Logged, Record, Replay, RowWrite, Seed};
+use mvcc::{
+    AuthChange, AuthCommand, Command, Digests, Inventory, Logged, Record, Replay, RowWrite, Seed,
+};
 use os::address::HttpUrl;
 use prost::Message;
 use raft::StoreBuilder;
@@ -100,10 +103,10 @@ impl Source {
     pub fn read_database(
         &self,
         mut inspect: impl FnMut(&mut Record),
-        mut write: impl FnMut(&mut Vec<RowWrite>) -> Result<(), StoreError>,
+        mut write: impl FnMut(&mut Vec<RowWrite>) -> Result<(), String>,
     ) -> Result<(Digests, i64), String> {
         let directory = &self.directory;
-        let mut write = |rows: &mut _| write(rows).map_err(|it| io::Error::other(unwritable(it)));
+        let mut write = |rows: &mut _| write(rows).map_err(io::Error::other);
         let mut read = || {
             let (mut seed, mut rows) =
                 (Seed::new(directory.inspect(|it| it.compacted())?), Vec::new());
@@ -130,12 +133,14 @@ impl Source {
     }
 
     /// Creates the store with the state at the end of etcd's log. Returns the membership and a
-    /// summary of the data, which the members compare when they bootstrap.
+    /// summary of the data, which the members compare when they bootstrap. `progress` is called for
+    /// each record, and stops the conversion with an error.
     pub fn convert(
         &self,
         store: &Path,
         bcrypt_cost: u32,
         skips_v2_keys: bool,
+        progress: &dyn Fn() -> Result<(), String>,
     ) -> Result<Origin, String> {
         if let Some(obstacle) = self.obstacles(skips_v2_keys).into_iter().next() {
             return Err(obstacle);
@@ -144,8 +149,7 @@ impl Source {
         let history = &self.history;
         let disk = open_store(store, history.id)?;
         let mut seeding = StoreBuilder::new(disk.clone()).map_err(unwritable)?;
-        let (Digests { all, recent }, revision) =
-            self.read_database(|_| (), |it| seeding.add(it))?;
+        let (Digests { all, recent }, revision) = self.copy_database(&mut seeding, progress)?;
         let state = self.replay(&mut seeding, all, bcrypt_cost)?;
         seeding.sync().map_err(unwritable)?;
         if !disk.has_space_for(HEADROOM_BYTES + disk.cleaning_bytes() + disk.deletion_bytes()) {
@@ -170,6 +174,36 @@ impl Source {
             state,
         };
         Ok(Origin { data: Some(data), ..self.members() })
+    }
+
+    /// Copies the database into the store, and checks that the store returns what was read.
+    fn copy_database(
+        &self,
+        seeding: &mut StoreBuilder,
+        progress: &dyn Fn() -> Result<(), String>,
+    ) -> Result<(Digests, i64), String> {
+        let begin = |it: &Database| Ok(Inventory::new(it.compacted()?, it.leases()?, it.auth()?));
+        let mut source = self.directory.read(begin).map_err(unreadable)?;
+        let write = |rows: &mut _| progress().and_then(|()| seeding.add(rows).map_err(unwritable));
+        let copied = self.read_database(|record| source.add(record), write)?;
+        let stored = Inventory::of_rows(&seeding.rows().map_err(unwritable)?);
+        let stored =
+            stored.map_err(|error| format!("the converted store cannot be read: {error}"))?;
+        if let Some(part) = stored.difference(&source) {
+            return Err(format!(
+                "the converted {part} differ from etcd's. Nothing was changed. Check this host's \
+                 memory and disk, and start the member again"
+            ));
+        }
+        let Inventory { revision, changes, leases, auth, .. } = stored;
+        log::info!(
+            "verified the converted data against etcd's database at revision {revision}: {changes} \
+             versions of keys, {} leases, {} users and {} roles are the same",
+            leases.len(),
+            auth.users.len(),
+            auth.roles.len()
+        );
+        Ok(copied)
     }
 
     /// Returns etcd's membership in the form used for bootstrapping, without a data summary.
@@ -216,7 +250,7 @@ impl Source {
 }
 
 /// A `write` callback for [`Source::read_database`] that drops the rows.
-pub fn discard(rows: &mut Vec<RowWrite>) -> Result<(), StoreError> {
+pub fn discard(rows: &mut Vec<RowWrite>) -> Result<(), String> {
     rows.clear();
     Ok(())
 }

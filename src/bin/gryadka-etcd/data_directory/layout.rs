@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `gryadka/` | this server's data |
 //! | `gryadka.converting/` | the same, until a conversion is complete |
+//! | `gryadka.rehearsal/` | the files of `--rehearse`, while it runs |
 //! | `snap/db/` | the guard: a directory, which etcd and its tools cannot open as their database |
 //! | `snap/before-gryadka-N/`, `wal/before-gryadka-N/` | etcd's files |
 //! | `gryadka-before-restore-N/` | this server's data, after `snapshot restore` |
@@ -52,6 +53,11 @@ impl Layout {
 
     pub fn staged(&self) -> PathBuf {
         self.member().join("gryadka.converting")
+    }
+
+    /// The scratch directory of `--rehearse`. It is on the disk that the conversion will use.
+    pub fn rehearsal(&self) -> PathBuf {
+        self.member().join("gryadka.rehearsal")
     }
 
     pub fn snap(&self) -> PathBuf {
@@ -224,6 +230,11 @@ pub fn create_private(directory: &Path) -> Result<(), String> {
         missing.iter().flat_map(|path| path.parent()).try_for_each(sync_directory)
     });
     created.map_err(|error| format!("{}: cannot be created: {error}", directory.display()))
+}
+
+/// The space that the directory's file system has left for an ordinary user.
+pub fn free_bytes(directory: &Path) -> Option<u64> {
+    rustix::fs::statvfs(directory).ok().map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
 /// Renames durably.

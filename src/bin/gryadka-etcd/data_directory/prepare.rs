@@ -97,8 +97,11 @@ fn convert(layout: &Layout, bcrypt_cost: u32, skips_v2_keys: bool) -> Result<Can
     let (own, staged) = (layout.own(), layout.staged());
     log::info!("converting etcd's data in {}", layout.member().display());
     discard(layout)?;
-    let converted =
-        source.convert(&staged.join(STORE), bcrypt_cost, skips_v2_keys).and_then(|origin| {
+    // A rehearsal that was killed has left its files, whose space the conversion may need.
+    let _ = remove(&layout.rehearsal());
+    let converted = source
+        .convert(&staged.join(STORE), bcrypt_cost, skips_v2_keys, &|| Ok(()))
+        .and_then(|origin| {
             let candidate = Candidate::new(source.history.id, Nonce(rand::random()), origin);
             let record = Record { candidate, bootstrap_record: None, member_urls: Vec::new() };
             write_record(&staged, &record)?;

@@ -105,7 +105,7 @@ fn a_top_level_tls_key_is_a_hazard_unless_its_section_agrees() {
         assert_eq!(hazards.iter().any(|it| it.contains(key.unwrap())), expected, "{file}");
     }
     let hazardous = given("--config-file f", "peer-skip-client-san-verification: true").unwrap();
-    let (report, is_ready) = crate::check::check(hazardous);
+    let (report, is_ready) = crate::check::check(hazardous, false);
     assert!(!is_ready && report.contains("problem: the top-level key \"peer-skip-"), "{report}");
 }
 

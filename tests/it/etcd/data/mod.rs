@@ -3,9 +3,11 @@
 //! `ETCD_BIN` selects another release of etcd than the one on `PATH`.
 
 mod cluster;
+mod compare;
 mod forced_recovery;
 mod kills;
 mod leftovers;
+mod rehearsal;
 mod servers;
 mod way_back;
 
@@ -66,6 +68,12 @@ fn history_leases_and_users_survive_the_way_from_etcd_and_back() {
     fs::write(site.path("1/member/gryadka.converting/store/manifest"), "torn").unwrap();
     let mut server = site.serve(GRYADKA, 1, "");
     assert_eq!(site.contents(1, 5), before);
+    assert!(
+        server.log().contains("2 leases, 1 users and 1 roles are the same"),
+        "{}",
+        server.log()
+    );
+    site.tool(&format!("gryadkactl compare of-etcd.db {}", site.url(1)), 0);
     for line in [
         "put c 1",
         "put c2 1",

@@ -1,0 +1,120 @@
+//! `gryadkactl compare` on a real etcd, on `gryadka-etcd`, and on their files.
+
+use serde_json::json;
+
+use super::servers::{ETCD, GRYADKA};
+use crate::support::site::Site;
+
+fn compare(site: &Site, words: &str, code: i32) -> String {
+    let words = words.replace("ETCD", &site.url(1)).replace("OURS", &site.url(2));
+    site.tool(&format!("gryadkactl compare {words}"), code)
+}
+
+#[test]
+fn each_planted_difference_is_found_in_clusters_and_in_files() {
+    let site = Site::new();
+    let _servers = [site.serve(ETCD, 1, ""), site.serve(GRYADKA, 2, "")];
+    for number in [1, 2] {
+        site.call(number, "lease/grant", &json!({"ID": 1, "TTL": 3600}));
+        for line in [
+            "put /same/a 1 --lease 1",
+            "role add app",
+            "role add root",
+            "user add ann --no-password",
+        ] {
+            site.ctl(number, line);
+        }
+    }
+    assert!(compare(&site, "ETCD OURS", 0).starts_with("No differences in 1 keys at revision 2"));
+
+    for (number, ttl, lines) in [
+        (
+            1,
+            3000,
+            [
+                "put value x",
+                "put early 1",
+                "put late 1",
+                "put one 1",
+                "role grant-permission app read k",
+            ],
+        ),
+        (
+            2,
+            4000,
+            ["put value y", "put late 1", "put early 1", "put two 1", "user grant-role ann app"],
+        ),
+    ] {
+        site.call(number, "lease/grant", &json!({"ID": 2, "TTL": ttl}));
+        site.call(number, "lease/grant", &json!({"ID": 2 + number, "TTL": ttl}));
+        lines.iter().for_each(|line| drop(site.ctl(number, line)));
+        site.ctl(number, &format!("snapshot save {number}.db"));
+    }
+    site.tool(&format!("gryadkactl backup --endpoints {} 2.backup", site.url(2)), 0);
+    let expected = r#"key "early": created at revision 4 in A and 5 in B; modified at revision 4 in A and 5 in B
+key "late": created at revision 5 in A and 4 in B; modified at revision 5 in A and 4 in B
+key "one": only in A
+key "two": only in B
+key "value": the values differ
+lease 0000000000000002: a TTL of 3000 s in A and 4000 s in B
+lease 0000000000000003: only in A
+lease 0000000000000004: only in B
+role "app": READ on "k" only in A
+user "ann": the role "app" only in B
+10 differences in 6 keys at revision 6, and the leases, users and roles.
+"#;
+    for sides in ["ETCD OURS", "1.db 2.db", "1.db 2.backup"] {
+        assert_eq!(compare(&site, sides, 1), expected, "{sides}");
+    }
+    for words in ["1.db OURS --prefix /same/", "ETCD 2.db --prefix /same/", "2.db 2.backup"] {
+        compare(&site, words, 0);
+    }
+}
+
+#[test]
+fn later_changes_are_not_differences_and_a_compaction_is_an_error() {
+    let site = Site::new();
+    let _servers = [site.serve(ETCD, 1, ""), site.serve(GRYADKA, 2, "")];
+    for (number, cluster) in [(1, "ETCD"), (2, "OURS")] {
+        let login = "--user root:secret";
+        let ctl = |line: &str| site.ctl(number, &format!("{login} {line}"));
+        for line in ["put a 1", "user add root:secret", "user grant-role root root", "auth enable"]
+        {
+            site.ctl(number, line);
+        }
+        for line in [
+            "snapshot save early.db",
+            "put a 2",
+            "lease grant 3600",
+            "role add later",
+            "snapshot save late.db",
+        ] {
+            ctl(line);
+        }
+        let shown = compare(&site, &format!("early.db {cluster} {login}"), 0);
+        let apart = shown.split_once("may have changed meanwhile:\n").unwrap().1;
+        assert!(
+            apart.starts_with("  lease ") && apart.contains("  role \"later\": only in B"),
+            "{shown}"
+        );
+        assert!(
+            compare(&site, &format!("early.db {cluster} {login} --rev 0"), 1).contains("key \"a\"")
+        );
+        assert!(compare(&site, "early.db late.db", 1).contains("3 differences"));
+        compare(&site, "early.db late.db --rev 2", 0);
+        compare(&site, &format!("late.db {cluster} --b-user root:secret"), 0);
+
+        ctl("compaction 3");
+        for (words, why) in [
+            (format!("early.db {cluster} {login}"), "revision 2 has been compacted"),
+            (format!("early.db {cluster} --user root:wrong"), "authentication failed"),
+            (format!("early.db {cluster} {login} --rev 3"), "A has reached only revision 2"),
+            ("early.db absent.db".into(), "neither an existing file"),
+            (format!("early.db {}", site.url(3)), "cannot connect"),
+        ] {
+            let shown = compare(&site, &words, 2);
+            assert!(shown.contains(why) && !shown.contains("difference"), "{words}: {shown}");
+        }
+        site.shell("rm early.db late.db").unwrap();
+    }
+}
