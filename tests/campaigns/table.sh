@@ -210,6 +210,18 @@ campaign_kubernetes() {
   run_isolated kube/apiserver.py "$kube_bin" "$@"
 }
 
+# Kubernetes moves from three etcd members to gryadka-etcd and back, without a restart
+#
+#   bin/campaign kubernetes-switch [--keys 1000000] [--one-by-one]
+#
+# --keys adds that many keys of 256 bytes first. --one-by-one stops etcd's members in turn, so that
+# their data differs. It has the needs of `bin/campaign kubernetes`.
+campaign_kubernetes-switch() {
+  fetch_etcd_35
+  install_kubernetes
+  run_isolated kube/round_trip.py "$kube_bin" "$@"
+}
+
 # memory and time to list, back up and delete a directory of 1,000,000 keys
 #
 #   bin/campaign large-directory [--keys 1000000] [--stores raft caspaxos] [--nodes 3]
@@ -383,18 +395,6 @@ campaign_python-etcd3() {
 # Runs every seed on embedded acceptors and on Redis acceptors. Needs root or sudo.
 campaign_redis-differential() {
   run_isolated redis_api/differential.py "$@"
-}
-
-# Kubernetes moves from three etcd members to gryadka-etcd and back, without a restart
-#
-#   bin/campaign round-trip [--keys 1000000] [--one-by-one]
-#
-# --keys adds that many keys of 256 bytes first. --one-by-one stops etcd's members in turn, so that
-# their data differs. It has the needs of `bin/campaign kubernetes`.
-campaign_round-trip() {
-  fetch_etcd_35
-  install_kubernetes
-  run_isolated kube/round_trip.py "$kube_bin" "$@"
 }
 
 # Five members with TLS get 1% of a core for 15 s, and must serve soon after they get 8%

@@ -45,6 +45,12 @@ def install(lab: Lab) -> None:
         pack = [ROOT / "bin/package", "--fast"]
         made = os.environ.get("GRYADKA_DEB") or subprocess.check_output(pack, text=True)
         shutil.copy(ROOT / made.splitlines()[-1], lab.shared / "gryadka.deb")
+    allow_ssh(lab)
+    for host in (*MEMBERS, OPERATOR):
+        lab.run(host, "apt-get install -y /shared/gryadka.deb")
+
+
+def allow_ssh(lab: Lab) -> None:
     key = lab.run(
         OPERATOR,
         """ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519
@@ -53,7 +59,6 @@ def install(lab: Lab) -> None:
     )
     for host in (*MEMBERS, OPERATOR):
         lab.run(host, "mkdir -p ~/.ssh; cat >~/.ssh/authorized_keys", stdin=key + "\n")
-        lab.run(host, "apt-get install -y /shared/gryadka.deb")
 
 
 def start_nodes(lab: Lab, cluster_file: str, steps: str, before: str = "") -> str:

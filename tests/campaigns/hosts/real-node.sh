@@ -23,6 +23,7 @@
 #   REAL_NODE     the directory of the prepared system and the labs (default: target/real-node)
 #   LAB           the name of this set of hosts (default: default). Several labs can run at once, and do not see one
 #                 another. Every host has $REAL_NODE/labs/$LAB/shared as /shared
+#   LAB_CORES     how many cores the hosts may use together (default: 1)
 #   KUBE_PREFIX   a conda prefix with kubernetes, kubernetes-helm, coredns and docker-compose
 #   DNS_CACHE     `on` lets CoreDNS cache the cluster's names, as its stock `cache 30` does and kubeadm's does not
 #

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from itertools import pairwise
 from pathlib import Path
-from signal import SIGTERM
+from signal import SIGKILL, SIGTERM
 from typing import Any
 
 from cluster import Cluster, etcd_program, our_program
@@ -110,10 +110,10 @@ def run(kube: ControlPlane, members: Cluster, keys: int, pause: float | None) ->
     if pause:
         # Each member has that long to see writes that the one before it misses.
         for node in members.nodes:
-            members.stop(node, how=SIGTERM)
+            members.stop(node, how=SIGKILL)
             time.sleep(pause)
     else:
-        members.stop(*members.nodes, how=SIGTERM)
+        members.stop(*members.nodes, how=SIGKILL)
     stopped = time.monotonic()
     members.program = our_program("gryadka-etcd")
     members.start_all()

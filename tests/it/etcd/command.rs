@@ -25,15 +25,20 @@ fn the_documented_commands_replace_etcd_and_bring_it_back() {
     );
     fs::create_dir(dir.path().join("default")).unwrap();
     fs::write(dir.path().join("default/etcd"), settings).unwrap();
-    let commands = |text: &str| -> String {
-        text.split("```").filter_map(|block| block.strip_prefix("sh\n")).collect()
-    };
-    let page = include_str!("../../../docs/run/from-etcd.md");
-    let (there, back) = page.split_once("## Back to etcd").unwrap();
-    let (there, back) = (commands(there), commands(back));
+    for name in ["sbin", "logrotate.d", "log/etcd", "host"] {
+        fs::create_dir_all(dir.path().join(name)).unwrap();
+    }
+    let rotation = include_str!("../../../configs/gryadka-etcd.logrotate");
+    fs::write(dir.path().join("logrotate.d/gryadka-etcd"), rotation).unwrap();
+    let there = commands_of(include_str!("../../../docs/run/from-etcd.md"));
+    let back = commands_of(include_str!("../../../docs/run/back-to-etcd.md"));
     let script = format!("{SYSTEM}{there}write b\n{back}write c\nsystemctl stop etcd")
         .replace("/etc/", &format!("{root}/"))
-        .replace("/usr/bin/gryadka-etcd", program("gryadka-etcd").to_str().unwrap());
+        .replace("/usr/local/", &format!("{root}/"))
+        .replace("/var/log/", &format!("{root}/log/"))
+        .replace("/usr/bin/gryadka-etcd", "gryadka-etcd")
+        .replace(" 10.0.0.2 10.0.0.3", "")
+        .replace("10.0.0.2 10.0.0.3", "");
     for name in ["etcd", "etcdctl", "curl"] {
         require(name);
     }
@@ -51,6 +56,22 @@ fn the_documented_commands_replace_etcd_and_bring_it_back() {
         r#"etcd "Revision":4"Key":"a""Key":"b""Key":"c""#,
     ];
     assert_eq!(seen, expected, "{log}");
+    assert_eq!(log.matches("No differences in").count(), 2, "{log}");
+    let audit = fs::read_to_string(dir.path().join("log/etcd/audit.log")).unwrap();
+    assert!(audit.contains("\"b\""), "{audit}");
+}
+
+/// The commands of a guide, up to its table of failures.
+fn commands_of(page: &str) -> String {
+    let blocks = page.split("\n## Failures").next().unwrap().split("```");
+    let typed = |block: &str| match block.split_once('\n') {
+        Some(("sh", commands)) => commands.to_owned(),
+        Some(("console", text)) => {
+            text.split_inclusive('\n').flat_map(|it| it.strip_prefix("$ ")).collect()
+        }
+        _ => String::new(),
+    };
+    blocks.map(typed).collect()
 }
 
 /// Clients and peers have different CAs, and no certificate names a member.

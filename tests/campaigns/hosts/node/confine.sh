@@ -30,7 +30,7 @@ make_lab() {
         echo 1 >"$path/cgroup.clone_children"
         ;;
       # By default, all hosts together would weigh as much as one thread. They get one core at most.
-      cpu | cpu,*) echo 4096 >"$path/cpu.shares" && echo 100000 >"$path/cpu.cfs_quota_us" ;;
+      cpu | cpu,*) echo 4096 >"$path/cpu.shares" && echo $((100000 * ${LAB_CORES:-1})) >"$path/cpu.cfs_quota_us" ;;
       memory) echo 8G >"$path/memory.limit_in_bytes" ;;
       pids) echo 8000 >"$path/pids.max" ;;
       devices)
