@@ -4,7 +4,6 @@ import argparse
 import json
 import re
 import shutil
-import time
 from itertools import pairwise
 from pathlib import Path
 
@@ -17,7 +16,9 @@ from hosts.lab import Lab
 
 THERE, BACK = "from-etcd.md", "back-to-etcd.md"
 LOCKS = 3
-KILL = "systemctl kill --signal KILL etcd; systemctl restart etcd"
+SERVES = "etcdctl --dial-timeout 60s put served yes"
+# `set -e` ignores a failure that is not the last of its list.
+SUCCEEDED = "[ $? = 0 ]"
 
 
 def typed(page: str, heading: str) -> str:
@@ -89,16 +90,17 @@ def switch(lab: Lab, shell: str, fault: str | None) -> None:
     """Follows step 3. With a fault, the last command does not reach host 3 in time."""
     step = blocks(THERE, "3")[1]
     if not fault:
-        lab.run(OPERATOR, shell + step)
+        lab.run(OPERATOR, shell + step + SUCCEEDED)
         return
-    before, _ = step.rsplit("&&", 1)
-    lab.run(OPERATOR, shell + before)
-    on_two = f"on '10.77.0.1 10.77.0.2' '{KILL}'"
+    before, _ = step.split("find_leader")
+    lab.run(OPERATOR, f"{shell}{before}true\n{SUCCEEDED}")
+    shell += before.splitlines(keepends=True)[0]
+    on_two = 'on "10.77.0.1 10.77.0.2" "$SWITCH"'
     if fault == "late":
-        lab.run(OPERATOR, f"{shell}{on_two} & sleep 3; on 10.77.0.3 '{KILL}'; wait $!")
+        lab.run(OPERATOR, f'{shell}{on_two}; sleep 3; on 10.77.0.3 "$SWITCH"')
     elif fault == "down":
         lab.cut(3)
-        lab.run(OPERATOR, shell + on_two)
+        lab.run(OPERATOR, f"{shell}{on_two}\n{SERVES}")
         lab.up(3)
     else:
         staged = "/var/lib/etcd/default/member"
@@ -110,7 +112,7 @@ def switch(lab: Lab, shell: str, fault: str | None) -> None:
         )
         lab.run(OPERATOR, f"{shell}on 10.77.0.3 'systemctl start --no-block etcd'; {on_two}")
         lab.run(3, "until journalctl -u etcd -g 'converted store'; do sleep 1; done", seconds=60)
-        lab.run(OPERATOR, AS_ROOT + "ETCDCTL_ENDPOINTS=10.77.0.1:2379 etcdctl put served yes")
+        lab.run(OPERATOR, AS_ROOT + SERVES)
         lab.run(3, "mount -o remount,size=1g /small")
 
 
@@ -124,15 +126,6 @@ def check_members(lab: Lab) -> None:
             grep -q /app/written/ /var/log/etcd/audit.log.1
             [ "$(systemctl show -P KillSignal etcd)" = 15 ]""",
         )
-
-
-def name_leader(lab: Lab, commands: str) -> str:
-    """Fills in the addresses that the guide asks the operator to look up."""
-    statuses = json.loads(lab.run(OPERATOR, AS_ROOT + "etcdctl endpoint status -w json"))
-    hosts = {it["Status"]["header"]["member_id"]: it["Endpoint"][8:-5] for it in statuses}
-    leader = hosts.pop(statuses[0]["Status"]["leader"])
-    names = f'LEADER={leader} OTHERS="{" ".join(hosts.values())}"'
-    return re.sub("^LEADER=.*", names, commands, flags=re.MULTILINE)
 
 
 def run(lab: Lab, etcd: Path, client: Path, keys: int, fault: str | None) -> None:
@@ -154,11 +147,8 @@ def run(lab: Lab, etcd: Path, client: Path, keys: int, fault: str | None) -> Non
     check_members(lab)
 
     say(lab.run(OPERATOR, shell + typed(BACK, "1")))
-    prepare, step = blocks(BACK, "2")
-    prepare, first, began = name_leader(lab, prepare), clients.written(), time.monotonic()
-    # `set -e` ignores a failure that is not the last of its list.
-    lab.run(OPERATOR, f"{shell}{prepare}{step}[ $? = 0 ]")
-    say(f"the commands of the way back took {time.monotonic() - began:.1f} s")
+    first = clients.written()
+    lab.run(OPERATOR, shell + "".join(blocks(BACK, "2")) + SUCCEEDED)
     judge("the writer's gap back to etcd, s", clients.gap_since(first), 10 if is_large else 2.5)
     judge("locks lost in both directions", clients.check(), None if is_large else 0)
     say(lab.run(OPERATOR, shell + typed(BACK, "3")).splitlines()[-1])

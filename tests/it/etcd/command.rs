@@ -25,7 +25,7 @@ fn the_documented_commands_replace_etcd_and_bring_it_back() {
     );
     fs::create_dir(dir.path().join("default")).unwrap();
     fs::write(dir.path().join("default/etcd"), settings).unwrap();
-    for name in ["sbin", "logrotate.d", "log/etcd", "host"] {
+    for name in ["bin", "logrotate.d", "log/etcd", "host"] {
         fs::create_dir_all(dir.path().join(name)).unwrap();
     }
     let rotation = include_str!("../../../configs/gryadka-etcd.logrotate");
@@ -37,8 +37,7 @@ fn the_documented_commands_replace_etcd_and_bring_it_back() {
         .replace("/usr/local/", &format!("{root}/"))
         .replace("/var/log/", &format!("{root}/log/"))
         .replace("/usr/bin/gryadka-etcd", "gryadka-etcd")
-        .replace(" 10.0.0.2 10.0.0.3", "")
-        .replace("10.0.0.2 10.0.0.3", "");
+        .replace("10.0.0.1 10.0.0.2 10.0.0.3", &host);
     for name in ["etcd", "etcdctl", "curl"] {
         require(name);
     }

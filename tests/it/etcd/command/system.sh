@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # shellcheck disable=SC1091 # It reads files that exist only at run time.
-PATH=$GRYADKA_BIN:/usr/local/sbin:$PATH
+PATH=$GRYADKA_BIN:/usr/local/bin:$PATH
 systemctl() {
   case $1 in
   show) cat /etc/systemd/system/etcd.service.d/*.conf ;;
