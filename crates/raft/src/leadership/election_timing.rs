@@ -51,7 +51,7 @@ impl Replica {
 
     /// Sends heartbeats or campaigns until the replica stops.
     pub(crate) async fn keep_time(self) {
-        let (me, election) = (self.settings.id, self.settings.election);
+        let (me, heartbeat) = (self.settings.id, self.settings.heartbeat);
         let mut random_source = SmallRng::seed_from_u64(self.settings.seed);
         let (mut random, mut retry_at) = (random_source.random(), Instant::now());
         // How many campaigns it has skipped since it last heard from a leader or voted.
@@ -61,6 +61,11 @@ impl Replica {
                 self.send_heartbeats().await;
                 continue;
             }
+            // Voters with converted data start before any term, so they have no leader to wait for.
+            let election = match self.term() == 0 && standing.voters.contains(&me) {
+                true => (heartbeat / 2, heartbeat * 3 / 2),
+                false => self.settings.election,
+            };
             let mut rivals = self.contacts();
             rivals.retain(|id, _| Some(*id) != standing.leader);
             let round_trip = rivals.values().map(|it| it.round_trip).min().unwrap_or_default();
