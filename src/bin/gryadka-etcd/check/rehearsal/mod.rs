@@ -19,7 +19,7 @@ use futures::TryStreamExt;
 use identity::Nonce;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use mvcc::Reader;
-use raft::Store;
+use raft::OfflineState;
 use service::memory::machine;
 use storage::Disk;
 
@@ -123,8 +123,7 @@ async fn download(
 /// Opens the store as a member does at its start.
 fn load(store: &Path) -> Result<Reader, String> {
     let disk = Disk::open(store).map_err(|error| error.to_string())?;
-    let store = Store::open(disk, Nonce(rand::random()), None);
-    Ok(store.map_err(|error| error.to_string())?.into_offline_state()?.v3)
+    OfflineState::open(disk, Nonce(rand::random()))?.load_v3().map_err(|error| error.to_string())
 }
 
 /// Compares the converted data with what etcd serves at the same revision.
