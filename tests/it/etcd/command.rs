@@ -25,7 +25,7 @@ fn the_documented_commands_replace_etcd_and_bring_it_back() {
     );
     fs::create_dir(dir.path().join("default")).unwrap();
     fs::write(dir.path().join("default/etcd"), settings).unwrap();
-    for name in ["bin", "logrotate.d", "log/etcd", "host"] {
+    for name in ["bin", "logrotate.d", "var/etcd", "host"] {
         fs::create_dir_all(dir.path().join(name)).unwrap();
     }
     let rotation = include_str!("../../../configs/gryadka-etcd.logrotate");
@@ -35,7 +35,7 @@ fn the_documented_commands_replace_etcd_and_bring_it_back() {
     let script = format!("{SYSTEM}{there}write b\n{back}write c\nsystemctl stop etcd")
         .replace("/etc/", &format!("{root}/"))
         .replace("/usr/local/", &format!("{root}/"))
-        .replace("/var/log/", &format!("{root}/log/"))
+        .replace("/var/log/", &format!("{root}/var/"))
         .replace("/usr/bin/gryadka-etcd", "gryadka-etcd")
         .replace("10.0.0.1 10.0.0.2 10.0.0.3", &host);
     for name in ["etcd", "etcdctl", "curl"] {
@@ -56,7 +56,7 @@ fn the_documented_commands_replace_etcd_and_bring_it_back() {
     ];
     assert_eq!(seen, expected, "{log}");
     assert_eq!(log.matches("No differences in").count(), 2, "{log}");
-    let audit = fs::read_to_string(dir.path().join("log/etcd/audit.log")).unwrap();
+    let audit = fs::read_to_string(dir.path().join("var/etcd/audit.log")).unwrap();
     assert!(audit.contains("\"b\""), "{audit}");
 }
 
