@@ -175,6 +175,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the certificate expires in less than two weeks"
+      - alert: GryadkaClientCertificateEnds
+        expr: min by (job) (gryadka_client_certificate_end_timestamp_seconds{job=~"gryadka.*"}) - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: a connected client's certificate expires in less than two weeks; gryadkactl clients names it"
       - alert: GryadkaChaosInForce
         expr: gryadka_chaos_in_force{job=~"gryadka.*"} == 1
         for: 1h

@@ -12,8 +12,8 @@ use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
 use net::chaos::Chaos;
 use net::tls;
-use net::tls::{Caller, Callers, Tls};
-use service::clients::Session;
+use net::tls::{Caller, Callers, Issuance, Tls};
+use service::clients::{Certificate, Session};
 use service::{RepeatedWarning, clients};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
@@ -203,6 +203,17 @@ impl ListenerSettings {
     async fn dispatch(&self, server: &Server, stream: Stream, peer: SocketAddr) {
         let context = &self.cap.context;
         let session = (self.name != PEER_LISTENER).then(|| Session::open(&context.clients, peer));
+        if let Some(session) = &session
+            && let Some(issuance) = Issuance::of(certificates(&stream))
+        {
+            let Issuance { expires, subject, issuer, issuer_key } = issuance;
+            session.certificate.get_or_init(|| Certificate {
+                expires,
+                subject,
+                issuer,
+                issuer_key,
+            });
+        }
         if let Some(bytes) = session.as_ref().and_then(|_| context.receive_buffer_bytes()) {
             limit_receive_buffer(tcp(&stream), bytes);
         }

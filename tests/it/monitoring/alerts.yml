@@ -223,3 +223,18 @@ tests:
           - {labels: '{alertname="GryadkaQuotaLow",severity="warning"}', value: 1}
           - {labels: '{alertname="GryadkaDiskLow",instance="a",severity="warning"}', value: 1}
           - {labels: '{alertname="GryadkaSafetyCopy",instance="b",severity="warning"}', value: 1}
+  # Client certificates. Time starts at 0, and two weeks are 1,209,600 s.
+  - interval: 1m
+    input_series:
+      - {series: 'gryadka_client_certificate_end_timestamp_seconds{job="gryadka",instance="a",issuer="CN=old"}', values: 1200000+0x20}
+      - {series: 'gryadka_client_certificate_end_timestamp_seconds{job="gryadka",instance="b",issuer="CN=old"}', values: 300+0x20}
+      - {series: 'gryadka_client_certificate_end_timestamp_seconds{job="gryadka",instance="b",issuer="CN=new"}', values: 9000000+0x20}
+      # No alerts for a later expiry, a client that has left, or another job.
+      - {series: 'gryadka_client_certificate_end_timestamp_seconds{job="gryadka-dev",instance="d",issuer="CN=new"}', values: 1220000+0x20}
+      - {series: 'gryadka_client_certificate_end_timestamp_seconds{job="gryadka-dev",instance="d",issuer="CN=old"}', values: 300+0x5 stale}
+      - {series: 'gryadka_client_certificate_end_timestamp_seconds{job="etcd",instance="e",issuer="CN=old"}', values: 300+0x20}
+    promql_expr_test:
+      - expr: count by (alertname, job, severity) (ALERTS{alertstate="firing",alertname!="GryadkaArchiveBehind"})
+        eval_time: 610s
+        exp_samples:
+          - {labels: '{alertname="GryadkaClientCertificateEnds",job="gryadka",severity="warning"}', value: 1}

@@ -1,5 +1,6 @@
 //! Lists the clients of all members by the load that they cause, and closes a client's connections.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -55,7 +56,9 @@ pub async fn show_clients(
     match format {
         Format::Json => say(&format!("{merged:#}")),
         Format::Table if merged["clients"] == json!([]) => {}
-        Format::Table => table(&merged, most).iter().for_each(|line| say(line)),
+        Format::Table => {
+            table(&merged, most).iter().chain(&certificates(&merged, most)).for_each(|it| say(it))
+        }
     }
     let failures = merged["failures"].as_array().into_iter().flatten();
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -77,17 +80,57 @@ fn table(merged: &Value, most: usize) -> Vec<String> {
         "PREFIXES",
     ])];
     for client in clients.iter().take(most) {
-        let names =
-            ["user", "address"].map(|field| client[field].as_str().unwrap_or("-").to_owned());
         let figures =
             CLIENT_METRICS.map(|(name, _)| format!("{:.0}", client_metric(client, name).ceil()));
         let prefixes = client["prefixes"].as_array().into_iter().flatten().flat_map(Value::as_str);
         let prefixes = Vec::from_iter(prefixes).join(" ");
-        table.push(names.into_iter().chain(figures).chain([prefixes]).collect());
+        table.push(names(client).into_iter().chain(figures).chain([prefixes]).collect());
     }
     let more = clients.len().saturating_sub(most) as u64 + merged["omitted"].as_u64().unwrap_or(0);
     let mut lines = aligned(&table);
     lines.extend((more > 0).then(|| format!("lighter clients that are not shown: {more}")));
+    lines
+}
+
+fn cell(value: &Value) -> String {
+    value.as_str().unwrap_or("-").to_owned()
+}
+
+fn names(client: &Value) -> [String; 2] {
+    let remark = if client["dashboard"] == true { " (dashboard)" } else { "" };
+    [cell(&client["user"]), cell(&client["address"]) + remark]
+}
+
+/// Lists the `most` certificates of each issuer that expire first, so that no issuer is left out.
+fn certificates(merged: &Value, most: usize) -> Vec<String> {
+    let mut issuers = BTreeMap::<[String; 2], Vec<Vec<String>>>::new();
+    for client in merged["clients"].as_array().into_iter().flatten() {
+        for certificate in client["certificates"].as_array().into_iter().flatten() {
+            let [expires, subject, issuer, key] =
+                ["expires", "subject", "issuer", "issuerKey"].map(|it| cell(&certificate[it]));
+            // Four bytes of the key's ID suffice to tell CAs apart.
+            let issuer = [issuer, key.chars().take("00:00:00:00".len()).collect()];
+            let cells = [&[expires][..], &names(client), &[subject], &issuer].concat();
+            issuers.entry(issuer).or_default().push(cells);
+        }
+    }
+    if issuers.is_empty() {
+        return Vec::new();
+    }
+    let mut table =
+        vec![row(["EXPIRES", "USER", "ADDRESS", "CERTIFICATE", "ISSUER", "ISSUER KEY"])];
+    let mut more = 0;
+    for mut rows in issuers.into_values() {
+        rows.sort();
+        more += rows.len().saturating_sub(most);
+        table.extend(rows.into_iter().take(most));
+    }
+    let mut lines = [vec![String::new()], aligned(&table)].concat();
+    lines.extend(
+        (more > 0).then(|| format!("certificates of these issuers that expire later: {more}")),
+    );
+    let unknown = merged["certificatesUnknown"].as_array().into_iter().flatten();
+    lines.extend(unknown.map(|node| format!("{node} runs a release that reports no certificates")));
     lines
 }
 
@@ -144,5 +187,32 @@ mod tests {
         assert_eq!(cells[1..], ["::1", "2", "7", "0", "0", "0", "0", "0", "/a/", "/b/"]);
         assert!(!cells[0].contains('\u{1b}') && lines[2].ends_with(": 3"), "{lines:?}");
         assert_eq!(merged["failures"], json!([{ "node": "c", "error": "down" }]));
+        assert_eq!(certificates(&merged, 1), [""; 0]);
+    }
+
+    #[test]
+    fn every_issuer_is_listed_as_text_and_an_older_member_is_named() {
+        let issued = |issuer: &str, key: &str, expires: &str| json!({ "issuer": issuer, "issuerKey": key, "subject": "CN=a", "expires": expires });
+        let report = |certificates: Value| {
+            Ok(
+                json!({ "clients": [{ "user": "ann", "address": "::1", "certificates": certificates }] }),
+            )
+        };
+        let (first, later) = (issued("CN=ca", "01", "2030"), issued("CN=ca", "01", "2031"));
+        let merged = merge_clients(vec![
+            ("old".into(), report(Value::Null)),
+            ("a".into(), report(json!([later, issued("CN=\u{1b}\n", "01", "2033")]))),
+            ("b".into(), report(json!([later, first, issued("CN=ca", "02:03:04:05:06", "2032")]))),
+        ]);
+        let lines = certificates(&merged, 1);
+        let words = |line: &String| Vec::from_iter(line.split_whitespace()).join(" ");
+        let expected = [
+            r"2033 ann ::1 CN=a CN=\u001b\n 01",
+            "2030 ann ::1 CN=a CN=ca 01",
+            "2032 ann ::1 CN=a CN=ca 02:03:04:05",
+            "certificates of these issuers that expire later: 1",
+            r#""old" runs a release that reports no certificates"#,
+        ];
+        assert_eq!(Vec::from_iter(lines[2..].iter().map(words)), expected);
     }
 }

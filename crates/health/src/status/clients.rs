@@ -33,12 +33,17 @@ pub fn sort_clients(clients: &mut [Value]) {
 }
 
 /// Merges the nodes' client reports into one, and lists the nodes that failed with their errors.
+/// `certificatesUnknown` lists the nodes whose release does not report certificates.
 pub fn merge_clients(reports: Vec<(String, Result<Value, String>)>) -> Value {
     let (mut each, mut failures, mut omitted) = (Vec::new(), Vec::new(), 0);
+    let mut unknown = Vec::new();
     for (node, report) in reports {
         match report {
             Ok(mut report) => {
                 omitted += report["omitted"].as_u64().unwrap_or(0);
+                if report["clients"].get(0).is_some_and(|it| it["certificates"].is_null()) {
+                    unknown.push(node);
+                }
                 let clients = report["clients"].as_array_mut().into_iter().flatten();
                 each.extend(clients.filter(|it| it.is_object()).map(Value::take));
             }
@@ -47,14 +52,15 @@ pub fn merge_clients(reports: Vec<(String, Result<Value, String>)>) -> Value {
     }
     // Sort before merging, so that the key prefixes from a client's busiest node come first.
     sort_clients(&mut each);
-    let mut merged = BTreeMap::<[String; 2], Value>::new();
+    let mut merged = BTreeMap::<([String; 2], bool), Value>::new();
     for client in each {
         let name = ["user", "address"].map(|field| client[field].to_string());
-        merged.entry(name).and_modify(|sum| add(sum, &client)).or_insert(client);
+        let entry = merged.entry((name, client["dashboard"] == true));
+        entry.and_modify(|sum| add(sum, &client)).or_insert(client);
     }
     let mut clients = Vec::from_iter(merged.into_values());
     sort_clients(&mut clients);
-    json!({ "clients": clients, "omitted": omitted, "failures": failures })
+    json!({ "clients": clients, "omitted": omitted, "failures": failures, "certificatesUnknown": unknown })
 }
 
 fn add(sum: &mut Value, client: &Value) {
@@ -65,10 +71,13 @@ fn add(sum: &mut Value, client: &Value) {
             false => json!((total * 10.0).round() / 10.0),
         };
     }
-    let Some(prefixes) = sum["prefixes"].as_array_mut() else { return };
-    for prefix in client["prefixes"].as_array().into_iter().flatten() {
-        if prefixes.len() < SHOWN_PREFIXES && !prefixes.contains(prefix) {
-            prefixes.push(prefix.clone());
+    for (name, most) in [("prefixes", SHOWN_PREFIXES), ("certificates", usize::MAX)] {
+        let mut all = sum[name].as_array().cloned().unwrap_or_default();
+        for item in client[name].as_array().into_iter().flatten() {
+            if all.len() < most && !all.contains(item) {
+                all.push(item.clone());
+            }
         }
+        sum[name] = all.into();
     }
 }

@@ -36,6 +36,10 @@ impl Leases {
         self.table.len() as u64
     }
 
+    pub(crate) fn attached_keys(&self) -> u64 {
+        self.attachments.live_count() as u64
+    }
+
     /// The approximate size of all leases in the store.
     pub fn size_bytes(&self) -> u64 {
         self.count() * LEASE_BYTES

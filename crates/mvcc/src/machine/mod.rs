@@ -44,6 +44,8 @@ pub struct Status {
     pub tombstone_bytes: u64,
     /// The number of leases that currently exist.
     pub leases: u64,
+    /// The number of keys that have a lease.
+    pub leased_keys: u64,
     /// Applied puts, including those in transactions.
     pub puts: u64,
     /// Applied range deletions, including those in transactions.
@@ -216,6 +218,7 @@ impl Machine {
             history_bytes: index.size_bytes - index.live_bytes,
             tombstone_bytes: index.tombstone_bytes(),
             leases: index.leases.count(),
+            leased_keys: index.leases.attached_keys(),
             ..self.counters
         };
         let (controls, _pin) = (self.controls.clone(), self.pins.back().cloned());

@@ -1,14 +1,53 @@
 //! Reads fields of a certificate. Nothing here verifies it.
 
 use std::net::IpAddr;
+use std::time::{Duration, SystemTime};
 
 use rustls::pki_types::{CertificateDer, ServerName};
 use x509_parser::asn1_rs::Tag;
 use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::GeneralName;
+use x509_parser::extensions::{GeneralName, ParsedExtension};
 
 pub(crate) fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
     x509_parser::parse_x509_certificate(der).ok().map(|(_, certificate)| certificate)
+}
+
+/// Who issued a certificate to whom, and until when.
+pub struct Issuance {
+    /// The distinguished name of the holder.
+    pub subject: String,
+    /// The distinguished name of the CA.
+    pub issuer: String,
+    /// The authority key identifier, as OpenSSL prints it.
+    pub issuer_key: Option<String>,
+    /// The expiry of the certificate, or of an intermediate that it depends on if that is earlier.
+    pub expires: SystemTime,
+}
+
+impl Issuance {
+    /// Describes the first certificate of a chain that a client has presented.
+    pub fn of(chain: &[CertificateDer<'_>]) -> Option<Issuance> {
+        let (leaf, others) = chain.split_first()?;
+        let (leaf, others) = (parse(leaf)?, Vec::from_iter(others.iter().flat_map(|it| parse(it))));
+        // A client may also send certificates that it does not need, such as a renewed CA's old one.
+        let path = std::iter::successors(Some(&leaf), |child| {
+            let parents = others.iter().filter(|it| it.subject() == child.issuer());
+            parents.max_by_key(|it| it.validity().not_after)
+        });
+        let end = path.take(chain.len()).map(|it| it.validity().not_after.timestamp()).min()?;
+        // RFC 3339 ends with the year 9999, which a time zone could carry a date beyond.
+        let end = end.clamp(0, 253_402_300_799).cast_unsigned();
+        let key = leaf.extensions().iter().find_map(|it| match it.parsed_extension() {
+            ParsedExtension::AuthorityKeyIdentifier(it) => it.key_identifier.as_ref(),
+            _ => None,
+        });
+        Some(Issuance {
+            subject: leaf.subject().to_string(),
+            issuer: leaf.issuer().to_string(),
+            issuer_key: key.map(|key| format!("{key:x}").to_uppercase()),
+            expires: SystemTime::UNIX_EPOCH + Duration::from_secs(end),
+        })
+    }
 }
 
 /// The hosts among a certificate's subject alternative names.

@@ -46,6 +46,8 @@ pub use authority::self_sign;
 pub use authority::{Authority, Holder};
 pub use caller::Caller;
 use certificate_fields::AltNames;
+#[doc(hidden)]
+pub use certificate_fields::Issuance;
 use current::{Shared, UNPOISONED};
 #[doc(hidden)]
 pub use diagnosis::{hosts, rejection, unusable_authorities};

@@ -5,6 +5,7 @@
 use std::cell::RefCell;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use os::lock;
@@ -117,6 +118,11 @@ pub fn begin_request() {
     });
 }
 
+/// Records whether the request is a dashboard's, which the operator sees apart from the others.
+pub fn note_dashboard(is_dashboard: bool) {
+    with(|it| it.session.is_dashboard.store(is_dashboard, Relaxed));
+}
+
 /// Records that the client has proved to be this user.
 pub fn identify(user: &str) {
     with(|it| {
@@ -153,7 +159,7 @@ pub fn note_bytes(bytes: usize) {
 pub fn note_stream_bytes(requests: u64, bytes: usize) {
     with(|it| {
         let key = if requests > 0 { &it.key[..] } else { &[] };
-        lock(&it.account.usage).add(Instant::now(), requests, bytes, key);
+        it.account.usage_by(&it.session).add(Instant::now(), requests, bytes, key);
     });
 }
 
@@ -217,7 +223,7 @@ pub struct RequestSummary<'a> {
 /// Counts the request, and writes its line if it has one in the audit log.
 pub fn end_request(ended: RequestSummary<'_>) {
     let audited = with(|it| {
-        let mut usage = lock(&it.account.usage);
+        let mut usage = it.account.usage_by(&it.session);
         usage.add(Instant::now(), 1, std::mem::take(&mut it.bytes), &it.key);
         usage.add_time(ended.took);
         it.key.clear();

@@ -9,7 +9,7 @@
 //! | `limit` | a shared limit, built on the scheduler |
 //! | `eviction` | chooses the connections to close when too many are open; no I/O |
 //! | `registry` | the clients and connections of a node |
-//! | `report` | each client's usage as JSON, for the operator |
+//! | `report` | each client's usage and certificates, for the operator |
 //! | `usage` | one client's rates, leases and busiest prefixes; no I/O |
 //! | `growth` | how much data a client has added lately; no I/O |
 //! | `transfer` | whether a connection sends or reads its large messages slowly |
@@ -34,15 +34,15 @@ mod warnings;
 
 pub use current::{
     LogSuffix, RequestSummary, Requester, amend_audit, begin_request, current_session,
-    current_traits, end_request, fork, holder, identify, note_bytes, note_key, note_leases,
-    note_login_attempt, note_rejection, note_stream_bytes, scope, update_audit,
+    current_traits, end_request, fork, holder, identify, note_bytes, note_dashboard, note_key,
+    note_leases, note_login_attempt, note_rejection, note_stream_bytes, scope, update_audit,
 };
 pub(crate) use current::{forget_growth, may_grow, note_growth};
 pub use eviction::{ConnectionAttributes, DominantGroup};
 pub(crate) use growth::{Allowance, DECAY_INTERVAL, MODEST_BYTES, decayed, is_modest};
 pub use limit::{Grant, Limit, Rejected};
-pub use registry::{RedisState, Registry, Session};
-pub use report::describe;
+pub use registry::{Certificate, RedisState, Registry, Session};
+pub use report::{describe, earliest_expiries};
 pub(crate) use scheduler::Claim;
 pub use scheduler::Holder;
 pub use slow_log::SlowLog;

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, OnceLock, Weak};
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
+use std::time::{Duration, Instant, SystemTime};
 
 use os::lock;
 use tokio_util::sync::CancellationToken;
@@ -32,7 +32,21 @@ pub struct ClientEntry {
     pub user: Option<String>,
     pub address: IpAddr,
     pub(super) usage: Mutex<Usage>,
+    /// The requests of dashboards. They are reported apart, but share the client's limits.
+    pub(super) dashboard_usage: Mutex<Usage>,
     pub(crate) growth: Growth,
+}
+
+impl ClientEntry {
+    /// Where the current request of a connection is counted.
+    pub(super) fn usage_by(&self, session: &Session) -> MutexGuard<'_, Usage> {
+        lock(if session.is_dashboard.load(Relaxed) { &self.dashboard_usage } else { &self.usage })
+    }
+
+    fn active_at(&self) -> Instant {
+        let own = lock(&self.usage).active_at;
+        own.max(lock(&self.dashboard_usage).active_at)
+    }
 }
 
 impl fmt::Display for ClientEntry {
@@ -66,6 +80,7 @@ impl ClientEntries {
                 user,
                 address,
                 usage: Usage::new(now).into(),
+                dashboard_usage: Usage::new(now).into(),
                 growth: Growth::default(),
             })
         });
@@ -73,8 +88,7 @@ impl ClientEntries {
     }
 
     fn sweep(&mut self, now: Instant) {
-        let left_at =
-            |it: &Arc<ClientEntry>| (Arc::strong_count(it) == 1).then(|| lock(&it.usage).active_at);
+        let left_at = |it: &Arc<ClientEntry>| (Arc::strong_count(it) == 1).then(|| it.active_at());
         let mut times = Vec::from_iter(self.all.values().filter_map(left_at));
         times.sort_unstable();
         let too_early = times.iter().nth_back(MAX_GONE).copied();
@@ -100,10 +114,24 @@ pub struct Session {
     key: [AtomicU64; 2],
     /// The state that `CLIENT LIST` shows. It is set only for Redis connections.
     pub redis: OnceLock<Mutex<RedisState>>,
+    /// The certificate that the client presented when it connected, if any.
+    pub certificate: OnceLock<Certificate>,
+    /// Whether the latest request was a dashboard's.
+    pub(super) is_dashboard: AtomicBool,
     pub(super) pace: Mutex<TransferProgress>,
     ended: CancellationToken,
     pub(super) added: DecayingCount,
     registry: Arc<Registry>,
+}
+
+/// What the operator sees of a client's certificate.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub struct Certificate {
+    pub expires: SystemTime,
+    pub subject: String,
+    pub issuer: String,
+    /// The ID of the issuer's key, which tells two CAs of the same name apart.
+    pub issuer_key: Option<String>,
 }
 
 /// What `CLIENT LIST` shows of a connection.
@@ -129,6 +157,8 @@ impl Session {
             anonymous,
             key: Default::default(),
             redis: OnceLock::new(),
+            certificate: OnceLock::new(),
+            is_dashboard: false.into(),
             pace: TransferProgress::new(now).into(),
             ended: CancellationToken::new(),
             added: DecayingCount::default(),

@@ -1,26 +1,58 @@
-//! Reports each client's usage to the operator, as JSON.
+//! Reports each client's usage and certificates to the operator.
 
-use std::collections::HashMap;
-use std::time::Instant;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Instant, SystemTime};
 
 use os::lock;
 use serde_json::{Value, json};
 
 use super::limit::Limit;
-use super::registry::Registry;
+use super::registry::{Certificate, ClientEntry, Registry, Session};
 
-/// Returns the metrics of each client that is connected, or has been active recently.
+/// Returns the metrics of each client that is connected, or has been active recently. A client's
+/// use of the dashboard has an entry of its own.
 pub fn describe(clients: &Registry, watchers: &Limit) -> Vec<Value> {
-    let (now, mut connections) = (Instant::now(), HashMap::<u64, usize>::new());
-    clients.sessions().iter().for_each(|it| *connections.entry(it.account().id).or_default() += 1);
-    let described = clients.accounts(now).into_iter().filter_map(|account| {
-        let (mut shown, watchers) =
-            (lock(&account.usage).describe(now), watchers.held_by(account.id));
-        let connections = connections.get(&account.id).copied().unwrap_or(0);
+    let (now, sessions) = (Instant::now(), clients.sessions());
+    let mut open = HashMap::<(u64, bool), Vec<&Session>>::new();
+    for session in &sessions {
+        open.entry((session.client(), session.is_dashboard.load(Relaxed)))
+            .or_default()
+            .push(session);
+    }
+    let describe = |account: &ClientEntry, is_dashboard: bool| {
+        let (mut shown, watchers) = match is_dashboard {
+            true => (lock(&account.dashboard_usage).describe(now), 0),
+            false => (lock(&account.usage).describe(now), watchers.held_by(account.id)),
+        };
+        let sessions = open.get(&(account.id, is_dashboard)).map_or(&[][..], Vec::as_slice);
         let is_active = shown["requestsPerSecond"] != 0.0 || shown["rejections"] != 0;
+        let certificates = BTreeSet::from_iter(sessions.iter().flat_map(|it| it.certificate.get()));
         (shown["user"], shown["address"]) = (json!(account.user), json!(account.address));
-        (shown["connections"], shown["watchers"]) = (connections.into(), watchers.into());
-        (is_active || connections + watchers > 0).then_some(shown)
-    });
-    described.collect()
+        (shown["connections"], shown["watchers"]) = (sessions.len().into(), watchers.into());
+        shown["dashboard"] = is_dashboard.into();
+        shown["certificates"] = certificates.into_iter().map(describe_certificate).collect();
+        (is_active || sessions.len() + watchers > 0).then_some(shown)
+    };
+    let accounts = clients.accounts(now);
+    accounts.iter().flat_map(|it| [describe(it, false), describe(it, true)]).flatten().collect()
+}
+
+fn describe_certificate(
+    Certificate { expires, subject, issuer, issuer_key }: &Certificate,
+) -> Value {
+    let expires = humantime::format_rfc3339_seconds(*expires).to_string();
+    json!({ "expires": expires, "subject": subject, "issuer": issuer, "issuerKey": issuer_key })
+}
+
+/// For each issuer, the earliest expiry among the certificates of the open connections.
+pub fn earliest_expiries(clients: &Registry) -> BTreeMap<String, SystemTime> {
+    let (sessions, mut earliest) = (clients.sessions(), BTreeMap::<&str, SystemTime>::new());
+    for Certificate { issuer, expires, .. } in sessions.iter().flat_map(|it| it.certificate.get()) {
+        earliest
+            .entry(issuer)
+            .and_modify(|it| *it = SystemTime::min(*it, *expires))
+            .or_insert(*expires);
+    }
+    earliest.into_iter().map(|(issuer, expires)| (issuer.to_owned(), expires)).collect()
 }

@@ -31,8 +31,9 @@ pub struct Usage {
     pub rejections: u64,
     /// When one of the client's connections was last closed to make room.
     pub evicted_at: Option<Instant>,
-    /// The busiest prefixes by the Space-Saving algorithm. Their counts halve with each period.
-    prefixes: Vec<(Vec<u8>, u64)>,
+    /// The busiest prefixes by the Space-Saving algorithm, each with its count and its last use. The
+    /// counts halve with each period, and a prefix goes when the rates no longer cover its last use.
+    prefixes: Vec<(Vec<u8>, u64, Instant)>,
     /// The expiry time of each lease that the client has granted or renewed.
     leases: BTreeMap<i64, Instant>,
 }
@@ -63,13 +64,13 @@ impl Usage {
             return;
         }
         let prefix = prefix_of(key);
-        if let Some((_, count)) = self.prefixes.iter_mut().find(|(known, _)| known == prefix) {
-            *count += 1;
+        if let Some((_, count, used)) = self.prefixes.iter_mut().find(|it| it.0 == prefix) {
+            (*count, *used) = (*count + 1, now);
         } else if self.prefixes.len() < PREFIXES {
-            self.prefixes.push((prefix.to_vec(), 1));
-        } else if let Some((rarest, count)) = self.prefixes.iter_mut().min_by_key(|it| it.1) {
+            self.prefixes.push((prefix.to_vec(), 1, now));
+        } else if let Some((rarest, count, used)) = self.prefixes.iter_mut().min_by_key(|it| it.1) {
             prefix.clone_into(rarest);
-            *count += 1;
+            (*count, *used) = (*count + 1, now);
         }
     }
 
@@ -97,15 +98,19 @@ impl Usage {
         let seconds = (now.saturating_duration_since(self.period_began) + earlier).as_secs_f64();
         let previous = self.previous.unwrap_or_default();
         let rate = |count: f64| (count / seconds.max(1.0) * 10.0).round() / 10.0;
-        self.prefixes.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
-        let busiest = self.prefixes.iter().take(SHOWN_PREFIXES);
+        self.prefixes.sort_by_key(|(_, count, _)| std::cmp::Reverse(*count));
+        let busiest = self.prefixes.iter().take(SHOWN_PREFIXES).map(|it| match &it.0[..] {
+            // In v3, a range over all keys starts at the zero byte.
+            [0] => "(all keys)".into(),
+            prefix => String::from_utf8_lossy(prefix),
+        });
         json!({
             "requestsPerSecond": rate((self.current.requests + previous.requests) as f64),
             "inFlight": rate((self.current.time + previous.time).as_secs_f64()),
             "bytesPerSecond": rate((self.current.bytes + previous.bytes) as f64),
             "leases": self.leases.values().filter(|end| **end > now).count(),
             "rejections": self.rejections,
-            "prefixes": Vec::from_iter(busiest.map(|(it, _)| String::from_utf8_lossy(it))),
+            "prefixes": Vec::from_iter(busiest),
         })
     }
 
@@ -117,7 +122,8 @@ impl Usage {
         let (ended, is_recent) = (std::mem::take(&mut self.current), elapsed < 2 * PERIOD);
         self.previous = Some(if is_recent { ended } else { Counts::default() });
         self.period_began = if is_recent { self.period_began + PERIOD } else { now };
-        self.prefixes.iter_mut().for_each(|(_, count)| *count = count.div_ceil(2));
+        self.prefixes.retain(|(.., used)| *used + PERIOD >= self.period_began);
+        self.prefixes.iter_mut().for_each(|(_, count, _)| *count = count.div_ceil(2));
         self.leases.retain(|_, end| *end > now);
     }
 }
@@ -197,5 +203,18 @@ mod tests {
 
         let later = usage.describe(at(60_000));
         assert_eq!((&later["requestsPerSecond"], &later["leases"]), (&json!(0.0), &json!(0)));
+        assert_eq!(later["prefixes"], json!([]));
+    }
+
+    #[test]
+    fn a_prefix_is_listed_as_long_as_the_rates_cover_its_last_use() {
+        let start = Instant::now();
+        let (mut usage, at) = (Usage::new(start), |seconds| start + Duration::from_secs(seconds));
+        (0..100_000).for_each(|_| usage.add(at(4), 1, 0, b"/burst/"));
+        for second in 4..30 {
+            usage.add(at(second), 1, 0, b"\0");
+            let expected = &["/burst/", "(all keys)"][usize::from(second >= 10)..];
+            assert_eq!(usage.describe(at(second))["prefixes"], json!(expected), "{second}");
+        }
     }
 }

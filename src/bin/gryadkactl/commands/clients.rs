@@ -11,7 +11,7 @@ use crate::runtime;
 
 #[derive(StructOpt)]
 #[structopt(
-    about = "Show who uses the cluster, or close a client's connections",
+    about = "Show who uses the cluster and with which certificates, or close a client's connections",
     after_help = "EXAMPLES:
     gryadkactl clients --cluster cluster.json
     gryadkactl clients --cluster cluster.json --disconnect-address 10.0.3.7
@@ -25,7 +25,7 @@ EXIT CODES:
 pub struct Arguments {
     #[structopt(flatten)]
     nodes: Nodes,
-    /// How many of the heaviest clients the table shows (default: 20)
+    /// How many of the heaviest clients, and of each issuer's certificates, are shown (default: 20)
     #[structopt(long, value_name = "N")]
     limit: Option<usize>,
     /// Output format: table or json (default: table)

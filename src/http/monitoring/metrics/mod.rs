@@ -10,9 +10,12 @@
 mod samples;
 mod table;
 
+use std::time::UNIX_EPOCH;
+
 use actix_web::HttpResponse;
 use prometheus::TextEncoder;
 use prometheus::proto::MetricFamily;
+use service::clients::{self, Registry};
 
 use self::samples::Samples;
 use super::{debug, health};
@@ -43,6 +46,7 @@ async fn from_status(state: &ClientState) -> Samples {
     table::add_capacity(&mut out, &status);
     table::add_account(&mut out, &context.accountant.account());
     table::add_store(&mut out, &status);
+    add_client_certificates(&mut out, &context.clients);
     if let Some(acceptors) = state.acceptors() {
         table::add_caspaxos(&mut out, &status, &acceptors.configuration());
         let others = status.proposer.shards.iter().skip(1);
@@ -53,13 +57,23 @@ async fn from_status(state: &ClientState) -> Samples {
     if let Some(v3) = &status.v3 {
         let (server, cluster) = health::etcd_versions(state);
         table::add_raft(&mut out, &status, (&server, &cluster));
-        table::add_v3(&mut out, v3, context.environment.unix_ms());
+        let leased_keys = state.service.v3().map(|v3| v3.status().leased_keys);
+        table::add_v3(&mut out, v3, leased_keys, context.environment.unix_ms());
     }
     for gate in &state.api().feature_gates {
         let labels = [("name", gate.name), ("stage", gate.stage)];
         out.gauge("etcd_server_feature_enabled", &labels, gate.is_on, "1 if a feature gate is on.");
     }
     out
+}
+
+fn add_client_certificates(out: &mut Samples, registry: &Registry) {
+    let name = "gryadka_client_certificate_end_timestamp_seconds";
+    let help = "Earliest expiry among the connected clients' certificates from an issuer.";
+    for (issuer, end) in clients::earliest_expiries(registry) {
+        let seconds = end.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        out.gauge(name, &[("issuer", &issuer)], seconds, help);
+    }
 }
 
 /// Pairs of a metric's name here and etcd's name for it. Some of etcd's names break Prometheus's

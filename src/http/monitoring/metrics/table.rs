@@ -186,7 +186,7 @@ pub fn add_raft(out: &mut Samples, status: &NodeStatus, (server, cluster): (&str
 }
 
 #[rustfmt::skip]
-pub fn add_v3(out: &mut Samples, v3: &V3Status, unix_ms: i64) {
+pub fn add_v3(out: &mut Samples, v3: &V3Status, leased_keys: Option<u64>, unix_ms: i64) {
     out.gauge("etcd_debugging_mvcc_current_revision", &[], v3.revision, "Current v3 revision.");
     out.gauge("etcd_debugging_mvcc_compact_revision", &[], v3.compacted_revision, "Revision of the last v3 compaction; 0 if there was none.");
     out.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", &[], v3.size_bytes, "Size of the data without its garbage.");
@@ -197,6 +197,7 @@ pub fn add_v3(out: &mut Samples, v3: &V3Status, unix_ms: i64) {
     out.milliseconds("gryadka_v3_history_age_seconds", &[], v3.history_start_ms.map(|start_ms| (unix_ms - start_ms).max(0)), "The age of the oldest revision, which is how far back undo can reach.");
     out.gauge("gryadka_v3_fits_history", &[], v3.fits_history.then_some(true), "1 if automatic compaction keeps as much history as fits.");
     out.gauge("gryadka_v3_leases", &[], v3.leases, "Active v3 leases.");
+    out.gauge("gryadka_v3_leased_keys", &[], leased_keys, "Live v3 keys that have a lease.");
     for (alarm, is_active) in [("NOSPACE", v3.alarms.nospace), ("CORRUPT", v3.alarms.corrupt)] {
         out.gauge("gryadka_alarm_active", &[("alarm", alarm)], is_active, "1 if any member has raised this alarm.");
     }

@@ -1,7 +1,11 @@
 //! A matrix of generated certificates, presented to etcd and to `gryadka-etcd`.
 
+use std::process::Command;
+
+use serde_json::{Value, json};
+
 use super::{Site, wait_until_ready};
-use crate::support::wait_until;
+use crate::support::{get, program, start, wait_for_metric, wait_until};
 
 /// `issue NAME ISSUER KEY EXTENSIONS [OPTION...]` writes NAME.key, and NAME.pem with the
 /// intermediates. Its issuer may be itself. Without extensions it is of version 1.
@@ -156,6 +160,73 @@ fn a_common_name_of_any_string_type_names_the_user() {
         etcdctl(4, words);
     }
     etcdctl(2048, "put a b");
+}
+
+#[test]
+fn the_issuers_and_expiries_of_connected_clients_are_shown() {
+    let site = Site::new();
+    let certificates = include_str!("certificates/issuers_and_expiries.sh");
+    site.shell(&format!("{ISSUE} {certificates}")).unwrap();
+    let flags = "--client-cert-auth --listen-metrics-urls=http://HOST:11381";
+    let member = site.start(1, &format!("{} {flags}", https(1)));
+    wait_until_ready(&member);
+    let tls = |name: &str| {
+        format!("--endpoints https://HOST:11379 --cacert ca.pem --cert {name}.pem --key {name}.key")
+    };
+    let start_watch = |name: &str| {
+        let mut watch = Command::new(require("etcdctl"));
+        watch.args(["watch", "k", "--dial-timeout=100s"]).current_dir(&site.dir);
+        watch.args(tls(name).replace("HOST", &site.host).split(' ')).env("ETCDCTL_API", "3");
+        start(watch, &site.path(&format!("{name}.log")))
+    };
+    let [_renewed, odd] = ["renewed", "odd"].map(start_watch);
+    let output = |line: String| site.shell(&line).unwrap().trim().to_owned();
+    let end = |name: &str, format: &str| {
+        let date = format!("openssl x509 -in {name}.pem -noout -enddate | cut -d= -f2");
+        output(format!(r#"date -u -d "$({date})" +{format}"#))
+    };
+    let expected = [
+        ("operator", "ca", "operator", "CN=ca"),
+        ("via", "via", "odd", "CN=a\"b\\c\u{1b}[2J\nd"),
+        ("renewed", "new/ca", "renewed", "CN=ca"),
+    ];
+    let expected = expected.map(|(first_to_end, ca, name, issuer)| {
+        let key =
+            output(format!("openssl x509 -in {ca}.pem -noout -ext subjectKeyIdentifier | tail -1"));
+        let (expires, subject) = (end(first_to_end, "%FT%TZ"), format!("CN={name}"));
+        json!({ "expires": expires, "subject": subject, "issuer": issuer, "issuerKey": key })
+    });
+    let command = format!("{} clients {}", program("gryadkactl").display(), tls("operator"));
+    wait_until("all certificates are listed", || {
+        let report: Value =
+            site.shell(&format!("{command} -w json")).map_or(Value::Null, |it| it.parse().unwrap());
+        let clients = report["clients"].as_array().into_iter().flatten();
+        let shown = Vec::from_iter(clients.flat_map(|it| it["certificates"].as_array().unwrap()));
+        println!("{shown:?}");
+        expected.iter().all(|it| shown.contains(&it))
+    });
+    let table = output(format!("{command} --limit 1"));
+    println!("{table}");
+    assert!(table.contains(r#"CN=a"b\c\u001b[2J\nd"#), "{table}");
+    for certificate in &expected {
+        let [expires, key] = ["expires", "issuerKey"].map(|it| certificate[it].as_str().unwrap());
+        assert!(
+            table.lines().any(|it| it.starts_with(expires) && it.ends_with(&key[..11])),
+            "{table}"
+        );
+    }
+
+    let (url, name) =
+        (format!("http://{}:11381", site.host), "gryadka_client_certificate_end_timestamp_seconds");
+    let odd_sample =
+        format!("{name}{{issuer=\"CN=a\\\"b\\\\c\u{1b}[2J\\nd\"}} {}", end("via", "%s"));
+    wait_for_metric(&url, &odd_sample);
+    // The operator's certificate expires earlier, but is no longer connected.
+    wait_for_metric(&url, &format!("{name}{{issuer=\"CN=ca\"}} {}", end("renewed", "%s")));
+    let _operator = start_watch("operator");
+    wait_for_metric(&url, &format!("{name}{{issuer=\"CN=ca\"}} {}", end("operator", "%s")));
+    drop(odd);
+    wait_until("the sample goes", || !get(&format!("{url}/metrics")).text().contains(&odd_sample));
 }
 
 #[test]
