@@ -15,7 +15,7 @@ use config::{Role, User, Users};
 use net::tls::Caller;
 
 use super::ApiError;
-use super::admin::viewer::{MayGet, Viewer};
+use super::admin::viewer::{self, MayGet, Viewer};
 use super::api::v2;
 use super::request::authorization::Authorization;
 use super::routes::{RAW_KEYS, Route, V2_KEYS, is_balancer_check};
@@ -59,7 +59,7 @@ impl Access {
             let why = format!("{} {path} needs the role {needed:?}", request.method());
             return Err(ApiError::Forbidden(why.to_lowercase()));
         }
-        if needed == Role::Read && route.is_some_and(Route::is_page) {
+        if needed == Role::Read && route.is_some_and(|route| route.path == viewer::PATH) {
             let (routes, own) = (self.routes, user.clone());
             let may_get: MayGet =
                 Box::new(move |path, key| may_get(&own, Route::find(routes, path), path, key));
@@ -74,7 +74,7 @@ impl Access {
     }
 }
 
-/// Whether [`Access::check`] admits a user's GET of a path that is not part of the dashboard.
+/// Whether [`Access::check`] admits a user's GET of a path other than [`viewer::PATH`].
 fn may_get(user: &User, route: Option<&Route>, path: &str, key: Option<&str>) -> bool {
     needed_role(route, &Method::GET).is_none_or(|needed| {
         user.role >= needed && check_keys(user, needed, path, || key.map(str::to_owned)).is_ok()

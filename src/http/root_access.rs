@@ -139,7 +139,7 @@ fn requirement(route: Option<&Route>, method: &Method, path: &str) -> Option<Req
     match route {
         _ if is_balancer_check(method, path) => None,
         Some(route) if route.role(method).is_none() || is_read && route.path == "/metrics" => None,
-        Some(route) if is_read && route.is_page() => Some(Requirement::User),
+        Some(route) if is_read && route.path == viewer::PATH => Some(Requirement::User),
         _ if is_read && DISCOVERY.contains(&path) => Some(Requirement::User),
         _ => Some(Requirement::Root),
     }

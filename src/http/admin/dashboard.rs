@@ -3,8 +3,11 @@
 
 use std::time::Duration;
 
-use actix_web::dev::RequestHead;
-use actix_web::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY};
+use actix_web::dev::{RequestHead, ServiceResponse};
+use actix_web::http::StatusCode;
+use actix_web::http::header::{
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, HeaderValue, WWW_AUTHENTICATE,
+};
 use actix_web::{HttpResponse, body, web};
 use awc::error::SendRequestError;
 use client::{Bounds, ErrorKind, http_client};
@@ -30,8 +33,7 @@ const JSDIFF: &str = concat!(
     include_str!("dashboard/jsdiff/diff.min.js")
 );
 
-/// Concatenates scripts into one file, to save requests. The browser may get a login challenge for
-/// each file, and each challenge takes seconds on a member without a quorum.
+/// Concatenates scripts into one file, to save requests.
 macro_rules! scripts {
     ($($name:literal),+) => { concat!($(include_str!(concat!("dashboard/", $name, ".js"))),+) };
 }
@@ -40,11 +42,11 @@ const FILES: [(&str, &str, &str); 15] = [
     ("/", include_str!("dashboard/index.html"), "text/html; charset=utf-8"),
     ("/page.css", include_str!("dashboard/page.css"), "text/css; charset=utf-8"),
     ("/views.js", scripts!("views", "values", "compare", "dialogs"), SCRIPT),
-    ("/store.js", scripts!("store", "history", "writes"), SCRIPT),
+    ("/store.js", scripts!("login", "store", "history", "writes"), SCRIPT),
     ("/redis.js", scripts!("redis"), SCRIPT),
-    ("/page.js", scripts!("page"), SCRIPT),
+    ("/page.js", scripts!("page", "chaos"), SCRIPT),
     ("/keys.js", scripts!("keys", "detail", "changes", "activity"), SCRIPT),
-    ("/editor.js", scripts!("editor", "undo"), SCRIPT),
+    ("/editor.js", scripts!("editor", "undo", "revert"), SCRIPT),
     ("/locks.js", scripts!("locks"), SCRIPT),
     ("/usage.js", scripts!("usage"), SCRIPT),
     ("/clients.js", scripts!("clients"), SCRIPT),
@@ -81,6 +83,25 @@ pub fn allows_dns_name(head: &RequestHead, may_write: bool) -> bool {
     match gateway::path(head) {
         Some(method) => V3_READS.contains(&method) || may_write && method == V3_WRITE,
         None => may_write && head.uri.path().starts_with("/v2/keys/"),
+    }
+}
+
+/// The header that marks the requests of the page, and those that a node sends on its behalf.
+const MARK: (&str, &str) = ("x-requested-with", "gryadka-dashboard");
+
+/// Whether a request is a dashboard's own. Any client can claim that, so it must grant nothing.
+pub fn is_own_request(head: &RequestHead, serves_page: bool) -> bool {
+    head.headers.get(MARK.0).is_some_and(|it| it == MARK.1)
+        || serves_page && FILES.iter().any(|(path, ..)| *path == head.uri.path())
+}
+
+/// Removes the Basic challenge from a response to the page, which has its own login form. A browser
+/// would ask for a password itself, and then keep it with no way to log out.
+pub fn prevent_login_prompt(response: &mut ServiceResponse) {
+    if response.status() == StatusCode::UNAUTHORIZED
+        && is_own_request(response.request().head(), false)
+    {
+        response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
     }
 }
 
@@ -159,7 +180,7 @@ pub(super) async fn fetch(
     context: &Context,
     request: awc::ClientRequest,
 ) -> Result<String, String> {
-    let answer = request.send();
+    let answer = request.insert_header(MARK).send();
     let answer = tokio::time::timeout(fetch_timeout(context), answer)
         .await
         .map_err(|_| "no answer in time")?;

@@ -1,4 +1,4 @@
-//! Routes that operate the cluster, and the dashboard (`page`). Each file handles one group of
+//! Routes that operate the cluster, and the dashboard. Each file handles one group of
 //! routes. Read `http/routes/mod.rs` in the parent folder first, which maps paths to handlers.
 
 pub mod acceptors;

@@ -76,8 +76,9 @@ const NODES: Route = route("/nodes", Read, Admin, At(|path| readable(path, dashb
 const CLIENTS: Route =
     route("/clients", Admin, Admin, At(|path| readable(path, clients::of_cluster)));
 const VIEWER: Route = route(viewer::PATH, Read, Admin, At(|path| readable(path, viewer::describe)));
-const PAGE: Route = route("/", Read, Admin, Custom(dashboard::routes));
-const PAGE_FILES: Route = route("/{file}", Read, Admin, Earlier);
+// The page's files hold no data, and a browser needs them to show the login form.
+const PAGE: Route = open("/", Custom(dashboard::routes));
+const PAGE_FILES: Route = open("/{file}", Earlier);
 
 /// The client listener's routes. Fixed routes take precedence over raw keys, and so does everything
 /// below `/v2`, so that a request for another etcd API is never treated as a key.
@@ -187,11 +188,6 @@ impl Route {
                 _ => return false,
             }
         }
-    }
-
-    /// Whether this route is the dashboard itself, which holds no data, so any user may read it.
-    pub(super) fn is_page(&self) -> bool {
-        [VIEWER.path, PAGE.path, PAGE_FILES.path].contains(&self.path)
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -326,8 +322,9 @@ mod tests {
             (CLIENT_ROUTES, Method::GET, "/health/k", Some(Read)),
             (CLIENT_ROUTES, Method::GET, "/backup", Some(Read)),
             (CLIENT_ROUTES, Method::POST, "/configuration", Some(Admin)),
-            (ADMIN_ROUTES, Method::GET, "/", Some(Read)),
-            (ADMIN_ROUTES, Method::GET, "/page.js", Some(Read)),
+            (ADMIN_ROUTES, Method::GET, "/", None),
+            (ADMIN_ROUTES, Method::GET, "/page.js", None),
+            (ADMIN_ROUTES, Method::GET, "/viewer", Some(Read)),
             (ADMIN_ROUTES, Method::GET, "/v2/admin/backup", Some(Admin)),
             (ADMIN_ROUTES, Method::GET, "/debug/acceptors", Some(Read)),
             (ADMIN_ROUTES, Method::GET, "/acceptors/a1/keys", Some(Read)),

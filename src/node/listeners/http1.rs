@@ -30,7 +30,7 @@ use crate::frontend::connection::persistence::Persistence;
 use crate::frontend::metrics::Recorder;
 use crate::grpc::{self, gateway};
 use crate::http::accounting::Accounting;
-use crate::http::admin::dashboard::{allows_dns_name, serves_v3};
+use crate::http::admin::dashboard::{self, allows_dns_name, serves_v3};
 use crate::http::root_access::{Gate, NeedsLogin, require_root};
 use crate::http::routes::is_health_check;
 use crate::http::{
@@ -178,6 +178,7 @@ impl Checks {
             return None;
         };
         clients::begin_request();
+        clients::note_dashboard(dashboard::is_own_request(request.head(), self.site.is_dashboard));
         if let Some(name) = apis.state.certified_name(request.conn_data())
             && !request.headers().contains_key(AUTHORIZATION)
         {
@@ -229,6 +230,7 @@ impl Checks {
             if let Some((accounting, response)) = accounting.zip(response.as_ref().ok()) {
                 accounting.end(response);
             }
+            response.iter_mut().for_each(dashboard::prevent_login_prompt);
             let is_stopping = self.apis.as_ref().is_some_and(|apis| apis.grpc.is_stopping());
             let is_last = response.as_mut().ok().is_none_or(|response| {
                 persistence.apply(response.response_mut(), is_stopping || activity.leaves_body())

@@ -1,11 +1,15 @@
 //! The dashboard's views, in a real browser. With `SCREENSHOTS=DIRECTORY`, each view is saved there.
 
 mod access;
+mod bytes;
 mod changes;
 mod editing;
+mod figures;
 mod guide;
 mod locks;
+mod logins;
 mod redis;
+mod revert;
 mod scale;
 mod sick;
 pub mod v2;
@@ -202,6 +206,11 @@ fn visit(page: &Browser, fragment: &str) {
     assert!(navigate(page, &format!("location.hash = '{fragment}'")));
 }
 
+/// The first row of a revision in the list of changes.
+fn row(revision: i64) -> String {
+    format!("#changes [data-id='{revision} 0']")
+}
+
 fn count(page: &Browser, selector: &str) -> Value {
     page.run(&format!("return document.querySelectorAll(`{selector}`).length"))
 }
@@ -260,6 +269,8 @@ fn an_operator_edits_keys_and_puts_them_back() {
     keep_notices(&page);
     values::check(&page, &node);
     editing::check(&page, &node);
+    bytes::check(&page, &node);
+    revert::check(&page, &node);
     changes::check(&page, &node);
     access::other_sites_cannot_write(&node);
     assert_eq!(count(&page, "img"), 0);
@@ -382,7 +393,7 @@ fn find_other_keyspace_and_expiry(page: &Browser, node: &Node) {
     node.v2("", "session/a", "value=x&ttl=864000");
     node.v3("", "kv/put", pair("session/b", "x"));
     visit(page, "keys?prefix=session/");
-    shows(page, "#list tbody", "/session/a x 1 B 10.0 d v3 session/b");
+    shows(page, "#list tbody", "/session/a x 1 B 9 d 23 h v3 session/b");
     node.v2("", "session/a", "value=x&ttl=1");
     shows(page, "#list", "1 row on this page");
 }

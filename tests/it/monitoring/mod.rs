@@ -165,6 +165,12 @@ fn the_page_shows_and_changes_a_cluster(protocol: Protocol) {
     shows("from p1 to p3: ok");
     (0..3).for_each(|node| wait_for_value(0.0, || lost(node, 2, 0)));
     wait_until("the banner goes", || !page.content().contains("is active on"));
+    shows("3 of 3 nodes up");
+    page.click("#matrix tr:last-child td:last-child button");
+    shows("2 of 3 nodes up, 1 running but not serving");
+    page.screenshot("isolated");
+    page.click("#heal");
+    shows("3 of 3 nodes up");
     cluster.kill(2);
     wait_until("it shows who is away", || {
         let shown = page.content();

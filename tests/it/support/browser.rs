@@ -145,6 +145,11 @@ impl Browser {
         self.command("url", &json!({ "url": url }));
     }
 
+    /// Loads the page again.
+    pub fn reload(&self) {
+        self.command("refresh", &json!({}));
+    }
+
     /// Gives the page the screen of a small phone, which is narrower than a window can be.
     pub fn emulate_phone(&self) {
         let screen = json!({ "width": 320, "height": 640, "deviceScaleFactor": 1, "mobile": true });

@@ -4,15 +4,19 @@
 const PERIODS = { "10 min": "600", hour: "3600", day: "86400", "whole history": "" };
 const ACTIVITY_HEIGHT = 140;
 
+// Of several that are equally large, it is the latest.
+const largestDeletion = changes => changes.filter(change => change?.deletes)
+  .sort((one, other) => other.deletes - one.deletes || Number(other.revision - one.revision))[0];
+
 // Of a busy interval, the node counts the latest changes, and before those only the deletions of
-// ranges and leases. `peak` is the revision with the most deletions.
+// ranges and leases. `peak` is the change with the most deletions.
 async function countChanges(ranges, { first, last }, signal) {
   const request = { min_mod_revision: first, max_mod_revision: last, count_only: true, serializable: true };
   const parts = await mapFew(ranges, each => gateway("dashboard/changes", { ...span(...each), ...request }, signal));
   const total = field => parts.reduce((count, part) => count + part[field], 0);
-  const [peak] = parts.flatMap(part => part.revisions).sort((one, other) => other.deletes - one.deletes);
+  const peak = largestDeletion(mergeChanges(parts, 0));
   const isPartial = parts.some(part => BigInt(part.next) >= first);
-  return { puts: total("puts"), deletes: total("deletes"), isPartial, peak: peak?.revision };
+  return { puts: total("puts"), deletes: total("deletes"), isPartial, peak };
 }
 
 // Each is { time, length, first, last, counts }. Those among `known` keep their counts.
@@ -32,7 +36,7 @@ const intervalCount = ({ counts }, field) => `${counts.isPartial ? "at least " :
 
 // Lists the changes up to an interval's largest deletion, which may lie many pages before its end.
 function listInterval({ counts, last }) {
-  location.hash = fragment("changes", { ...place().parameters, until: counts?.deletes ? counts.peak : last, expand: false });
+  location.hash = fragment("changes", { ...place().parameters, until: counts?.peak?.revision ?? last, expand: false });
 }
 
 function newActivityChart() {
@@ -78,8 +82,9 @@ function drawActivity(intervals) {
 
 function activityCaption(intervals) {
   if (intervals.length === 0) return remark("No change has a time yet.");
-  const [worst] = intervals.filter(({ counts }) => counts?.deletes).sort((one, other) => other.counts.deletes - one.counts.deletes);
-  const words = worst && `Most deletions: ${intervalCount(worst, "deletes")} at ${moment(worst.time)}`;
+  const peak = largestDeletion(intervals.map(({ counts }) => counts?.peak));
+  const worst = peak && intervals.find(({ counts }) => counts?.peak === peak);
+  const words = worst && `Most deletions: ${worst.counts.isPartial ? "at least " : ""}${number(peak.deletes)} at ${moment(peak.time ?? worst.time)}`;
   return remark(
     worst && button(words, () => listInterval(worst), { class: "bad" }),
     ` Each bar is ${seconds(intervals[0].length / 1000)}.`,

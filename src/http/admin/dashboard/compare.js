@@ -17,9 +17,9 @@ function comparable(values) {
     const texts = values.map(value => Array.from(indented(value), ([text]) => text).join(""));
     if (texts[0] !== texts[1]) return { texts, note: "JSON is indented." };
   }
-  const [first, second] = values.map(notationOf);
+  const [first, second] = values.map(readerNotationOf);
   const notation = first === second ? first : ESCAPES;
-  return { texts: values.map(notation.show), note: notation === ESCAPES && "\\xFF is one byte." };
+  return { texts: values.map(notation.show), note: notation.note };
 }
 
 // Returns [tag, text] for each shown line of a run of added, removed or unchanged ones.

@@ -25,10 +25,15 @@ function showDialog(title, content, action = "", style = "primary") {
 
 let noticeTimer;
 
+const clearNotice = () => $("notice").replaceChildren();
+
+// A notice is about the last action, so the next one ends it.
+for (const kind of ["click", "keydown"]) addEventListener(kind, clearNotice, { capture: true });
+
 function notify(words) {
   $("notice").textContent = words;
   clearTimeout(noticeTimer);
-  noticeTimer = setTimeout(() => $("notice").replaceChildren(), NOTICE_MS);
+  noticeTimer = setTimeout(clearNotice, NOTICE_MS);
 }
 
 let isActing = false;

@@ -6,11 +6,20 @@
 let draft = null;
 
 const draftValue = () => draft.notation.read($("value").value);
-const isDraftChanged = () => $("editor").open && $("value").value !== draft.notation.show(draft.original);
+
+function isDraftChanged() {
+  try {
+    return $("editor").open && draftValue() !== draft.original;
+  } catch {
+    // Only the user can have written an invalid escape.
+    return true;
+  }
+}
 
 function showDraft(value, notation = notationOf(value)) {
   draft.notation = notation;
   $("encoded").checked = notation === ESCAPES;
+  $("notation").textContent = notation.note ?? "";
   $("value").value = notation.show(value);
   $("value").setSelectionRange(0, 0);
 }
@@ -24,7 +33,7 @@ function baseDraftOn(seen, action = seen ? "Save" : "Create") {
   $("ttl").placeholder = seen?.ttl == null ? "none" : "unchanged";
   fill($("conflict"));
   fill($("about"),
-    seen?.lease && remark(`The key keeps its lease, ${seen.lease}.`),
+    seen?.lease && remark(`The key keeps its lease, ${leaseName(seen.lease)}.`),
     seen?.ttl != null && remark("The key keeps its TTL, unless you enter another, or 0 for none."),
     seen && mayBeLock(seen) && warning("This key may be a lock, whose holder may rely on its value."),
     draft.isNew && viewer.v3 && whyReadOnly("v3") && remark(whyReadOnly("v3")));
@@ -33,7 +42,7 @@ function baseDraftOn(seen, action = seen ? "Save" : "Create") {
 function openDraft(title, { space, key, value }, seen) {
   draft = { original: value, isNew: seen === null };
   $("editor-title").textContent = title;
-  $("target").replaceChildren(...writableSpaces().map(each => new Option(each, each, false, each === space)));
+  $("target").replaceChildren(...(seen ? [space] : writableSpaces()).map(each => new Option(each, each, false, each === space)));
   setSaving(false);
   [$("name").value, $("ttl").value] = [escaped(key), ""];
   showDraft(value);

@@ -29,19 +29,24 @@ async function readWholeRevisions(request, signal) {
   return { ...told, revisions };
 }
 
-// The changes from `last` back to `first`, with up to `limit` entries each. The node does a bounded
-// amount of work, so they are only those after `next`.
-async function readChanges(ranges, { first, last, limit }, signal) {
-  const request = { min_mod_revision: first, max_mod_revision: last, limit, serializable: true };
-  const parts = await mapFew(ranges, each => readWholeRevisions({ ...span(...each), ...request }, signal));
-  const [next, oldest] = ["next", "oldest"].map(field => parts.map(part => BigInt(part[field])).reduce(max));
+// Adds up the responses for several ranges, to one change for each revision.
+function mergeChanges(parts, limit) {
   const merged = new Map();
   for (const { revision, time_ms: time, puts, deletes, kvs } of parts.flatMap(part => part.revisions)) {
     const other = merged.get(revision) ?? { puts: 0, deletes: 0, entries: [] };
     const entries = [...other.entries, ...kvs.map(v3Entry)].slice(0, limit);
     merged.set(revision, { revision: BigInt(revision), time, puts: other.puts + puts, deletes: other.deletes + deletes, entries });
   }
-  const changes = [...merged.values()].filter(({ revision }) => revision > next);
+  return [...merged.values()];
+}
+
+// The changes from `last` back to `first`, with up to `limit` entries each. The node does a bounded
+// amount of work, so they are only those after `next`.
+async function readChanges(ranges, { first, last, limit }, signal) {
+  const request = { min_mod_revision: first, max_mod_revision: last, limit, serializable: true };
+  const parts = await mapFew(ranges, each => readWholeRevisions({ ...span(...each), ...request }, signal));
+  const [next, oldest] = ["next", "oldest"].map(field => parts.map(part => BigInt(part[field])).reduce(max));
+  const changes = mergeChanges(parts, limit).filter(({ revision }) => revision > next);
   return { next, oldest, changes: changes.sort((one, other) => Number(other.revision - one.revision)) };
 }
 

@@ -95,7 +95,7 @@ view("keys", "list", (parameters, signal) => {
     else await mapFew(shown.uncounted.splice(0), async ({ key }) => sizes.set(key, await v3.count(key, signal)));
     const { entries, next, total, uncounted, times } = shown;
     const rows = entries.map(entry => keyRow(entry, parameters, { times, sizes }));
-    const columns = { "": "space", key: "name", value: "preview", size: "short optional", expires: "short optional" };
+    const columns = { "": "space", key: "name", value: "preview", size: "short optional", expires: "medium optional" };
     const totals = `${counted(entries.length, "row")} on this page`
       + (total === null ? "" : `; ${counted(total, "v3 key")} in all`);
     const content = [keyTools(parameters), element("div", { class: "bar" }, parents("keys", parameters),

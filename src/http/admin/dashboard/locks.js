@@ -133,7 +133,7 @@ function drawLock({ space, name, entries, count, hasValues, isKnown }, times) {
     keyLink(space, entry.key, oneLine((space === "v2" ? claimant(entry) ?? entry.value : entry.value) || entry.key, 200)),
     entry.lease ? leaseLink(entry.lease) : "", isRedis(space) ? "" : String(entry.created), expiry(entry, times),
   ]);
-  const columns = { place: "wide words", "value or key": "name", lease: "lease", "fencing token": "wide", expires: "short" };
+  const columns = { place: "wide words", "value or key": "name", lease: "lease", "fencing token": "wide", expires: "medium" };
   return element("article", { "data-id": `${space} ${name}` },
     element("h3", { class: "key" }, badge(space), " ", link(brief(name), "locks", { space, prefix: name }), " ",
       element("span", { class: "remark" }, kind)),
@@ -182,19 +182,19 @@ view("locks", "locks", (parameters, signal) => {
 // ---- Leases ----
 
 async function oneLease(id, signal) {
-  const lease = /^-?[0-9a-f]{1,16}$/i.test(id) ? await readLease(id, true, signal) : null;
-  const title = element("p", { class: "parents" }, link("all", "leases"), ` › ${brief(id)}`);
+  const isId = /^-?[0-9a-f]{1,16}$/i.test(id);
+  const lease = isId ? await readLease(id, true, signal) : null;
+  const title = element("p", { class: "parents" }, link("all", "leases"), ` › ${isId ? leaseName(id) : brief(id)}`);
   if (!lease) return [title, warning("This lease does not exist. It may have expired or been revoked.")];
   const { ttl, granted, keys } = lease;
   return [
-    title, element("p", {}, `Expires in ${seconds(ttl)}, granted for ${seconds(granted)}, with ${counted(keys.length, "key")}.`),
+    title, element("p", {}, `Expires in ${exactSeconds(ttl)}, granted for ${exactSeconds(granted)}, with ${counted(keys.length, "key")}.`),
     keys.length > 0 && table({ key: "name" }, keys.slice(0, SHOWN_LEASE_KEYS).map(key => [keyLink("v3", key)])),
     keys.length > SHOWN_LEASE_KEYS && warning(`Only the first ${SHOWN_LEASE_KEYS} keys are shown.`),
   ];
 }
 
-// `seen` maps each lease to the number of its keys and the first ones, which are read only once.
-async function leasePage(wanted, seen, signal) {
+async function leasePage(wanted, signal) {
   let leases;
   try {
     ({ leases = [] } = await gateway("lease/leases", {}, signal));
@@ -207,33 +207,24 @@ async function leasePage(wanted, seen, signal) {
   const pages = Math.ceil(all.length / PAGE_LEASES);
   const page = Math.max(Math.min(wanted, pages), 1);
   const ids = all.slice((page - 1) * PAGE_LEASES, page * PAGE_LEASES).map(decimal => decimal.toString(16));
-  for (const id of seen.keys()) if (!ids.includes(id)) seen.delete(id);
   const rows = await mapFew(ids, async id => {
     try {
-      // A new lease may not have its keys yet.
-      const withKeys = !seen.get(id)?.count;
-      const lease = await readLease(id, withKeys, signal);
-      if (!lease) return null;
-      if (withKeys) seen.set(id, { count: lease.keys.length, first: lease.keys.slice(0, 3) });
-      const { count, first } = seen.get(id);
-      return [leaseLink(id), seconds(lease.ttl), seconds(lease.granted), number(count),
-        first.flatMap(key => [keyLink("v3", key), "  "])];
+      const lease = await readLease(id, true, signal);
+      return lease && [leaseLink(id), exactSeconds(lease.ttl), exactSeconds(lease.granted), number(lease.keys.length),
+        lease.keys.slice(0, 3).flatMap(key => [keyLink("v3", key), "  "])];
     } catch (error) {
       if (!error.isDenied) throw error;
-      return [id, "", "", "", element("i", {}, "has keys that this user may not read")];
+      return [leaseName(id), "", "", "", element("i", {}, "has keys that this user may not read")];
     }
   });
-  const columns = { lease: "lease", expires: "short", granted: "short", keys: "short", "first keys": "name" };
+  const columns = { lease: "lease", expires: "duration", granted: "duration", keys: "short", "first keys": "name" };
   return [
     element("div", { class: "bar" }, remark(counted(all.length, "lease"), pages > 1 && `, page ${page} of ${pages}`),
       element("span", { class: "pager" }, page > 1 && link("← previous", "leases", { page: page - 1 }),
         page < pages && link("next →", "leases", { page: page + 1 }))),
     all.length > 0 && table(columns, rows.filter(Boolean)),
-    all.length > 0 && remark("The keys in this list are read once. Open a lease to see its current keys."),
   ];
 }
 
-view("leases", "leases", ({ id, page }, signal) => {
-  const seen = new Map();
-  return async () => ({ content: await (id ? oneLease(id, signal) : leasePage(parseInt(page) || 1, seen, signal)) });
-});
+view("leases", "leases", ({ id, page }, signal) => async () =>
+  ({ content: await (id ? oneLease(id, signal) : leasePage(parseInt(page) || 1, signal)) }));

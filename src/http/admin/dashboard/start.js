@@ -38,10 +38,12 @@ async function showViewer() {
   const found = await readViewer();
   if (JSON.stringify(found) === JSON.stringify(viewer)) return;
   viewer = found;
-  const name = viewer.user ?? viewer.etcdUser;
+  const name = viewerName();
   const limit = viewer.keys ? `, only ${escaped(fromText(viewer.keys))}` : readsWholly("") ? "" : ", only the keys of its roles";
   $("viewer").textContent = `served by ${own.name}`
     + (name ? ` to ${escaped(fromText(name))}${viewer.role ? ` (${viewer.role})` : ""}${limit}` : "");
+  $("navigation").hidden = false;
+  showLogOut();
   showTab();
 }
 
@@ -55,9 +57,9 @@ async function start() {
   Object.assign(own, { name: node, isRaft: protocol === "raft" });
   $("cluster").textContent = `${cluster}, ${own.isRaft ? "Raft" : "CASPaxos"}`;
   document.title = `${cluster} - gryadka`;
-  await showViewer();
+  await withLogin(showViewer);
   addEventListener("hashchange", showTab);
-  repeat(showViewer, undefined, 5000);
+  repeat(showViewer, checkLogin, 5000);
   repeat(showNodes, showOwnFailure);
   const withClusterTab = show => async () => mayGet("/nodes") && show();
   if (!viewer.replacesEtcd) repeat(withClusterTab(showMatrix), error => matrixSource.failed(error));
@@ -69,4 +71,4 @@ const begin = () => start().catch(error => {
   showOwnFailure(error);
   setTimeout(begin, 1000);
 });
-begin();
+if (!adoptLoginOfUrl()) begin();

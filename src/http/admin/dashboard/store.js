@@ -19,10 +19,12 @@ async function call(path, options, use) {
   const done = new AbortController();
   const signal = AbortSignal.any([done.signal, AbortSignal.timeout(TIMEOUT_MS), options.signal ?? []].flat());
   try {
-    const response = await fetch(here(path), { ...options, signal, cache: "no-store" });
+    const headers = { ...loginHeaders(), ...options.headers };
+    const response = await fetch(here(path), { ...options, headers, signal, cache: "no-store" });
     if (response.ok) return await use(response);
     const told = await response.json().catch(() => ({}));
     const { status } = response;
+    if (viewer && path !== "viewer" && [400, 401, 403].includes(status)) await ask("viewer").catch(checkLogin);
     const message = told.message ?? told.error?.message ?? `HTTP status ${status}`;
     throw Object.assign(new Error(message), { status, told, isDenied: status === 401 || status === 403 });
   } catch (error) {
@@ -115,8 +117,8 @@ function readable(prefix, after) {
     .filter(([from, to]) => from < to);
 }
 
-async function countKeys(ranges, signal) {
-  const parts = await mapFew(ranges, ([from, to]) => range({ ...span(from, to), count_only: true }, signal));
+async function countKeys(ranges, signal, revision) {
+  const parts = await mapFew(ranges, ([from, to]) => range({ ...span(from, to), count_only: true, revision }, signal));
   return parts.reduce((total, { count }) => total + count, 0);
 }
 
@@ -149,6 +151,9 @@ const v3 = {
   canAddress: key => key !== "",
   get: async (key, signal, revision) => (await range({ key: btoa(key), revision }, signal)).entries[0] ?? null,
 };
+
+// A lease's ID as etcdctl prints it, with Go's %016x.
+const leaseName = id => id[0] === "-" ? `-${id.slice(1).padStart(15, "0")}` : id.padStart(16, "0");
 
 // Null if the lease has ended.
 async function readLease(id, withKeys, signal) {

@@ -1,5 +1,5 @@
 "use strict";
-// Deletes or restores one key after a confirmation. For a prefix, it only shows the command.
+// Deletes or restores one key after a confirmation.
 
 const CHANGED_MEANWHILE = "The key has changed in the meantime. This is its current state.";
 
@@ -46,49 +46,4 @@ async function restoreKey(key, revision, undone) {
       return showWritten(`${past ? "Restored" : "Deleted"} ${brief(key)}.`);
     }
   }
-}
-
-// ---- A whole prefix ----
-
-// One word for bash or zsh. It is printable ASCII, so it survives any terminal and locale.
-function shellWord(data) {
-  if (/^[\w/:.-]+$/.test(data)) return data;
-  if (/^[ -~]*$/.test(data)) return `'${data.replaceAll("'", "'\\''")}'`;
-  return `$'${data.replace(/[^\w/:.-]/g, byte => `\\x${hex(byte)}`)}'`;
-}
-
-// A separate word that begins with a dash would be taken for another option.
-const shellOption = (name, value) => `--${name}${value.startsWith("-") ? "=" : " "}${shellWord(value)}`;
-
-function revertCommand(prefix, revision) {
-  // No argument can hold a zero byte, but a pattern can exclude all other bytes.
-  const pattern = `${prefix.replace(/[*?[\\]/g, "\\$&").replaceAll("\0", "[^\x01-\xff]")}*`;
-  const keys = prefix.includes("\0") ? shellOption("pattern", pattern) : shellOption("prefix", prefix);
-  const cluster = viewer.clientUrl ? ` ${shellOption("endpoints", fromText(viewer.clientUrl))}` : "";
-  return `gryadkactl revert${cluster} ${keys} --to ${revision}`;
-}
-
-function drawCommand(command) {
-  const text = block(command);
-  const copy = ({ target }) => {
-    getSelection().selectAllChildren(text);
-    // Unlike the clipboard API, this also works without https.
-    if (document.execCommand("copy")) target.textContent = "Copied";
-  };
-  return element("div", { class: "command" }, text, button("Copy", copy));
-}
-
-// Shows how to undo a change and all later ones.
-function showRevert(prefix, { revision, time }) {
-  const command = revertCommand(prefix, revision - 1n);
-  const keys = prefix ? ["the keys that start with ", element("b", { class: "key" }, brief(prefix))] : element("b", {}, "all v3 keys");
-  return showDialog("Revert a whole prefix", [
-    element("p", {}, "This puts ", keys, ` back as they were before revision ${revision}${time ? `, at ${moment(time)}` : ""}:`),
-    drawCommand(command),
-    element("p", {}, "This only brings back those that have been deleted since:"),
-    drawCommand(`${command} --deleted-only`),
-    !readsWholly(prefix) && warning("This user may not read all of these keys. Search for a longer prefix first."),
-    remark("Both show what they would do, and write only if you add --yes. They leave keys with leases alone. ",
-      "Pass your login and certificates as for any gryadkactl command."),
-  ]);
 }

@@ -16,10 +16,7 @@ const newTally = () => ({ keys: 0, size: 0, common: null, below: new Map() });
 function tally(group, key, size, start, depth) {
   group.keys += 1;
   group.size += size;
-  group.common ??= key;
-  let same = 0;
-  while (same < group.common.length && key[same] === group.common[same]) same += 1;
-  group.common = group.common.slice(0, same);
+  group.common = commonPrefix(group.common ?? key, key);
   const [part] = key.slice(start).match(/^[/:]*[^/:]+[/:]/) ?? [];
   if (!part || depth === 0) return;
   const name = key.slice(0, start + part.length);

@@ -8,20 +8,36 @@ const DEEPEST_INDENT = 24;
 // ---- Text ----
 
 // A text area holds only Unicode with LF line ends. Each notation turns the values that it is
-// chosen for into such text, and that text back into the same bytes.
+// chosen for into such text, and that text back into the same bytes. Only ESCAPES gives a backslash
+// a meaning, so it is never chosen for text.
 const PLAIN = { show: toText, read: fromText };
 const CRLF = {
   show: value => toText(value).replaceAll("\r\n", "\n"),
   read: text => fromText(text).replaceAll("\n", "\r\n"),
 };
-const ESCAPES = { show: value => value.split("\n").map(escaped).join("\n"), read: strictlyUnescaped };
+const MIXED = {
+  show: value => toText(value).replaceAll("\r", "␍"),
+  read: text => fromText(text.replaceAll("␍", "\r")),
+  note: "The line ends are mixed, so ␍ stands for a carriage return.",
+};
+const ESCAPES = {
+  show: value => value.split("\n").map(escaped).join("\n"),
+  read: strictlyUnescaped,
+  note: "Shown with escapes: \\xFF is one byte, and \\\\ is one backslash.",
+};
 
 function notationOf(value) {
   const text = toText(value);
-  if (text === null || /(?![\t\n]|\r\n)[\p{C}\p{Zl}\p{Zp}]/u.test(text)) return ESCAPES;
+  if (text === null || /(?![\t\n\r])\p{Cc}/u.test(text)) return ESCAPES;
   if (!text.includes("\r")) return PLAIN;
-  return /(?<!\r)\n/.test(text) ? ESCAPES : CRLF;
+  if (!/(?<!\r)\n|\r(?!\n)/.test(text)) return CRLF;
+  return text.includes("␍") ? ESCAPES : MIXED;
 }
+
+// A reader must also see the characters that are invisible or reorder others. Joiners and tags are
+// ordinary parts of words and emoji.
+const readerNotationOf = value =>
+  /(?![\t\n\r\u200c\u200d\u{e0020}-\u{e007f}])[\p{C}\p{Zl}\p{Zp}]/u.test(toText(value) ?? "") ? ESCAPES : notationOf(value);
 
 function strictlyUnescaped(text) {
   if (!text.replace(/\\(\\|x[0-9a-f]{2})/gi, "").includes("\\")) return unescaped(text);
@@ -126,10 +142,10 @@ function drawJson(value) {
 
 function drawBytes(value) {
   const shown = cut(value, SHOWN_VALUE_BYTES);
-  const isPlain = notationOf(shown) === PLAIN;
+  const notation = readerNotationOf(shown);
   return [
-    value === "" ? remark("The value is empty.") : block((isPlain ? PLAIN : ESCAPES).show(shown)),
-    !isPlain && remark("Not plain text: \\xFF is one byte, and \\\\ is a backslash."),
+    value === "" ? remark("The value is empty.") : block(notation.show(shown)),
+    notation === CRLF ? remark("The lines end with CRLF.") : notation.note && remark(notation.note),
     shown.length < value.length && warning(`Only the first ${bytes(shown.length)} are shown.`),
   ];
 }

@@ -25,13 +25,13 @@ function button(words, onclick, attributes = {}) {
 }
 
 // `columns` maps each heading to the class of its cells. A row is its cells, or { cells, id, style }.
-function table(columns, rows) {
+function table(columns, rows, drawHeading = words => words) {
   const styles = Object.values(columns);
   const row = (tag, { cells, id, style }) => element("tr", { "data-id": id, class: style },
     cells.map((cell, at) => element(tag, { class: styles[at] }, cell)));
   const headings = Object.keys(columns);
   return element("table", { class: "data", "data-id": headings.join() },
-    element("thead", {}, row("th", { cells: headings })),
+    element("thead", {}, row("th", { cells: headings.map(drawHeading) })),
     element("tbody", {}, rows.map(each => row("td", each.cells ? each : { cells: each }))));
 }
 
@@ -71,9 +71,18 @@ const chartAxis = () =>
 
 // ---- Numbers and text ----
 
-const seconds = time => time < 60 ? `${time.toFixed(0)} s` : time < 3600
-  ? `${(time / 60).toFixed(0)} min` : time < 86400 ? `${(time / 3600).toFixed(1)} h`
-  : `${(time / 86400).toFixed(1)} d`;
+// Such as "1 min 29 s". What does not fit into `units` adjacent units is left out, never rounded up.
+function seconds(time, units = 2) {
+  let rest = Math.round(time);
+  const parts = Object.entries({ d: 86400, h: 3600, min: 60, s: 1 }).map(([unit, length]) => {
+    const count = Math.floor(rest / length);
+    rest %= length;
+    return count > 0 && `${count} ${unit}`;
+  });
+  return parts.slice(parts.findIndex(Boolean)).slice(0, units).filter(Boolean).join(" ") || "0 s";
+}
+
+const exactSeconds = time => seconds(time, Infinity);
 const bytes = count => count == null ? "-" : count < 1e3 ? `${count} B`
   : count < 1e6 ? `${(count / 1e3).toFixed(count < 1e4 ? 1 : 0)} kB`
   : count < 1e9 ? `${(count / 1e6).toFixed(count < 1e7 ? 1 : 0)} MB` : `${(count / 1e9).toFixed(1)} GB`;
@@ -86,6 +95,12 @@ const moment = time => day(time) === day(Date.now()) ? clock(time) : `${day(time
 // Unlike those of Math, these also take a BigInt or a string.
 const max = (one, other) => one > other ? one : other;
 const min = (one, other) => one < other ? one : other;
+
+function commonPrefix(one, other) {
+  let same = 0;
+  while (same < one.length && one[same] === other[same]) same += 1;
+  return one.slice(0, same);
+}
 
 const fromArray = array => Array.from(array, byte => String.fromCharCode(byte)).join("");
 const toArray = data => Uint8Array.from(data, byte => byte.charCodeAt(0));
@@ -128,16 +143,18 @@ function fragment(tab, parameters = {}) {
   return `#${tab}${query.length ? "?" : ""}${query.join("&")}`;
 }
 
+// The bytes that a part of a URL stands for.
+const unquoted = text => fromText(text).replace(/%([0-9a-f]{2})/gi, unhex);
+
 function place() {
   const [tab, query = ""] = location.hash.slice(1).split(/\?(.*)/s);
   const pairs = query.split("&").map(pair => pair.split(/=(.*)/s));
-  const decode = text => fromText(text).replace(/%([0-9a-f]{2})/gi, unhex);
-  return { tab, parameters: Object.fromEntries(pairs.map(([name, value = ""]) => [name, decode(value)])) };
+  return { tab, parameters: Object.fromEntries(pairs.map(([name, value = ""]) => [name, unquoted(value)])) };
 }
 
 const link = (words, tab, parameters) => element("a", { href: fragment(tab, parameters) }, words);
 const keyLink = (space, key, words = brief(key)) => link(words, "keys", { prefix: key, in: space, key });
-const leaseLink = id => link(id, "leases", { id });
+const leaseLink = id => link(leaseName(id), "leases", { id: leaseName(id) });
 const badge = space => element("span", { class: `badge ${isRedis(space) ? "redis" : space}` }, space);
 
 // Links of which one is in effect. `options` maps their words to the values of the parameter `name`.

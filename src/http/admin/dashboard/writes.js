@@ -7,9 +7,12 @@ const whyReadOnly = space => space !== "v3" || viewer.v3Writes ? null
 
 const hasSpace = space => viewer[isRedis(space) ? "redis" : space];
 
+// Whether a keyspace has any keys that this page can reach for the user.
+const reaches = space => space === "v3" || (isRedis(space) ? listsRedis(viewer) : viewer.readableDirectory);
+
 // The recommended ones come first.
 const writableSpaces = () => ["v3", ...Object.keys(keyspaces).filter(isRedis), "v2"]
-  .filter(space => hasSpace(space) && !whyReadOnly(space) && (space === "v3" || viewer.readableDirectory));
+  .filter(space => hasSpace(space) && !whyReadOnly(space) && reaches(space));
 
 async function writeV3({ key: name, seen, value }) {
   const key = btoa(name);

@@ -135,7 +135,7 @@ fn backups_carry_users_and_no_other_api_bypasses_them() {
         ("GET", format!("{client}/health/k"), [401, 403, 404]),
         ("PUT", format!("{client}/v2/keys/k"), [401, 403, 201]),
         ("GET", format!("{client}/v2/admin/backup"), [401, 403, 200]),
-        ("GET", format!("{admin}/"), [401, 200, 200]),
+        ("GET", format!("{admin}/viewer"), [401, 200, 200]),
         ("GET", format!("{admin}/nodes"), [401, 403, 200]),
     ] {
         assert_eq!([None, ANN, ROOT].map(|it| status(method, &url, it)), expected, "{url}");

@@ -102,7 +102,9 @@ fn users_see_only_their_own_keys() {
         }
         let foreign = json!({ "key": STANDARD.encode("shopping/b") }).to_string();
         for (method, target, statuses) in [
-            ("GET", "18200/", [401, 200, 200]),
+            ("GET", "18200/", [200, 200, 200]),
+            ("GET", "18200/viewer", [401, 200, 200]),
+            ("GET", "18200/clients", [401, 403, 200]),
             ("GET", "18200/nodes", [401, 403, 200]),
             ("GET", "18200/v2/keys/shopping/a", [401, 403, 200]),
             ("POST", "18200/v3/kv/range", [400, 403, 200]),
@@ -142,5 +144,15 @@ fn users_see_only_their_own_keys() {
         shows(&page, "#list tbody", "v2 /shopping/a");
         shows(&page, "#list tbody", "v3 shopping/b");
         assert_eq!(text(&page, "nav"), "Cluster Keys Changes Locks Leases Usage Clients");
+        logins::switch_users(&page, node);
     }
+    logins::end_a_login(&page, &etcd, || {
+        etcd.v3("root:secret", "auth/user/changepw", json!({ "name": "bob", "password": "new" }));
+    });
+    logins::end_a_login(&page, &listed, || {
+        let users = json!({ "root": users["root"] }).to_string();
+        std::fs::write(directory.path().join("users.json"), users).unwrap();
+        listed.process.signal("HUP");
+    });
+    logins::take_any_name_and_password(&page, &etcd);
 }

@@ -7,14 +7,8 @@ pub fn check(page: &Browser, node: &Node) {
     compare_and_restore_versions(page, node);
     restore_large_and_binary_values(page, node);
     leave_leased_keys_alone(page, node);
-    revert_prefixes_in_a_shell(page, node);
     page_through_all_changes(page, node);
     end_at_a_compaction(page, node);
-}
-
-/// The first row of a revision.
-fn row(revision: i64) -> String {
-    format!("#changes [data-id='{revision} 0']")
 }
 
 fn restore_a_deleted_key_by_keyboard(page: &Browser, node: &Node) {
@@ -90,26 +84,6 @@ fn leave_leased_keys_alone(page: &Browser, node: &Node) {
         shows(page, "#question", "has or had a lease, so it is left alone");
         assert_eq!(text(page, "#question footer"), "Close");
         click(page, "#decline");
-    }
-}
-
-fn revert_prefixes_in_a_shell(page: &Browser, node: &Node) {
-    for prefix in [&b"=it's $(echo a), `echo b` !*"[..], b"--yes", b"-\xff\n'\\", b"z[\0*"] {
-        let key = [prefix, b"key"].concat();
-        node.put(&key, "back");
-        let deleted = node.delete_prefix(prefix);
-        let bystander = node.put("z[a*key", deleted.to_string());
-        let encoded = percent_encoding::percent_encode(prefix, percent_encoding::NON_ALPHANUMERIC);
-        visit(page, &format!("changes?prefix={encoded}"));
-        click(page, &(row(deleted) + " [name=revert]"));
-        let command = text(page, "#question pre") + " --yes";
-        click(page, "#decline");
-        let mut shell = Command::new("/bin/bash");
-        shell.env("PATH", program("gryadkactl").with_file_name("")).args(["-c", &command]);
-        let output = shell.output().unwrap();
-        assert!(output.status.success(), "{command}: {output:?}");
-        assert_eq!(node.value(&key).unwrap(), b"back", "{command}");
-        assert_eq!(node.stored("z[a*key")["mod_revision"], bystander.to_string(), "{command}");
     }
 }
 

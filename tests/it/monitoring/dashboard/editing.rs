@@ -8,6 +8,7 @@ pub fn check(page: &Browser, node: &Node) {
     keep_the_text_after_a_conflict(page, node);
     ask_before_breaking_json(page, node);
     keep_the_lease(page, node);
+    end_a_notice_with_the_next_action(page, node);
     report_an_unknown_outcome(page, node);
     explain_a_refused_address(page, node);
 }
@@ -128,6 +129,19 @@ fn keep_the_lease(page: &Browser, node: &Node) {
     shows(page, "#said", "it will not have its lease");
     assert_eq!((draft(page), node.value(&key)), ("not still held".into(), None));
     discard(page);
+}
+
+/// The page's timer is stopped here, so only the action can have ended the notice.
+fn end_a_notice_with_the_next_action(page: &Browser, node: &Node) {
+    node.put("/noticed", "1");
+    let actions: [&dyn Fn(); 2] = [&|| page.click("#to-locks"), &|| page.press(TAB)];
+    for action in actions {
+        edit(page, "v3", "/noticed");
+        click(page, "#save");
+        shows(page, "#notice", "Saved /noticed.");
+        action();
+        assert_eq!(text(page, "#notice"), "");
+    }
 }
 
 fn report_an_unknown_outcome(page: &Browser, node: &Node) {

@@ -98,7 +98,7 @@ fn dead_members_are_shown_as_dead(page: &Browser, [_first, second, third]: [Proc
     shows(page, "#nodes", "m3 ✕ unreachable");
     shows(page, "#summary", "2 of 3 nodes up");
     drop(second);
-    shows(page, "#summary", "1 of 3 nodes up, 1 of them not serving");
+    shows(page, "#summary", "0 of 3 nodes up, 1 running but not serving");
 }
 
 #[test]
@@ -141,6 +141,7 @@ fn a_browser_with_a_certificate_restores_a_key() {
             lines.any(|line| line["user"] == "operator" && line["keys"][0]["key"] == "/app/color")
         });
         all_members_report_their_clients(&page, &hosts[0]);
+        logins::keep_a_certificate(&page);
         dead_members_are_shown_as_dead(&page, members);
     });
 }

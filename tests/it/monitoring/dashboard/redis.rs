@@ -25,7 +25,7 @@ fn redis_keys_and_locks_have_their_own_names() {
 
     let page = Browser::open(&format!("{}/#locks", cluster.admin_url(0)));
     shows(&page, "#locks", "redis lock:a/b c key with a TTL");
-    shows(&page, "#locks", "holder owner-1 10.0 d");
+    shows(&page, "#locks", "holder owner-1 9 d 23 h");
     shows(&page, "#locks", &format!("redis-3 {MARKUP} key with a TTL"));
     page.screenshot("redis-locks");
     (0..25).for_each(|at| set(3, format!("cache:{at}").as_bytes(), &["c", "EX", "864000"]));
@@ -96,12 +96,25 @@ fn a_limited_user_learns_why_its_redis_keys_are_missing() {
     visit(&page, "keys?space=v2");
     shows(&page, "#list", "No keys here.");
     assert!(!text(&page, "#list").contains("Redis"));
+    a_new_key_is_in_a_keyspace_that_the_user_can_write(&page);
 
     page.go(&url("ann:first"));
     shows(&page, "#detail pre", "green");
     shows(&page, "#list tbody", "redis shop:color green");
     assert!(!text(&page, "#list").contains("cannot list"));
     assert_eq!(text(&page, "nav"), "Cluster Keys Locks Usage");
+}
+
+fn a_new_key_is_in_a_keyspace_that_the_user_can_write(page: &Browser) {
+    keep_notices(page);
+    for fragment in ["keys?space=redis", "keys"] {
+        visit(page, fragment);
+        click(page, "#create");
+        assert_eq!(page.run("return [...$('target').options].map(it => it.value)"), json!(["v2"]));
+        let key = format!("/shop/{}", fragment.len());
+        page.fill("#name", &key);
+        commit(page, "#save", &format!("Saved {key}."));
+    }
 }
 
 fn edit_strings(page: &Browser, redis: &mut ::redis::Connection) {

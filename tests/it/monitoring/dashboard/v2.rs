@@ -38,7 +38,7 @@ pub fn edit_keys(page: &Browser, url: &str) {
     click(page, "#decline");
     visit(page, "keys?by=/");
     click(page, "#list .folder");
-    shows(page, "#list tbody", "v2 apple dark red 8 B 2.0 d");
+    shows(page, "#list tbody", "v2 apple dark red 8 B 1 d 23 h");
     let console = complaints(page);
     assert!(!console.is_empty(), "the browser reports the failed comparisons");
     assert!(console.iter().all(|line| line.contains("412")), "{console:?}");

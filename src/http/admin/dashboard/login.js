@@ -1,0 +1,95 @@
+"use strict";
+// Logs in and out. The tab keeps the credentials and sends them with each request, because a browser
+// offers no way to forget those of its own prompt. When a login ends, the page is loaded again,
+// which leaves nothing that the user has read.
+
+// With this header, a rejection does not make the browser prompt for a password.
+const PAGE_HEADERS = { "x-requested-with": "gryadka-dashboard" };
+
+const basic = (name, password) => `Basic ${btoa(`${name.replaceAll(":", "%3A")}:${password}`)}`;
+
+function loginHeaders() {
+  const authorization = sessionStorage.getItem("login");
+  return { ...PAGE_HEADERS, ...authorization && { authorization } };
+}
+
+// Takes the login out of a URL such as http://NAME:PASSWORD@HOST/. Returns whether there was one.
+function adoptLoginOfUrl() {
+  const { username, password } = new URL(document.URL);
+  if (!username) return false;
+  sessionStorage.setItem("login", basic(unquoted(username), unquoted(password)));
+  sessionStorage.removeItem("farewell");
+  location.replace(here("") + location.hash);
+  return true;
+}
+
+let hasLeft = false;
+
+// Clears the page, and shows the login form with these words.
+function leave(words) {
+  if (hasLeft) return;
+  hasLeft = document.body.hidden = true;
+  sessionStorage.removeItem("login");
+  sessionStorage.setItem("farewell", words);
+  // An open editor would ask before the page goes.
+  $("editor").close();
+  location.reload();
+}
+
+// The APIs report an ended login in several ways, which look like other rejections. But every user
+// may read /viewer, so that is denied only without a valid login.
+function checkLogin(error) {
+  if (error.isDenied) leave(viewerName() ? "Your login has ended." : "This node now needs a login.");
+}
+
+const viewerName = () => viewer.user ?? viewer.etcdUser;
+
+function showLogOut() {
+  const hasPassword = sessionStorage.getItem("login") !== null;
+  $("log-out").hidden = !hasPassword && !viewerName();
+  // A page cannot make the browser withhold its certificate.
+  $("log-out").textContent = hasPassword ? "Log out" : "Switch user";
+  $("log-out").onclick = () => {
+    // The fragment may name the user's keys.
+    history.replaceState(null, "", here(""));
+    leave(hasPassword ? "You have logged out." : "To go on with your certificate instead, reload the page.");
+  };
+}
+
+// Resolves once the node has accepted a name and a password.
+function askForLogin(words) {
+  sessionStorage.removeItem("login");
+  sessionStorage.removeItem("farewell");
+  [$("summary").textContent, $("login-said").textContent] = ["", words];
+  $("silent").hidden = true;
+  $("login").hidden = false;
+  $("user").focus();
+  return new Promise(resolve => $("login").onsubmit = async event => {
+    event.preventDefault();
+    const authorization = basic(fromText($("user").value), fromText($("password").value));
+    $("login-said").textContent = "";
+    try {
+      await call("viewer", { headers: { authorization } }, response => response.json());
+    } catch ({ status, message }) {
+      $("login-said").textContent = status === 401 ? "The name or the password is wrong." : message;
+      return;
+    }
+    sessionStorage.setItem("login", authorization);
+    $("login").hidden = true;
+    $("password").value = "";
+    resolve();
+  });
+}
+
+// Runs `enter`, and asks for a login whenever the node denies it.
+async function withLogin(enter) {
+  for (let words = sessionStorage.getItem("farewell"); ;) {
+    if (words !== null) await askForLogin(words);
+    try {
+      return await enter();
+    } catch (error) {
+      if (!error.isDenied) throw error;
+      words = sessionStorage.getItem("login") ? "Your login has ended." : "";
+    }
+  }
+}
