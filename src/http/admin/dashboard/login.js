@@ -1,17 +1,19 @@
 "use strict";
-// Logs in and out. The tab keeps the credentials and sends them with each request, because a browser
-// offers no way to forget those of its own prompt. When a login ends, the page is loaded again,
-// which leaves nothing that the user has read.
+// Logs in and out. The page keeps the credentials and sends them with each request, because a browser
+// offers no way to forget those of its own prompt. They stay in memory, since a browser writes its
+// storage to disk. When a login ends, the page is loaded again, which leaves nothing that the user
+// has read.
 
 // With this header, a rejection does not make the browser prompt for a password.
 const PAGE_HEADERS = { "x-requested-with": "gryadka-dashboard" };
 
 const basic = (name, password) => `Basic ${btoa(`${name.replaceAll(":", "%3A")}:${password}`)}`;
 
-function loginHeaders() {
-  const authorization = sessionStorage.getItem("login");
-  return { ...PAGE_HEADERS, ...authorization && { authorization } };
-}
+// The storage has a login only while the page of a URL with a login replaces itself.
+let credentials = sessionStorage.getItem("login");
+sessionStorage.removeItem("login");
+
+const loginHeaders = () => ({ ...PAGE_HEADERS, ...credentials && { authorization: credentials } });
 
 // Takes the login out of a URL such as http://NAME:PASSWORD@HOST/. Returns whether there was one.
 function adoptLoginOfUrl() {
@@ -29,7 +31,6 @@ let hasLeft = false;
 function leave(words) {
   if (hasLeft) return;
   hasLeft = document.body.hidden = true;
-  sessionStorage.removeItem("login");
   sessionStorage.setItem("farewell", words);
   // An open editor would ask before the page goes.
   $("editor").close();
@@ -45,7 +46,7 @@ function checkLogin(error) {
 const viewerName = () => viewer.user ?? viewer.etcdUser;
 
 function showLogOut() {
-  const hasPassword = sessionStorage.getItem("login") !== null;
+  const hasPassword = credentials !== null;
   $("log-out").hidden = !hasPassword && !viewerName();
   // A page cannot make the browser withhold its certificate.
   $("log-out").textContent = hasPassword ? "Log out" : "Switch user";
@@ -58,7 +59,7 @@ function showLogOut() {
 
 // Resolves once the node has accepted a name and a password.
 function askForLogin(words) {
-  sessionStorage.removeItem("login");
+  credentials = null;
   sessionStorage.removeItem("farewell");
   [$("summary").textContent, $("login-said").textContent] = ["", words];
   $("silent").hidden = true;
@@ -74,7 +75,7 @@ function askForLogin(words) {
       $("login-said").textContent = status === 401 ? "The name or the password is wrong." : message;
       return;
     }
-    sessionStorage.setItem("login", authorization);
+    credentials = authorization;
     $("login").hidden = true;
     $("password").value = "";
     resolve();
@@ -89,7 +90,7 @@ async function withLogin(enter) {
       return await enter();
     } catch (error) {
       if (!error.isDenied) throw error;
-      words = sessionStorage.getItem("login") ? "Your login has ended." : "";
+      words = credentials ? "Your login has ended." : "";
     }
   }
 }

@@ -34,7 +34,10 @@ pub fn switch_users(page: &Browser, node: &Node) {
     page.screenshot("login");
     log_in(page, "ann", "first");
     shows(page, "#list tbody", "shop/b");
+    let stored = "return [sessionStorage.length, localStorage.length, document.cookie]";
+    assert_eq!(page.run(stored), json!([0, 0, ""]));
     page.reload();
+    log_in(page, "ann", "first");
     shows(page, "#viewer", "to ann");
     visit(page, "keys?in=v3&key=shop/b");
     shows(page, "#detail pre", "y");
