@@ -37,6 +37,6 @@ VOLUME /var/lib/gryadka
 # It tries the usual client ports of gryadka and etcd. A large store takes a while to load.
 HEALTHCHECK --interval=10s --timeout=10s --start-period=5m CMD \
   for node in ${GRYADKA_ENDPOINTS:-127.0.0.1:8001 127.0.0.1:2379}; do \
-    gryadkactl status --endpoints "$node" && exit; \
+    gryadkactl status --no-discovery --endpoints "$node" && exit; \
   done; exit 1
 ENTRYPOINT ["/usr/bin/gryadka"]

@@ -118,7 +118,9 @@ fn print_guide(options: &Options, nodes: &[Node], is_first: bool) {
     let processes: Vec<String> = processes.collect();
     let kept = if is_first { "kept for the next run" } else { "reused from an earlier run" };
     let guide = format!(
-        "# three nodes: {}\n\
+        "# this demo runs CASPaxos, which etcdctl cannot use; to start a server for etcdctl, run:\n\
+         #   cargo run --release --bin gryadka-etcd     (if installed: gryadka-etcd)\n\
+         # three nodes: {}\n\
          # data and logs are in {ROOT}, {kept}\n\
          # try them from another terminal:\n\
          #   curl -X PUT {}/hello -d world\n\

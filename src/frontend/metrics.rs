@@ -1,7 +1,7 @@
 //! A node's Prometheus metrics for requests, connections, disk syncs and its process.
 
 use std::cell::OnceCell;
-use std::sync::{Arc, LazyLock, Mutex};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use actix_web::dev::ServiceResponse;
@@ -11,9 +11,9 @@ use peer::TRAFFIC;
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntGauge, Registry, exponential_buckets};
-use service::RepeatedWarning;
 use service::clients::LogSuffix;
 use storage::{Disk, Work};
+use tokio::sync::watch;
 
 use super::v2_counts::Operations;
 use crate::frontend::idempotency;
@@ -32,7 +32,8 @@ pub struct Metrics {
     since: Instant,
     /// A request that takes longer than this is logged, at most once per second.
     slow: Duration,
-    slow_ones: Arc<Mutex<RepeatedWarning>>,
+    /// Describes the latest of those requests.
+    slow_ones: watch::Sender<String>,
     operations: Arc<Operations>,
 }
 
@@ -80,7 +81,7 @@ impl Metrics {
                 Work::Upkeep => upkeep.observe(took.as_secs_f64()),
             });
         }
-        let (since, slow_ones) = (Instant::now(), Arc::default());
+        let (since, slow_ones) = (Instant::now(), watch::Sender::default());
         Metrics {
             registry,
             requests,
@@ -116,12 +117,16 @@ impl Metrics {
     /// Logs a slow request that has no URL to show.
     pub(crate) fn warn_if_slow(&self, [api, method, outcome]: [&str; 3], took: Duration) {
         if took >= self.slow && api != "admin" {
-            let mut slow = self.slow_ones.lock().expect("nothing panics while it holds it");
             let seconds = took.as_secs_f64();
-            slow.say(&format_args!(
+            self.slow_ones.send_replace(format!(
                 "slow: {api} {method} took {seconds:.1} s (outcome: {outcome}){LogSuffix}"
             ));
         }
+    }
+
+    /// The lines about slow requests, for the task that logs them.
+    pub(crate) fn slow_requests(&self) -> watch::Receiver<String> {
+        self.slow_ones.subscribe()
     }
 
     /// The time since these metrics were created, which is the node's uptime.
@@ -160,9 +165,8 @@ impl Metrics {
         // Admin requests such as health checks may have to wait, so they are not logged.
         if took >= self.slow && APIS[api_of(path)] != "admin" {
             let method = METHODS[method_of(method)];
-            let mut slow = self.slow_ones.lock().expect("nothing panics while it holds it");
             let id = id().map_or_else(String::new, |id| format!(" (request {id:?})"));
-            slow.say(&format_args!(
+            self.slow_ones.send_replace(format!(
                 "slow: {method} {path}{id} took {:.1} s and was answered with {status}{LogSuffix}",
                 took.as_secs_f64()
             ));

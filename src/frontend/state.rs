@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use config::{ApiConfig, ChaosNode};
+use health::Timings;
 use health::status::ReplicaStatus;
 use identity::{FeatureLevel, OwnCluster, ReplicaId, RestoreMark};
 use kv::{Consistency, RequestError};
@@ -16,7 +17,7 @@ use service::{MemberView, RaftBackend, Service};
 use storage::Disk;
 
 use super::{ApiError, Metrics};
-use crate::operations::{AcceptorAdmin, CollectorView, Upgrader, replica_status};
+use crate::operations::{AcceptorAdmin, CollectorView, Upgrader, replica_status, timings};
 
 /// The node state available to the client APIs.
 #[derive(Clone)]
@@ -60,6 +61,10 @@ impl ClientState {
 
     pub(crate) fn replica_status(&self) -> Option<ReplicaStatus> {
         Some(replica_status(self.service.raft()?.replica(), self.service.context()))
+    }
+
+    pub(crate) fn timings(&self) -> Timings {
+        timings(self.disk.as_ref(), self.service.raft().map(RaftBackend::replica))
     }
 
     pub(crate) fn context(&self) -> &Arc<Context> {

@@ -28,6 +28,7 @@ pub fn all() -> Vec<Method> {
         unary("/etcdserverpb.KV/Compact", &["kv/compaction"], Keys(Write), kv::compact),
 
         unary(etcd_proto::times::PATH, &[], Keys(Read), kv::times),
+        unary(etcd_proto::usage::PATH, &[], Keys(Read), kv::usage),
         unary("/gryadka.Dashboard/Changes", &["dashboard/changes"], Keys(Read), history::changes),
         unary("/gryadka.Dashboard/Intervals", &["dashboard/intervals"],
             Keys(Read), history::intervals),

@@ -217,6 +217,7 @@ impl<'a> NodeBuilder<'a> {
     pub fn health_watch(&self) -> Option<HealthWatch> {
         Some(HealthWatch {
             state: self.clients.clone()?,
+            voters: self.voters(),
             acceptor: self.deployment.actors.acceptor.as_ref().map(|it| it.id.clone()),
             advice_without_quorum: self.context.config.member.advice_without_quorum.clone(),
         })

@@ -7,6 +7,7 @@
 //! | `keyspace` | CASPaxos's keys, with the listings and deletions that span many of them |
 //! | `garbage_collector` | garbage-collects the tombstones of deleted keys on the acceptors |
 //! | `replica_status`, `standby`, `election_timeout` | a replica's status and lag |
+//! | `timings` | a node's recent sync time and round trips |
 //! | `scrub` | scrubs of the store, and comparisons of Raft states |
 //! | `chaos` | injects faults into all nodes |
 //! | `upgrade` | raises the feature level and the index floor |
@@ -20,6 +21,7 @@ mod location;
 mod replica_status;
 pub(crate) mod scrub;
 mod standby;
+mod timings;
 mod upgrade;
 
 pub use acceptor_admin::{AcceptorAdmin, RescanError, WipeError};
@@ -28,4 +30,5 @@ pub use keyspace::ProposerKeyspace;
 pub use location::Location;
 pub use replica_status::replica_status;
 pub(crate) use standby::track_learner;
+pub(crate) use timings::timings;
 pub(crate) use upgrade::Upgrader;

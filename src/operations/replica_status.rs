@@ -40,7 +40,7 @@ pub fn replica_status(replica: &Replica, context: &Context) -> ReplicaStatus {
     let generations = replica.generations();
     let known = generations.known.iter().map(|(id, known)| (id.to_string(), known.count)).collect();
     let contacts =
-        replica.contacts().into_iter().map(|(id, raft::Contact { silence, round_trip })| {
+        replica.contacts().into_iter().map(|(id, raft::Contact { silence, round_trip, .. })| {
             let silence =
                 round_trips::unexplained(silence, round_trip.min(context.distances.farthest()));
             let silent_ms = milliseconds(silence);

@@ -222,11 +222,11 @@ campaign_kubernetes-switch() {
   run_isolated kube/round_trip.py "$kube_bin" "$@"
 }
 
-# memory and time to list, back up and delete a directory of 1,000,000 keys
+# memory and time to sum, list, back up and delete a directory of 1,000,000 keys
 #
-#   bin/campaign large-directory [--keys 1000000] [--stores raft caspaxos] [--nodes 3]
+#   bin/campaign large-directory [--keys 1000000] [--stores raft caspaxos] [--nodes 3] [--only-du]
 #
-# Needs root or sudo.
+# `gryadkactl du` sums as many v3 keys, and should take at most a second for a million. Needs root or sudo.
 campaign_large-directory() {
   run_isolated speed/large_directory.py "$@"
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::{Endpoint, Security, Watcher};
+use client::{Endpoint, Security};
 use config::Cluster;
 use futures::future::LocalBoxFuture;
 
@@ -23,7 +23,7 @@ use crate::import_gryadka_js::Import;
 use crate::restore::restorer::RestoreOptions;
 use crate::status::StatusOptions;
 use crate::v2_keys::listing::KeyFormat;
-use crate::v2_keys::{KeyCommand, KeyError, Keys};
+use crate::v2_keys::{KeyCommand, KeyError};
 use crate::v3_data::when::When;
 use crate::v3_keys::{HistoryQuery, Revert, V3Keys};
 
@@ -88,11 +88,15 @@ boxed! {
     find_wrong_listener(cluster: &'a ClusterHandle, kind: &'a str)
         -> Option<String> = ClusterHandle::find_wrong_listener;
     debug(cluster: &'a ClusterHandle, path: &'a str, merges: bool)
-        -> Result<serde_json::Value, KeyError> = crate::status::debug::debug;
-    perform(keys: &'a mut Keys, command: KeyCommand) -> KeyDone = Keys::perform;
-    show_changes(watcher: Watcher, initial: bool, count: Option<usize>, format: KeyFormat)
-        -> KeyDone = crate::show_changes;
-    show_leaders(watcher: Watcher) -> KeyDone = crate::show_leaders;
+        -> KeyDone = crate::status::debug::debug;
+    perform(cluster: &'a ClusterHandle, command: KeyCommand, format: KeyFormat, ttl: Option<Duration>)
+        -> KeyDone = crate::short_commands::perform;
+    watch(cluster: &'a ClusterHandle, command: crate::WatchCommand)
+        -> KeyDone = crate::short_commands::watch;
+    observe(cluster: &'a ClusterHandle, name: String, is_v3: bool)
+        -> KeyDone = crate::short_commands::observe;
+    show_usage(cluster: &'a ClusterHandle, prefix: Bytes, format: Format)
+        -> KeyDone = crate::v3_keys::usage::show;
     hint_at_v2(cluster: &'a ClusterHandle, key: &'a str) -> Option<String> = crate::other_keyspace::hint_at_v2;
     hint_at_v3(cluster: &'a ClusterHandle, key: &'a str) -> Option<String> = crate::other_keyspace::hint_at_v3;
     v3_keys(cluster: &'a ClusterHandle, format: KeyFormat)
@@ -110,7 +114,6 @@ boxed! {
     v3_delete(keys: V3Keys, key: Bytes) -> KeyDone = V3Keys::delete;
     v3_delete_prefix(keys: V3Keys, prefix: Bytes, is_confirmed: bool)
         -> KeyDone = V3Keys::delete_prefix;
-    v3_observe(keys: V3Keys, name: String) -> KeyDone = V3Keys::observe;
     v3_compact(keys: V3Keys, when: When) -> KeyDone = V3Keys::compact;
     v3_compact_all(keys: V3Keys) -> KeyDone = V3Keys::compact_all;
 }

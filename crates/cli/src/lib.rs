@@ -3,7 +3,8 @@
 //!
 //! | module | commands |
 //! |---|---|
-//! | `v2_keys`, `v3_keys` | `get`, `put`, `watch` and the other commands on keys; v3's `history` and `revert` |
+//! | `v2_keys`, `v3_keys` | `get`, `put`, `watch` and the other commands on keys; v3's `history`, `revert` and `du` |
+//! | `short_commands` | chooses between those two for a command without `v3` in front |
 //! | `v3_data` | reads v3's keys, changes and times for those commands and for backups |
 //! | `lock` | `lock` and `elect` |
 //! | `status` | `status`, `top`, `clients` and `debug` |
@@ -28,6 +29,7 @@ mod other_keyspace;
 mod output;
 mod restore;
 mod scrub;
+mod short_commands;
 mod status;
 mod store_dump;
 mod upgrade;
@@ -47,16 +49,16 @@ pub use cluster::{ClusterHandle, Timeouts, check_release};
 pub use compare::Operand;
 pub use error::ControlError;
 pub use import_gryadka_js::Import;
-pub use lock::{hold_lock, pass_on_ctrl_c, run_if_lock_guard};
+pub use lock::{LockCommand, hold_lock, pass_on_ctrl_c, run_if_lock_guard};
 pub use output::destination::{FileKind, is_stream};
 pub use output::{output_failure, say};
 pub use restore::restorer::RestoreOptions;
 pub use restore::writes::{Merge, how_to_go_on};
+pub use short_commands::WatchCommand;
 pub use status::{StatusOptions, show_status_at, show_status_of};
 pub use store_dump::show_store;
 pub use v2_keys::listing::KeyFormat;
-pub use v2_keys::watch::{show_changes, show_leaders};
 pub use v2_keys::{KeyCommand, KeyError, Keys};
 pub use v3_data::selection::Selection;
 pub use v3_data::when::When;
-pub use v3_keys::{HistoryQuery, Revert, V3Contender, V3Keys};
+pub use v3_keys::{HistoryQuery, Revert, V3Keys};

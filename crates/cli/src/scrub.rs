@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use client::{Operator, OperatorError};
 use futures::future::join_all;
 use health::status::{Repair, read};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::ControlError;
 use super::cluster::{ClusterHandle, Node};
@@ -25,6 +25,7 @@ const COMPARE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Makes every node verify its store, and prints the results. Fails unless all are intact.
 pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
+    let (cluster, skipped) = &cluster.with_all_members().await;
     let (nodes, body) = (cluster.nodes(), json!({}));
     let started = cluster.ask_all(async |node| node.post(PATH, &body, TIMEOUT).await).await;
     let scrubs = nodes.iter().zip(started).map(async |(node, started)| match started {
@@ -35,9 +36,9 @@ pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
         Err(error) => Err(error.to_string()),
     });
     let began = Instant::now();
-    let (names, mut results) = futures::join!(names(cluster), join_all(scrubs));
+    let mut results = join_all(scrubs).await;
     // Compare only intact stores: reading corrupt values would stop a member.
-    if results.iter().all(Result::is_ok) {
+    if results.iter().all(Result::is_ok) && skipped.0.is_empty() {
         let started = nodes.iter().map(|node| node.post("/v2/admin/compare", &body, TIMEOUT));
         let started = join_all(started).await;
         let index = started.iter().filter_map(|it| it.as_ref().ok()?["comparesAt"].as_u64()).max();
@@ -53,8 +54,9 @@ pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
         results = join_all(compared).await;
     }
     let mut failed = Vec::new();
-    for (name, result) in names.iter().zip(results) {
-        failed.extend(result.is_err().then_some(name.as_str()));
+    let skipped = skipped.0.iter().map(|(name, why)| (name.as_str(), Err(why.clone())));
+    for (name, result) in nodes.iter().map(Node::name).zip(results).chain(skipped) {
+        failed.extend(result.is_err().then_some(name));
         let (Ok(line) | Err(line)) = result.map(|line| line.unwrap_or(ACCEPTORS_SERVE.into()));
         say(&format!("{name}: {line}"));
     }
@@ -71,17 +73,6 @@ async fn check_acceptors(node: &Operator) -> Result<(), String> {
         Some((member, _, problem)) => Err(format!("{member} {problem}")),
         None => Ok(()),
     }
-}
-
-/// For each node, the name that the user gave, or else the node's own, or else its address.
-async fn names(cluster: &ClusterHandle) -> Vec<String> {
-    let versions = cluster.ask_all(async |node| node.get("/version", TIMEOUT).await).await;
-    let name = |(node, version): (&Node, Result<Value, _>)| {
-        let is_unnamed = node.url().ends_with(&format!("//{}", node.name()));
-        let version = version.unwrap_or_default();
-        version["node"].as_str().filter(|_| is_unnamed).unwrap_or(node.name()).to_owned()
-    };
-    cluster.nodes().iter().zip(versions).map(name).collect()
 }
 
 /// Polls a node until its scrub, and any comparison at log `index`, has ended. Describes the

@@ -33,6 +33,7 @@ async fn releases(cluster: &ClusterHandle) -> Vec<Result<Release, String>> {
 
 /// Prints the release of each node and the feature level of the cluster.
 pub(super) async fn show(cluster: &ClusterHandle) -> Result<(), ControlError> {
+    let (cluster, skipped) = &cluster.with_all_members().await;
     let releases = releases(cluster).await;
     for (name, release) in cluster.nodes().iter().map(Node::name).zip(&releases) {
         match release {
@@ -46,6 +47,7 @@ pub(super) async fn show(cluster: &ClusterHandle) -> Result<(), ControlError> {
         let shown = cluster.ask(UPGRADE, None).await?;
         say(&format!("the cluster is at feature level {}", shown["featureLevel"]));
     }
+    skipped.require_none()?;
     let is_complete = releases.iter().all(Result::is_ok);
     is_complete.then_some(()).ok_or(ControlError::NotNow("not all nodes responded".into()))
 }

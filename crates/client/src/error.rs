@@ -169,8 +169,7 @@ fn describe_status(status: u16, error_code: Option<u16>, message: &str) -> Strin
     let code = error_code.map(|code| format!(", error {code}")).unwrap_or_default();
     if status == 404 && error_code.is_none() {
         return "status 404: no v2 keys API here. If this is the client port, the server has only v3 \
-                keys: use `gryadkactl v3` with put, get, del, ls, watch, lock or elect, or start \
-                the server with --enable-v2"
+                keys: use those, or start the server with --enable-v2"
             .into();
     }
     let reason = if message.is_empty() { String::new() } else { format!(": {message}") };

@@ -11,6 +11,8 @@ pub mod encoding;
 mod error;
 #[doc(hidden)]
 pub mod times;
+#[doc(hidden)]
+pub mod usage;
 
 macro_rules! packages {
     ($($package:ident),*) => {$(

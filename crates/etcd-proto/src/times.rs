@@ -1,4 +1,4 @@
-//! gryadka's one addition to the API: the times of revisions.
+//! An addition of gryadka to the API: the times of revisions.
 
 use serde::{Deserialize, Serialize};
 

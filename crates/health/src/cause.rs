@@ -78,7 +78,8 @@ impl Cause {
         matches!(self, Self::NoQuorum | Self::Closed)
     }
 
-    pub(crate) fn is_lack_of_space(self) -> bool {
+    /// Whether this is a fault that etcd reports as its alarm NOSPACE.
+    pub fn is_lack_of_space(self) -> bool {
         matches!(
             self,
             Self::NospaceAlarm | Self::Quota | Self::Disk | Self::Memory | Self::OthersFull

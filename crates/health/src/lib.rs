@@ -8,6 +8,7 @@
 pub mod capacity;
 mod cause;
 mod facts;
+mod slowness;
 mod start;
 pub mod status;
 
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::cause::Cause;
 pub use self::facts::{DiskSpace, Facts, Quota};
+pub use self::slowness::{SyncTimes, Timings, slow_parts};
 pub use self::start::{PeerState, Start, Verdict};
 
 /// A fault or a warning.

@@ -1,6 +1,6 @@
-//! Queries between nodes outside consensus: a peer's free memory and disk space and, after a
-//! CASPaxos node starts, the remaining TTLs (*countdowns*) of keys and whether the peer can reach
-//! its acceptor.
+//! Queries between nodes outside consensus: a peer's free memory and disk space, its timings and,
+//! after a CASPaxos node starts, the remaining TTLs (*countdowns*) of keys and whether the peer can
+//! reach its acceptor.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +8,7 @@ use std::time::Duration;
 use actix_web::http::StatusCode;
 use caspaxos::Countdown;
 use caspaxos::repair::readiness::ReachRequest;
+use health::Timings;
 use kv::Key;
 use net::chaos::{Chaos, Delivery};
 use serde::Serialize;
@@ -29,6 +30,9 @@ pub const REACH_PATH: &str = "/peer/v1/reach";
 
 /// The path that returns a [`CapacityReport`].
 pub const ROOM_PATH: &str = "/peer/v1/room";
+
+/// The path that returns the node's name and its [`Timings`].
+pub const TIMINGS_PATH: &str = "/peer/v1/timings";
 
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
@@ -64,6 +68,11 @@ impl InquiryClient {
     /// Fetches the peer's free memory and disk space.
     pub async fn room(&self) -> Option<CapacityReport> {
         self.ask(ROOM_PATH, (), self.timeout()).await.ok()?
+    }
+
+    /// Fetches the peer's name and timings. A peer of release 0.9.0 has none.
+    pub async fn timings(&self) -> Option<(String, Timings)> {
+        self.ask(TIMINGS_PATH, (), self.timeout()).await.ok()?
     }
 
     pub fn url(&self) -> &str {

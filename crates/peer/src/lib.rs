@@ -41,7 +41,9 @@ pub use batch::{
     encode_replies,
 };
 pub use discovery::{DiscoveryClient, FOUNDING_PATH, MEMBERS_PATH, discover};
-pub use inquiries::{COUNTDOWNS_PATH, CountdownPage, InquiryClient, REACH_PATH, ROOM_PATH};
+pub use inquiries::{
+    COUNTDOWNS_PATH, CountdownPage, InquiryClient, REACH_PATH, ROOM_PATH, TIMINGS_PATH,
+};
 pub use link::{Link, LinkLoad};
 pub use metrics::TRAFFIC;
 // The Raft crate defines this error, because it must not depend on this module.

@@ -19,25 +19,38 @@ use structopt::clap::{AppSettings, Shell};
 #[global_allocator]
 static ALLOCATOR: os::allocator::Allocator = os::allocator::Allocator;
 
-/// Command-line client and administration tool for gryadka clusters.
 #[derive(StructOpt)]
 #[structopt(
     name = "gryadkactl",
+    about = "Command-line client and administration tool for gryadka clusters.
+
+It connects as etcdctl does, by default to 127.0.0.1:2379. On gryadka-etcd:
+
+    gryadkactl status                  # the members, and what is wrong
+    gryadkactl put color blue
+    gryadkactl get color
+    gryadkactl lock report -- date     # runs a command while it holds a lock
+    gryadkactl history color           # lists the changes, with their revisions
+    gryadkactl revert color --to 2 --yes --endpoints 127.0.0.1:2379
+    gryadkactl du                      # which prefixes have the space
+    gryadkactl backup today.backup
+
+get, put, del, ls, watch, lock and elect use etcdctl's v3 keys, unless the server
+has the v2 API on. With v3 in front, as in `gryadkactl v3 get`, they always do.",
     after_help = "COMMANDS BY TASK:
     Use keys             get, put, cas, del, incr, ls, watch, v3
     Coordinate           lock, elect
     Undo                 history, revert
     Set up               deploy, check, certs, user, completions
-    Inspect              status, top, clients, debug, scrub, log
+    Inspect              status, top, du, clients, debug, scrub, log
     Change the cluster   acceptors, upgrade, chaos
     Back up and recover  backup, restore, abort-restore, recover
     Move data            import, import-etcd, export-etcd
 
 EXAMPLES:
-    gryadkactl put --cluster configs/ten-nodes.json color green
-    gryadkactl get --endpoints 127.0.0.1:8001,127.0.0.1:8002 color
-    export GRYADKA_CLUSTER=configs/ten-nodes.json
-    gryadkactl status
+    gryadkactl get --endpoints 127.0.0.1:2379,127.0.0.2:2379 color
+    gryadkactl status --cluster cluster.json
+        for the nodes of a cluster file, which the server `gryadka` uses
 
 EXIT CODES:
     0  success
@@ -93,6 +106,7 @@ enum Command {
     User(commands::user::Arguments),
     Status(commands::status::Status),
     Top(commands::status::Top),
+    Du(commands::usage::Arguments),
     /// Get the value of a key
     Get {
         #[structopt(flatten)]
@@ -129,7 +143,7 @@ enum Command {
         #[structopt(long, value_name = "TIME", parse(try_from_str = commands::coordination::parse_ttl))]
         ttl: Option<Duration>,
     },
-    /// Compare-and-swap: set KEY to NEW if its current value is OLD
+    /// Compare-and-swap: set KEY to NEW if its current value is OLD (v2 only)
     ///
     /// Like put without --ttl, this removes the key's TTL.
     #[structopt(setting = AppSettings::AllowNegativeNumbers)]
@@ -153,30 +167,34 @@ enum Command {
         /// The key
         #[structopt(name = "KEY")]
         key: String,
-        /// Treat KEY as a directory and delete it with everything under it, one key at a time
-        #[structopt(long)]
+        /// Atomically delete the keys that start with KEY (v3 only)
+        #[structopt(long, group = "many")]
+        prefix: bool,
+        /// Treat KEY as a directory and delete it with everything under it, one key at a time (v2
+        /// only)
+        #[structopt(long, group = "many")]
         recursive: bool,
         /// Skip the confirmation prompt
-        #[structopt(long, requires = "recursive")]
+        #[structopt(long, requires = "many")]
         yes: bool,
     },
-    /// List the keys under a directory, recursively
+    /// List the v3 keys with a prefix, or the v2 keys under a directory
     ///
-    /// Directories that are empty or have a TTL are listed too, with a trailing slash.
+    /// v2 directories that are empty or have a TTL are listed too, with a trailing slash.
     Ls {
         #[structopt(flatten)]
         options: commands::keys::KeyOptions,
-        /// The directory (default: all keys)
+        /// The prefix or directory (default: all keys)
         #[structopt(name = "DIRECTORY")]
         directory: Option<String>,
-        /// Include hidden keys, which have a path segment that starts with an underscore
+        /// Include hidden keys, which have a path segment that starts with an underscore (v2 only)
         #[structopt(long)]
         all: bool,
         /// List at most N keys
         #[structopt(long, value_name = "N")]
         limit: Option<u64>,
     },
-    /// Atomically increment an integer value; a missing key becomes 1
+    /// Atomically increment an integer value; a missing key becomes 1 (v2 only)
     ///
     /// Like put without --ttl, this removes the key's TTL.
     Incr {
@@ -266,6 +284,7 @@ fn main() {
         Command::User(arguments) => commands::user::run(arguments),
         Command::Status(arguments) => commands::status::status(arguments),
         Command::Top(arguments) => commands::status::top(arguments),
+        Command::Du(arguments) => commands::usage::run(arguments),
         Command::Get { options, key, output: Some(path) } if is_stream(&path) => {
             commands::keys::perform(&options.raw(), KeyCommand::Get(key));
         }
@@ -287,7 +306,10 @@ fn main() {
                 (commands::keys::value("OLD", &old), commands::keys::value("NEW", &new));
             commands::keys::perform(&options, KeyCommand::Swap(key, old, new));
         }
-        Command::Del { options, key, recursive: true, yes } => {
+        Command::Del { options, key: prefix, prefix: true, yes: is_confirmed, .. } => {
+            commands::keys::perform(&options, KeyCommand::DeletePrefix { prefix, is_confirmed })
+        }
+        Command::Del { options, key, recursive: true, yes, .. } => {
             commands::keys::perform(
                 &options,
                 KeyCommand::DeleteAll { directory: key, is_confirmed: yes },
@@ -305,10 +327,10 @@ fn main() {
         }
         Command::Watch(arguments) => commands::coordination::watch(arguments),
         Command::Lock(arguments) => {
-            commands::coordination::lock(arguments, commands::coordination::Keyspace::V2)
+            commands::coordination::lock(arguments, commands::coordination::Keyspace::Served)
         }
         Command::Elect(arguments) => {
-            commands::coordination::elect(arguments, commands::coordination::Keyspace::V2)
+            commands::coordination::elect(arguments, commands::coordination::Keyspace::Served)
         }
         Command::V3(command) => commands::v3::run(command),
         Command::History(arguments) => commands::undo::history(arguments),

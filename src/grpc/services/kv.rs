@@ -1,14 +1,17 @@
 //! The KV service, which checks permissions and passes each request on. The `_reserved` handlers
 //! return their response together with the memory that was reserved for it.
 
+use client::v3::prefix_range;
 use config::Role::{Read, Write};
 use etcd_proto::times::{TimesRequest, TimesResponse};
+use etcd_proto::usage::{UsageRequest, UsageResponse};
 use etcd_proto::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
     PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
 };
 use service::clients::amend_audit;
 use service::memory::Reserved;
+use service::v3::v3_error;
 
 use crate::grpc::call::Call;
 use crate::grpc::codec::WithMemory;
@@ -75,4 +78,18 @@ pub async fn txn(call: Call, request: TxnRequest) -> Result<TxnResponse> {
 /// Looks up revision times. It needs no quorum: the caller got those revisions from this member.
 pub async fn times(call: Call, request: TimesRequest) -> Result<TimesResponse> {
     call.v3().times(request)
+}
+
+/// Sums the space of a prefix by child. Like a range, it needs read access to the whole prefix.
+pub async fn usage(call: Call, UsageRequest { prefix }: UsageRequest) -> Result<UsageResponse> {
+    let (key, end) = prefix_range(&prefix);
+    call.authorize(Read, &key, &end)?;
+    let v3 = call.v3().clone();
+    v3.catch_up().await?;
+    let usage = call.raft().scan(move |state| {
+        let reader = state.try_v3()?;
+        let permitted = v3.rights(reader.auth()).and_then(|it| it.check_read(&key, &end));
+        Ok(permitted.map(|()| reader.usage(&prefix, &key, &end)))
+    });
+    usage.await.map_err(v3_error)?
 }

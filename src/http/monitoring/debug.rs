@@ -113,6 +113,7 @@ async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStat
         clock_lead_ms: state.context().clocks.leads(state.api().long_member_ids),
         memory: state.context().memory().describe(),
         disk: describe_disk(state),
+        timings: state.timings(),
         memory_use: state.context().accountant.describe(),
         capacity: describe_capacity(state),
         redundancy,

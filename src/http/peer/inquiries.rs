@@ -1,8 +1,10 @@
-//! Responds to other nodes' inquiries outside consensus: free space, TTLs and reachability.
+//! Responds to other nodes' inquiries outside consensus: free space, timings, TTLs and reachability.
 
 use actix_web::{FromRequest, HttpRequest, HttpResponse, Resource, ResponseError, web};
 use net::tls::Caller;
-use peer::{BATCH_CONTENT_TYPE, COUNTDOWNS_PATH, REACH_PATH, ROOM_PATH, decode, encode};
+use peer::{
+    BATCH_CONTENT_TYPE, COUNTDOWNS_PATH, REACH_PATH, ROOM_PATH, TIMINGS_PATH, decode, encode,
+};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -10,14 +12,14 @@ use super::{NOT_A_NODE, PeerState, SharedState};
 use crate::actors::Countdowns;
 use crate::frontend::body;
 use crate::http::resources::{Respond, otherwise};
-use crate::operations::AcceptorAdmin;
+use crate::operations::{self, AcceptorAdmin};
 
 /// An inquiry carries at most a key and the name of a cluster, which fit in this size.
 const MAX_REQUEST_BYTES: usize = 64 << 10;
 
-/// Adds the inquiry about free memory and disk space, which both Raft and CASPaxos nodes serve.
-pub fn add_room(config: &mut web::ServiceConfig) {
-    config.service(inquiry(ROOM_PATH, room));
+/// Adds the inquiries about free space and timings, which both Raft and CASPaxos nodes serve.
+pub fn add_common(config: &mut web::ServiceConfig) {
+    config.service(inquiry(ROOM_PATH, room)).service(inquiry(TIMINGS_PATH, timings));
 }
 
 /// Adds CASPaxos's routes to a peer listener.
@@ -44,6 +46,11 @@ async fn reach(request: HttpRequest, payload: web::Payload, state: SharedState) 
 
 async fn room(request: HttpRequest, payload: web::Payload, state: SharedState) -> HttpResponse {
     respond(&request, payload, &state, async |()| Some(state.context.accountant.report())).await
+}
+
+async fn timings(request: HttpRequest, payload: web::Payload, state: SharedState) -> HttpResponse {
+    let measure = || operations::timings(request.app_data(), request.app_data());
+    respond(&request, payload, &state, async |()| Some((&state.node, measure()))).await
 }
 
 fn acceptors(request: &HttpRequest) -> &AcceptorAdmin {

@@ -210,7 +210,7 @@ fn site(
                 );
                 http::WayBack::add(config, client_state.clone());
                 http::peer_routes(config);
-                http::peer::inquiries::add_room(config);
+                http::peer::inquiries::add_common(config);
             }));
             // Do not identify callers: any certificate from the peers' CA may act as any member.
             HttpSettings { names_callers: false, ..bare_site(config, endpoint, routes) }

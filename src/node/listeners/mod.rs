@@ -66,7 +66,7 @@ pub fn listen_for_peers(
     let state = web::Data::new(state);
     let routes = Routes::Peers(Box::new(move |config| {
         config.app_data(state.clone()).configure(http::peer_routes);
-        http::peer::inquiries::add_room(config);
+        http::peer::inquiries::add_common(config);
         if let Some(disk) = &disk {
             config.app_data(disk.clone());
         }

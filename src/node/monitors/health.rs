@@ -13,7 +13,9 @@ use raft::DistrustReason;
 use tokio::time::sleep;
 
 use super::peers::{survey_acceptors, survey_replicas};
+use super::slow_requests::log_slow_requests;
 use super::systemd::{SystemdReports, systemd_listens};
+use super::voters::Voters;
 use crate::frontend::health::quorum_timeout;
 use crate::http::ClientState;
 
@@ -25,6 +27,7 @@ const START_INTERVAL: Duration = Duration::from_millis(100);
 /// Watches the health of a node that serves clients.
 pub struct HealthWatch {
     pub state: ClientState,
+    pub voters: Voters,
     /// The ID of the node's own acceptor, which the startup check does not count as a peer.
     pub acceptor: Option<AcceptorId>,
     /// A further line for the log, for whenever the node loses its quorum.
@@ -32,9 +35,16 @@ pub struct HealthWatch {
 }
 
 impl HealthWatch {
-    /// Reports to systemd, logs health changes and looks for a survivor, until the node stops.
+    /// Reports to systemd, logs health changes and slow requests, and looks for a survivor, until
+    /// the node stops.
     pub async fn run(self) {
-        tokio::join!(self.await_start(), self.log_changes(), self.look_for_survivor());
+        let slow_requests = log_slow_requests(&self.state, &self.voters, INTERVAL);
+        tokio::join!(
+            self.await_start(),
+            self.log_changes(),
+            slow_requests,
+            self.look_for_survivor()
+        );
     }
 
     /// Notifies systemd once the start has succeeded, then keeps the status line current.

@@ -4,5 +4,6 @@ pub(crate) mod health;
 pub(crate) mod initial_members;
 pub(crate) mod memory;
 pub(crate) mod peers;
+mod slow_requests;
 pub(crate) mod systemd;
 pub(crate) mod voters;

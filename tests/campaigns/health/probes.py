@@ -128,7 +128,7 @@ def read(system: System, node: int) -> Reading:
         probes[ALARMS] = partial(listed, system, node, "alarm", "alarms")
         probes[GRPC] = partial(grpc_health, system, node)
     if system.is_ours:
-        probes[STATUS] = partial(command, system, node, our_program("gryadkactl"), "status")
+        probes[STATUS] = partial(command, system, node, our_program("gryadkactl"), "status", "--no-discovery")
     # etcd's quota alarm, and a CASPaxos node beside a full quorum, need a rejected write first.
     written = put(system, node)
     with ThreadPoolExecutor(len(probes) + 1) as pool:

@@ -1,6 +1,7 @@
-"""Lists, backs up and deletes one large directory. The memory goals do not depend on its size."""
+"""Sums, lists, backs up and deletes one large directory. The memory goals do not depend on its size."""
 
 import argparse
+import json
 import time
 from contextlib import closing
 from pathlib import Path
@@ -13,6 +14,7 @@ TOOL_MIB = 96
 READ_GROWTH_MIB = 64
 # Writes fill a node's caches and the tail of its Raft log.
 WRITE_GROWTH_MIB = 256
+DU_SECONDS_PER_MILLION_KEYS = 1
 
 
 def exercise(store: Cluster, lines: Path, count: int) -> None:
@@ -48,14 +50,35 @@ def exercise(store: Cluster, lines: Path, count: int) -> None:
     assert not gryadkactl(store, "ls").output
 
 
+def measure_du(store: Cluster, count: int) -> None:
+    """Sums v3 keys as one child, and as one child for each key."""
+    lines = store.directory / "v3-lines"
+    revisions = {"createRevision": 2, "modRevision": 2, "version": 1}
+    with lines.open("w") as file:
+        file.writelines(json.dumps({"v3Key": key, "value": value, **revisions}) + "\n" for key, value in pairs(count))
+    gryadkactl(store, "restore", "--lines", lines, "--merge", "replace")
+    for prefix in ("", "many/"):
+        cost = gryadkactl(store, "du", prefix, "-w", "json")
+        assert json.loads(cost.output)["total"]["keys"] == count, cost.output[-200:]
+        what = f"{store.kind}, {count:,} v3 keys, du {prefix!r}"
+        figure(f"{what}: seconds", cost.seconds, DU_SECONDS_PER_MILLION_KEYS * max(1, count / 1_000_000))
+        figure(f"{what}: node growth MiB", cost.node_growth_mib, READ_GROWTH_MIB)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--keys", type=int, default=1_000_000)
     parser.add_argument("--nodes", type=int, choices=[1, 3], default=3)
     kinds = ["raft", "caspaxos"]
     parser.add_argument("--stores", nargs="+", choices=kinds, default=kinds)
+    parser.add_argument("--only-du", action="store_true")
     options = parser.parse_args()
     with workspace() as directory:
+        if "raft" in options.stores:
+            with Cluster("raft", directory, size=options.nodes) as store:
+                measure_du(store, options.keys)
+        if options.only_du:
+            return
         write_lines(directory / "lines", options.keys)
         for kind in options.stores:
             with Cluster(kind, directory, size=options.nodes) as store:

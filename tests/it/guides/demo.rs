@@ -74,6 +74,7 @@ fn it_counts_on_all_nodes_leaves_nothing_and_keeps_its_data() {
         before = value;
         let kept = if run == 0 { "kept for the next run" } else { "from an earlier run" };
         assert!(text.contains(kept), "{text}");
+        assert!(text.lines().take(2).any(|line| line.contains("gryadka-etcd")), "{text}");
         assert_eq!(processes_in(&path), 0);
     }
 }

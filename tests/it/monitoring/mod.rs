@@ -3,6 +3,7 @@
 
 mod dashboard;
 mod health;
+mod slowness;
 
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -2,6 +2,7 @@
 
 mod bench;
 mod command_line;
+mod etcd_operator;
 mod laboratory;
 mod perseus;
 mod reference;

@@ -5,16 +5,13 @@ mod growth;
 pub mod history;
 mod member;
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use client::Operator;
-use futures::future::join_all;
 use os::terminal::warn;
 
 pub use self::growth::Growth;
 use self::member::Member;
-use crate::cluster::{ClusterHandle, Node, may_pass};
+use crate::cluster::{ClusterHandle, Skipped};
 use crate::status::metrics::Metrics;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -24,12 +21,13 @@ pub struct Members(Vec<(String, Member)>);
 
 impl Members {
     pub async fn read(cluster: &ClusterHandle) -> Members {
-        let given = cluster.ask_all(async |node| Metrics::read(node, TIMEOUT).await).await;
-        let others = other_members(cluster).await;
-        let reads = join_all(others.iter().map(|node| Metrics::read(node, TIMEOUT))).await;
-        let urls = cluster.urls().into_iter().chain(others.iter().map(Operator::url));
+        let (cluster, Skipped(skipped)) = cluster.with_all_members().await;
+        for (name, why) in skipped {
+            warn(format!("note: the free space of {name} was not checked: {why}"));
+        }
+        let reads = cluster.ask_all(async |node| Metrics::read(node, TIMEOUT).await).await;
         let mut members = Vec::new();
-        for (url, metrics) in urls.zip(given.into_iter().chain(reads)) {
+        for (url, metrics) in cluster.urls().into_iter().zip(reads) {
             match metrics {
                 Ok(metrics) => members.push((url.to_owned(), Member(metrics))),
                 Err(error) => warn(format!("note: a node's free space was not checked: {error}")),
@@ -58,21 +56,4 @@ impl Members {
     fn find(&self, problem: impl Fn(&Member) -> Option<String>) -> Option<String> {
         self.0.iter().find_map(|(url, member)| Some(format!("{url} {}", problem(member)?)))
     }
-}
-
-/// Finds the members that are not in `cluster`, if their advertised URLs lead to the same cluster.
-async fn other_members(cluster: &ClusterHandle) -> Vec<Operator> {
-    let get = async |node: &Node| node.get("/v2/members", TIMEOUT).await;
-    let list = cluster.ask_any(Duration::ZERO, may_pass, get).await.unwrap_or_default();
-    let given = BTreeSet::from_iter(cluster.urls());
-    let Some(members) = list["members"].as_array().filter(|all| all.len() > given.len()) else {
-        return Vec::new();
-    };
-    let Some(id) = cluster.id().await else { return Vec::new() };
-    let advertised = members.iter().filter_map(|member| member["clientURLs"][0].as_str());
-    let checked = advertised.filter(|url| !given.contains(url)).map(async |url| {
-        let node = Operator::new(url);
-        (node.cluster_id(cluster.timeouts().dial).await.ok()?? == id).then_some(node)
-    });
-    join_all(checked).await.into_iter().flatten().collect()
 }

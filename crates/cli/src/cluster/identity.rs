@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use client::v3::Client;
 use client::{Operator, Security};
-use etcd_proto::MemberListRequest;
+use etcd_proto::{MemberListRequest, MemberListResponse};
 
 /// Reads the cluster ID of the node at `url`, with these credentials instead of the process's.
 pub async fn cluster_id_at(url: &str, security: &Security, timeout: Duration) -> Option<String> {
@@ -25,22 +25,27 @@ async fn id_over_grpc(
     security: Option<&Security>,
     timeout: Duration,
 ) -> Option<String> {
+    let version = node.get("/version", timeout).await.ok()?;
+    version.get("etcdserver").filter(|_| version.get("gryadka").is_none())?;
+    Some(format!("{:x}", members_over_grpc(node, security, timeout).await?.header?.cluster_id))
+}
+
+pub(super) async fn members_over_grpc(
+    node: &Operator,
+    security: Option<&Security>,
+    timeout: Duration,
+) -> Option<MemberListResponse> {
     let read = async {
-        let version = node.get("/version", timeout).await.ok()?;
-        version.get("etcdserver").filter(|_| version.get("gryadka").is_none())?;
         let client = match security {
             Some(security) => Client::connect_with(node.url(), security).await.ok()?,
             None => Client::connect(node.url()).await.ok()?,
         };
-        let members = match client.call(MemberListRequest::default()).await {
-            Ok(members) => members,
-            Err(_) => {
-                let (name, password) = client.login()?;
-                let client = client.authenticate(&name, &password).await.ok()?;
-                client.call(MemberListRequest::default()).await.ok()?
-            }
-        };
-        Some(format!("{:x}", members.header?.cluster_id))
+        if let Ok(members) = client.call(MemberListRequest::default()).await {
+            return Some(members);
+        }
+        let (name, password) = client.login()?;
+        let client = client.authenticate(&name, &password).await.ok()?;
+        client.call(MemberListRequest::default()).await.ok()
     };
     tokio::time::timeout(timeout, read).await.ok()?
 }

@@ -53,6 +53,12 @@ impl Node {
         Node { operator, confirmed: Rc::default(), ..self.clone() }
     }
 
+    /// Gives the node this name, unless the user has given it one.
+    pub(super) fn or_named(&self, name: &str) -> Node {
+        let is_renamed = !name.is_empty() && self.url().ends_with(&format!("//{}", self.name));
+        Node { name: if is_renamed { name } else { &self.name }.into(), ..self.clone() }
+    }
+
     pub fn name(&self) -> &str {
         &self.name
     }

@@ -1,5 +1,5 @@
 //! `gryadkactl lock` and `elect`: holds a lock while a command runs, or until a signal. Start at
-//! `contend`. Three helper processes supervise the command. The *guard* stops it when the lease
+//! `hold_lock`. Three helper processes supervise the command. The *guard* stops it when the lease
 //! ends, the *launcher* `exec`s it, and the *witness* shows whether a signal went to the whole
 //! process group, so that it need not be forwarded.
 
@@ -17,7 +17,7 @@ use std::{io, process};
 
 use client::{Lease, LeaseKeeper, Lock, LockLost};
 pub(crate) use contender::Contender;
-use futures::future::LocalBoxFuture;
+use futures::future::{Either, LocalBoxFuture};
 use futures::{StreamExt, stream};
 use guard::{EXIT_LOST, Guard};
 use nix::sys::signal::Signal;
@@ -28,8 +28,10 @@ use signals::{Signals, die_of};
 use tokio::time::{sleep, timeout};
 use witness::Witness;
 
-use super::KeyError;
 use super::output::say;
+use super::short_commands::serves_v2;
+use super::v3_keys::V3Lock;
+use super::{ClusterHandle, KeyError, KeyFormat, Keys};
 
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a sender such as systemd may take to signal the processes one by one.
@@ -55,7 +57,31 @@ pub fn run_if_lock_guard() {
     }))
 }
 
-/// Acquires the lock at `key`, waiting at most `wait` for another holder, and runs `command`.
+/// The arguments of `gryadkactl lock` and `elect`.
+pub struct LockCommand {
+    /// The name of the lock.
+    pub name: String,
+    /// The value that others see while this contender holds the lock.
+    pub value: String,
+    /// How long others wait if this contender dies.
+    pub ttl: Duration,
+    /// How long to wait for the current holder; `None` means forever.
+    pub wait: Option<Duration>,
+    /// Whether the lock has v3 keys even where v2 is on.
+    pub is_v3: bool,
+}
+
+impl LockCommand {
+    async fn open(&self, cluster: &ClusterHandle) -> Result<Either<Lock, V3Lock<'_>>, KeyError> {
+        if self.is_v3 || !serves_v2(cluster).await? {
+            return Ok(Either::Right(V3Lock::new(cluster, self).await?));
+        }
+        let connection = Keys::of(cluster, KeyFormat::Simple).into_connection().await?;
+        Ok(Either::Left(connection.lock(&self.name, &self.value, self.ttl)))
+    }
+}
+
+/// Acquires the lock, and runs `command`.
 /// Without a command it prints the fencing token and waits for a signal. Returns the exit code.
 ///
 /// If a signal to this process ends the wait or kills the command, the lock is released and the
@@ -64,47 +90,51 @@ pub fn run_if_lock_guard() {
 /// Only `gryadkactl` should call this: it takes over the signals and children of the process, which
 /// must have no other thread.
 pub fn hold_lock(
-    lock: LocalBoxFuture<'_, Result<Lock, KeyError>>,
-    key: &str,
-    wait: Option<Duration>,
+    cluster: LocalBoxFuture<'_, ClusterHandle>,
+    lock: &LockCommand,
     command: &[OsString],
 ) -> Result<i32, KeyError> {
-    contend(lock, key, wait, command)
-}
-
-/// Acquires a v2 or v3 lock, runs `command` and releases the lock, as [`hold_lock`] describes.
-pub(crate) fn contend(
-    lock: impl Future<Output = Result<impl Contender, KeyError>>,
-    key: &str,
-    wait: Option<Duration>,
-    command: &[OsString],
-) -> Result<i32, KeyError> {
+    let (key, wait) = (lock.name.as_str(), lock.wait);
     let mut signals = Signals::block().map_err(|error| failure(key, error))?;
     // Never drop the runtime, because that would wait for any DNS lookup still in progress.
     let system = std::mem::ManuallyDrop::new(actix::System::new());
     let exit = system.block_on(async {
         actix::spawn(crate::reload_certificates());
-        let mut lock = tokio::select! {
-            lock = lock => lock?,
+        let lock = tokio::select! {
+            lock = async { lock.open(&cluster.await).await } => lock?,
             signal = signals.next() => {
                 return signal.map(Exit::Signal).map_err(|error| failure(key, error));
             }
         };
-        let result = hold(&mut lock, key, wait, command, &mut signals).await;
-        // Discard pending signals, so that only a new one interrupts the release.
-        while signals.take_any().is_some() {}
-        match release(lock, &mut signals).await {
-            Ok(Some(Signal::SIGINT)) if is_in_foreground() => Ok(Exit::Signal(Signal::SIGINT)),
-            Ok(_) | Err(LockLost::NotAcquired) => result,
-            Err(lost) => {
-                warn(format!("{key:?}: {lost}"));
-                Ok(EXIT_LOST)
-            }
+        match lock {
+            Either::Left(lock) => contend(lock, key, wait, command, &mut signals).await,
+            Either::Right(lock) => contend(lock, key, wait, command, &mut signals).await,
         }
     })?;
     match exit {
         Exit::Signal(signal) if signals.was_received(signal) => die_of(signal),
         exit => Ok(exit.code()),
+    }
+}
+
+/// Acquires a v2 or v3 lock, runs `command` and releases the lock.
+async fn contend(
+    mut lock: impl Contender,
+    key: &str,
+    wait: Option<Duration>,
+    command: &[OsString],
+    signals: &mut Signals,
+) -> Result<Exit, KeyError> {
+    let result = hold(&mut lock, key, wait, command, signals).await;
+    // Discard pending signals, so that only a new one interrupts the release.
+    while signals.take_any().is_some() {}
+    match release(lock, signals).await {
+        Ok(Some(Signal::SIGINT)) if is_in_foreground() => Ok(Exit::Signal(Signal::SIGINT)),
+        Ok(_) | Err(LockLost::NotAcquired) => result,
+        Err(lost) => {
+            warn(format!("{key:?}: {lost}"));
+            Ok(EXIT_LOST)
+        }
     }
 }
 

@@ -4,41 +4,25 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use client::{Operator, OperatorError};
-use futures::future::join_all;
+use client::Operator;
 use health::status::{CLIENT_METRICS, CLIENTS_PATH, client_metric, merge_clients};
 use os::terminal::warn;
 use serde_json::{Value, json};
 
 use crate::ControlError;
 use crate::acceptors::dump::{Format, aligned, row};
-use crate::cluster::ClusterHandle;
+use crate::cluster::{ClusterHandle, Skipped};
 use crate::output::say;
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Gets the client report of each given node, and of the other members that they list.
-async fn ask_all(cluster: &ClusterHandle) -> Vec<(String, Operator, Result<Value, String>)> {
-    let named = |name: &str, node: &Operator, report: Result<Value, OperatorError>| {
-        let name = report.as_ref().ok().and_then(|it| it["node"].as_str()).unwrap_or(name);
-        (name.to_owned(), node.clone(), report.map_err(|error| error.to_string()))
-    };
-    let ask = async |name: &str, url: &str| {
-        let node = Operator::new(url);
-        named(name, &node, node.get(CLIENTS_PATH, TIMEOUT).await)
-    };
+/// Gets the client report of each member, with the connection to it.
+async fn ask_all(cluster: &ClusterHandle) -> Vec<(String, Result<(Operator, Value), String>)> {
+    let (cluster, Skipped(skipped)) = cluster.with_all_members().await;
     let reports = cluster.ask_all(async |node| node.get(CLIENTS_PATH, TIMEOUT).await).await;
-    let given = cluster.nodes().iter().zip(reports);
-    let mut all = Vec::from_iter(given.map(|(node, report)| named(node.name(), node, report)));
-    let members = match all.iter().find(|(.., report)| report.is_ok()) {
-        Some((_, node, _)) => node.get("/v2/members", TIMEOUT).await.unwrap_or_default(),
-        None => Value::Null,
-    };
-    let others = members["members"].as_array().into_iter().flatten().filter_map(|member| {
-        let (name, url) = (member["name"].as_str()?, member["clientURLs"][0].as_str()?);
-        let is_asked = all.iter().any(|it| it.0 == name) || cluster.urls().contains(&url);
-        (!is_asked).then(|| ask(name, url))
-    });
-    let others = join_all(others).await;
-    all.extend(others);
+    let mut all = Vec::from_iter(cluster.nodes().iter().zip(reports).map(|(node, report)| {
+        let name = report.as_ref().ok().and_then(|it| it["node"].as_str()).unwrap_or(node.name());
+        (name.to_owned(), report.map(|it| (Operator::clone(node), it)).map_err(|it| it.to_string()))
+    }));
+    all.extend(skipped.into_iter().map(|(name, why)| (name, Err(why))));
     // Two addresses may lead to one node.
     all.sort_by(|one, other| one.0.cmp(&other.0));
     all.dedup_by(|one, other| one.0 == other.0);
@@ -51,7 +35,7 @@ pub async fn show_clients(
     most: usize,
     format: Format,
 ) -> Result<(), ControlError> {
-    let reports = ask_all(cluster).await.into_iter().map(|(name, _, report)| (name, report));
+    let reports = ask_all(cluster).await.into_iter().map(|(name, it)| (name, it.map(|it| it.1)));
     let merged = merge_clients(reports.collect());
     match format {
         Format::Json => say(&format!("{merged:#}")),
@@ -143,9 +127,11 @@ pub async fn disconnect_clients(
     let (path, body) =
         (format!("{CLIENTS_PATH}/disconnect"), json!({ "user": user, "address": address }));
     let mut failures = Vec::new();
-    for (name, node, report) in ask_all(cluster).await {
+    for (name, report) in ask_all(cluster).await {
         let closed = match report {
-            Ok(_) => node.post(&path, &body, TIMEOUT).await.map_err(|error| error.to_string()),
+            Ok((node, _)) => {
+                node.post(&path, &body, TIMEOUT).await.map_err(|error| error.to_string())
+            }
             Err(error) => Err(error),
         };
         match closed {

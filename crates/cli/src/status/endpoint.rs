@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use client::{Operator, OperatorError};
 use health::status::{Alarms, Capacity, Member, MemoryUse, NodeStatus, Redundancy, V3Status};
-use health::{Cause, Finding};
+use health::{Cause, Finding, Timings};
 
 use crate::status::metrics::{Metrics, Sample};
 
@@ -85,6 +85,7 @@ fn from_metrics(metrics: &Metrics, role: Option<&str>) -> NodeStatus {
             ..V3Status::default()
         }),
         memory_use: memory_use(metrics, count),
+        timings: timings(metrics),
         capacity: Capacity {
             memory_bytes: count("gryadka_memory_room_bytes"),
             disk_bytes: count("gryadka_disk_room_bytes"),
@@ -134,6 +135,14 @@ fn from_metrics(metrics: &Metrics, role: Option<&str>) -> NodeStatus {
     repair.scrub.damage =
         is_set("gryadka_scrub_found_damage").then(|| "a scrub has found damage".into());
     status
+}
+
+pub(super) fn timings(metrics: &Metrics) -> Timings {
+    let links = metrics.all("gryadka_link_round_trip_seconds");
+    Timings {
+        sync_ms: metrics.get("gryadka_disk_sync_seconds").map(|seconds| seconds * 1000.0),
+        round_trips_ms: links.map(|it| (it.label("name").into(), it.value * 1000.0)).collect(),
+    }
 }
 
 fn memory_use(metrics: &Metrics, count: impl Fn(&str) -> Option<u64>) -> Option<MemoryUse> {

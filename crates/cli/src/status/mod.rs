@@ -8,6 +8,8 @@ pub(crate) mod metrics;
 pub(crate) mod repair;
 mod report;
 pub(crate) mod summary;
+mod survey;
+mod table;
 pub(crate) mod top;
 
 use std::collections::BTreeMap;
@@ -15,14 +17,14 @@ use std::time::{Duration, Instant};
 
 use client::{Endpoint, Operator, OperatorError};
 use config::{Cluster, Deployment};
-use futures::future::join_all;
+use futures::future::{OptionFuture, join_all};
 use health::status::{NodeStatus, read};
 use health::{Cause, Health};
 use serde_json::{Value, json};
 
 pub(crate) use self::report::Report;
 use super::ControlError;
-use super::acceptors::dump::{Format, aligned, row};
+use super::acceptors::dump::Format;
 use super::cluster::etcd_id;
 use super::cluster::login_errors::explain;
 use super::output::{is_output_closed, redraw, say};
@@ -44,6 +46,8 @@ pub struct StatusOptions {
     pub format: Format,
     /// Whether lines about the whole cluster follow the table.
     pub has_summary: bool,
+    /// Whether to find the other members and the largest prefix, unlike a health check.
+    pub discovers: bool,
     /// How long a node may take to respond.
     pub timeout: Duration,
 }
@@ -61,13 +65,21 @@ pub async fn show_status_of(cluster: &Cluster, options: StatusOptions) -> Result
     show(survey, options).await
 }
 
-/// Prints the status of the nodes at these client addresses, as [`show_status_of`] does.
+/// Prints the status of the nodes at these client addresses and of the other members, as
+/// [`show_status_of`] does.
 pub async fn show_status_at(
     endpoints: &[Endpoint],
     options: StatusOptions,
 ) -> Result<(), ControlError> {
-    let at = |node| status_at(node, options.timeout);
-    show(async || join_all(endpoints.iter().map(at)).await, options).await
+    let StatusOptions { timeout, discovers, .. } = options;
+    let survey = async || {
+        let given = join_all(endpoints.iter().map(|it| status_at(it.name(), it.url(), timeout)));
+        let others =
+            OptionFuture::from(discovers.then(|| survey::other_members(endpoints, timeout)));
+        let (given, others) = futures::join!(given, others);
+        given.into_iter().chain(others.into_iter().flatten()).collect()
+    };
+    show(survey, options).await
 }
 
 /// Polls until the nodes are ready and no repair or other problem is pending, or `within` has
@@ -75,13 +87,13 @@ pub async fn show_status_at(
 /// prints the reports, and either repeats (`watch`) or returns the first reason to fail.
 async fn show(
     survey: impl AsyncFn() -> Vec<Report>,
-    StatusOptions { within, watch, format, has_summary, .. }: StatusOptions,
+    StatusOptions { within, watch, format, has_summary, discovers, .. }: StatusOptions,
 ) -> Result<(), ControlError> {
     let (began, mut settling_polls) = (Instant::now(), 0);
     loop {
-        let statuses = survey().await;
+        let mut statuses = survey().await;
         let away = statuses.iter().filter(|it| it.ready == Some(false));
-        let waits_for = Vec::from_iter(away.map(|it| it.node.as_str()));
+        let waits_for = Vec::from_iter(away.map(|it| it.node.clone()));
         let is_settling = settling_polls < SETTLING_POLLS && summary::has_problems(&statuses);
         settling_polls += u32::from(waits_for.is_empty() && is_settling);
         // With one node and no `--wait`, this is a health check, which ignores repairs and
@@ -89,7 +101,8 @@ async fn show(
         let is_health_check = statuses.len() == 1 && within.is_zero();
         let mut checked = statuses.iter().filter(|_| !is_health_check);
         let is_repairing = checked.clone().any(|it| it.status.repair.is_in_progress);
-        let damaged = checked.find(|it| it.status.repair.scrub.damage.is_some()).map(|it| &it.node);
+        let damaged = checked.find(|it| it.status.repair.scrub.damage.is_some());
+        let damaged = damaged.map(|it| it.node.clone());
         let is_healing = is_settling || is_repairing || damaged.is_some();
         let prints_summary_once = has_summary && watch.is_none() && matches!(format, Format::Table);
         let is_summary_stale = prints_summary_once && summary::counts_dead_node(&statuses);
@@ -99,18 +112,11 @@ async fn show(
             tokio::time::sleep(POLL).await;
             continue;
         }
+        if discovers && has_summary {
+            survey::note_largest_prefix(&mut statuses).await;
+        }
         let mismatch = cluster_mismatch(&statuses);
-        let mut lines = match format {
-            Format::Json => {
-                vec![format!("{:#}", Value::from_iter(statuses.iter().map(Report::to_json)))]
-            }
-            Format::Table => {
-                let summary = if has_summary { summary::lines(&statuses) } else { Vec::new() };
-                let mut notes = [troubles(&statuses), summary].concat();
-                summary::join_lines_of_dead_node(&statuses, &mut notes);
-                [aligned(&table(&statuses)), notes].concat()
-            }
-        };
+        let mut lines = table::render(&statuses, format, has_summary);
         if let Some(pause) = watch {
             lines.extend(mismatch.filter(|_| matches!(format, Format::Table)));
             redraw(&lines);
@@ -229,15 +235,14 @@ async fn status(node: &Deployment, timeout: Duration) -> Report {
 }
 
 /// Collects the report of a client address. Unless the user named the node, its own name is shown.
-async fn status_at(node: &Endpoint, timeout: Duration) -> Report {
-    let name = Some(node.name()).filter(|name| !node.url().ends_with(&format!("//{name}")));
-    let client = Operator::new(node.url());
+async fn status_at(given_name: &str, url: &str, timeout: Duration) -> Report {
+    let name = Some(given_name).filter(|name| !url.ends_with(&format!("//{name}")));
+    let client = Operator::new(url);
     let body =
         async { Some(endpoint::describe(&client, timeout).await.map(|status| json!(status))) };
-    let mut shown =
-        complete(json!({ "node": name, "client": node.url() }), &client, timeout, body).await;
+    let mut shown = complete(json!({ "node": name, "client": url }), &client, timeout, body).await;
     if shown.node.is_empty() {
-        shown.node = node.name().into();
+        shown.node = given_name.into();
     }
     shown
 }
@@ -349,6 +354,7 @@ async fn complete(
         cluster_id: read(&shown["clusterId"]),
         release: read(&version["gryadka"]),
         unused_acceptor: None,
+        largest_prefix: None,
         alarms: read(&shown["alarms"]),
         troubles,
         status,
@@ -363,77 +369,5 @@ async fn alarm_of_probe(client: &Operator, timeout: Duration) -> Value {
             message.strip_prefix("ALARM ").map_or(Value::Null, |name| json!({ name: true }))
         }
         _ => Value::Null,
-    }
-}
-
-fn table(statuses: &[Report]) -> Vec<Vec<String>> {
-    let columns =
-        ["node", "ready", "role", "leader", "term", "applied", "lag", "up", "log", "release"];
-    let newest = statuses.iter().filter_map(|it| it.status.replica.log.applied_index).max();
-    let mut table = vec![row(columns)];
-    for report in statuses {
-        let NodeStatus { replica, disk, leader_name, uptime_seconds, .. } = &report.status;
-        let ready = report.ready.map(|ready| match ready {
-            true if report.has_chaos => "chaos",
-            true => "yes",
-            false => "no",
-        });
-        let applied = replica.log.applied_index;
-        let log_bytes = disk.as_ref().and_then(|disk| disk.written_bytes);
-        let cells = [
-            Some(report.node.clone()),
-            ready.map(str::to_owned),
-            report.is_caspaxos().then(|| "proposer".into()).or(replica.role.clone()),
-            leader_name.clone().flatten(),
-            replica.term.map(|term| term.to_string()),
-            applied.map(|index| index.to_string()),
-            newest.zip(applied).map(|(newest, applied)| (newest - applied).to_string()),
-            uptime_seconds.map(short_time),
-            log_bytes.map(|bytes| format!("{} MB", bytes.div_ceil(1_000_000))),
-            report.release.clone(),
-        ];
-        table.push(cells.map(|cell| cell.unwrap_or_else(|| "-".into())).into());
-    }
-    table
-}
-
-/// Formats seconds compactly: 59s, 59m, 47h, 3d.
-fn short_time(seconds: u64) -> String {
-    match seconds {
-        0..60 => format!("{seconds}s"),
-        60..3600 => format!("{}m", seconds / 60),
-        3600..172_800 => format!("{}h", seconds / 3600),
-        _ => format!("{}d", seconds / 86_400),
-    }
-}
-
-/// Returns a line for each reason why a node is not ready, and for each problem that it reports.
-fn troubles(statuses: &[Report]) -> Vec<String> {
-    let lines = statuses.iter().flat_map(|Report { node, reason, troubles, .. }| {
-        reason.iter().chain(troubles).map(move |why| format!("{node}: {why}"))
-    });
-    lines.collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_table_fits_a_terminal_and_tells_who_lags() {
-        let replica = |number: u64, role: &str, applied: u64| {
-            json!({
-                "node": format!("node-{number}"), "ready": true, "protocol": "raft", "role": role,
-                "leaderName": "node-2", "term": 12, "log": { "appliedIndex": applied },
-                "uptimeSeconds": 40_000 * number, "disk": { "writtenBytes": 750_000_000 }, "release": "0.10.2",
-            })
-        };
-        let statuses = [replica(1, "follower", 1_234_000), replica(2, "leader", 1_234_567)];
-        let lines = aligned(&table(&statuses.each_ref().map(read)));
-        assert!(lines.iter().all(|line| line.len() <= 80), "{lines:#?}");
-        assert!(lines[1].contains(" 567 ") && lines[1].contains("11h"), "{lines:#?}");
-        let away =
-            json!({ "node": "p3", "ready": false, "reason": "no answer", "troubles": ["x"] });
-        assert_eq!(troubles(&[read(&away)]), ["p3: no answer", "p3: x"]);
     }
 }

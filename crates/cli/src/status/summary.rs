@@ -1,7 +1,7 @@
 //! Builds the cluster-wide lines below the `status` table: quorum, failed members, space, v3 data.
 
 use config::Deployment;
-use health::Cause;
+use health::slow_parts;
 use health::status::Redundancy;
 use serde_json::json;
 
@@ -34,9 +34,12 @@ pub fn lines(statuses: &[Report]) -> Vec<String> {
         let Report { node, unused_acceptor: Some(id), .. } = status else { return None };
         Some(format!("{node}: holds no copy: acceptor {id} is not in the configuration"))
     });
+    let largest = statuses.iter().flat_map(|it| &it.largest_prefix);
+    let largest = largest.map(|prefix| format!("largest prefix: {prefix}; see `gryadkactl du`"));
+    let slow = slow_parts(statuses.iter().map(|it| (it.node.as_str(), &it.status.timings)));
     // The quorum and v3 lines come last, because scripts read the last lines.
-    let first =
-        space(statuses).into_iter().chain(history(statuses)).chain(alarms(statuses)).chain(unused);
+    let first = space(statuses).into_iter().chain(largest).chain(history(statuses));
+    let first = first.chain(alarms(statuses)).chain(slow).chain(unused);
     first.chain(redundancy(statuses).unwrap_or_default()).chain(v3(statuses)).collect()
 }
 
@@ -155,13 +158,15 @@ pub fn has_problems(statuses: &[Report]) -> bool {
 
 /// A line on the v3 keyspace of the most current replica, and the watchers of all replicas.
 fn v3(statuses: &[Report]) -> Option<String> {
-    let replicas = statuses.iter().filter_map(|it| Some((&it.status, it.status.v3.as_ref()?)));
+    let replicas = statuses.iter().filter_map(|it| Some((it, it.status.v3.as_ref()?)));
     let watchers: u64 = replicas.clone().filter_map(|(_, v3)| v3.watchers).sum();
-    let (_, v3) = replicas.max_by_key(|(status, _)| status.replica.log.applied_index)?;
+    let (report, v3) =
+        replicas.max_by_key(|(it, _)| (it.status.replica.log.applied_index, it.has_quorum()))?;
+    let label = if report.has_quorum() { "v3" } else { "v3, as last known without a quorum" };
     let [revision, compacted, keys, leases] =
         [json!(v3.revision), json!(v3.compacted_revision), json!(v3.keys), json!(v3.leases)];
     Some(format!(
-        "v3: revision {revision}, compacted {compacted}, keys {keys}, leases {leases}, watchers {watchers}"
+        "{label}: revision {revision}, compacted {compacted}, keys {keys}, leases {leases}, watchers {watchers}"
     ))
 }
 
@@ -189,7 +194,7 @@ fn redundancy(statuses: &[Report]) -> Option<Vec<String>> {
 
 fn reports_no_quorum(statuses: &[Report], id: &str) -> bool {
     let own = statuses.iter().find(|it| it.status.member_name(id) == Some(&it.node));
-    own.and_then(|it| it.status.health.as_ref()).is_some_and(|health| health.has(Cause::NoQuorum))
+    own.is_some_and(|it| !it.has_quorum())
 }
 
 /// Returns the members' health as seen by the most pessimistic node that has a quorum. A

@@ -1,15 +1,16 @@
-//! `gryadkactl top`: a live view of each node's request rates, outcomes and latencies.
+//! `gryadkactl top`: a live view of each node's request rates, latencies, disk and links.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use health::{Timings, slow_parts};
+
+use super::endpoint::timings;
 use super::metrics::Metrics;
 use crate::ControlError;
 use crate::acceptors::dump::{aligned, row};
-use crate::cluster::{ClusterHandle, Node};
+use crate::cluster::{ClusterHandle, Node, Skipped};
 use crate::output::{is_output_closed, redraw};
-
-const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The metrics of one node.
 #[derive(Default)]
@@ -21,10 +22,15 @@ struct NodeMetrics {
     /// The cumulative latency histogram. Each key is a bucket's upper bound in seconds, as
     /// `f64::to_bits`, which preserves the order of positive floats.
     within: BTreeMap<u64, f64>,
+    /// When the process started.
+    started: f64,
     /// CPU time, in seconds.
     processor: f64,
     memory_bytes: f64,
     connections: f64,
+    timings: Timings,
+    /// On CASPaxos, the round trip to a quorum in seconds. Only requests update it.
+    quorum_round_trip: Option<f64>,
 }
 
 /// Prints a line for each node at the interval `every`, `count` times or forever. All nodes'
@@ -42,17 +48,27 @@ pub async fn show_top_of(
     show(async || ask(admins).await, every, count).await
 }
 
-/// Prints the lines of [`show_top_of`], with the metrics from each of these client listeners.
+/// Prints the lines of [`show_top_of`], with the metrics from each member's client listener.
 pub async fn show_top_at(
     cluster: &ClusterHandle,
     every: Duration,
     count: Option<u64>,
 ) -> Result<(), ControlError> {
-    show(async || ask_each(cluster).await, every, count).await
+    let (mut all, mut is_complete) = (cluster.clone(), false);
+    let sample = async || {
+        let mut skipped = Skipped::default();
+        // Look again while a member is missing, because it may have come back.
+        if !is_complete {
+            (all, skipped) = all.with_all_members().await;
+            is_complete = skipped.0.is_empty();
+        }
+        ask_each(&all, skipped).await
+    };
+    show(sample, every, count).await
 }
 
 async fn show(
-    sample: impl AsyncFn() -> Result<Poll, ControlError>,
+    mut sample: impl AsyncFnMut() -> Result<Poll, ControlError>,
     every: Duration,
     count: Option<u64>,
 ) -> Result<(), ControlError> {
@@ -63,38 +79,54 @@ async fn show(
         let (now, at) = (sample().await?, Instant::now());
         let mut table = vec![row([
             "node", "done/s", "undone/s", "p50 ms", "p99 ms", "clients", "cpu", "memory",
+            "sync ms", "rtt ms",
         ])];
         table.extend(now.iter().map(|(node, now)| {
             let [now, before] = [Some(now), before.get(node)].map(|data| data?.as_ref().ok());
             match (now, before) {
-                (Some(now), Some(before)) => line(node, before, now, at - since),
-                _ => row([node, "-", "-", "-", "-", "-", "-", "-"]),
+                // The counters of a node that has restarted say nothing about this interval.
+                (Some(now), Some(before)) if now.started == before.started => {
+                    line(node, before, now, at - since)
+                }
+                _ => row([node, "-", "-", "-", "-", "-", "-", "-", "-", "-"]),
             }
         }));
         let mut lines = aligned(&table);
-        let failures = now.iter().filter_map(|(node, data)| Some((node, data.as_ref().err()?)));
-        lines.extend(failures.map(|(node, why)| format!("{node}: {why}")));
+        lines.extend(failures(&now).0.iter().map(|(node, why)| format!("{node}: {why}")));
+        let timings =
+            now.iter().filter_map(|(node, it)| Some((&**node, &it.as_ref().ok()?.timings)));
+        lines.extend(slow_parts(timings));
         redraw(&lines);
         (before, since) = (now, at);
         left -= 1;
     }
-    Ok(())
+    failures(&before).require_none()
 }
 
 type Poll = BTreeMap<String, Result<NodeMetrics, String>>;
 
-async fn ask_each(cluster: &ClusterHandle) -> Result<Poll, ControlError> {
-    let each =
-        cluster.ask_all(async |node| Ok(NodeMetrics::of(&Metrics::read(node, TIMEOUT).await?)));
-    let each = each.await.into_iter().map(|it| it.map_err(|error| error.to_string()));
-    let data: Poll = cluster.nodes().iter().map(|node| node.name().to_owned()).zip(each).collect();
+fn failures(poll: &Poll) -> Skipped {
+    let failed =
+        poll.iter().filter_map(|(node, it)| Some((node.clone(), it.as_ref().err()?.clone())));
+    Skipped(failed.collect())
+}
+
+async fn ask_each(cluster: &ClusterHandle, skipped: Skipped) -> Result<Poll, ControlError> {
+    let timeout = cluster.timeouts().dial;
+    let each = cluster.ask_all(async |node| Metrics::read(node, timeout).await).await;
+    let each = cluster.nodes().iter().zip(each).map(|(node, metrics)| {
+        let figures = metrics.map(|it| NodeMetrics::of(&it)).map_err(|error| error.to_string());
+        (node.name().to_owned(), figures)
+    });
+    let data: Poll =
+        each.chain(skipped.0.into_iter().map(|(name, why)| (name, Err(why)))).collect();
     let errors: Option<Vec<_>> = data.values().map(|it| it.as_ref().err().cloned()).collect();
     errors.map_or(Ok(data), |errors| Err(ControlError::NotNow(errors.join("; "))))
 }
 
 /// Gets the metrics of all nodes through the first node that responds.
 async fn ask(admins: &ClusterHandle) -> Result<Poll, ControlError> {
-    let get = async |node: &Node| node.get("/nodes", TIMEOUT).await;
+    let get = async |node: &Node| node.get("/nodes", admins.timeouts().dial).await;
     let answer = admins.ask_any(Duration::ZERO, |_| true, get).await?;
     let each = answer.as_array().into_iter().flatten().map(|data| {
         let text = |field: &str| data[field].as_str();
@@ -109,6 +141,9 @@ impl NodeMetrics {
     fn of(metrics: &Metrics) -> NodeMetrics {
         let get = |name| metrics.get(name).unwrap_or_default();
         let mut figures = NodeMetrics {
+            started: get("process_start_time_seconds"),
+            timings: timings(metrics),
+            quorum_round_trip: metrics.get("gryadka_quorum_round_trip_seconds"),
             processor: get("gryadka_processor_seconds_total"),
             memory_bytes: get("process_resident_memory_bytes"),
             connections: get("gryadka_client_connections"),
@@ -149,12 +184,11 @@ impl NodeMetrics {
 
 fn line(node: &str, before: &NodeMetrics, now: &NodeMetrics, passed: Duration) -> Vec<String> {
     let passed = passed.as_secs_f64();
-    // Clamp at zero, because a restarted node's counters start again from zero.
-    let rate = |before: f64, now: f64| format!("{:.0}", (now - before).max(0.0) / passed);
-    let time = |share: f64| {
-        let time = now.quantile(before, share);
-        time.map_or_else(|| "-".into(), |seconds| format!("{:.1}", seconds * 1000.0))
-    };
+    let rate = |before: f64, now: f64| format!("{:.0}", (now - before) / passed);
+    let shown = |ms: Option<f64>| ms.map_or_else(|| "-".into(), |ms| format!("{ms:.1}"));
+    let time = |share: f64| shown(now.quantile(before, share).map(|seconds| seconds * 1000.0));
+    let to_quorum = now.quorum_round_trip.filter(|_| now.done > before.done);
+    let farthest = now.timings.round_trips_ms.values().copied().reduce(f64::max);
     vec![
         node.to_owned(),
         rate(before.done, now.done),
@@ -162,8 +196,10 @@ fn line(node: &str, before: &NodeMetrics, now: &NodeMetrics, passed: Duration) -
         time(0.5),
         time(0.99),
         now.connections.to_string(),
-        format!("{:.0} %", (now.processor - before.processor).max(0.0) / passed * 100.0),
+        format!("{:.0} %", (now.processor - before.processor) / passed * 100.0),
         format!("{:.0} MB", now.memory_bytes / 1e6),
+        shown(now.timings.sync_ms),
+        shown(farthest.or(to_quorum.map(|seconds| seconds * 1000.0))),
     ]
 }
 
@@ -186,6 +222,6 @@ mod tests {
             )))
         };
         let line = line("p1", &data(100, 0), &data(300, 20), Duration::from_secs(2));
-        assert_eq!(line, ["p1", "100", "0", "0.6", "3.7", "0", "10 %", "0 MB"]);
+        assert_eq!(line, ["p1", "100", "0", "0.6", "3.7", "0", "10 %", "0 MB", "-", "-"]);
     }
 }

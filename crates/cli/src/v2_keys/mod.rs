@@ -5,17 +5,18 @@ pub(crate) mod directory;
 pub(crate) mod listing;
 pub(crate) mod watch;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::{ClientError, Connection, Entry, Expected, KeyNode, Retries, Written};
+use client::{ClientError, Connection, Entry, Expected, KeyNode, Retries, Watcher, Written};
 use tokio::time::Instant;
 
 use super::KeyFormat;
 use super::cluster::ClusterHandle;
 use super::cluster::login_errors::explain_v2;
 use super::output::{print, print_value, say};
+use super::short_commands::needs_v3;
 
 /// Why a key command failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -74,7 +75,7 @@ impl From<ClientError> for KeyError {
     }
 }
 
-/// A command on v2 keys.
+/// A key command without `v3` in front.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum KeyCommand {
     /// Prints the value of a key.
@@ -91,6 +92,13 @@ pub enum KeyCommand {
     DeleteAll {
         /// The directory's name.
         directory: String,
+        /// Skips the confirmation prompt.
+        is_confirmed: bool,
+    },
+    /// Deletes the v3 keys with a prefix.
+    DeletePrefix {
+        /// The prefix.
+        prefix: String,
         /// Skips the confirmation prompt.
         is_confirmed: bool,
     },
@@ -148,6 +156,16 @@ impl Keys {
         Ok(self.connection)
     }
 
+    /// Starts to watch a key that is not a directory.
+    pub(crate) async fn watch(self, key: &str) -> Result<Watcher, KeyError> {
+        let mut connection = self.into_connection().await?;
+        if connection.entry(key).await?.is_some_and(|entry| entry.is_directory) {
+            let why = format!("{key:?} is a directory; use watch --recursive");
+            return Err(KeyError::Arguments(why));
+        }
+        Ok(connection.watch(key).await?)
+    }
+
     async fn check_cluster(&mut self) -> Result<(), KeyError> {
         if !self.cluster.is_checked() {
             self.cluster.check().await.map_err(KeyError::Failed)?;
@@ -171,6 +189,7 @@ impl Keys {
                 self.delete_all(&directory, is_confirmed).await
             }
             KeyCommand::List { directory, all, limit } => self.list(&directory, all, limit).await,
+            KeyCommand::DeletePrefix { .. } => needs_v3("del"),
             command => self.until_done(async |keys| keys.try_to(&command).await).await,
         }
     }
@@ -214,9 +233,7 @@ impl Keys {
             },
             KeyCommand::Save(key, path) => {
                 let value = connection.get_value(key).await?;
-                let value = value.ok_or_else(|| KeyError::Absent(key.clone()))?;
-                let failed = |error| KeyError::Silent(format!("{}: {error}", path.display()));
-                std::fs::write(path, value).map_err(failed)?;
+                save(path, &value.ok_or_else(|| KeyError::Absent(key.clone()))?)?;
             }
             KeyCommand::Put(key, value) => {
                 let written = match self.ttl {
@@ -236,7 +253,9 @@ impl Keys {
                 self.show(key, &node, false);
             }
             KeyCommand::Increment(key) => self.increment(key).await?,
-            KeyCommand::DeleteAll { .. } | KeyCommand::List { .. } => {
+            KeyCommand::DeleteAll { .. }
+            | KeyCommand::DeletePrefix { .. }
+            | KeyCommand::List { .. } => {
                 unreachable!("it is many of these")
             }
         }
@@ -285,6 +304,11 @@ impl Keys {
             }
         }
     }
+}
+
+pub(crate) fn save(path: &Path, value: &[u8]) -> Result<(), KeyError> {
+    let failed = |error| KeyError::Silent(format!("{}: {error}", path.display()));
+    std::fs::write(path, value).map_err(failed)
 }
 
 fn done(key: &str, written: Written) -> Result<KeyNode, KeyError> {

@@ -1,11 +1,12 @@
 //! The key commands. Revision 0 means the current one.
 
+use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
 use client::v3::prefix_range;
 use etcd_proto::{
-    DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest,
+    DeleteRangeRequest, KeyValue, LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest,
 };
 use serde::Serialize;
 
@@ -17,6 +18,7 @@ use super::watch::Watch;
 use crate::cluster::ClusterHandle;
 use crate::output::{is_output_closed, print, print_value, say};
 use crate::v2_keys::directory::confirm;
+use crate::v2_keys::save;
 use crate::v3_data::nodes::Nodes;
 use crate::v3_data::times::resolve;
 use crate::v3_data::when::When;
@@ -58,11 +60,19 @@ impl V3Keys {
         super::lock::observe(&mut self.nodes, &name).await
     }
 
+    async fn find(&mut self, key: Bytes, revision: i64) -> Result<KeyValue, KeyError> {
+        let range = RangeRequest { key, revision, ..Default::default() };
+        self.nodes.read(&range).await?.kvs.pop().ok_or_else(|| KeyError::Absent(text(&range.key)))
+    }
+
+    /// Writes a key's value to a file.
+    pub(crate) async fn save(mut self, key: Bytes, path: &Path) -> Result<(), KeyError> {
+        save(path, &self.find(key, 0).await?.value)
+    }
+
     /// Prints a key's value.
     pub async fn get(mut self, key: Bytes, revision: i64) -> Result<(), KeyError> {
-        let range = RangeRequest { key, revision, ..Default::default() };
-        let found = self.nodes.read(&range).await?.kvs.pop();
-        let found = found.ok_or_else(|| KeyError::Absent(text(&range.key)))?;
+        let found = self.find(key, revision).await?;
         match self.format {
             KeyFormat::Simple => print_value(&found.value),
             KeyFormat::Raw => print(&found.value),

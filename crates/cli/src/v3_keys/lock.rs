@@ -5,7 +5,6 @@
 //! every request is safe to repeat at another node.
 
 use std::cell::Cell;
-use std::ffi::OsString;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,43 +22,13 @@ use tokio::time::{sleep, sleep_until, timeout};
 use super::format::text;
 use crate::KeyError;
 use crate::cluster::ClusterHandle;
-use crate::lock::{Contender, contend};
+use crate::lock::{Contender, LockCommand};
 use crate::output::{is_output_closed, say};
 use crate::v3_data::nodes::Nodes;
 
 /// An observer reads again after this long, in case its node has hung.
 const OBSERVER_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY_AFTER: Duration = Duration::from_millis(100);
-
-/// One contender for a v3 lock or election.
-pub struct V3Contender {
-    /// The name of the lock.
-    pub name: String,
-    /// The value that others see while this contender holds the lock.
-    pub value: String,
-    /// The lease's TTL, which is how long others wait if this contender dies.
-    pub ttl: Duration,
-    /// How long to wait for the current holder; `None` means forever.
-    pub wait: Option<Duration>,
-}
-
-impl V3Contender {
-    /// Acquires the v3 lock and runs `command`, as [`hold_lock`](crate::hold_lock) does in v2.
-    pub fn hold(
-        &self,
-        cluster: impl Future<Output = ClusterHandle>,
-        command: &[OsString],
-    ) -> Result<i32, KeyError> {
-        let lock = async {
-            let cluster = cluster.await;
-            // Limit a request and all its retries to half of the TTL, so that a renewal is in time.
-            let nodes = Nodes::new(&cluster, cluster.timeouts().request.min(self.ttl / 2)).await?;
-            let (claim, lease_keeper) = (Claim::new(self), LeaseKeeper::default());
-            Ok(V3Lock { contender: self, nodes, claim, lease_keeper })
-        };
-        contend(lock, &self.name, self.wait, command)
-    }
-}
 
 /// A contender's lease and key, which are its place in the queue for the lock.
 #[derive(Clone)]
@@ -72,7 +41,7 @@ struct Claim {
 }
 
 impl Claim {
-    fn new(V3Contender { name, ttl, .. }: &V3Contender) -> Claim {
+    fn new(LockCommand { name, ttl, .. }: &LockCommand) -> Claim {
         let lease_id = rand::random_range(1..i64::MAX);
         Claim { lease_id, key: format!("{name}/{lease_id:x}"), ttl: *ttl, token: None }
     }
@@ -135,18 +104,30 @@ enum QueueState {
     Waits(Bytes, i64),
 }
 
-struct V3Lock<'a> {
-    contender: &'a V3Contender,
+pub(crate) struct V3Lock<'a> {
+    contender: &'a LockCommand,
     nodes: Nodes,
     claim: Claim,
     lease_keeper: LeaseKeeper,
+}
+
+impl<'a> V3Lock<'a> {
+    pub(crate) async fn new(
+        cluster: &ClusterHandle,
+        contender: &'a LockCommand,
+    ) -> Result<Self, KeyError> {
+        // Limit a request and all its retries to half of the TTL, so that a renewal is in time.
+        let nodes = Nodes::new(cluster, cluster.timeouts().request.min(contender.ttl / 2)).await?;
+        let (claim, lease_keeper) = (Claim::new(contender), LeaseKeeper::default());
+        Ok(V3Lock { contender, nodes, claim, lease_keeper })
+    }
 }
 
 impl V3Lock<'_> {
     /// Joins the queue if necessary, renews the lease, and returns the position in the queue.
     async fn advance(&mut self) -> Result<QueueState, Status> {
         loop {
-            let (claim, V3Contender { name, value, .. }) = (&mut self.claim, self.contender);
+            let (claim, LockCommand { name, value, .. }) = (&mut self.claim, self.contender);
             if claim.token.is_none() {
                 claim.token = self.nodes.attempt(async |it| claim.create(it, value).await).await?;
             }

@@ -7,9 +7,10 @@ mod format;
 mod history;
 mod lock;
 mod revert;
+pub(crate) mod usage;
 mod watch;
 
 pub use commands::V3Keys;
 pub use history::HistoryQuery;
-pub use lock::V3Contender;
+pub(crate) use lock::V3Lock;
 pub use revert::Revert;

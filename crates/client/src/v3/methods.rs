@@ -63,6 +63,11 @@ impl Unary for pb::times::TimesRequest {
     type Response = pb::times::TimesResponse;
 }
 
+impl Unary for pb::usage::UsageRequest {
+    const PATH: &'static str = pb::usage::PATH;
+    type Response = pb::usage::UsageResponse;
+}
+
 methods! {
     Bidirectional;
     "Watch/Watch": WatchRequest => WatchResponse,

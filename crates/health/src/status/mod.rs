@@ -19,7 +19,7 @@ pub use self::proposer::{
     AcceptorLink, CachedPromises, CollectorStatus, ProposerCounts, ProposerQueues, ProposerStatus,
 };
 pub use self::replica::{Contact, LogStatus, MemberIndices, Progress, ReplicaStatus};
-use crate::Health;
+use crate::{Health, Timings};
 
 /// Parses a status from any release. A field that is absent or mistyped gets its default, and
 /// does not hide the others.
@@ -59,6 +59,8 @@ pub struct NodeStatus {
     pub silent_seconds: BTreeMap<String, f64>,
     #[serde(skip_serializing_if = "is_default")]
     pub disk: Option<DiskStatus>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub timings: Timings,
     #[serde(skip_serializing_if = "is_default")]
     pub memory_use: Option<MemoryUse>,
     #[serde(rename = "room", skip_serializing_if = "is_default")]

@@ -11,6 +11,7 @@ mod random;
 mod recent;
 mod times;
 mod transfer;
+mod usage;
 mod watches;
 
 use std::collections::BTreeMap;

@@ -48,6 +48,14 @@ pub struct Contact {
     pub silence: Duration,
     /// The round-trip time of the last probe that got a response.
     pub round_trip: Duration,
+    /// See [`Reachability::distance`].
+    pub distance: Duration,
+}
+
+impl Other {
+    fn distance(&self) -> Duration {
+        self.earlier_round_trips.into_iter().fold(self.round_trip, Duration::min)
+    }
 }
 
 impl Reachability {
@@ -77,6 +85,7 @@ impl Reachability {
         let contact = |other: &Other| Contact {
             silence: other.silent_since.map_or(Duration::ZERO, |since| now.duration_since(since)),
             round_trip: other.round_trip,
+            distance: other.distance(),
         };
         lock(&self.others).iter().map(|(id, other)| (*id, contact(other))).collect()
     }
@@ -88,9 +97,7 @@ impl Reachability {
 
     /// The shortest of the last three round trips to a member, which load hardly affects.
     pub fn distance(&self, id: ReplicaId) -> Duration {
-        let shortest =
-            |it: &Other| it.earlier_round_trips.into_iter().fold(it.round_trip, Duration::min);
-        lock(&self.others).get(&id).map_or(Duration::ZERO, shortest)
+        lock(&self.others).get(&id).map_or(Duration::ZERO, Other::distance)
     }
 
     /// The round-trip time to the nearest majority of `voters`; `None` if no majority is reachable.

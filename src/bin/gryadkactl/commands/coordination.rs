@@ -3,8 +3,7 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use cli::{KeyError, KeyFormat, Keys, V3Contender, boxed, hold_lock};
-use client::{Connection, Watcher};
+use cli::{KeyError, KeyFormat, LockCommand, WatchCommand, boxed, hold_lock};
 use futures::FutureExt;
 use gryadka::process::fail;
 use kv::v2::MAX_TTL_SECONDS;
@@ -12,31 +11,35 @@ use structopt::StructOpt;
 
 use super::keys::Target;
 use crate::connection::hints::with_hints;
-use crate::connection::settings::Settings;
 use crate::connection::variables::Effect;
 use crate::runtime;
 
 const DEFAULT_TTL: Duration = Duration::from_secs(10);
 
-/// Print the changes of a key or directory
+/// Print the changes of a key, prefix or directory
 ///
 /// Each line is `set KEY VALUE`, `delete KEY` or `expire KEY`, separated by tabs, with control
-/// characters and backslashes escaped and invalid UTF-8 as U+FFFD. The watch resumes at another
-/// node after a failure. It may skip or repeat values, but never misses the latest.
+/// characters and backslashes escaped. The watch resumes at another node after a failure. On v2
+/// keys it may skip or repeat values, but never misses the latest.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl watch config/color
-    gryadkactl watch --recursive --initial -w json services/web")]
+    gryadkactl watch --prefix config/
+    gryadkactl watch --recursive --initial -w json services/web
+        where the v2 API is on")]
 pub struct Watch {
     #[structopt(flatten)]
     target: Target,
     /// The key, which need not exist
     #[structopt(name = "KEY")]
     key: String,
-    /// Treat KEY as a directory and watch the keys under it, except hidden ones
+    /// Watch the keys that start with KEY (v3 only)
+    #[structopt(long, conflicts_with = "recursive")]
+    prefix: bool,
+    /// Treat KEY as a directory and watch the keys under it, except hidden ones (v2 only)
     #[structopt(long)]
     recursive: bool,
-    /// Print the current values first
+    /// Print the current values first (v2 only)
     #[structopt(long)]
     initial: bool,
     /// Exit after N lines
@@ -58,7 +61,7 @@ pub struct Watch {
 #[structopt(after_help = "EXAMPLES:
     gryadkactl lock locks/report -- make report
     gryadkactl v3 lock report -- make report
-        takes the same lock as `etcdctl lock report`
+        takes the same lock as `etcdctl lock report`, as `lock` does where v2 is off
     gryadkactl lock locks/report --wait 0s -- make report
         gives up if the lock is held
 
@@ -151,34 +154,25 @@ pub fn parse_ttl(text: &str) -> Result<Duration, String> {
 }
 
 /// Prints changes, then exits.
-pub fn watch(Watch { target, key, recursive, initial, count, write }: Watch) -> ! {
+pub fn watch(Watch { target, key, prefix, recursive, initial, count, write }: Watch) -> ! {
     let settings = target.settings(Effect::Reads);
-    let shown = async {
-        let watcher = match recursive {
-            true => connect(&settings).await?.watch_directory(&key).await?,
-            false => watch_key(&settings, &key).await?,
-        };
-        boxed::show_changes(watcher, initial, count, write.unwrap_or(KeyFormat::Simple)).await
+    let command = WatchCommand {
+        key,
+        is_recursive: recursive,
+        is_prefix: prefix,
+        has_initial: initial,
+        count,
+        format: write.unwrap_or(KeyFormat::Simple),
     };
+    let shown = async { boxed::watch(&settings.handle().await, command).await };
     runtime::run(shown, KeyError::exit_status, "interrupted")
 }
 
-async fn connect(settings: &Settings) -> Result<Connection, KeyError> {
-    Keys::of(&settings.handle().await, KeyFormat::Simple).into_connection().await
-}
-
-async fn watch_key(settings: &Settings, key: &str) -> Result<Watcher, KeyError> {
-    let mut connection = connect(settings).await?;
-    if connection.entry(key).await?.is_some_and(|entry| entry.is_directory) {
-        return Err(KeyError::Arguments(format!("{key:?} is a directory; use watch --recursive")));
-    }
-    Ok(connection.watch(key).await?)
-}
-
-/// Whether a lock or an election uses v2 keys or v3 keys.
+/// Which keys a lock or an election uses.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Keyspace {
-    V2,
+    /// v2 keys, unless the v2 API is off.
+    Served,
     V3,
 }
 
@@ -195,13 +189,8 @@ pub fn elect(Elect { contender, value, observe, .. }: Elect, keyspace: Keyspace)
     }
     let Contender { target, key, .. } = contender;
     let settings = target.settings(Effect::Reads);
-    let shown = async {
-        if keyspace == Keyspace::V2 {
-            return boxed::show_leaders(watch_key(&settings, &key).await?).await;
-        }
-        let keys = boxed::v3_keys(&settings.handle().await, KeyFormat::Simple).await?;
-        boxed::v3_observe(keys, key).await
-    };
+    let shown =
+        async { boxed::observe(&settings.handle().await, key, keyspace == Keyspace::V3).await };
     runtime::run(shown, KeyError::exit_status, "interrupted")
 }
 
@@ -211,17 +200,8 @@ fn contend(
     keyspace: Keyspace,
 ) -> ! {
     let (settings, ttl) = (target.settings(Effect::Writes), ttl.unwrap_or(DEFAULT_TTL));
-    let held = match keyspace {
-        Keyspace::V2 => {
-            let lock = async { Ok(connect(&settings).await?.lock(&key, &value, ttl)) };
-            hold_lock(lock.boxed_local(), &key, wait, &command())
-        }
-        Keyspace::V3 => {
-            let contender = V3Contender { name: key, value, ttl, wait };
-            contender.hold(settings.handle(), &command())
-        }
-    };
-    match held {
+    let lock = LockCommand { name: key, value, ttl, wait, is_v3: keyspace == Keyspace::V3 };
+    match hold_lock(settings.handle().boxed_local(), &lock, &command()) {
         Ok(0) => runtime::end(),
         Ok(code) => std::process::exit(code),
         Err(error) => {

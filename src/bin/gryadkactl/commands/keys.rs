@@ -6,14 +6,12 @@ use std::num::NonZeroU16;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cli::{
-    ClusterHandle, ControlError, KeyCommand, KeyError, KeyFormat, Keys, Timeouts, boxed, say,
-};
+use cli::{ClusterHandle, ControlError, KeyCommand, KeyError, KeyFormat, Timeouts, boxed};
 use client::Endpoint;
 use config::{Cluster, EXIT_BAD_CONFIG};
 use futures::future::LocalBoxFuture;
 use gryadka::process::{fail, parse_duration};
-use kv::MAX_VALUE_BYTES;
+use mvcc::MAX_REQUEST_BYTES;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use structopt::StructOpt;
 
@@ -44,7 +42,7 @@ pub struct KeyOptions {
     #[structopt(flatten)]
     target: Target,
     /// Output format: simple (default; adds a newline to text values), raw (exact bytes), json
-    /// or table (both replace invalid UTF-8 with U+FFFD)
+    /// or table. In json, v2 keys have U+FFFD for invalid UTF-8, and v3 keys are in base64
     #[structopt(short = "w", long, alias = "write-out", value_name = "FORMAT")]
     write: Option<KeyFormat>,
 }
@@ -91,17 +89,12 @@ fn cluster(file: &ClusterFile) -> Cluster {
 ///
 /// This must not be a structopt parser: those run twice, and a pipe can be read only once.
 pub fn value(name: &str, given: &str) -> Bytes {
-    value_up_to(MAX_VALUE_BYTES, name, given)
-}
-
-/// Like `value`, but reads at most `max_bytes + 1` bytes from a file or from standard input.
-pub fn value_up_to(max_bytes: usize, name: &str, given: &str) -> Bytes {
-    read_value(given, max_bytes).unwrap_or_else(|why| {
+    read_value(given).unwrap_or_else(|why| {
         fail(EXIT_BAD_CONFIG, format!("error: Invalid value for '<{name}>': {why}"))
     })
 }
 
-fn read_value(given: &str, max_bytes: usize) -> Result<Bytes, String> {
+fn read_value(given: &str) -> Result<Bytes, String> {
     let source: Box<dyn Read> = match given.strip_prefix('@') {
         Some(path) => Box::new(File::open(path).map_err(|error| format!("{path}: {error}"))?),
         None if given == "-" => Box::new(stdin()),
@@ -109,9 +102,12 @@ fn read_value(given: &str, max_bytes: usize) -> Result<Bytes, String> {
     };
     let mut value = Vec::new();
     // Read one byte over the limit, so that an oversized value is rejected, not truncated.
-    let read = source.take(max_bytes as u64 + 1).read_to_end(&mut value);
+    let read = source.take(MAX_REQUEST_BYTES as u64 + 1).read_to_end(&mut value);
     read.map_err(|error| format!("{given}: {error}"))?;
-    Ok(value.into())
+    match value.len() > MAX_REQUEST_BYTES {
+        true => Err(format!("the value exceeds {MAX_REQUEST_BYTES} bytes")),
+        false => Ok(value.into()),
+    }
 }
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -129,12 +125,11 @@ pub fn perform_with_ttl(options: &KeyOptions, command: KeyCommand, ttl: Option<D
         | KeyCommand::Swap(..)
         | KeyCommand::Delete(_)
         | KeyCommand::Increment(_) => Effect::Writes,
-        KeyCommand::DeleteAll { .. } => Effect::Destroys,
+        KeyCommand::DeleteAll { .. } | KeyCommand::DeletePrefix { .. } => Effect::Destroys,
     };
     let format = options.write.unwrap_or(KeyFormat::Simple);
-    let perform = async |cluster: &ClusterHandle| {
-        boxed::perform(&mut Keys::of(cluster, format).with_ttl(ttl), command).await
-    };
+    let perform =
+        async |cluster: &ClusterHandle| boxed::perform(cluster, command, format, ttl).await;
     let hint = async |cluster: &ClusterHandle, key: &str| boxed::hint_at_v3(cluster, key).await;
     let interrupted = "interrupted; the outcome is unknown";
     run_with_hint(&options.target, effect, perform, hint, interrupted)
@@ -214,9 +209,7 @@ pub fn debug(options: &DebugOptions, variable: &str) -> ! {
         let cluster = ClusterHandle::at(urls);
         hints::expect_listeners(&cluster, "admin");
         // On Raft, each node knows only its own copy, so `debug key` asks all of them.
-        let answer = boxed::debug(&cluster, &path, variable == "key").await?;
-        say(&serde_json::to_string_pretty(&answer).expect("a value"));
-        Ok(())
+        boxed::debug(&cluster, &path, variable == "key").await
     };
     runtime::run(shown, KeyError::exit_status, "interrupted")
 }

@@ -19,6 +19,7 @@ pub(crate) mod scrub;
 pub(crate) mod status;
 pub(crate) mod undo;
 pub(crate) mod upgrade;
+pub(crate) mod usage;
 pub(crate) mod user;
 pub(crate) mod v3;
 mod v3_options;

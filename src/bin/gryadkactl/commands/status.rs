@@ -11,7 +11,10 @@ use crate::connection::settings::{Chosen, admin_urls};
 use crate::connection::variables::Effect;
 use crate::runtime;
 
-/// Show node status and health
+/// Show the health of all members, and what is wrong
+///
+/// One endpoint is enough, because the command finds the other members. It names slow disks and
+/// links, and the largest prefix if space is short.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl status --endpoints 127.0.0.1:2379
@@ -23,8 +26,8 @@ use crate::runtime;
 
 EXIT CODES:
     0  all nodes are ready and healthy
-    1  a node is not ready, has an alarm, a full disk or a corrupt store, or is
-       being repaired; or the nodes belong to different clusters
+    1  a node is not reached or not ready, has an alarm, a full disk or a corrupt
+       store, or is being repaired; or the nodes belong to different clusters
     2  invalid arguments or files")]
 pub struct Status {
     #[structopt(flatten)]
@@ -41,12 +44,18 @@ pub struct Status {
     /// Omit the lines about the whole cluster, as does GRYADKA_NO_SUMMARY=1
     #[structopt(long)]
     no_summary: bool,
+    /// Check only the nodes that are named, as a container's health check should
+    #[structopt(long)]
+    no_discovery: bool,
 }
 
-/// Show live request rate and latency
+/// Show each member's request rate, latency, sync time and round trip
+///
+/// `rtt ms` is the round trip to the farthest voter, or on CASPaxos to a quorum. A figure is `-` if
+/// there is no recent one. The exit code is 1 if the last sample lacks a member.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
-    gryadkactl top --cluster configs/gryadka-cluster.json
+    gryadkactl top --endpoints 127.0.0.1:2379
     gryadkactl top --cluster configs/gryadka-cluster.json --every 10s --count 6
         prints six samples per node over one minute")]
 pub struct Top {
@@ -61,7 +70,7 @@ pub struct Top {
 }
 
 /// Shows the status, and exits.
-pub fn status(Status { nodes, wait, watch, write, no_summary }: Status) -> ! {
+pub fn status(Status { nodes, wait, watch, write, no_summary, no_discovery }: Status) -> ! {
     let is_omitted =
         std::env::var_os("GRYADKA_NO_SUMMARY").is_some_and(|it| !it.is_empty() && it != "0");
     let settings = nodes.waiting(wait.unwrap_or_default()).settings(Effect::Reads);
@@ -70,6 +79,7 @@ pub fn status(Status { nodes, wait, watch, write, no_summary }: Status) -> ! {
         watch,
         format: write.unwrap_or(Format::Table),
         has_summary: !no_summary && !is_omitted,
+        discovers: !no_discovery,
         timeout: settings.timeouts.dial,
     };
     let shown = async {

@@ -9,7 +9,7 @@ use crate::runtime;
 
 /// Show or raise the cluster's feature level after a rolling upgrade
 ///
-/// --endpoints must list all nodes.
+/// For `finish`, --endpoints must list all nodes.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl upgrade status --cluster cluster.json

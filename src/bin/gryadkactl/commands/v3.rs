@@ -4,23 +4,20 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cli::{KeyFormat, When, boxed};
-use config::EXIT_BAD_CONFIG;
-use gryadka::process::fail;
-use mvcc::MAX_REQUEST_BYTES;
 use structopt::StructOpt;
 use structopt::clap::{AppSettings, ArgMatches};
 
 use super::coordination::{self, Keyspace, parse_ttl};
-use super::keys::{Target, value_up_to};
+use super::keys::{self, Target};
 use super::undo;
 use super::v3_options::{Options, READING, WRITING, bytes};
 use crate::connection::variables::Effect;
 
 /// Read, write, watch, lock and revert etcd v3 keys (Raft only)
 ///
-/// v3 keys are separate from the keys of the other commands. A write whose response is lost is
-/// not retried, and exits with code 5. Wherever a command takes a revision, it also takes a time,
-/// such as "10m ago" or "2026-12-30 14:05".
+/// These use v3 keys even where the v2 API is on, and have more options. A write whose response is
+/// lost is not retried, and exits with code 5. Wherever a command takes a revision, it also takes
+/// a time, such as "10m ago" or "2026-12-30 14:05".
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl v3 put /config/color green
@@ -137,7 +134,7 @@ pub struct ReadOptions {
 pub fn binary_key<'a>(matches: &'a ArgMatches<'a>) -> Option<&'a str> {
     let command = match matches.subcommand() {
         ("v3", group) => group?.subcommand().1?,
-        ("history" | "revert", command) => command?,
+        ("du" | "history" | "revert", command) => command?,
         _ => return None,
     };
     ["KEY", "PREFIX", "prefix", "pattern"].into_iter().find_map(|name| command.value_of(name))
@@ -170,10 +167,7 @@ pub fn run(command: Command) -> ! {
         Command::Lock(arguments) => coordination::lock(arguments, Keyspace::V3),
         Command::Elect(arguments) => coordination::elect(arguments, Keyspace::V3),
         Command::Put { options, key, value, ttl } => {
-            let value = value_up_to(MAX_REQUEST_BYTES, "VALUE", &value);
-            if value.len() > MAX_REQUEST_BYTES {
-                fail(EXIT_BAD_CONFIG, format!("the value exceeds {MAX_REQUEST_BYTES} bytes"));
-            }
+            let value = keys::value("VALUE", &value);
             options.run(Effect::Writes, WRITING, |keys| boxed::v3_put(keys, key, value, ttl))
         }
         Command::Del { options, key, prefix: true, yes } => {

@@ -116,6 +116,10 @@ pub fn add_store(out: &mut Samples, status: &NodeStatus) {
         out.gauge("gryadka_disk_full", &[], disk.is_full, "1 if writes are rejected because the disk is full.");
         out.gauge("gryadka_disk_free_bytes", &[], disk.free_bytes, "Free space of the store's file system.");
     }
+    out.milliseconds("gryadka_disk_sync_seconds", &[], status.timings.sync_ms, "Mean of the latest syncs, or the age of one that hangs; absent while the disk is idle.");
+    for (name, ms) in &status.timings.round_trips_ms {
+        out.milliseconds("gryadka_link_round_trip_seconds", &[("name", name)], *ms, "Shortest of the last three round trips to another voter; absent while that is silent.");
+    }
     if let Some(reason) = &status.repair.waits_for {
         out.gauge("gryadka_repair_wait", &[("reason", reason)], true, "1 for the reason why a repair cannot go on.");
     }

@@ -72,7 +72,8 @@ const GROUPS: &[Group] = &[
             ("revert k --to 2 --yes", 0, Some(1)),
             ("v3 revert k --to 2 --yes", 0, Some(1)),
             ("status", 1, Some(1)),
-            ("top --count 1 --every 10ms", 0, Some(3)),
+            ("top --count 1 --every 10ms", 1, Some(3)),
+            ("du", 0, Some(1)),
             ("clients", 1, Some(3)),
             ("scrub", 1, Some(3)),
             ("upgrade status", 1, Some(3)),
@@ -107,7 +108,7 @@ const GROUPS: &[Group] = &[
         ("acceptors rescan", 0, Some(3)),
         ("acceptors rm-accept all a3 2", 0, Some(3)),
         ("debug all", 0, Some(1)),
-        ("debug key k", 0, Some(1)),
+        ("debug key k", 1, Some(1)),
     ]),
     caspaxos(&[
         ("backup saved", 0, Some(3)),
@@ -275,7 +276,7 @@ impl<'a> Target<'a> {
         let (output, text) = self.run(line, self.token, Some(first));
         // These send their requests at once.
         let most = match line.split(' ').next() {
-            Some("status") => 5,
+            Some("status") => 6,
             Some("backup") if self.group.has_file => 2,
             _ => 1,
         };

@@ -65,7 +65,7 @@ fn an_address_is_enough() {
     }
     wait_until("top shows the node", || {
         let top = run("gryadkactl top --count 1 --every 10ms || true", 0).0;
-        top.contains(&cluster.host(0)) && top.ends_with(" MB\n")
+        top.contains(&format!("\n{} ", cluster.name(0))) && top.contains(" MB ")
     });
 
     for (line, end) in [

@@ -15,6 +15,7 @@ use std::sync::{
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use health::SyncTimes;
 
 use crate::engine::append::deduplication::{Match, RecentValues};
 use crate::engine::error::Error;
@@ -86,6 +87,7 @@ pub struct Shared {
     pub on_failure: OnceLock<Box<dyn Fn(Error) + Send + Sync>>,
     /// Called with the duration of each sync and maintenance step.
     pub observer: OnceLock<Box<dyn Fn(Work, Duration) + Send + Sync>>,
+    pub sync_times: Mutex<SyncTimes>,
 }
 
 /// The kinds of disk work whose duration is reported.
@@ -300,6 +302,10 @@ impl Shared {
         self.state.lock().expect("nothing panics in the middle of a change")
     }
 
+    pub fn sync_times(&self) -> MutexGuard<'_, SyncTimes> {
+        self.sync_times.lock().expect("nothing panics while it holds the lock")
+    }
+
     /// Locks the readers' data. Unless the caller holds `state`, a commit may be waiting for this
     /// lock, with readers queued behind it. So hold this lock briefly, and never take it twice.
     pub fn readable(&self) -> RwLockReadGuard<'_, Readable> {
@@ -389,15 +395,16 @@ impl Shared {
             let file = state.segments[&segment].clone();
             let is_followed = state.frames.len() > 1;
             drop(state);
-            let observed = self.observer.get().map(|observer| (observer, Instant::now()));
+            self.sync_times().begin(Instant::now());
             let write = || file.write_at(&bytes.read(), offset.into());
             let written = match self.directory.bug() {
                 Some(Bug::SyncBeforeWrite) => file.sync().and_then(|()| write()),
                 Some(Bug::NextFrameTooEarly) if is_followed => write(),
                 _ => write().and_then(|()| file.sync()),
             };
-            if let Some((observer, began)) = observed {
-                observer(Work::Sync, began.elapsed());
+            let took = self.sync_times().end(Instant::now());
+            if let Some(observer) = self.observer.get() {
+                observer(Work::Sync, took);
             }
             state = self.lock();
             state.is_writing = false;

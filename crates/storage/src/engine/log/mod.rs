@@ -114,6 +114,7 @@ impl Log {
             offers: Mutex::default(),
             on_failure: OnceLock::new(),
             observer: OnceLock::new(),
+            sync_times: Mutex::default(),
         };
         let shared = Arc::new(shared);
         let maintenance = Maintenance::new(shared.clone(), manifest, manifest_file, found.deletes);
@@ -338,6 +339,11 @@ impl Log {
     /// first observer is kept.
     pub fn observe(&self, observer: impl Fn(Work, Duration) + Send + Sync + 'static) {
         let _ = self.shared.observer.set(Box::new(observer));
+    }
+
+    /// How long a sync takes at present, or `None` if there has been none lately.
+    pub fn sync_time(&self) -> Option<Duration> {
+        self.shared.sync_times().current(std::time::Instant::now())
     }
 
     /// Returns a read-only snapshot of the current contents, which sees no later changes.

@@ -1,0 +1,127 @@
+//! Finds the members that the user has not named, so that a report covers the whole cluster.
+
+use std::time::Duration;
+
+use client::{Operator, OperatorError};
+use futures::future::join_all;
+use serde_json::Value;
+
+use super::identity::members_over_grpc;
+use super::login_errors::explain;
+use super::{ClusterHandle, Node};
+use crate::ControlError;
+
+/// The members that a report leaves out: each one's name, and the reason.
+#[derive(Default)]
+pub(crate) struct Skipped(pub Vec<(String, String)>);
+
+impl Skipped {
+    /// Fails unless the report is complete.
+    pub(crate) fn require_none(&self) -> Result<(), ControlError> {
+        let each = Vec::from_iter(self.0.iter().map(|(name, why)| format!("{name} ({why})")));
+        match each.is_empty() {
+            true => Ok(()),
+            false => Err(ControlError::NotNow(format!("not included: {}", each.join(", ")))),
+        }
+    }
+}
+
+struct Member {
+    name: String,
+    /// The advertised client URL, which a member gets when it first starts.
+    url: Option<String>,
+}
+
+impl ClusterHandle {
+    /// Returns a handle for these nodes, followed by all other members that respond. A node
+    /// that was given only by its address gets its own name.
+    pub(crate) async fn with_all_members(&self) -> (ClusterHandle, Skipped) {
+        let timeout = self.timeouts.dial;
+        let given = self.ask_all(async |node| identify(node, timeout).await).await;
+        let mut live =
+            self.nodes.iter().zip(&given).filter_map(|it| Some((it.0, it.1.as_ref().ok()?)));
+        // If no node responds, the command fails with their own errors.
+        let Some((source, (_, cluster))) = live.next() else {
+            return (self.clone(), Skipped::default());
+        };
+        let mut members = match list(source, timeout).await {
+            Ok(members) => members,
+            Err(error) => {
+                let why = format!("they cannot be listed: {}", explain(error));
+                return (self.clone(), Skipped(vec![("other members".into(), why)]));
+            }
+        };
+        // The user may reach a member at another address than it advertises.
+        members.retain(|member| {
+            !self.nodes.iter().zip(&given).any(|(node, identity)| match identity {
+                Ok((name, _)) => *name == member.name,
+                Err(_) => member.url.as_deref() == Some(node.url()),
+            })
+        });
+        members.sort_by(|one, other| one.name.cmp(&other.name));
+        let reached = join_all(members.iter().map(|it| it.reach(cluster, timeout))).await;
+        let named = self.nodes.iter().zip(&given).map(|(node, identity)| match identity {
+            Ok((name, _)) => node.or_named(name),
+            Err(_) => node.clone(),
+        });
+        let (mut nodes, mut skipped) = (Vec::from_iter(named), Skipped::default());
+        for (Member { name, .. }, reached) in members.into_iter().zip(reached) {
+            match reached {
+                Ok(node) => nodes.push(Node::new(name, node.with_pin(self.pin()))),
+                Err(why) => skipped.0.push((name, why)),
+            }
+        }
+        (ClusterHandle { nodes: nodes.into(), ..self.clone() }, skipped)
+    }
+}
+
+impl Member {
+    /// Connects to the member. An address such as `localhost` may lead to another one instead.
+    async fn reach(&self, cluster: &Value, timeout: Duration) -> Result<Operator, String> {
+        let node = Operator::new(self.url.as_ref().ok_or("it was added, but has not started")?);
+        match identify(&node, timeout).await.map_err(|error| error.to_string())? {
+            (name, id) if name == self.name && id == *cluster => Ok(node),
+            _ => Err(format!(
+                "its advertised address {} leads to another node; give its own in --endpoints",
+                node.url()
+            )),
+        }
+    }
+}
+
+/// Returns the name and the cluster ID of a node of gryadka or etcd.
+async fn identify(node: &Operator, timeout: Duration) -> Result<(String, Value), OperatorError> {
+    let version = node.get("/version", timeout).await?;
+    if let Some(name) = version["node"].as_str() {
+        return Ok((name.into(), version["clusterId"].clone()));
+    }
+    let list = members_over_grpc(node, None, timeout).await.unwrap_or_default();
+    let header = list.header.unwrap_or_default();
+    let own = list.members.into_iter().find(|member| member.id == header.member_id);
+    Ok((own.unwrap_or_default().name, header.cluster_id.into()))
+}
+
+/// Lists the members. Only HTTP works on CASPaxos, and only gRPC on etcd or without etcd's login.
+async fn list(node: &Operator, timeout: Duration) -> Result<Vec<Member>, OperatorError> {
+    let member = |name: &str, id: &str, url: Option<&str>| Member {
+        name: if name.is_empty() { id } else { name }.into(),
+        url: url.map(str::to_owned),
+    };
+    match node.get("/v2/members", timeout).await {
+        Ok(list) => {
+            let members = list["members"].as_array().into_iter().flatten().map(|it| {
+                let [name, id] = ["name", "id"].map(|field| it[field].as_str().unwrap_or_default());
+                member(name, id, it["clientURLs"][0].as_str())
+            });
+            Ok(members.collect())
+        }
+        Err(error) => {
+            let list = members_over_grpc(node, None, timeout).await.ok_or(error)?;
+            let members = list.members.iter().map(|it| {
+                let url = it.client_ur_ls.first().map(String::as_str);
+                member(&it.name, &format!("{:x}", it.id), url)
+            });
+            Ok(members.collect())
+        }
+    }
+}

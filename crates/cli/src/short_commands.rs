@@ -1,0 +1,124 @@
+//! The key commands without `v3` in front. They use v3 keys where the v2 API is off.
+
+use std::time::Duration;
+
+use client::OperatorError;
+use tokio::time::{Instant, sleep};
+
+use crate::cluster::{ClusterHandle, Node, RETRY_AFTER, may_pass};
+use crate::v2_keys::watch::{show_changes, show_leaders};
+use crate::{KeyCommand, KeyError, KeyFormat, Keys, V3Keys};
+
+/// Whether the nodes serve v2 keys. They must agree, or else the same lock could have two holders.
+pub async fn serves_v2(cluster: &ClusterHandle) -> Result<bool, KeyError> {
+    let (began, timeout) = (Instant::now(), cluster.timeouts().request);
+    cluster.check().await.map_err(KeyError::Failed)?;
+    // Every user may read this path. Without a valid login, the command fails in either keyspace.
+    let ask = async |node: &Node| match node
+        .download("/v2/machines", cluster.share_of(timeout), |_| Ok(()))
+        .await
+    {
+        Err(OperatorError::Refused { status: 404, .. }) => Ok(false),
+        Err(error) if may_pass(&error) => Err(error),
+        Ok(()) | Err(_) => Ok(true),
+    };
+    loop {
+        let responses = cluster.ask_all(ask).await;
+        let node = |is_on| responses.iter().position(|it| *it == Ok(is_on));
+        match [true, false].map(|is_on| Some(cluster.nodes()[node(is_on)?].url())) {
+            [Some(on), Some(off)] => {
+                return Err(KeyError::Failed(format!(
+                    "{on} serves v2 keys, but {off} does not; use `gryadkactl v3`, or name only \
+                     nodes that serve v2"
+                )));
+            }
+            [None, None] if began.elapsed() + RETRY_AFTER < timeout => sleep(RETRY_AFTER).await,
+            [None, None] => {
+                let errors = responses.iter().filter_map(|it| Some(it.as_ref().err()?.to_string()));
+                return Err(KeyError::Failed(Vec::from_iter(errors).join("; ")));
+            }
+            [on, _] => return Ok(on.is_some()),
+        }
+    }
+}
+
+fn needs_v2<T>(what: &str, instead: &str) -> Result<T, KeyError> {
+    Err(KeyError::Arguments(format!(
+        "{what} is only for v2 keys, and this cluster's v2 API is off; {instead}"
+    )))
+}
+
+pub(crate) fn needs_v3<T>(command: &str) -> Result<T, KeyError> {
+    Err(KeyError::Arguments(format!(
+        "--prefix is only for v3 keys, and `{command}` uses this cluster's v2 keys; use \
+         --recursive, or `gryadkactl v3 {command}`"
+    )))
+}
+
+/// Runs a key command, and prints its result. A put makes its key expire after `ttl`.
+pub async fn perform(
+    cluster: &ClusterHandle,
+    command: KeyCommand,
+    format: KeyFormat,
+    ttl: Option<Duration>,
+) -> Result<(), KeyError> {
+    if serves_v2(cluster).await? {
+        return Keys::of(cluster, format).with_ttl(ttl).perform(command).await;
+    }
+    let keys = V3Keys::new(cluster, format).await?;
+    match command {
+        KeyCommand::Get(key) => keys.get(key.into(), 0).await,
+        KeyCommand::Save(key, path) => keys.save(key.into(), &path).await,
+        KeyCommand::List { all: true, .. } => needs_v2("--all", "v3 has no hidden keys"),
+        KeyCommand::List { directory, limit, .. } => keys.list(directory.into(), 0, limit).await,
+        KeyCommand::Swap(..) => needs_v2("`cas`", "use `etcdctl txn`"),
+        KeyCommand::Increment(_) => needs_v2("`incr`", "use `etcdctl txn`"),
+        KeyCommand::DeleteAll { .. } => needs_v2("--recursive", "use --prefix"),
+        _ if format == KeyFormat::Table => needs_v2("a write's table", "use -w simple or -w json"),
+        KeyCommand::Put(key, value) => keys.put(key.into(), value, ttl).await,
+        KeyCommand::Delete(key) => keys.delete(key.into()).await,
+        KeyCommand::DeletePrefix { prefix, is_confirmed } => {
+            keys.delete_prefix(prefix.into(), is_confirmed).await
+        }
+    }
+}
+
+/// The arguments of `gryadkactl watch`.
+pub struct WatchCommand {
+    pub key: String,
+    pub is_recursive: bool,
+    pub is_prefix: bool,
+    /// Whether the current values are printed first.
+    pub has_initial: bool,
+    pub count: Option<usize>,
+    pub format: KeyFormat,
+}
+
+/// Prints changes.
+pub async fn watch(cluster: &ClusterHandle, command: WatchCommand) -> Result<(), KeyError> {
+    let WatchCommand { key, is_recursive, is_prefix, has_initial, count, format } = command;
+    let watcher = match serves_v2(cluster).await? {
+        false if is_recursive => return needs_v2("--recursive", "use --prefix"),
+        false if has_initial => return needs_v2("--initial", "use `gryadkactl v3 watch --rev`"),
+        false => {
+            return V3Keys::new(cluster, format)
+                .await?
+                .watch(key.into(), is_prefix, 0, count)
+                .await;
+        }
+        true if is_prefix => return needs_v3("watch"),
+        true if is_recursive => {
+            Keys::of(cluster, format).into_connection().await?.watch_directory(&key).await?
+        }
+        true => Keys::of(cluster, format).watch(&key).await?,
+    };
+    show_changes(watcher, has_initial, count, format).await
+}
+
+/// Prints each leader of an election. With `is_v3`, it uses v3 keys even where v2 is on.
+pub async fn observe(cluster: &ClusterHandle, name: String, is_v3: bool) -> Result<(), KeyError> {
+    if !is_v3 && serves_v2(cluster).await? {
+        return show_leaders(Keys::of(cluster, KeyFormat::Simple).watch(&name).await?).await;
+    }
+    V3Keys::new(cluster, KeyFormat::Simple).await?.observe(name).await
+}

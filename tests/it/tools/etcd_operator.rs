@@ -1,0 +1,37 @@
+//! `gryadkactl` as an operator of `gryadka-etcd` uses it: with etcd's defaults, and one endpoint.
+
+use crate::support::hosts::run_on_own_host;
+
+fn run(script: &str) {
+    run_on_own_host(&format!("{}\n{script}", include_str!("etcd_operator/prelude.sh")));
+}
+
+#[test]
+fn the_examples_of_the_help_work_after_that_of_the_readme() {
+    run(include_str!("etcd_operator/help.sh"));
+}
+
+#[test]
+fn the_short_commands_use_v3_only_where_v2_is_off() {
+    run(include_str!("etcd_operator/short_commands.sh"));
+}
+
+#[test]
+fn du_agrees_with_etcdctl_and_respects_permissions() {
+    run(include_str!("etcd_operator/du.sh"));
+}
+
+#[test]
+fn status_names_the_largest_prefix_when_space_is_short() {
+    run(include_str!("etcd_operator/largest_prefix.sh"));
+}
+
+#[test]
+fn a_report_covers_all_members_or_fails() {
+    run(include_str!("etcd_operator/members.sh"));
+}
+
+#[test]
+fn an_advertised_address_that_leads_to_another_member_is_not_trusted() {
+    run(include_str!("etcd_operator/shared_address.sh"));
+}

@@ -1,0 +1,9 @@
+# shellcheck shell=bash
+flags=(--initial-cluster 'm1=http://127.0.0.1:2380,m2=http://127.0.0.2:2380' --advertise-client-urls http://127.0.0.1:2379)
+member 1 "${flags[@]}" --enable-v2
+member 2 "${flags[@]}"
+both=127.0.0.1:2379,127.0.0.2:2379
+gryadkactl status --wait 100s --endpoints $both
+eventually exits 1 '^m2: its advertised address .* leads to another node' gryadkactl status
+# A lock would have two holders if the member decided the keyspace.
+eventually exits 1 'serves v2 keys, but' gryadkactl lock job --endpoints $both -- true
