@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-/// A disk or a link is slow from this latency on. A healthy one stays well below it under load.
+/// A disk is slow from this latency on, and a link from twice that, because a round trip also
+/// includes the time that two busy processes wait for a CPU.
 const SLOW: Duration = Duration::from_millis(50);
 /// A sync time is the mean of at most `SYNCS` syncs, which have ended within this time.
 const RECENT: Duration = Duration::from_secs(10);
@@ -60,11 +61,11 @@ pub struct Timings {
 /// Returns a line that names the slow disks of these members, and one that names the slow links
 /// between them. A line is left out if there are none.
 pub fn slow_parts<'a>(members: impl IntoIterator<Item = (&'a str, &'a Timings)>) -> Vec<String> {
-    let is_slow = |ms: &f64| *ms >= SLOW.as_secs_f64() * 1000.0;
+    let is_slow = |ms: f64| ms >= SLOW.as_secs_f64() * 1000.0;
     let (mut disks, mut links) = (BTreeMap::new(), BTreeMap::new());
     for (name, timings) in members {
-        disks.extend(timings.sync_ms.filter(is_slow).map(|ms| (name.to_owned(), ms)));
-        for (other, ms) in timings.round_trips_ms.iter().filter(|(_, ms)| is_slow(ms)) {
+        disks.extend(timings.sync_ms.filter(|ms| is_slow(*ms)).map(|ms| (name.to_owned(), ms)));
+        for (other, ms) in timings.round_trips_ms.iter().filter(|(_, ms)| is_slow(**ms / 2.0)) {
             // Both ends measure a link, and it is named once.
             let link = format!("{} to {}", name.min(other), name.max(other));
             let known = links.entry(link).or_insert(*ms);
@@ -91,7 +92,7 @@ mod tests {
             round_trips_ms: [(other.into(), ms)].into(),
         };
         let named = |a, b| slow_parts([("a", &a), ("b", &b)]);
-        assert!(named(member(Some(49.0), "b", 49.0), member(None, "a", 0.2)).is_empty());
+        assert!(named(member(Some(49.0), "b", 99.0), member(None, "a", 0.2)).is_empty());
         assert_eq!(
             named(member(Some(350.2), "b", 1.0), member(Some(50.0), "a", 1.0)),
             ["slow disks: a (350 ms per sync), b (50 ms per sync)"]

@@ -35,8 +35,8 @@ It connects as etcdctl does, by default to 127.0.0.1:2379. On gryadka-etcd:
     gryadkactl du                      # which prefixes have the space
     gryadkactl backup today.backup
 
-get, put, del, ls, watch, lock and elect use etcdctl's v3 keys, unless the server
-has the v2 API on. With v3 in front, as in `gryadkactl v3 get`, they always do.",
+get, put, del, ls, watch, lock and elect use etcdctl's v3 keys, unless the
+server has the v2 API on. `gryadkactl v3 get` and so on always use them.",
     after_help = "COMMANDS BY TASK:
     Use keys             get, put, cas, del, incr, ls, watch, v3
     Coordinate           lock, elect

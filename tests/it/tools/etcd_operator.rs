@@ -35,3 +35,8 @@ fn a_report_covers_all_members_or_fails() {
 fn an_advertised_address_that_leads_to_another_member_is_not_trusted() {
     run(include_str!("etcd_operator/shared_address.sh"));
 }
+
+#[test]
+fn status_fails_if_it_may_not_list_the_members() {
+    run(include_str!("etcd_operator/unlisted.sh"));
+}

@@ -12,7 +12,7 @@ const ETCD: &str = "--listen-client-urls=http://HOST:12379 --advertise-client-ur
 /// Waits until `status` prints a text and ends with an exit code.
 fn status_says(node: &Node, expected: &str, code: i32) {
     let mut status = Command::new(program("gryadkactl"));
-    status.args(["status", "--endpoints", &format!("{}:12379", node.host)]);
+    status.args(["status", "--no-discovery", "--endpoints", &format!("{}:12379", node.host)]);
     wait_until(&format!("status says {expected:?} and exits with {code}"), || {
         let output = status.output().unwrap();
         String::from_utf8_lossy(&output.stdout).contains(expected)

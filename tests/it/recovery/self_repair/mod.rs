@@ -483,7 +483,8 @@ fn without_self_repair_a_scrub_only_reports() {
         String::from_utf8_lossy(&output.stderr).contains("the store of p2 is damaged")
     });
     wait_until("a container's health check passes while the node serves", || {
-        let health_check = ["status", "--endpoints", &cluster.url(1)].map(String::from);
+        let health_check =
+            ["status", "--no-discovery", "--endpoints", &cluster.url(1)].map(String::from);
         Command::new(program("gryadkactl")).args(health_check).output().unwrap().status.success()
     });
 }

@@ -11,7 +11,7 @@ use crate::support::{
     wait_until, write,
 };
 
-fn status(cluster: &Cluster, arguments: [&str; 2]) -> (bool, String) {
+fn status(cluster: &Cluster, arguments: &[&str]) -> (bool, String) {
     let mut command = Command::new(program("gryadkactl"));
     let output = command.arg("status").args(arguments).current_dir(&cluster.dir).output().unwrap();
     (output.status.success(), String::from_utf8(output.stdout).unwrap())
@@ -28,7 +28,8 @@ fn a_node_whose_acceptor_is_lost_serves_but_is_not_ready() {
     cluster.launch(2);
     cluster.wait_ready(2);
     wait_until("both give the reason", || {
-        let (ready, (passes, said)) = (ready(), status(&cluster, ["--endpoints", &url]));
+        let (ready, (passes, said)) =
+            (ready(), status(&cluster, &["--endpoints", &url, "--no-discovery"]));
         assert!(ready.status == 503 && !passes, "{ready:?}: {said}");
         [ready.text(), &said].iter().all(|text| text.contains("acceptor a3 has lost its data"))
     });
@@ -94,7 +95,7 @@ fn status_names_a_dead_redis_acceptor_without_admin_listeners() {
     let cluster = Cluster::of_file(Protocol::Caspaxos, &file, address);
     servers[0].kill();
     wait_until("it is named", || {
-        status(&cluster, ["--cluster", "cluster.json"]).1.contains("acceptor a1: ")
+        status(&cluster, &["--cluster", "cluster.json"]).1.contains("acceptor a1: ")
     });
 }
 
@@ -122,7 +123,7 @@ fn status_says_that_a_repair_waits_for_its_safety_copy() {
     fs::write(&obstacle, "").unwrap();
     cluster.launch(0);
 
-    let targets = [["--cluster", "cluster.json"], ["--endpoints", url.as_str()]];
+    let targets = [&["--cluster", "cluster.json"][..], &["--endpoints", &url, "--no-discovery"]];
     for target in targets {
         wait_until("status gives the reason", || {
             let (passes, said) = status(&cluster, target);

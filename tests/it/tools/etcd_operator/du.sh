@@ -26,5 +26,5 @@ etcdctl user add root:secret
 etcdctl auth enable
 exits 0 /app/pods/ gryadkactl du /app/ --user ann:secret
 for prefix in '' /app /other/; do exits 1 'permission denied' gryadkactl du "$prefix" --user ann:secret; done
-exits 1 'a login is needed' gryadkactl du /app/
+exits 2 'a login is needed' gryadkactl du /app/
 exits 0 /other/ gryadkactl du --user root:secret
