@@ -112,7 +112,7 @@ const GROUPS: &[Group] = &[
     ]),
     caspaxos(&[
         ("backup saved", 0, Some(3)),
-        ("top --count 1 --every 10ms", 0, Some(3)),
+        ("top --count 1 --every 10ms", 1, Some(3)),
         ("chaos get", 0, Some(3)),
         ("chaos upload matrix", 1, Some(3)),
         ("chaos edit p2 p3 0", 1, Some(3)),
