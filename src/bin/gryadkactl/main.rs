@@ -45,7 +45,7 @@ server has the v2 API on. `gryadkactl v3 get` and so on always use them.",
     Inspect              status, top, du, clients, debug, scrub, log
     Change the cluster   acceptors, upgrade, chaos
     Back up and recover  backup, restore, abort-restore, recover
-    Move data            import, import-etcd, export-etcd
+    Move data            import, import-etcd, export-etcd, compare
 
 EXAMPLES:
     gryadkactl get --endpoints 127.0.0.1:2379,127.0.0.2:2379 color

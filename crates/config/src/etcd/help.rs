@@ -13,19 +13,23 @@ Run a member of a Raft cluster with etcd's settings and data directory.
 USAGE:
     gryadka-etcd [--FLAG=VALUE]...
     gryadka-etcd --check [--FLAG=VALUE]...
+    gryadka-etcd --rehearse [--FLAG=VALUE]...
     gryadka-etcd --check-return [--FLAG=VALUE]...
     gryadka-etcd snapshot save FILE [--FLAG=VALUE]...
     gryadka-etcd snapshot restore FILE [--drop-later-writes] [--FLAG=VALUE]...
     gryadka-etcd undo-conversion [--FLAG=VALUE]...
 
 --check lists what would stop a switch from etcd or behave differently. It
-changes nothing, and etcd may be running. --check-return does the same for the
-way back, while this member serves. snapshot save writes what a stopped member
-holds, with as much history as fits etcd's quota. snapshot restore turns a
-stopped member's directory into one that etcd starts from. It refuses if the
-member has writes that FILE lacks, unless all members get --drop-later-writes.
-undo-conversion gives etcd its files back if the new cluster has never served.
-Give each command the member's usual flags.
+changes nothing, and etcd may be running. --rehearse also converts a snapshot
+of the running etcd in a scratch directory, verifies it, and predicts the
+downtime. It logs in with etcdctl's variables. --check-return checks the way
+back, while this member serves.
+
+snapshot save writes what a stopped member holds, with as much history as fits
+etcd's quota. snapshot restore turns a stopped member's directory into one that
+etcd starts from. It refuses if the member has writes that FILE lacks, unless
+all members get --drop-later-writes. undo-conversion gives etcd its files back
+if the new cluster has never served. Give each command the member's usual flags.
 
 Each flag is also a variable (--data-dir is ETCD_DATA_DIR) and a key of
 --config-file, where TLS settings belong in client-transport-security and

@@ -4,7 +4,7 @@
 mod behaviour;
 mod peers;
 mod rehearsal;
-mod report;
+pub mod report;
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -43,18 +43,7 @@ pub fn check(mut given: RawSettings, rehearses: bool) -> (String, bool) {
             rehearsal::rehearse(&mut report, &plan, &given);
         }
     }
-    let Report { problems, notes, results, .. } = report;
-    let verdict = match problems.len() {
-        0 => "This member is ready for the switch.".into(),
-        1 => "This member is not ready: 1 problem.".into(),
-        count => format!("This member is not ready: {count} problems."),
-    };
-    let line =
-        |kind, text: &String| format!("{kind}: {}", text.replace(char::is_control, "\u{fffd}"));
-    let notes = notes.iter().map(|it| line("note", it));
-    let lines = notes.chain(results.iter().map(|it| line("rehearsal", it)));
-    let lines = lines.chain(problems.iter().map(|it| line("problem", it))).chain([verdict]);
-    (Vec::from_iter(lines).join("\n"), problems.is_empty())
+    report.render("ready for the switch")
 }
 
 impl Report {

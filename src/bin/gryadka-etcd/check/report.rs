@@ -1,9 +1,9 @@
-//! The findings of `--check`.
+//! The findings of `--check`, `--rehearse` and `--check-return`.
 
 /// The most keys that are listed for one kind of problem.
 pub const MAX_LISTED_KEYS: usize = 20;
 
-/// A problem would stop the switch from etcd. A note describes a difference.
+/// A problem would stop the switch. A note describes a difference.
 #[derive(Default)]
 pub struct Report {
     pub problems: Vec<String>,
@@ -12,6 +12,25 @@ pub struct Report {
     pub results: Vec<String>,
     /// `None` unless etcd is running on the data directory.
     pub data: Option<LiveData>,
+}
+
+impl Report {
+    /// Returns the text to print, and whether there is no problem. `ready` ends that verdict.
+    pub fn render(self, ready: &str) -> (String, bool) {
+        let Report { problems, notes, results, .. } = self;
+        let verdict = match problems.len() {
+            0 => format!("This member is {ready}."),
+            1 => "This member is not ready: 1 problem.".into(),
+            count => format!("This member is not ready: {count} problems."),
+        };
+        let mut text = String::new();
+        for (kind, lines) in [("note", &notes), ("rehearsal", &results), ("problem", &problems)] {
+            for line in lines {
+                text += &format!("{kind}: {}\n", line.replace(char::is_control, "\u{fffd}"));
+            }
+        }
+        (text + &verdict, problems.is_empty())
+    }
 }
 
 /// The data of a running etcd member, and upper bounds on what its conversion needs.

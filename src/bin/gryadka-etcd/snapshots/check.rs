@@ -13,10 +13,10 @@ use config::etcd::raw_settings::RawSettings;
 use config::etcd::way_back::{Quota, ignored_settings, rejected_settings};
 use gryadka::http::WayBack;
 use peer::{DiscoveryClient, FOUNDING_PATH};
-use rustix::fs::statvfs;
 
 use super::{learners_setting, left_out};
-use crate::data_directory::layout::{Layout, failed};
+use crate::check::report::Report;
+use crate::data_directory::layout::{Layout, failed, free_bytes};
 use crate::plan::Plan;
 
 /// etcd allocates two files of this size for its WAL when it starts.
@@ -36,18 +36,14 @@ pub fn check(given: &RawSettings, plan: &Plan) -> (String, bool) {
         Ok(found) => findings.extend(judge(&found, quota, &plan.member.layout)),
         Err(why) => findings.push(Err(why)),
     }
-    findings.sort();
-    let problems = findings.iter().filter(|it| it.is_err()).count();
-    let verdict = match problems {
-        0 => "This member is ready to go back to etcd.".into(),
-        1 => "This member is not ready: 1 problem.".into(),
-        count => format!("This member is not ready: {count} problems."),
-    };
-    let lines = findings.into_iter().map(|finding| {
-        let line = finding.map_or_else(|it| format!("problem: {it}"), |it| format!("note: {it}"));
-        line.replace(char::is_control, "\u{fffd}")
-    });
-    (Vec::from_iter(lines.chain([verdict])).join("\n"), problems == 0)
+    let mut report = Report::default();
+    for finding in findings {
+        match finding {
+            Ok(note) => report.notes.push(note),
+            Err(problem) => report.problems.push(problem),
+        }
+    }
+    report.render("ready to go back to etcd")
 }
 
 fn ask_member(plan: &Plan, quota: Quota) -> Result<WayBack, String> {
@@ -107,15 +103,14 @@ fn check_space(needs: [(&Path, u64); 3]) -> Result<Vec<Finding>, String> {
         let device = path.metadata().map_err(failed(path))?.dev();
         devices.entry(device).or_insert_with(|| (path.to_owned(), 0)).1 += bytes;
     }
-    let findings = devices.into_values().map(|(path, needed)| {
-        let disk = statvfs(&path).map_err(|error| failed(&path)(error.into()))?;
-        let (free, path) = (disk.f_bavail.saturating_mul(disk.f_frsize), path.display());
+    let findings = devices.into_values().filter_map(|(path, needed)| {
+        let (free, path) = (free_bytes(&path)?, path.display());
         let line = format!(
             "the way back needs {} MiB on the disk of {path}, and {} MiB are free",
             needed.div_ceil(1 << 20),
             free >> 20
         );
-        if free < needed { Err(line) } else { Ok(line) }
+        Some(if free < needed { Err(line) } else { Ok(line) })
     });
     Ok(findings.collect())
 }

@@ -165,7 +165,7 @@ pub fn restore(
             (None, Some(_)) => {
                 return Err(format!(
                     "etcd has run on {}, and no gryadka-etcd cluster has since; see the table of \
-                     failures in docs/run/from-etcd.md",
+                     failures in docs/run/back-to-etcd.md",
                     layout.data_dir.display()
                 ));
             }
