@@ -37,7 +37,7 @@ function notationOf(value) {
 // A reader must also see the characters that are invisible or reorder others. Joiners and tags are
 // ordinary parts of words and emoji.
 const readerNotationOf = value =>
-  /(?![\t\n\r\u200c\u200d\u{e0020}-\u{e007f}])[\p{C}\p{Zl}\p{Zp}]/u.test(toText(value) ?? "") ? ESCAPES : notationOf(value);
+  /(?![\u200d\t\n\r\u200c\u{e0020}-\u{e007f}])[\p{C}\p{Zl}\p{Zp}]/u.test(toText(value) ?? "") ? ESCAPES : notationOf(value);
 
 function strictlyUnescaped(text) {
   if (!text.replace(/\\(\\|x[0-9a-f]{2})/gi, "").includes("\\")) return unescaped(text);
