@@ -47,14 +47,18 @@ async function changedPrefix(ranges, { revision, entries }) {
   return prefix;
 }
 
-// Selects the keys of a change and no others, as { prefix } or { keys }. Null if neither can.
+// Selects the keys of a change and no others, as { prefix } or { keys }. Null if neither can. With
+// `isShared`, the prefix of a deletion has gained keys since, which only --deleted-only leaves alone.
 async function changedScope(ranges, change) {
   const { revision, puts, deletes } = change;
   const isLarge = puts + deletes > NAMED_KEYS;
   if (isLarge || puts === 0 && deletes > 1) {
     const prefix = await changedPrefix(ranges, change);
     const hasOthers = await countKeys(readable(prefix), undefined, revision) > puts;
-    if (!hasOthers && (isLarge || prefix !== "" && readsWholly(prefix))) return { prefix };
+    const isShared = await countKeys(readable(prefix)) > puts;
+    // Keys that merely begin with the same letters are better named.
+    const isDirectory = prefix.includes("/", 1) && readsWholly(prefix);
+    if (!hasOthers && (isLarge ? !isShared || puts === 0 : !isShared && isDirectory)) return { prefix, isShared };
   }
   return isLarge ? null : { keys: await changedKeys(ranges, revision, NAMED_KEYS) };
 }
@@ -79,8 +83,10 @@ function drawRevert(heading, scope, { revision, time }) {
   const command = revertCommand(scope, revision - 1n);
   return [
     element("h3", {}, heading),
-    element("p", {}, "This puts ", describeScope(scope), ` back to before revision ${revision}${time ? `, at ${moment(time)}` : ""}:`),
-    drawCommand(command),
+    ...scope.isShared ? [element("p", {}, "Of ", describeScope(scope), ", some have been written since.")] : [
+      element("p", {}, "This puts ", describeScope(scope), ` back to before revision ${revision}${time ? `, at ${moment(time)}` : ""}:`),
+      drawCommand(command),
+    ],
     element("p", {}, "This only brings back those that have been deleted since:"),
     drawCommand(`${command} --deleted-only`),
     !scope.keys && !readsWholly(scope.prefix) && warning("This user may not read all of these keys. Search for a longer prefix first."),

@@ -6,6 +6,7 @@ pub fn check(page: &Browser, node: &Node) {
     revert_only_the_deleted_prefix(page, node);
     name_scattered_keys(page, node);
     offer_nothing_for_part_of_a_prefix(page, node);
+    spare_later_keys_in_the_prefix(page, node);
     quote_any_prefix(page, node);
 }
 
@@ -58,6 +59,18 @@ fn offer_nothing_for_part_of_a_prefix(page: &Browser, node: &Node) {
     let deleted = node.v3("", "kv/deleterange", json!({ "key": key, "range_end": end }));
     assert_eq!(commands(page, "", revision(&deleted)), [""; 0]);
     assert_eq!(commands(page, "/app/", revision(&deleted)).len(), 2);
+}
+
+fn spare_later_keys_in_the_prefix(page: &Browser, node: &Node) {
+    for count in [3, 200] {
+        node.put_many(count, |at| format!("/svc{count}/a{at:03}"));
+        let deleted = node.delete_prefix(format!("/svc{count}/"));
+        let bystander = format!("/svc{count}/a00-later");
+        node.put(&bystander, "later");
+        run(&commands(page, "", deleted)[0]);
+        assert_eq!(node.value(format!("/svc{count}/a002")).unwrap(), b"v");
+        assert_eq!(node.value(&bystander).unwrap(), b"later");
+    }
 }
 
 fn quote_any_prefix(page: &Browser, node: &Node) {
