@@ -39,7 +39,7 @@ impl Operand {
 /// Prints the differences below `prefix`, and returns whether there are none.
 ///
 /// Both sides are read at `revision`, where 0 means the latest of each. Without it, a file is read
-/// at its latest revision, and a cluster at the revision of the file or, beside a cluster, its latest.
+/// whole, and a cluster at the other side's revision if it has gone beyond that.
 pub async fn compare(
     operands: [Operand; 2],
     prefix: Bytes,
@@ -51,16 +51,20 @@ pub async fn compare(
             *side = Some(read_file(path, &prefix, past).map_err(describe)?);
         }
     }
-    let of_file = sides.iter().flatten().map(|side| side.revision).next();
-    let wanted = past.or(of_file.filter(|_| revision.is_none())).unwrap_or(i64::MAX);
     for (side, operand) in sides.iter_mut().zip(&operands) {
         if let Operand::Member(url, security) = operand {
             let server = Server::connect(url, security).await.map_err(describe)?;
-            *side =
-                Some(Side::live(server, prefix_range(&prefix), wanted).await.map_err(describe)?);
+            let live = Side::live(server, prefix_range(&prefix), past.unwrap_or(i64::MAX)).await;
+            *side = Some(live.map_err(describe)?);
         }
     }
-    let sides = sides.map(|side| side.expect("each operand is a file or a cluster"));
+    let mut sides = sides.map(|side| side.expect("each operand is a file or a cluster"));
+    let common = sides[0].revision.min(sides[1].revision);
+    for (side, operand) in sides.iter_mut().zip(&operands) {
+        if revision.is_none() && matches!(operand, Operand::Member(..)) {
+            side.revision = common;
+        }
+    }
     let mut notes = Vec::new();
     for (name, Side { revision, latest, .. }) in ["A", "B"].iter().zip(&sides) {
         if past > Some(*latest) {
@@ -89,7 +93,11 @@ pub async fn compare(
         1 => "1 difference".into(),
         count => format!("{count} differences"),
     };
-    say(&format!("{verdict} in {keys} keys at {at}, and {others}."));
+    let apart = match uncertain.len() {
+        0 => String::new(),
+        count => format!(", except for {count} that may have changed"),
+    };
+    say(&format!("{verdict} in {keys} keys at {at}, and {others}{apart}."));
     Ok(differences == 0)
 }
 
