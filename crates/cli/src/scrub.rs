@@ -38,7 +38,7 @@ pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
     let began = Instant::now();
     let mut results = join_all(scrubs).await;
     // Compare only intact stores: reading corrupt values would stop a member.
-    if results.iter().all(Result::is_ok) && skipped.0.is_empty() {
+    if results.iter().all(Result::is_ok) {
         let started = nodes.iter().map(|node| node.post("/v2/admin/compare", &body, TIMEOUT));
         let started = join_all(started).await;
         let index = started.iter().filter_map(|it| it.as_ref().ok()?["comparesAt"].as_u64()).max();

@@ -13,17 +13,17 @@ use crate::{KeyCommand, KeyError, KeyFormat, Keys, V3Keys};
 pub async fn serves_v2(cluster: &ClusterHandle) -> Result<bool, KeyError> {
     let (began, timeout) = (Instant::now(), cluster.timeouts().request);
     cluster.check().await.map_err(KeyError::Failed)?;
-    // Every user may read this path. Without a valid login, the command fails in either keyspace.
+    // Every user may read this path.
     let ask = async |node: &Node| match node
         .download("/v2/machines", cluster.share_of(timeout), |_| Ok(()))
         .await
     {
         Err(OperatorError::Refused { status: 404, .. }) => Ok(false),
-        Err(error) if may_pass(&error) => Err(error),
-        Ok(()) | Err(_) => Ok(true),
+        result => result.map(|()| true),
     };
     loop {
         let responses = cluster.ask_all(ask).await;
+        let may_retry = responses.iter().any(|it| it.as_ref().is_err_and(may_pass));
         let node = |is_on| responses.iter().position(|it| *it == Ok(is_on));
         match [true, false].map(|is_on| Some(cluster.nodes()[node(is_on)?].url())) {
             [Some(on), Some(off)] => {
@@ -32,7 +32,9 @@ pub async fn serves_v2(cluster: &ClusterHandle) -> Result<bool, KeyError> {
                      nodes that serve v2"
                 )));
             }
-            [None, None] if began.elapsed() + RETRY_AFTER < timeout => sleep(RETRY_AFTER).await,
+            [None, None] if may_retry && began.elapsed() + RETRY_AFTER < timeout => {
+                sleep(RETRY_AFTER).await
+            }
             [None, None] => {
                 let errors = responses.iter().filter_map(|it| Some(it.as_ref().err()?.to_string()));
                 return Err(KeyError::Failed(Vec::from_iter(errors).join("; ")));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{Operator, OperatorError};
+use client::{Operator, OperatorError, Security};
 use futures::future::join_all;
 use serde_json::Value;
 
@@ -37,7 +37,7 @@ impl ClusterHandle {
     /// that was given only by its address gets its own name.
     pub(crate) async fn with_all_members(&self) -> (ClusterHandle, Skipped) {
         let timeout = self.timeouts.dial;
-        let given = self.ask_all(async |node| identify(node, timeout).await).await;
+        let given = self.ask_all(async |node| identify(node, None, timeout).await).await;
         let mut live =
             self.nodes.iter().zip(&given).filter_map(|it| Some((it.0, it.1.as_ref().ok()?)));
         // If no node responds, the command fails with their own errors.
@@ -59,7 +59,7 @@ impl ClusterHandle {
             })
         });
         members.sort_by(|one, other| one.name.cmp(&other.name));
-        let reached = join_all(members.iter().map(|it| it.reach(cluster, timeout))).await;
+        let reached = join_all(members.iter().map(|it| it.reach(source, cluster, timeout))).await;
         let named = self.nodes.iter().zip(&given).map(|(node, identity)| match identity {
             Ok((name, _)) => node.or_named(name),
             Err(_) => node.clone(),
@@ -76,26 +76,42 @@ impl ClusterHandle {
 }
 
 impl Member {
-    /// Connects to the member. An address such as `localhost` may lead to another one instead.
-    async fn reach(&self, cluster: &Value, timeout: Duration) -> Result<Operator, String> {
+    /// Connects to the member that `source` has listed. An address such as `localhost` may lead to
+    /// another program instead, so the login is sent only once the member has identified itself.
+    async fn reach(
+        &self,
+        source: &Operator,
+        cluster: &Value,
+        timeout: Duration,
+    ) -> Result<Operator, String> {
         let node = Operator::new(self.url.as_ref().ok_or("it was added, but has not started")?);
-        match identify(&node, timeout).await.map_err(|error| error.to_string())? {
-            (name, id) if name == self.name && id == *cluster => Ok(node),
-            _ => Err(format!(
-                "its advertised address {} leads to another node; give its own in --endpoints",
-                node.url()
+        let (url, remedy) = (node.url(), "give its own in --endpoints");
+        if source.url().starts_with("https:") && !url.starts_with("https:") {
+            return Err(format!("its advertised address {url} has no TLS; {remedy}"));
+        }
+        let anonymous = Security { tls: Security::tls_of_process(), token: None };
+        match identify(&node.clone().with_security(&anonymous), Some(&anonymous), timeout).await {
+            Ok((name, id)) if name == self.name && id == *cluster => Ok(node),
+            Err(OperatorError::Refused { status: 505, .. }) => Err(format!(
+                "its advertised address {url} serves only gRPC; give its HTTP address in --endpoints"
             )),
+            Err(error) => Err(error.to_string()),
+            Ok(_) => Err(format!("its advertised address {url} leads to another node; {remedy}")),
         }
     }
 }
 
 /// Returns the name and the cluster ID of a node of gryadka or etcd.
-async fn identify(node: &Operator, timeout: Duration) -> Result<(String, Value), OperatorError> {
+async fn identify(
+    node: &Operator,
+    security: Option<&Security>,
+    timeout: Duration,
+) -> Result<(String, Value), OperatorError> {
     let version = node.get("/version", timeout).await?;
     if let Some(name) = version["node"].as_str() {
         return Ok((name.into(), version["clusterId"].clone()));
     }
-    let list = members_over_grpc(node, None, timeout).await.unwrap_or_default();
+    let list = members_over_grpc(node, security, timeout).await.unwrap_or_default();
     let header = list.header.unwrap_or_default();
     let own = list.members.into_iter().find(|member| member.id == header.member_id);
     Ok((own.unwrap_or_default().name, header.cluster_id.into()))

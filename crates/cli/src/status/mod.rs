@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use client::{Endpoint, Operator, OperatorError};
 use config::{Cluster, Deployment};
-use futures::future::{OptionFuture, join_all};
+use futures::future::join_all;
 use health::status::{NodeStatus, read};
 use health::{Cause, Health};
 use serde_json::{Value, json};
@@ -73,11 +73,11 @@ pub async fn show_status_at(
 ) -> Result<(), ControlError> {
     let StatusOptions { timeout, discovers, .. } = options;
     let survey = async || {
-        let given = join_all(endpoints.iter().map(|it| status_at(it.name(), it.url(), timeout)));
-        let others =
-            OptionFuture::from(discovers.then(|| survey::other_members(endpoints, timeout)));
-        let (given, others) = futures::join!(given, others);
-        given.into_iter().chain(others.into_iter().flatten()).collect()
+        let given = endpoints.iter().map(|it| status_at(it.name(), it.url(), timeout));
+        match discovers {
+            true => survey::with_other_members(endpoints, given, timeout).await,
+            false => join_all(given).await,
+        }
     };
     show(survey, options).await
 }

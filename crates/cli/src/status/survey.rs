@@ -11,12 +11,17 @@ use super::{Report, status_at};
 use crate::cluster::{ClusterHandle, Skipped, Timeouts};
 use crate::v3_keys::usage;
 
-/// The reports of the members that are not among `given`.
-pub(super) async fn other_members(given: &[Endpoint], timeout: Duration) -> Vec<Report> {
+/// Returns the reports that `read_given` yields, followed by those of the other members. All are
+/// read together once the members are known, because a later one would make the others seem to lag.
+pub(super) async fn with_other_members(
+    given: &[Endpoint],
+    read_given: impl Iterator<Item = impl Future<Output = Report>>,
+    timeout: Duration,
+) -> Vec<Report> {
     let cluster = ClusterHandle::new(given, Timeouts { dial: timeout, ..Timeouts::default() });
     let (all, Skipped(skipped)) = cluster.with_all_members().await;
     let found = all.nodes()[given.len()..].iter().map(|it| status_at(it.name(), it.url(), timeout));
-    let mut reports = join_all(found).await;
+    let (named, mut reports) = futures::join!(join_all(read_given), join_all(found));
     // A standby never becomes ready, so only a user who names it waits for it.
     for report in
         reports.iter_mut().filter(|it| it.status.replica.role.as_deref() == Some("learner"))
@@ -29,7 +34,7 @@ pub(super) async fn other_members(given: &[Endpoint], timeout: Duration) -> Vec<
         reason: Some(why),
         ..Report::default()
     }));
-    reports
+    named.into_iter().chain(reports).collect()
 }
 
 /// If a member is short of space, adds the largest prefix to the report of one that has a quorum.
