@@ -52,11 +52,19 @@ const IDLE_TIME: Duration = Duration::from_secs(1);
 /// The exit code after an invariant violation (`EX_SOFTWARE` of sysexits).
 pub(crate) const BROKEN_STATUS: i32 = 70;
 
+/// What `gryadka-etcd` has opened during a conversion, before its node starts.
+#[derive(Default)]
+pub struct OpenedEarly {
+    pub ports: ReservedPorts,
+    /// The node's store, which would take seconds to open again.
+    pub store: Option<Disk>,
+}
+
 /// Runs a node until `stop` resolves, then shuts it down cleanly: it stops accepting connections,
 /// finishes the requests in flight and closes its stores.
 pub fn run(
     config: NodeConfig,
-    reserved: ReservedPorts,
+    early: OpenedEarly,
     stop: LocalBoxFuture<'_, &'static str>,
 ) -> Result<(), StartError> {
     // The default limit is often 1,024, for the sake of programs that use select(2).
@@ -82,7 +90,7 @@ pub fn run(
     let runtime = threads::new_runtime()
         .map_err(|error| StartError::Thread { of: "the event loop".into(), error })?;
     let (disk, result) = actix::System::with_tokio_rt(|| runtime).block_on(async {
-        let mut node = Node::start(&context, reserved, &mut threads).await?;
+        let mut node = Node::start(&context, early, &mut threads).await?;
         if let Some(v3) = node.services.iter().find_map(Service::v3)
             && let Some(raft) = &deployment.actors.raft
         {
@@ -144,7 +152,7 @@ impl Node {
     /// Opens the stores, starts the actors, and listens.
     async fn start(
         context: &Arc<Context>,
-        reserved: ReservedPorts,
+        early: OpenedEarly,
         threads: &mut Vec<JoinHandle<()>>,
     ) -> Result<Node, StartError> {
         let NodeConfig { deployment, request_timeout, .. } = &context.config;
@@ -159,6 +167,7 @@ impl Node {
         }
 
         let mut builder = NodeBuilder::prepare(context)?;
+        builder.disk.opened_early = early.store;
         builder.start_acceptor()?;
         builder.start_proposer(threads)?;
         builder.start_replica(threads).await?;
@@ -167,7 +176,7 @@ impl Node {
         let pool = builder.start_connection_threads(threads)?;
         builder.restrict_clients();
         let health = builder.health_watch();
-        let listeners = builder.listen(&pool, reserved)?;
+        let listeners = builder.listen(&pool, early.ports)?;
 
         let (disk, corruption) = (builder.disk.opened(), builder.disk.corruption.clone());
         let NodeBuilder { security, services, replica, repair, arbiters, .. } = builder;

@@ -3,7 +3,7 @@
 //! a majority of candidates agrees. A `PeerDiscovery` collects the peers' reports and chooses each
 //! step.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use futures::future::join_all;
-use gryadka::node;
+use gryadka::node::{self, ReservedPorts};
 use health::Start;
 use identity::bootstrap_evidence::Observation;
 use identity::start::Flags;
@@ -51,6 +51,8 @@ pub struct Bootstrapping<'a> {
     pub awaits_restore: bool,
     /// The URLs at which earlier starts have seen members of a cluster.
     pub member_urls: Vec<HttpUrl>,
+    /// The client ports, which are closed if the cluster is not about to serve.
+    pub ports: &'a Cell<ReservedPorts>,
     /// Persists this member's bootstrap state, together with the latest `member_urls`.
     pub save: &'a Save<'a>,
 }
@@ -100,7 +102,7 @@ impl Bootstrapping<'_> {
         let (began, (waits, latest_wait)) = (Instant::now(), watch::channel(None));
         actix::spawn(announce_wait(DiscoveryClient::new(self.context), latest_wait));
         // `count` is the number of other candidates. `since` is when it last grew or `me` changed.
-        let (mut since, mut count) = (began, 0);
+        let (mut since, mut count, mut converting_at) = (began, 0, began);
         shown.send_replace(json(&PeerStatus::Candidate(me.clone().into())));
         loop {
             let (step, members) = {
@@ -149,6 +151,14 @@ impl Bootstrapping<'_> {
                     return Err(rejection(me, &why));
                 }
                 Some(Step::Wait(why)) if began.elapsed() >= self.max_wait() => {
+                    // A majority waits `max_wait` for the rest. After twice that, the wait has no
+                    // bound, and load balancers must see that this member does not serve.
+                    let is_converting = |it: &PeerStatus| *it == PeerStatus::Converting;
+                    if peer_discovery.borrow().heard.values().any(is_converting) {
+                        converting_at = Instant::now();
+                    } else if converting_at.elapsed() >= 2 * self.max_wait() {
+                        self.ports.take();
+                    }
                     let why = format!("no cluster yet: {why}");
                     warning.say(&why);
                     let own = me.origin.members.get(&me.id).cloned().unwrap_or_default();

@@ -35,7 +35,7 @@ use config::etcd::raw_settings::RawSettings;
 use config::etcd::sources::Request;
 use config::etcd::way_back::Quota;
 use config::etcd::{help, sources};
-use gryadka::node::{self, StartError};
+use gryadka::node::{self, OpenedEarly, ReservedPorts, StartError};
 use gryadka::process;
 use identity::ReplicaId;
 
@@ -130,8 +130,10 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     data_directory::layout::create_private(&layout.data_dir)?;
     let _lock = layout.lock()?;
     // etcd's clients are reconnecting. No member serves them before the conversion has ended.
-    let early = if layout.database().is_file() { &plan.node.listeners.endpoints[..] } else { &[] };
-    let reserved = actix::System::new().block_on(async { node::ReservedPorts::open(early) })?;
+    let endpoints =
+        if layout.database().is_file() { &plan.node.listeners.endpoints[..] } else { &[] };
+    let ports = actix::System::new().block_on(async { ReservedPorts::open(endpoints) })?;
+    let mut early = OpenedEarly { ports, store: None };
 
     let mut config = plan.node.clone();
     config.client_tls = plan.client_tls.clone().map(Certificates::load).transpose()?;
@@ -155,7 +157,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
         }
     }
     let (mut identity, has_data) =
-        data_directory::prepare::prepare(plan, &context, forces_new_cluster)?;
+        data_directory::prepare::prepare(plan, &context, forces_new_cluster, &mut early)?;
     let (id, bootstrap_record) = (identity.id, data_directory::prepare::bootstrap_record(layout));
     config.member.bootstrap_record = serde_json::to_value(&bootstrap_record)?;
     let began_empty =
@@ -169,8 +171,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
         data_directory::forced_recovery::recover(&mut config.deployment, &member.peer_url)?;
     }
     data_directory::forced_recovery::record(layout, plan.forces_new_cluster)?;
-    node::run(config, reserved, stop)
-        .map_err(|error| with_etcds_remedy(error, id, member.self_repair))
+    node::run(config, early, stop).map_err(|error| with_etcds_remedy(error, id, member.self_repair))
 }
 
 fn with_etcds_remedy(error: StartError, id: ReplicaId, self_repair: bool) -> Box<dyn Error> {

@@ -21,6 +21,8 @@ pub struct NodeDisk {
     /// Whether the node's acceptor or replica has found data from before this start.
     pub(crate) had_data: bool,
     disk: Option<Disk>,
+    /// The store in `directory`, if it was open before the node started.
+    pub(crate) opened_early: Option<Disk>,
     /// The store problems that this node's acceptor reports to its proposer.
     pub(crate) problems: Arc<StoreProblems>,
 }
@@ -30,8 +32,17 @@ impl NodeDisk {
     pub fn new(context: Arc<Context>) -> Self {
         let data = DataDirectory::new(&context.config.deployment.data_dir);
         let directory = data.store_path();
-        let (corruption, problems) = Default::default();
-        NodeDisk { context, corruption, directory, data, had_data: false, disk: None, problems }
+        let (corruption, problems, disk, opened_early) = Default::default();
+        NodeDisk {
+            context,
+            corruption,
+            directory,
+            data,
+            had_data: false,
+            disk,
+            opened_early,
+            problems,
+        }
     }
 
     /// Returns the disk, opening it on the first call.
@@ -40,7 +51,9 @@ impl NodeDisk {
             Some(disk) => Ok(disk.clone()),
             None => {
                 let shared_account = self.context.accountant.shared_account.clone();
-                let disk = Disk::open_in(self.data.store()?)?.with_shared_account(shared_account);
+                let (directory, early) = (self.data.store()?, self.opened_early.take());
+                let disk = early.map_or_else(|| Disk::open_in(directory), Ok)?;
+                let disk = disk.with_shared_account(shared_account);
                 let corruption = self.corruption.clone();
                 disk.on_failure(move |error| corruption.exit("store", error));
                 Ok(self.disk.insert(disk).clone())

@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed, xxh3_128};
 use crate::command::validation::RequestLimits;
 use crate::command::{Command, Lease, MAX_REVISION, Proposal};
 use crate::read::timeline::Record;
-use crate::rows::{Attributes, Change, Meta, Position, RowWrite, write_lease};
+use crate::rows::{Attributes, Change, Meta, Position, RowWrite, Rows, write_lease};
 
 /// The largest key with its value that replicas can send to each other in a snapshot.
 const MAX_RECORD_BYTES: usize = RequestLimits::HIGHEST.bytes;
@@ -20,10 +20,24 @@ const RECENT_REVISIONS: usize = 1000;
 /// The digests that members compare before they serve their converted data.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Digests {
-    /// A digest of everything that clients can read.
+    /// A digest of everything that clients can read. It is the sum of the rows' digests.
     pub all: u64,
     /// A digest of the live keys at each of the latest readable revisions.
     pub recent: BTreeMap<u64, u64>,
+}
+
+impl Digests {
+    /// Makes `all` follow `writes`, before they are committed to `rows`. So a change counts the same
+    /// whether it was in etcd's database or is replayed from its log, if it leaves the same rows.
+    pub fn follow(&mut self, rows: &dyn Rows, writes: &[RowWrite]) -> Result<(), Error> {
+        let digest = |row: &RowWrite| if row.1.is_some() { digest_of(row) } else { 0 };
+        // Only the last write of a row has an effect.
+        for write in BTreeMap::from_iter(writes.iter().cloned()) {
+            let before = digest(&(write.0.clone(), rows.get(&write.0)?));
+            self.all = self.all.wrapping_sub(before).wrapping_add(digest(&write));
+        }
+        Ok(())
+    }
 }
 
 /// Builds a keyspace from etcd's records, in order. They may include compacted leftovers.

@@ -42,6 +42,32 @@ fn inventory(compacted: i64, records: &[Record]) -> Inventory {
 }
 
 #[test]
+fn members_that_end_with_the_same_rows_have_the_same_digest() {
+    let commands = ["a", "b", "a", "c"].map(|key| Command::Put(put(key, "value")));
+    let digest = |recorded: usize, logged: &[Command]| {
+        let mut etcd = Store::default();
+        commands[..recorded].iter().for_each(|it| drop(etcd.run(it.clone()).unwrap()));
+        let (mut store, mut digests) = seeded(-1, records(&mut etcd, true)).unwrap();
+        let mut replay = Replay::new(&store.rows, Vec::new()).unwrap();
+        for command in logged.iter().cloned() {
+            let request = Logged { command, user: String::new(), auth_revision: 0 };
+            let writes = replay.apply(store.rows.clone(), &request).unwrap();
+            digests.follow(&store.rows, &writes).unwrap();
+            store.commit(writes);
+        }
+        digests.all
+    };
+    for recorded in 0..commands.len() {
+        assert_eq!(digest(recorded, &commands[recorded..]), digest(4, &[]), "{recorded}");
+        for last in [Command::Put(put("c", "other")), Command::Revoke(7), Command::Compact(2)] {
+            let logged = [&commands[recorded..3], &[last]].concat();
+            assert_ne!(digest(recorded, &logged), digest(4, &[]));
+            assert_ne!(digest(recorded, &logged), digest(3, &[]));
+        }
+    }
+}
+
+#[test]
 fn an_inventory_shows_whatever_a_conversion_has_changed() {
     let mut store = Store::default();
     let changes = [Command::Put(put("a", "1")), Command::Put(put("b", "1"))];

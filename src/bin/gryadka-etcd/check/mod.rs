@@ -183,12 +183,12 @@ impl Report {
                 record.kv.value.clear();
             }
         };
-        let (digests, revision) = source.read_database(inspect, discard)?;
+        let contents = source.read_database(inspect, discard)?;
         if too_large > MAX_LISTED_KEYS {
             self.problems.push(format!("{} more are too large", too_large - MAX_LISTED_KEYS));
         }
         if source.history.is_restored {
-            let digest = digests.all;
+            let digest = contents.digest();
             self.notes
                 .push(format!("this is a restore; all members must show digest {digest:016x}"));
         }
@@ -200,11 +200,12 @@ impl Report {
         self.space(&plan.member.layout.member(), copies * bytes + FIXED_BYTES);
         self.data = source.directory.is_live().then(|| LiveData {
             member: source.history.id,
+            is_learner: !source.members().voters.contains(&source.history.id),
             versions,
             store_bytes: bytes + FIXED_BYTES,
             memory_bytes: versions * VERSION_MEMORY_BYTES + 2 * key_bytes + FIXED_BYTES,
         });
-        Ok((source, revision))
+        Ok((source, contents.revision))
     }
 
     fn space(&mut self, directory: &Path, needed: u64) {

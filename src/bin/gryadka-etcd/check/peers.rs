@@ -106,17 +106,15 @@ async fn ask_members(
                 Ok(_) | Err(_) => url = url.or(Some(one)),
             }
         }
-        let hash = match url {
-            Some(url) => hash(inquirer, url, revision).await,
-            None => None,
-        };
-        (*id, failures, url.is_some(), hash)
+        (*id, failures, url)
     });
     let (mut responding, mut hashes) = (BTreeSet::from([own]), BTreeMap::new());
-    for (id, failures, responds, hash) in join_all(asked).await {
+    for (id, failures, url) in join_all(asked).await {
         report.notes.extend(failures);
-        responding.extend(responds.then_some(id));
-        hashes.extend(hash.map(|hash| (id, hash)));
+        let Some(url) = url else { continue };
+        responding.insert(id);
+        // etcd pauses its writes while it hashes, so only one member does that at a time.
+        hashes.extend(hash(inquirer, url, revision).await.map(|hash| (id, hash)));
     }
     if !origin.is_quorum(&responding) {
         report.problems.push("no majority of the voters responds at its peer URLs".into());

@@ -37,6 +37,7 @@ impl Report {
 #[derive(Clone, Copy)]
 pub struct LiveData {
     pub member: u64,
+    pub is_learner: bool,
     /// The number of records in the history.
     pub versions: u64,
     pub store_bytes: u64,

@@ -18,7 +18,7 @@ use prost::Message;
 use raft::StoreBuilder;
 use raft::bootstrap::etcd::origin::{Data, Origin};
 use storage::{Disk, ReplicaIdentity, StoreError, claim};
-use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::data_directory::layout::Layout;
 use crate::plan::{CLUSTER, SKIP_V2};
@@ -26,6 +26,22 @@ use crate::plan::{CLUSTER, SKIP_V2};
 /// The free space required after the conversion. `Disk::has_space_for` adds a margin, and the two
 /// together are a little more than the space that the store keeps in reserve.
 const HEADROOM_BYTES: u64 = 20 << 20;
+
+/// A summary of etcd's database.
+pub struct Contents {
+    pub revision: i64,
+    /// The digests of the keys and leases.
+    digests: Digests,
+    /// The users and roles, encoded. Their passwords are left out, because each etcd 3.4 member
+    /// salts them itself.
+    auth: Vec<u8>,
+}
+
+impl Contents {
+    pub fn digest(&self) -> u64 {
+        xxh3_64_with_seed(&self.auth, self.digests.all)
+    }
+}
 
 /// etcd's files, with the log already read.
 pub struct Source {
@@ -98,13 +114,13 @@ impl Source {
         Ok(found)
     }
 
-    /// Converts etcd's database to store rows for `write`, and returns its digests and revision.
+    /// Converts etcd's database to store rows for `write`, and returns its summary.
     /// `inspect` sees each record first. The leases of a running etcd are left out.
     pub fn read_database(
         &self,
         mut inspect: impl FnMut(&mut Record),
         mut write: impl FnMut(&mut Vec<RowWrite>) -> Result<(), String>,
-    ) -> Result<(Digests, i64), String> {
+    ) -> Result<Contents, String> {
         let directory = &self.directory;
         let mut write = |rows: &mut _| write(rows).map_err(io::Error::other);
         let mut read = || {
@@ -122,12 +138,10 @@ impl Source {
             } else {
                 directory.read(|it| it.leases())?
             };
-            let mut digests = seed.finish(&leases, &mut rows).map_err(rejected)?;
+            let digests = seed.finish(&leases, &mut rows).map_err(rejected)?;
             write(&mut rows)?;
-            // Keep passwords out of the digest, because each etcd 3.4 member salts them itself.
             auth.users.iter_mut().for_each(|user| user.password.clear());
-            digests.all = xxh3_64_with_seed(&auth.encode_to_vec(), digests.all);
-            Ok((digests, revision))
+            Ok(Contents { revision, digests, auth: auth.encode_to_vec() })
         };
         read().map_err(unreadable)
     }
@@ -149,8 +163,9 @@ impl Source {
         let history = &self.history;
         let disk = open_store(store, history.id)?;
         let mut seeding = StoreBuilder::new(disk.clone()).map_err(unwritable)?;
-        let (Digests { all, recent }, revision) = self.copy_database(&mut seeding, progress)?;
-        let state = self.replay(&mut seeding, all, bcrypt_cost)?;
+        let mut contents = self.copy_database(&mut seeding, progress)?;
+        let (revision, database) = (contents.revision, contents.digest());
+        self.replay(&mut seeding, &mut contents.digests, bcrypt_cost)?;
         seeding.sync().map_err(unwritable)?;
         if !disk.has_space_for(HEADROOM_BYTES + disk.cleaning_bytes() + disk.deletion_bytes()) {
             return Err("the converted store would have no room for writes; --check shows the space that it needs".into());
@@ -169,9 +184,9 @@ impl Source {
             commit_index: history.commit_index,
             applied_index: history.applied_index,
             revision,
-            database: all,
-            recent,
-            state,
+            database,
+            state: contents.digest(),
+            recent: contents.digests.recent,
         };
         Ok(Origin { data: Some(data), ..self.members() })
     }
@@ -181,7 +196,7 @@ impl Source {
         &self,
         seeding: &mut StoreBuilder,
         progress: &dyn Fn() -> Result<(), String>,
-    ) -> Result<(Digests, i64), String> {
+    ) -> Result<Contents, String> {
         let begin = |it: &Database| Ok(Inventory::new(it.compacted()?, it.leases()?, it.auth()?));
         let mut source = self.directory.read(begin).map_err(unreadable)?;
         let write = |rows: &mut _| progress().and_then(|()| seeding.add(rows).map_err(unwritable));
@@ -224,16 +239,15 @@ impl Source {
         }
     }
 
-    /// Applies the requests in etcd's log to the store. Returns `digest`, extended by the new rows.
+    /// Applies the requests in etcd's log to the store, and to its `digests`.
     fn replay(
         &self,
         seeding: &mut StoreBuilder,
-        digest: u64,
+        digests: &mut Digests,
         bcrypt_cost: u32,
-    ) -> Result<u64, String> {
-        let mut hash = Xxh3::with_seed(digest);
+    ) -> Result<(), String> {
         if self.history.changes.is_empty() {
-            return Ok(hash.digest());
+            return Ok(());
         }
         let alarms = self.directory.read(|it| it.alarms()).map_err(unreadable)?;
         let replay = Replay::new(&seeding.rows().map_err(unwritable)?, alarms);
@@ -242,10 +256,11 @@ impl Source {
             let request = with_hashed_password(change, bcrypt_cost)?;
             let rows = replay.apply(seeding.rows().map_err(unwritable)?, &request);
             let mut rows = rows.map_err(|error| unappliable(*index, error))?;
-            rows.iter().for_each(|row| hash.update(&storage::encode(row)));
+            let followed = digests.follow(&seeding.rows().map_err(unwritable)?, &rows);
+            followed.map_err(|error| error.to_string())?;
             seeding.add(&mut rows).map_err(unwritable)?;
         }
-        Ok(hash.digest())
+        Ok(())
     }
 }
 

@@ -139,10 +139,10 @@ fn is_left_over(layout: &Layout, file_digest: u64, is_dry: bool) -> Result<bool,
     if is_identical || is_dry {
         return Ok(is_identical);
     }
-    let (digests, _) = source.read_database(|_| (), discard)?;
+    let digest = source.read_database(|_| (), discard)?.digest();
     let disk = Disk::open(&layout.own().join(STORE)).map_err(|error| error.to_string())?;
     let converted = StoreBuilder::converted_from(&disk).map_err(|error| error.to_string())?;
-    Ok(converted == Some((digests.all, source.history.last.1)))
+    Ok(converted == Some((digest, source.history.last.1)))
 }
 
 /// When a file was created, if the file system knows, and when it was last modified.

@@ -2,6 +2,7 @@
 //! replica. `prepare` alternates between reading the directory and executing the actions planned
 //! for it, such as converting etcd's data, bootstrapping a cluster or joining a running one.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -10,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use ::identity::Nonce;
 use ::identity::start::Flags;
+use gryadka::node::{OpenedEarly, ReservedPorts};
 use os::address::HttpUrl;
 use raft::bootstrap::etcd::agreement::{BootstrapRecord, Candidate};
 use raft::bootstrap::etcd::directory;
@@ -17,7 +19,7 @@ use raft::bootstrap::etcd::directory::{Action, Identity, Record, Responses};
 use raft::bootstrap::etcd::origin::Origin;
 use raft::{Admission, Member, StoreBuilder};
 use service::node::context::Context;
-use storage::{Directory, RealDirectory, replace_json};
+use storage::{Directory, Disk, RealDirectory, replace_json};
 
 use crate::bootstrap::{Bootstrapping, Outcome};
 use crate::data_directory::conversion::{Source, open_store};
@@ -34,11 +36,13 @@ const FOUNDED: &str = "founded.json";
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the member's identity and whether it has data. Afterwards etcd cannot use the directory.
-/// `forces_new_cluster` says that `--force-new-cluster` takes effect at this start.
+/// `forces_new_cluster` says that `--force-new-cluster` takes effect at this start. `early` gets
+/// what the node can take over.
 pub fn prepare(
     plan: &Plan,
     context: &Arc<Context>,
     forces_new_cluster: bool,
+    early: &mut OpenedEarly,
 ) -> Result<(Identity, bool), String> {
     let (layout, own) = (&plan.member.layout, plan.member.layout.own());
     let flags = directory::Flags { forces_new_cluster, ..plan.directory_flags() };
@@ -56,9 +60,14 @@ pub fn prepare(
                 }
                 Action::LookUp => responses.listed = Some(look_up(plan, context)),
                 Action::Bootstrap { source, is_alone, member_urls } => {
-                    bootstrap(plan, context, source, is_alone, member_urls)?;
+                    let ports = Cell::from_mut(&mut early.ports);
+                    bootstrap(plan, context, source, is_alone, member_urls, ports)?;
                 }
-                Action::Seed { record, keeps_state } => seed(&own, *record, keeps_state)?,
+                Action::Seed { record, keeps_state } => {
+                    // A forced recovery opens the store itself.
+                    early.store =
+                        Some(seed(&own, *record, keeps_state)?).filter(|_| !forces_new_cluster);
+                }
                 Action::WriteIdentity(identity) => identity::write(&identity, &own)?,
                 Action::DeleteConverted => {
                     let removed = fs::remove_file(own.join(CONVERTED));
@@ -98,7 +107,9 @@ fn convert(layout: &Layout, bcrypt_cost: u32, skips_v2_keys: bool) -> Result<Can
     log::info!("converting etcd's data in {}", layout.member().display());
     discard(layout)?;
     // A rehearsal that was killed has left its files, whose space the conversion may need.
-    let _ = remove(&layout.rehearsal());
+    if let Err(why) = remove(&layout.rehearsal()) {
+        log::warn!("delete the files that a rehearsal has left: {why}");
+    }
     let converted = source
         .convert(&staged.join(STORE), bcrypt_cost, skips_v2_keys, &|| Ok(()))
         .and_then(|origin| {
@@ -121,6 +132,7 @@ fn bootstrap(
     source: directory::Source,
     is_alone: bool,
     member_urls: Vec<HttpUrl>,
+    ports: &Cell<ReservedPorts>,
 ) -> Result<(), String> {
     let (layout, cost) = (&plan.member.layout, plan.node.api.bcrypt_cost);
     let initial = match &plan.bootstrap {
@@ -151,6 +163,7 @@ fn bootstrap(
         },
         awaits_restore: plan.member.await_restore && !plan.restore_needs_all,
         member_urls,
+        ports,
         save: &|me, urls| {
             check_in_place(&opened)?;
             bind(
@@ -208,7 +221,7 @@ fn write_record(own: &Path, record: &Record) -> Result<(), String> {
 }
 
 /// Prepares an initial member's store for the initial cluster state that the members agreed on.
-fn seed(own: &Path, record: Record, keeps_state: bool) -> Result<(), String> {
+fn seed(own: &Path, record: Record, keeps_state: bool) -> Result<Disk, String> {
     let Record { candidate, bootstrap_record, .. } = record;
     let BootstrapRecord { cluster, origin, urls, founders } =
         bootstrap_record.expect("it is chosen");
@@ -225,5 +238,5 @@ fn seed(own: &Path, record: Record, keeps_state: bool) -> Result<(), String> {
     }
     StoreBuilder::belong(&disk, cluster, candidate.nonce).map_err(|error| error.to_string())?;
     identity::note_joined(own);
-    Ok(())
+    Ok(disk)
 }

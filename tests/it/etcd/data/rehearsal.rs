@@ -79,14 +79,21 @@ fn an_interrupted_rehearsal_cleans_up_and_a_second_one_stays_out() {
 }
 
 #[test]
-fn a_client_that_connects_during_the_switch_is_served_on_that_connection() {
+fn a_client_that_connects_during_the_switch_is_served_unless_the_wait_is_long() {
     let site = Site::of(3);
     let mut etcds = [1, 2, 3].map(|number| site.start_as(ETCD, number, ""));
     site.wait_for(1);
     etcds.iter_mut().for_each(|etcd| etcd.kill());
-    let first = site.start_as(GRYADKA, 1, "");
-    wait_for_log(&first, "no cluster yet");
-    let mut client = TcpStream::connect(site.url(1).trim_start_matches("http://")).unwrap();
+    // A member that waits in vain closes its port, after twice its election timeout.
+    let connect = |number| TcpStream::connect(site.url(number).trim_start_matches("http://"));
+    let second = site.start_as(GRYADKA, 2, "");
+    wait_for_log(&second, "no cluster yet");
+    wait_until("the port is closed", || connect(2).is_err());
+    drop(second);
+
+    let first = site.start_as(GRYADKA, 1, "--election-timeout=50000");
+    wait_for_log(&first, "converted etcd's data");
+    let mut client = connect(1).unwrap();
     client
         .write_all(b"GET /version HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
         .unwrap();

@@ -36,6 +36,12 @@ pub fn rehearse(report: &mut Report, plan: &Plan, given: &RawSettings) {
     let result = actix::System::new().block_on(async {
         let data =
             report.data.ok_or("--rehearse needs etcd to be running on this data directory")?;
+        if data.is_learner {
+            report
+                .notes
+                .push("a learner serves no snapshot, so this member was only checked".into());
+            return Ok(());
+        }
         let connection = Connection::new(plan, given)?;
         let scratch = Scratch::create(&plan.member.layout)?;
         scratch.until_interrupted(run(report, plan, &connection, data, &scratch)).await
@@ -65,10 +71,11 @@ async fn run(
         scratch.check_interruption()
     };
     let began = Instant::now();
-    source.convert(&store, plan.node.api.bcrypt_cost, plan.skips_v2_keys, &progress)?;
+    let converted =
+        source.convert(&store, plan.node.api.bcrypt_cost, plan.skips_v2_keys, &progress);
     let conversion = began.elapsed();
     drop(bar);
-    scratch.check_interruption()?;
+    scratch.check_interruption().and(converted)?;
     let reader = load(&store)?;
     let loading = began.elapsed() - conversion;
 
