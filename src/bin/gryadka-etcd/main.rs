@@ -86,7 +86,7 @@ fn read_arguments() -> Result<(Action, RawSettings), String> {
     match sources::read(words, env::vars_os(), read_file)? {
         Request::Help => process::show(&help::help()),
         Request::Version(reported) => process::show(&help::version(reported, &process::version())),
-        Request::Serve(given) => Ok((action, given)),
+        Request::Serve(given) => Ok((action, *given)),
     }
 }
 

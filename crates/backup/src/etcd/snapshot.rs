@@ -224,7 +224,7 @@ mod tests {
     #[test]
     fn few_steps_find_a_compaction_that_keeps_nearly_all_that_fits() {
         let (last, live, max) = (1_000_000_i64, 5_000_000, 25_000_000);
-        let shapes: [(fn(u64) -> u64, u32); 4] = [
+        let shapes: [(fn(u64) -> _, _); _] = [
             (|kept| 100 * kept, 1),
             (|kept| kept * kept, 40),
             (|kept| 1000 * kept.saturating_sub(900_000), 40),

@@ -35,7 +35,7 @@ const IGNORED: [&str; 11] = [
 pub enum Request {
     Help,
     Version(ReportedVersion),
-    Serve(RawSettings),
+    Serve(Box<RawSettings>),
 }
 
 /// A flag that prints a text instead of starting the member.
@@ -61,7 +61,7 @@ pub fn read(
     if let Some(path) = given.path("config-file").or_else(|| Some(named?.value.clone().into())) {
         let file = read_file(&path).and_then(|text| yaml::read(&text));
         let file = file.map_err(|why| format!("{}: {why}", path.display()))?;
-        return complete_file(file, &given, &variables).map(Request::Serve);
+        return complete_file(file, &given, &variables).map(|it| Request::Serve(it.into()));
     }
     for variable in variables {
         let (name, flag) = (variable.name(), variable.flag());
@@ -73,7 +73,7 @@ pub fn read(
     if given.has("listen-client-urls") && !given.has("advertise-client-urls") {
         return Err(invalid("advertise-client-urls", "is required with --listen-client-urls"));
     }
-    Ok(Request::Serve(given))
+    Ok(Request::Serve(given.into()))
 }
 
 /// Adds the flags and variables that a configuration file does not replace.

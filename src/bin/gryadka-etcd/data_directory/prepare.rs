@@ -64,9 +64,9 @@ pub fn prepare(
                     bootstrap(plan, context, source, is_alone, member_urls, ports)?;
                 }
                 Action::Seed { record, keeps_state } => {
+                    let store = seed(&own, *record, keeps_state)?;
                     // A forced recovery opens the store itself.
-                    early.store =
-                        Some(seed(&own, *record, keeps_state)?).filter(|_| !forces_new_cluster);
+                    early.store = (!forces_new_cluster).then_some(store);
                 }
                 Action::WriteIdentity(identity) => identity::write(&identity, &own)?,
                 Action::DeleteConverted => {

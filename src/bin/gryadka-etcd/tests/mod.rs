@@ -27,7 +27,7 @@ fn given(line: &str, file: &str) -> Result<RawSettings, String> {
     let variables = variables.iter().flat_map(|it| it.split_once('='));
     let variables = variables.map(|(name, value)| (name.into(), value.into()));
     match sources::read(flags.iter().map(OsString::from), variables, |_| Ok(file.into()))? {
-        Request::Serve(given) => Ok(given),
+        Request::Serve(given) => Ok(*given),
         Request::Help => Err("help".into()),
         Request::Version(_) => Err("version".into()),
     }

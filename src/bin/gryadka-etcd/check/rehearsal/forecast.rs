@@ -51,7 +51,13 @@ mod tests {
 
     #[test]
     fn a_rehearsal_needs_room_for_the_snapshot_the_store_and_the_index() {
-        let data = LiveData { member: 1, versions: 1, store_bytes: 600, memory_bytes: 100 };
+        let data = LiveData {
+            member: 1,
+            is_learner: false,
+            versions: 1,
+            store_bytes: 600,
+            memory_bytes: 100,
+        };
         let check = |disk, memory| check_room(data, 400, [disk, memory]);
         assert_eq!(check(Some(1200), Some(120)), Ok(()));
         assert_eq!(check(None, None), Ok(()));
