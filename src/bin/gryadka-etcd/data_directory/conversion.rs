@@ -11,7 +11,8 @@ use bcrypt::Version;
 use etcd_proto::{Code, Error};
 use identity::ReplicaId;
 use mvcc::{
-    AuthChange, AuthCommand, Command, Digests, Inventory, Logged, Record, Replay, RowWrite, Seed,
+    AuthChange, AuthCommand, AuthData, Command, Digests, Inventory, Logged, Record, Replay,
+    RowWrite, Seed,
 };
 use os::address::HttpUrl;
 use prost::Message;
@@ -32,14 +33,21 @@ pub struct Contents {
     pub revision: i64,
     /// The digests of the keys and leases.
     digests: Digests,
-    /// The users and roles, encoded. Their passwords are left out, because each etcd 3.4 member
-    /// salts them itself.
-    auth: Vec<u8>,
+    auth: AuthData,
 }
 
 impl Contents {
+    /// A digest on which etcd's members agree. It omits the hashes of the passwords, because each
+    /// member of etcd 3.4 salts them itself.
     pub fn digest(&self) -> u64 {
-        xxh3_64_with_seed(&self.auth, self.digests.all)
+        let mut auth = self.auth.clone();
+        auth.users.iter_mut().for_each(|user| user.password.clear());
+        xxh3_64_with_seed(&auth.encode_to_vec(), self.digests.all)
+    }
+
+    /// A digest of the store's rows. Replicas must have the same hashes, or they count as corrupt.
+    fn digest_of_store(&self) -> u64 {
+        xxh3_64_with_seed(&self.auth.encode_to_vec(), self.digests.all)
     }
 }
 
@@ -131,7 +139,7 @@ impl Source {
                 seed.add(record, &mut rows).map_err(rejected)?;
                 write(&mut rows)
             })?;
-            let (revision, mut auth) = (seed.revision(), directory.inspect(|it| it.auth())?);
+            let (revision, auth) = (seed.revision(), directory.inspect(|it| it.auth())?);
             rows.extend(auth.clone().rows().map_err(rejected)?);
             let leases = if directory.is_live() {
                 BTreeMap::new()
@@ -140,8 +148,7 @@ impl Source {
             };
             let digests = seed.finish(&leases, &mut rows).map_err(rejected)?;
             write(&mut rows)?;
-            auth.users.iter_mut().for_each(|user| user.password.clear());
-            Ok(Contents { revision, digests, auth: auth.encode_to_vec() })
+            Ok(Contents { revision, digests, auth })
         };
         read().map_err(unreadable)
     }
@@ -185,7 +192,7 @@ impl Source {
             applied_index: history.applied_index,
             revision,
             database,
-            state: contents.digest(),
+            state: contents.digest_of_store(),
             recent: contents.digests.recent,
         };
         Ok(Origin { data: Some(data), ..self.members() })

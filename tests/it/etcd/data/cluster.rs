@@ -67,6 +67,27 @@ fn a_majority_converts_with_a_lagging_member_and_clients_ride_through() {
 }
 
 #[test]
+fn members_agree_after_the_switch_although_etcd_salted_a_password_on_each() {
+    let site = Site::of(3);
+    let mut etcds = [1, 2, 3].map(|number| site.start_as(ETCD, number, ""));
+    site.wait_for(1);
+    for line in ["user add app:secret", "put a 1"] {
+        site.ctl(1, line);
+    }
+    for number in 1..=3 {
+        site.wait_for(number);
+        // That makes etcd write its database.
+        site.ctl(number, &format!("snapshot save {number}.db"));
+    }
+    etcds.iter_mut().for_each(|etcd| etcd.kill());
+    let _members = [1, 2, 3].map(|number| site.start_as(GRYADKA, number, ""));
+    let endpoints = Vec::from_iter((1..=3).map(|number| site.url(number))).join(",");
+    site.tool(&format!("gryadkactl status --wait 100s --endpoints {endpoints}"), 0);
+    let report = site.tool(&format!("gryadkactl scrub --endpoints {endpoints}"), 0);
+    assert_eq!(report.matches("a majority has its state").count(), 3, "{report}");
+}
+
+#[test]
 fn a_majority_founds_a_cluster_over_the_urls_that_work_but_not_beside_an_earlier_one() {
     let site = Site::of(3);
     // Nothing listens at the first URL of each member.
