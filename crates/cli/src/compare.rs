@@ -38,8 +38,8 @@ impl Operand {
 
 /// Prints the differences below `prefix`, and returns whether there are none.
 ///
-/// Both sides are read at `revision`, where 0 means the latest of each. Without it, a file is read
-/// whole, and a cluster at the other side's revision if it has gone beyond that.
+/// Both sides are read at `revision`, where 0 means the latest of each. Without it,
+/// [`Side::go_back_to`] decides.
 pub async fn compare(
     operands: [Operand; 2],
     prefix: Bytes,
@@ -59,11 +59,9 @@ pub async fn compare(
         }
     }
     let mut sides = sides.map(|side| side.expect("each operand is a file or a cluster"));
-    let common = sides[0].revision.min(sides[1].revision);
-    for (side, operand) in sides.iter_mut().zip(&operands) {
-        if revision.is_none() && matches!(operand, Operand::Member(..)) {
-            side.revision = common;
-        }
+    if let ([a, b], None) = (&mut sides, revision) {
+        a.go_back_to(b);
+        b.go_back_to(a);
     }
     let mut notes = Vec::new();
     for (name, Side { revision, latest, .. }) in ["A", "B"].iter().zip(&sides) {

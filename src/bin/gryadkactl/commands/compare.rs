@@ -19,9 +19,9 @@ use crate::runtime;
 
 /// List the v3 keys, leases, users and roles in which two clusters or snapshots differ
 ///
-/// A file is read whole. A cluster that has gone beyond the other side is read at that side's
-/// revision. Leases, users and roles have no history, so those that may have changed since then are
-/// listed apart, and do not count as differences.
+/// A cluster is read at the revision of the file that it is compared with. Two files, or two
+/// different clusters, are each read at their latest. Leases, users and roles have no history, so
+/// those that may have changed since then are listed apart, and do not count as differences.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl compare before.db 127.0.0.1:2379

@@ -69,11 +69,11 @@ user "ann": the role "app" only in B
     for words in ["1.db OURS --prefix /same/", "ETCD 2.db --prefix /same/", "2.db 2.backup"] {
         compare(&site, words, 0);
     }
-    // A cluster that is ahead is read at the other's revision, but one that is behind a file differs.
+    // A cluster that lacks later writes differs, unless the revision is given.
     site.ctl(1, "put /same/b 1");
     site.ctl(1, "snapshot save ahead.db");
-    compare(&site, "ETCD OURS --prefix /same/", 0);
-    for words in ["ETCD OURS --rev 0", "ahead.db OURS"] {
+    compare(&site, "ETCD OURS --rev 6 --prefix /same/", 0);
+    for words in ["ETCD OURS", "ahead.db OURS"] {
         assert!(compare(&site, &format!("{words} --prefix /same/"), 1).contains("only in A"));
     }
 }
