@@ -96,6 +96,9 @@ impl Member {
                 "its advertised address {url} serves only gRPC; give its HTTP address in --endpoints"
             )),
             Err(error) => Err(error.to_string()),
+            Ok((name, _)) if name.is_empty() => {
+                Err(format!("{url} does not name itself without a login; give it in --endpoints"))
+            }
             Ok(_) => Err(format!("its advertised address {url} leads to another node; {remedy}")),
         }
     }

@@ -47,6 +47,13 @@ async function changedPrefix(ranges, { revision, entries }) {
   return prefix;
 }
 
+// Whether some ranges have a key that was created after a revision.
+async function hasKeysSince(ranges, revision) {
+  const later = { min_create_revision: revision + 1n, keys_only: true, limit: 1 };
+  const parts = await mapFew(ranges, ([from, to]) => range({ ...span(from, to), ...later }));
+  return parts.some(({ entries }) => entries.length > 0);
+}
+
 // Selects the keys of a change and no others, as { prefix } or { keys }. Null if neither can. With
 // `isShared`, the prefix of a deletion has gained keys since, which only --deleted-only leaves alone.
 async function changedScope(ranges, change) {
@@ -55,7 +62,7 @@ async function changedScope(ranges, change) {
   if (isLarge || puts === 0 && deletes > 1) {
     const prefix = await changedPrefix(ranges, change);
     const hasOthers = await countKeys(readable(prefix), undefined, revision) > puts;
-    const isShared = await countKeys(readable(prefix)) > puts;
+    const isShared = await hasKeysSince(readable(prefix), revision);
     // Keys that merely begin with the same letters are better named.
     const isDirectory = prefix.includes("/", 1) && readsWholly(prefix);
     if (!hasOthers && (isLarge ? !isShared || puts === 0 : !isShared && isDirectory)) return { prefix, isShared };
