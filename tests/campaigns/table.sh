@@ -415,7 +415,8 @@ campaign_starvation() {
 #
 #   bin/campaign switch [--runs 200] [--first SEED] [--jobs 4]
 #
-# Members stop in any order by SIGTERM or SIGKILL, with a learner, a dead member or authentication.
+# Members are killed as the guide says, or stop in any order by SIGTERM or SIGKILL. There may be a
+# learner, a dead member or authentication.
 # Some are killed during the conversion or the restore. As under Debian's unit, only a member that
 # dies of a signal is started again. The seeds take the releases in turn; ETCD_RELEASES="3.6 3.7"
 # chooses some. Needs Go 1.27.

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
 from contextlib import ExitStack, closing
 from functools import partial
+from operator import ne
 from pathlib import Path
 from typing import Any
 
@@ -76,6 +77,11 @@ class Run:
     def shuffled(self) -> list[int]:
         return self.dice.sample(sorted(self.site.processes), len(self.site.processes))
 
+    def leader(self) -> int:
+        leader_id = self.insist(self.voters[0], "maintenance/status")["leader"]
+        url = next(url for id_, url, _ in self.identities if id_ == leader_id)
+        return next(member for member in self.voters if self.site.url(member, "peer") == url)
+
     def to_gryadka(self) -> None:
         site, dice, dead = self.site, self.dice, None
         self.write_on()
@@ -88,6 +94,11 @@ class Run:
             assert site.run(member, OURS, "--check") == 0, f"--check fails on member {member}"
         # etcd ends a watch a few seconds after it has lost its leader.
         stopping = [(site.processes[member], dice.choice(SIGNALS)) for member in self.shuffled()]
+        if dice.random() < 0.5:
+            self.counts["with SIGKILL for all, the leader first"] += 1
+            stopping = []
+            for member in sorted(self.shuffled(), key=partial(ne, self.leader())):
+                site.processes[member].kill()
         for process, how in stopping:
             process.send_signal(how)
             pause(dice, 0.4)
@@ -112,10 +123,7 @@ class Run:
 
     def to_etcd(self, snapshot: str) -> None:
         site, dice = self.site, self.dice
-        leader_id = self.insist(self.voters[0], "maintenance/status")["leader"]
-        url = next(url for id_, url, _ in self.identities if id_ == leader_id)
-        leader = next(member for member in self.voters if site.url(member, "peer") == url)
-        members = self.shuffled()
+        leader, members = self.leader(), self.shuffled()
         for member in sorted(members, key=lambda it: it == leader):
             site.stop(member, how=dice.choice(SIGNALS))
         assert site.run(leader, OURS, "snapshot", "save", snapshot) == 0, "snapshot save fails"
