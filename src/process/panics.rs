@@ -119,8 +119,8 @@ mod tests {
 
     #[test]
     fn every_crate_is_listed_as_guarded_or_not() {
-        let unguarded = "backup cli client config etcd-proto health identity lab linearizability \
-                         load migrate net os peer redis-commands service";
+        let unguarded = "backup cli client comparison config etcd-proto health identity lab \
+                         linearizability load migrate net os peer redis-commands service";
         let guarded = GUARDED_SOURCES.iter().filter_map(|it| it.strip_prefix("crates/"));
         let guarded = guarded.filter_map(|it| it.split('/').next());
         let mut listed = Vec::from_iter(guarded.chain(unguarded.split(' ')));

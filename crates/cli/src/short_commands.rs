@@ -6,6 +6,7 @@ use client::OperatorError;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::{ClusterHandle, Node, RETRY_AFTER, may_pass};
+use crate::v2_keys::needs_v3;
 use crate::v2_keys::watch::{show_changes, show_leaders};
 use crate::{KeyCommand, KeyError, KeyFormat, Keys, V3Keys};
 
@@ -37,7 +38,12 @@ pub async fn serves_v2(cluster: &ClusterHandle) -> Result<bool, KeyError> {
             }
             [None, None] => {
                 let errors = responses.iter().filter_map(|it| Some(it.as_ref().err()?.to_string()));
-                return Err(KeyError::Failed(Vec::from_iter(errors).join("; ")));
+                let why = Vec::from_iter(errors).join("; ");
+                return Err(if may_retry {
+                    KeyError::Failed(why)
+                } else {
+                    KeyError::Arguments(why)
+                });
             }
             [on, _] => return Ok(on.is_some()),
         }
@@ -47,13 +53,6 @@ pub async fn serves_v2(cluster: &ClusterHandle) -> Result<bool, KeyError> {
 fn needs_v2<T>(what: &str, instead: &str) -> Result<T, KeyError> {
     Err(KeyError::Arguments(format!(
         "{what} is only for v2 keys, and this cluster's v2 API is off; {instead}"
-    )))
-}
-
-pub(crate) fn needs_v3<T>(command: &str) -> Result<T, KeyError> {
-    Err(KeyError::Arguments(format!(
-        "--prefix is only for v3 keys, and `{command}` uses this cluster's v2 keys; use \
-         --recursive, or `gryadkactl v3 {command}`"
     )))
 }
 

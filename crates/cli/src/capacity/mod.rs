@@ -11,7 +11,8 @@ use os::terminal::warn;
 
 pub use self::growth::Growth;
 use self::member::Member;
-use crate::cluster::{ClusterHandle, Skipped};
+use crate::cluster::ClusterHandle;
+use crate::cluster::members::Skipped;
 use crate::status::metrics::Metrics;
 
 const TIMEOUT: Duration = Duration::from_secs(5);

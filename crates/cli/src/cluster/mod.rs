@@ -7,7 +7,7 @@ pub(crate) mod certificates;
 mod identity;
 mod listener;
 pub mod login_errors;
-mod members;
+pub(crate) mod members;
 mod node;
 mod release;
 
@@ -22,7 +22,6 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 pub(crate) use self::identity::{cluster_id_at, etcd_id};
-pub(crate) use self::members::Skipped;
 pub(crate) use self::node::Node;
 pub use self::release::check_release;
 use crate::cluster::login_errors::is_denied;

@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 
 use crate::ControlError;
 use crate::acceptors::dump::{Format, aligned, row};
-use crate::cluster::{ClusterHandle, Skipped};
+use crate::cluster::ClusterHandle;
+use crate::cluster::members::Skipped;
 use crate::output::say;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Gets the client report of each member, with the connection to it.

@@ -6,7 +6,8 @@ use client::OperatorError;
 use serde_json::{Map, Value};
 
 use crate::KeyError;
-use crate::cluster::{ClusterHandle, Node, Skipped};
+use crate::cluster::members::Skipped;
+use crate::cluster::{ClusterHandle, Node};
 use crate::output::say;
 
 /// Prints `path` of the first node that responds. With `merges`, combines all nodes' JSON fields,

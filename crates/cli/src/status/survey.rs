@@ -8,7 +8,8 @@ use health::Cause;
 use serde_json::json;
 
 use super::{Report, status_at};
-use crate::cluster::{ClusterHandle, Skipped, Timeouts};
+use crate::cluster::members::Skipped;
+use crate::cluster::{ClusterHandle, Timeouts};
 use crate::v3_keys::usage;
 
 /// Returns the reports that `read_given` yields, followed by those of the other members. All are

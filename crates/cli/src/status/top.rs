@@ -9,7 +9,8 @@ use super::endpoint::timings;
 use super::metrics::Metrics;
 use crate::ControlError;
 use crate::acceptors::dump::{aligned, row};
-use crate::cluster::{ClusterHandle, Node, Skipped};
+use crate::cluster::members::Skipped;
+use crate::cluster::{ClusterHandle, Node};
 use crate::output::{is_output_closed, redraw};
 
 /// The metrics of one node.

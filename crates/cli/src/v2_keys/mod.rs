@@ -16,7 +16,6 @@ use super::KeyFormat;
 use super::cluster::ClusterHandle;
 use super::cluster::login_errors::explain_v2;
 use super::output::{print, print_value, say};
-use super::short_commands::needs_v3;
 
 /// Why a key command failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -73,6 +72,13 @@ impl From<ClientError> for KeyError {
             AttemptError::Over(error) => error,
         }
     }
+}
+
+pub(crate) fn needs_v3<T>(command: &str) -> Result<T, KeyError> {
+    Err(KeyError::Arguments(format!(
+        "--prefix is only for v3 keys, and `{command}` uses this cluster's v2 keys; use \
+         --recursive, or `gryadkactl v3 {command}`"
+    )))
 }
 
 /// A key command without `v3` in front.

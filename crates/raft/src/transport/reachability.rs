@@ -48,7 +48,7 @@ pub struct Contact {
     pub silence: Duration,
     /// The round-trip time of the last probe that got a response.
     pub round_trip: Duration,
-    /// See [`Reachability::distance`].
+    /// See `Reachability::distance`.
     pub distance: Duration,
 }
 

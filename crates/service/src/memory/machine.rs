@@ -17,7 +17,7 @@ pub fn lowest_limit(root: &Path, groups: &[PathBuf], declared: Option<u64>) -> O
 }
 
 /// Returns this process's unreclaimable memory, and the part of it in socket buffers. The former is
-/// its anonymous memory, in RAM or in swap, plus the [`kernel_bytes`] of its cgroup. Those are left
+/// its anonymous memory, in RAM or in swap, plus the `kernel_bytes` of its cgroup. Those are left
 /// out if other processes hold most of that cgroup's memory.
 pub fn used_bytes(root: &Path, groups: &[PathBuf]) -> Option<(u64, u64)> {
     let status = read_to_string(root.join("proc/self/status")).ok()?;

@@ -122,9 +122,10 @@ fn a_client_that_does_not_decode_the_message_recognizes_an_invalid_token() {
     let site = Site::new();
     let _member = site.start(1, "--bcrypt-cost=4");
     add_users(&site);
+    // Send no body, because curl fails if the rejection arrives while it still sends one.
     let headers = site.shell(
-        r"printf '\0\0\0\0\3\n\1a' | curl -s -o /dev/null -D - --http2-prior-knowledge -H token:x \
-          -H content-type:application/grpc --data-binary @- HOST:11379/etcdserverpb.KV/Range",
+        "curl -sS -o /dev/null -D - --http2-prior-knowledge -H token:x -X POST \
+         -H content-type:application/grpc HOST:11379/etcdserverpb.KV/Range",
     );
     let headers = headers.unwrap();
     assert!(headers.contains(&format!("grpc-message: {INVALID}\r\n")), "{headers}");

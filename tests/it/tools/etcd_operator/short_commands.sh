@@ -46,4 +46,4 @@ etcdctl auth enable
 gryadkactl put app/k mine --user ann:secret
 [[ $(gryadkactl get app/k --user ann:secret) == mine ]]
 exits 1 'permission denied' gryadkactl get large --user ann:secret
-exits 1 'the login is wrong' gryadkactl watch --prefix app/ --user ann:wrong
+exits 2 'the login is wrong' gryadkactl watch --prefix app/ --user ann:wrong
