@@ -139,6 +139,7 @@ pub use identity::ReplicaId;
 pub use membership::admission::{Admission, MAX_LEARNERS, MemberRequest};
 pub use membership::generations::{KnownGenerations, ReplicaGenerations};
 pub use message::envelope::Envelope;
+pub use message::request::TokenId;
 pub use message::{
     Announcement, AppendResponse, Call, ChangeError, Changed, Identity, Lane, LeadershipCall,
     MemberChange, Message, PeerRequest, Reply, SnapshotChunk, SnapshotReply, VoteRequest,
@@ -158,7 +159,7 @@ pub use replica::startup::StartError;
 pub use replication::progress::Lag;
 pub use serving::clients::to_event;
 pub use serving::peer_calls::to_answer;
-pub use serving::token_uses::{TokenId, TokenUses};
+pub use serving::token_uses::TokenUses;
 pub use serving::v3::to_v3_output;
 pub use state_machine::adapter::StateMachine;
 pub use state_machine::command::{LogCommand, Observer, Output as MachineOutput, RestoreBatch};

@@ -271,12 +271,18 @@ fn begin(
         open(&client.server.context, body, method, max_bytes, route.is_gzip, context);
     let call = InFlight::begin(client);
     tokio::task::spawn_local(clients::fork(Box::pin(async move {
-        let responding = pin!(respond(&call, &route, requests, inbox.as_ref(), response));
-        let result = match &inbox {
-            Some(inbox) => inbox.receive_during(responding).await,
-            None => responding.await,
+        let result = {
+            let responding = pin!(respond(&call, &route, requests, inbox.as_ref(), response));
+            match &inbox {
+                Some(inbox) => inbox.receive_during(responding).await,
+                None => responding.await,
+            }
         };
         result.unwrap_or_else(|error| log::debug!("a gRPC call ended early: {error}"));
+        drop(call);
+        if let Some(inbox) = inbox.filter(|_| route.endpoint.method.shape == Shape::Unary) {
+            Box::pin(inbox.linger()).await;
+        }
     })));
     Ok(())
 }

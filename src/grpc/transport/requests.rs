@@ -6,7 +6,7 @@
 
 use std::cell::RefCell;
 use std::future::poll_fn;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -141,6 +141,13 @@ impl Inbox {
             call.as_mut().poll(context)
         })
         .await
+    }
+
+    /// After an early rejection, waits briefly for the rest of a small request. Otherwise h2 resets
+    /// the stream, and some clients, such as curl 7.88, then discard the response.
+    pub async fn linger(&self) {
+        let rest = pin!(timeout(REQUEST_TIMEOUT / 10, self.wait_for(SMALL_BYTES)));
+        _ = self.receive_during(rest).await;
     }
 
     /// Returns the messages undecoded, so that large ones can be decoded off the event loop. A

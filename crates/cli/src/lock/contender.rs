@@ -1,9 +1,25 @@
 //! The `Contender` trait, through which `gryadkactl` acquires and releases both v2 and v3 locks.
 
+use std::time::Duration;
+
 use client::{Lease, LeaseKeeper, Lock};
 
 use crate::KeyError;
 use crate::v2_keys::watch::tolerate_outage;
+
+/// The arguments of `gryadkactl lock` and `elect`.
+pub struct LockCommand {
+    /// The name of the lock.
+    pub name: String,
+    /// The value that others see while this contender holds the lock.
+    pub value: String,
+    /// How long others wait if this contender dies.
+    pub ttl: Duration,
+    /// How long to wait for the current holder; `None` means forever.
+    pub wait: Option<Duration>,
+    /// Whether the lock has v3 keys even where v2 is on.
+    pub is_v3: bool,
+}
 
 pub(crate) trait Contender {
     /// Tries once to acquire the lock. Returns `None` if another client holds it.

@@ -3,7 +3,7 @@
 //! ends, the *launcher* `exec`s it, and the *witness* shows whether a signal went to the whole
 //! process group, so that it need not be forwarded.
 
-mod contender;
+pub(crate) mod contender;
 mod guard;
 mod launcher;
 mod processes;
@@ -16,7 +16,8 @@ use std::time::Duration;
 use std::{io, process};
 
 use client::{Lease, LeaseKeeper, Lock, LockLost};
-pub(crate) use contender::Contender;
+use contender::Contender;
+pub use contender::LockCommand;
 use futures::future::{Either, LocalBoxFuture};
 use futures::{StreamExt, stream};
 use guard::{EXIT_LOST, Guard};
@@ -55,20 +56,6 @@ pub fn run_if_lock_guard() {
         warn(&error);
         if error.kind() == io::ErrorKind::NotFound { EXIT_NOT_FOUND } else { EXIT_CANNOT_RUN }
     }))
-}
-
-/// The arguments of `gryadkactl lock` and `elect`.
-pub struct LockCommand {
-    /// The name of the lock.
-    pub name: String,
-    /// The value that others see while this contender holds the lock.
-    pub value: String,
-    /// How long others wait if this contender dies.
-    pub ttl: Duration,
-    /// How long to wait for the current holder; `None` means forever.
-    pub wait: Option<Duration>,
-    /// Whether the lock has v3 keys even where v2 is on.
-    pub is_v3: bool,
 }
 
 impl LockCommand {

@@ -22,7 +22,7 @@ use tokio::time::{sleep, sleep_until, timeout};
 use super::format::text;
 use crate::KeyError;
 use crate::cluster::ClusterHandle;
-use crate::lock::{Contender, LockCommand};
+use crate::lock::contender::{Contender, LockCommand};
 use crate::output::{is_output_closed, say};
 use crate::v3_data::nodes::Nodes;
 

@@ -12,9 +12,11 @@ use serde::{Deserialize, Serialize};
 use super::envelope::Envelope;
 use crate::membership::admission::MemberRequest;
 use crate::repair::reports::RepairCall;
-use crate::serving::token_uses::TokenId;
 use crate::state_machine::command::LogCommand;
 use crate::state_machine::receipts::WriteId;
+
+/// Half of a token's signature, which identifies the token, but cannot be used in its place.
+pub type TokenId = [u8; 16];
 
 /// A request to another replica. The first variants travel in an [`Envelope`], by position. Those
 /// that serde skips predate envelopes, and `encoding.rs` has their bytes.

@@ -19,14 +19,12 @@ use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::feature_levels::LEVEL_6;
+use crate::message::request::TokenId;
 use crate::message::{PeerRequest, PeerResponse};
 use crate::replica::Replica;
 
 /// The most tokens whose last use is remembered. Any others expire one TTL after their login.
 const MAX_USES: usize = 1 << 17;
-
-/// Half of a token's signature, which identifies the token, but cannot be used in its place.
-pub type TokenId = [u8; 16];
 
 /// The last known use of each token.
 pub struct TokenUses {
