@@ -138,8 +138,8 @@ pub use format::{Formatted, decode_entry};
 pub use identity::ReplicaId;
 pub use membership::admission::{Admission, MAX_LEARNERS, MemberRequest};
 pub use membership::generations::{KnownGenerations, ReplicaGenerations};
+pub use message::TokenId;
 pub use message::envelope::Envelope;
-pub use message::request::TokenId;
 pub use message::{
     Announcement, AppendResponse, Call, ChangeError, Changed, Identity, Lane, LeadershipCall,
     MemberChange, Message, PeerRequest, Reply, SnapshotChunk, SnapshotReply, VoteRequest,

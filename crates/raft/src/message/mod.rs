@@ -18,7 +18,7 @@ use kv::v2::Indexed;
 use kv::{Key, KeyResponse, LogPosition, RequestError, Submission};
 use postcard::ser_flavors::Flavor;
 pub use raft_rpcs::{AppendResponse, VoteRequest};
-pub use request::{LeadershipCall, PeerRequest, PeerResponse};
+pub use request::{LeadershipCall, PeerRequest, PeerResponse, TokenId};
 use serde::{Deserialize, Serialize};
 
 use super::membership::generations::KnownGenerations;

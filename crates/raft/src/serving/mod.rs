@@ -10,5 +10,6 @@ pub mod displacement;
 pub mod peer_calls;
 pub mod peer_checks;
 pub mod reads;
+mod token_sharing;
 pub mod token_uses;
 pub mod v3;
