@@ -285,8 +285,9 @@ fn status_fails_until_an_acceptor_is_repaired() {
     let mut cluster = start(Protocol::Caspaxos, true);
     crate::support::write(&format!("{}/k", cluster.url(0)), b"v");
     wait_for_records(&cluster);
-    let intact = ["status".into(), "--endpoints".into(), cluster.urls()[..2].join(",")];
-    let status = || Command::new(program("gryadkactl")).args(&intact).output().unwrap();
+    let endpoints = cluster.urls()[..2].join(",");
+    let intact = ["status", "--no-discovery", "--endpoints", &endpoints];
+    let status = || Command::new(program("gryadkactl")).args(intact).output().unwrap();
     cluster.kill(2);
     wait_until("a dead third node alone does not fail it", || status().status.success());
 
