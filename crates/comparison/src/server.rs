@@ -100,7 +100,14 @@ async fn read_auth(client: &Client) -> Result<AuthData, Status> {
     let is_gone = |status: &Status| {
         matches!(etcd_error(status), pb::Error::UserNotFound | pb::Error::RoleNotFound)
     };
-    for name in client.call(pb::AuthUserListRequest {}).await?.users {
+    let names = match client.call(pb::AuthUserListRequest {}).await {
+        // A cluster with a users file has none of etcd's users, like its snapshots.
+        Err(status) if status.code() == Code::Unimplemented => {
+            return Ok(AuthData { revision: 1, ..AuthData::default() });
+        }
+        listed => listed?.users,
+    };
+    for name in names {
         match client.call(pb::AuthUserGetRequest { name: name.clone() }).await {
             Ok(user) => {
                 auth.users.push(pb::User { name: name.into(), roles: user.roles, ..<_>::default() })

@@ -85,13 +85,13 @@ const GROUPS: &[Group] = &[
         &[
             ("backup saved", 0, Some(3)),
             ("export-etcd saved.db", 0, Some(3)),
-            ("compare saved.db NODES", 0, Some(2)),
             ("restore earlier --merge replace", 0, Some(3)),
             ("abort-restore", 0, Some(3)),
             ("import REDIS", 0, Some(3)),
             ("import-etcd OTHER --merge keep", 0, Some(3)),
         ],
     ),
+    raft(&["v3 put k 1", "export-etcd saved.db"], &[("compare saved.db NODES", 0, Some(2))]),
     caspaxos(&[
         ("acceptors dump", 0, Some(3)),
         ("acceptors ls a2", 0, Some(3)),
