@@ -37,8 +37,11 @@ pub const LEVEL_5: FeatureLevel = FeatureLevel::new(5);
 /// may have rows with two-byte prefixes (see `state_machine/rows.rs`).
 pub const LEVEL_6: FeatureLevel = FeatureLevel::new(6);
 
+/// From this level on, members hash their v3 history in the order of its revisions, which is faster.
+const LEVEL_7: FeatureLevel = FeatureLevel::new(7);
+
 /// The order in which members at this level hash their v3 history. They compare those hashes, so
-/// the faster order must wait for level 7, when every member has it.
+/// all must use the same order.
 pub fn hash_order(level: FeatureLevel) -> HashOrder {
-    if level >= FeatureLevel::new(7) { HashOrder::Revision } else { HashOrder::Key }
+    if level >= LEVEL_7 { HashOrder::Revision } else { HashOrder::Key }
 }
