@@ -38,39 +38,22 @@ impl Operand {
 
 /// Prints the differences below `prefix`, and returns whether there are none.
 ///
-/// Both sides are read at `revision`, where 0 means the latest of each. Without it,
-/// [`Side::go_back_to`] decides.
+/// Both sides are read at `revision`, where 0 means the latest of each. Without it, a cluster is
+/// read at a file's revision, and two clusters are read at the higher of theirs if both reach it.
 pub async fn compare(
     operands: [Operand; 2],
     prefix: Bytes,
     revision: Option<i64>,
 ) -> Result<bool, String> {
-    let (past, mut sides) = (revision.filter(|it| *it > 0), [None, None]);
-    for (side, operand) in sides.iter_mut().zip(&operands) {
-        if let Operand::File(path) = operand {
-            *side = Some(read_file(path, &prefix, past).map_err(describe)?);
-        }
-    }
-    for (side, operand) in sides.iter_mut().zip(&operands) {
-        if let Operand::Member(url, security) = operand {
-            let server = Server::connect(url, security).await.map_err(describe)?;
-            let live = Side::live(server, prefix_range(&prefix), past.unwrap_or(i64::MAX)).await;
-            *side = Some(live.map_err(describe)?);
-        }
-    }
-    let mut sides = sides.map(|side| side.expect("each operand is a file or a cluster"));
-    if let ([a, b], None) = (&mut sides, revision) {
-        a.go_back_to(b);
-        b.go_back_to(a);
-    }
+    let sides = open_both(&operands, &prefix, revision).await.map_err(describe)?;
     let mut notes = Vec::new();
-    for (name, Side { revision, latest, .. }) in ["A", "B"].iter().zip(&sides) {
-        if past > Some(*latest) {
+    for (name, Side { revision: read, latest, .. }) in ["A", "B"].iter().zip(&sides) {
+        if revision > Some(*latest) {
             return Err(format!("{name} has reached only revision {latest}"));
         }
         let later =
             format!("{name} has reached revision {latest}; --rev 0 compares its latest keys");
-        notes.extend((latest > revision).then_some(later));
+        notes.extend((latest > read).then_some(later));
     }
     let at = match sides.each_ref().map(|side| side.revision) {
         [a, b] if a == b => format!("revision {a}"),
@@ -97,6 +80,34 @@ pub async fn compare(
     };
     say(&format!("{verdict} in {keys} keys at {at}, and {others}{apart}."));
     Ok(differences == 0)
+}
+
+async fn open_both(
+    [a, b]: &[Operand; 2],
+    prefix: &Bytes,
+    revision: Option<i64>,
+) -> Result<[Side<'static>; 2], Error> {
+    let past = revision.filter(|it| *it > 0);
+    let open = async |operand: &Operand, other: Option<&Side<'static>>| match operand {
+        Operand::File(path) => read_file(path, prefix, past),
+        Operand::Member(url, security) => {
+            let at = past.or(other.filter(|_| revision.is_none()).map(|it| it.revision));
+            let server = Server::connect(url, security).await?;
+            Side::live(server, prefix_range(prefix), at.unwrap_or(i64::MAX)).await
+        }
+    };
+    if let (Operand::Member(..), Operand::File(_)) = (a, b) {
+        let file = open(b, None).await?;
+        return Ok([open(a, Some(&file)).await?, file]);
+    }
+    let mut first = open(a, None).await?;
+    let second = open(b, matches!(a, Operand::File(_)).then_some(&first)).await?;
+    // Reads are linearizable, so if A and B are one cluster, A has now reached B's revision. A side
+    // that stays behind lacks writes. The cluster ID would not show that, because copies share it.
+    if matches!(a, Operand::Member(..)) && first.revision < second.revision {
+        first = open(a, Some(&second)).await?;
+    }
+    Ok([first, second])
 }
 
 fn describe(error: Error) -> String {

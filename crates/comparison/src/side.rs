@@ -5,7 +5,7 @@ use std::io;
 
 use bytes::Bytes;
 use client::v3::{Pager, etcd_error, read_page};
-use etcd_proto::{KeyValue, ResponseHeader};
+use etcd_proto::KeyValue;
 use mvcc::AuthData;
 
 use crate::error::Error;
@@ -28,8 +28,6 @@ pub struct Side<'a> {
     pub revision: i64,
     /// The revision that the source has reached.
     pub latest: i64,
-    /// The ID of a running cluster.
-    cluster: Option<u64>,
     source: Source<'a>,
 }
 
@@ -41,7 +39,7 @@ enum Source<'a> {
 impl<'a> Side<'a> {
     /// Saved data whose keys are as of `revision`, and whose other parts are as of `latest`.
     pub fn saved(saved: Saved<'a>, revision: i64, latest: i64) -> Self {
-        Side { revision, latest, cluster: None, source: Source::Saved(saved) }
+        Side { revision, latest, source: Source::Saved(saved) }
     }
 
     /// A range of a cluster's keys, at `revision` or, if it has not reached that, at its latest.
@@ -50,18 +48,14 @@ impl<'a> Side<'a> {
         range: (Bytes, Bytes),
         revision: i64,
     ) -> Result<Self, Error> {
-        let ResponseHeader { revision: latest, cluster_id, .. } = server.header(&range.0).await?;
+        let latest = server.header(&range.0).await?.revision;
         let source =
             Source::Live { server: server.into(), pager: Pager::new(range), page: VecDeque::new() };
-        Ok(Side { revision: revision.min(latest), latest, cluster: Some(cluster_id), source })
+        Ok(Side { revision: revision.min(latest), latest, source })
     }
 
-    /// Makes a running cluster go back to the other side's revision, if that is saved data or the
-    /// same cluster. Another cluster that is behind may lack writes, which must count as differences.
-    pub fn go_back_to(&mut self, other: &Side) {
-        if self.cluster.is_some_and(|own| other.cluster.is_none_or(|it| it == own)) {
-            self.revision = self.revision.min(other.revision);
-        }
+    fn is_live(&self) -> bool {
+        matches!(self.source, Source::Live { .. })
     }
 
     pub(crate) async fn next_key(&mut self) -> Result<Option<KeyValue>, Error> {
@@ -109,6 +103,6 @@ impl<'a> Side<'a> {
     /// Whether this side's leases, users and roles may be newer than the moment that is compared.
     /// They change without a revision, so a cluster may be ahead of saved data at the same one.
     pub(crate) fn may_be_later_than(&self, other: &Side) -> bool {
-        self.latest > self.revision || self.cluster.is_some() && other.cluster.is_none()
+        self.latest > self.revision || self.is_live() && !other.is_live()
     }
 }

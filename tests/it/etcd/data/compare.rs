@@ -125,3 +125,31 @@ fn later_changes_are_not_differences_and_a_compaction_is_an_error() {
         site.shell("rm early.db late.db").unwrap();
     }
 }
+
+#[test]
+fn copies_with_one_cluster_id_differ_by_the_writes_that_one_lacks() {
+    let site = Site::new();
+    let peer = site.peer(3);
+    let same_id =
+        format!("--name same --initial-advertise-peer-urls {peer} --initial-cluster same={peer}");
+    let _servers = [site.serve(ETCD, 1, &same_id), site.serve(ETCD, 2, &same_id)];
+    let put = |number| site.call(number, "kv/put", &json!({"key": "YQ==", "value": "MQ=="}));
+    assert_eq!(put(1)["header"]["cluster_id"], put(2)["header"]["cluster_id"]);
+
+    site.ctl(1, "put later 1");
+    assert!(compare(&site, "ETCD OURS", 1).contains("key \"later\": only in A"));
+    assert!(compare(&site, "OURS ETCD", 1).contains("key \"later\": only in B"));
+}
+
+#[test]
+fn a_cluster_that_takes_writes_equals_itself() {
+    let site = Site::new();
+    let _server = site.serve(GRYADKA, 2, "");
+    std::thread::scope(|scope| {
+        let comparisons =
+            scope.spawn(|| (0..10).for_each(|_| drop(compare(&site, "OURS OURS", 0))));
+        while !comparisons.is_finished() {
+            site.call(2, "kv/put", &json!({"key": "YQ==", "value": "MQ=="}));
+        }
+    });
+}
