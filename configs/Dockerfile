@@ -1,6 +1,6 @@
 # The programs in a container (docs/run/containers.md):
 #
-#   docker build -f configs/Dockerfile -t gryadka:0.9.0 .
+#   docker build -f configs/Dockerfile -t gryadka:0.10.0 .
 ARG BASE=debian:bookworm-slim
 
 FROM rust:1.100-bookworm AS build

@@ -6,7 +6,7 @@
 # p1 to p3 serve Redis locks on localhost:6379 to 6381, v2 on 8001 to 8003, and a dashboard on 8201.
 # e1 to e3 serve etcd v3 on localhost:2379, 22379 and 32379.
 x-node: &node
-  image: gryadka:0.9.0
+  image: gryadka:0.10.0
   build: {context: .., dockerfile: configs/Dockerfile, args: [GRYADKA_BUILD]}
   # Unlike on-failure, this also starts the nodes after the engine or the machine has restarted.
   restart: unless-stopped

@@ -100,7 +100,7 @@ spec:
               app.kubernetes.io/name: gryadka
       containers:
         - name: gryadka
-          image: gryadka:0.9.0
+          image: gryadka:0.10.0
           imagePullPolicy: IfNotPresent
           env:
             - name: POD

@@ -14,7 +14,7 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Set this to the running release, such as "0.9.0", to raise the feature level to that release's.
+# Set this to the running release, such as "0.10.0", to raise the feature level to that release's.
 # The cluster cannot go back to an older image afterwards.
 finishUpgrade: ""
 
