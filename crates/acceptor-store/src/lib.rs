@@ -10,6 +10,14 @@
 //! | [`MemoryAcceptor`](caspaxos::MemoryAcceptor) | nowhere | it is not: for tests only |
 //!
 //! `tests/contract/stores/` tests all three against the same contract.
+//!
+//! An acceptor's list of keys includes deleted keys, because a delete must override the old value
+//! on an acceptor that missed it. Redis holds ballots as text of fixed width, so that the Lua
+//! script there can compare them as strings.
+//!
+//! A TTL is a field of the value's lineage. A built-in acceptor lists the keys with a TTL under
+//! `leased/KEY`. An acceptor in Redis has `leased`, `feed:leased` and `feed:all` under
+//! `gryadka:{CLUSTER}:index:`.
 
 mod acceptor_identity;
 mod complete_until;

@@ -1,4 +1,8 @@
 //! The per-key table of recent requests, which deduplicates retries.
+//!
+//! The table is replicated, so a client can retry through any node. On CASPaxos it is part of the
+//! value, because both must be committed together. On Raft it is a separate record, which other
+//! commands need not read.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,7 @@
 //! The allocator of the programs. Libraries such as `client` build without it.
+//!
+//! The programs turn transparent huge pages off for their own process, which would otherwise keep
+//! the memory of a burst.
 
 pub use mimalloc::MiMalloc as Allocator;
 

@@ -9,6 +9,9 @@
 //! transaction touches at most one key. Nothing here opens a socket. Only a session that is not
 //! given its clocks reads the system's, to convert an absolute deadline to a TTL or to limit a
 //! script.
+//!
+//! `INCR` and `KEEPTTL` leave a key's running timers alone. If they wrote the remaining time as a
+//! new TTL, each write would add a small delay, and a busy key might never expire.
 
 pub mod command;
 mod execution;

@@ -1,6 +1,10 @@
 //! Reads and changes the CASPaxos configuration, in the JSON format of the upstream Gryadka JS. A
 //! change is one *step* to new acceptor lists and quorum sizes. Some steps are safe only after a
 //! *rescan*, which reads every key so that a quorum of the current acceptors holds it.
+//!
+//! A request that names an acceptor's address could make a node connect to any host. So other
+//! routes reject an address with `UnknownPlace`, unless it is in the deployment file or has been in
+//! the configuration. Only this route, and Raft's member changes, introduce new addresses.
 
 use std::collections::BTreeMap;
 

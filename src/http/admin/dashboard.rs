@@ -1,5 +1,10 @@
 //! The cluster dashboard, at `/` on the admin listener. Its files are embedded in the binary, and
 //! it sends requests only to this node.
+//!
+//! The files need no login. The page has its own login form, and marks its requests with
+//! `X-Requested-With: gryadka-dashboard`. Those get no Basic challenge, and are listed apart among
+//! the clients. Every user may read `/viewer`, so the page takes a rejection there for the end of
+//! its login.
 
 use std::time::Duration;
 

@@ -1,5 +1,9 @@
 //! Computes how much history fits under one resource's limit. Live data plus history should stay
 //! below a *target*, which is at or below the *hard limit*, at which writes are rejected.
+//!
+//! The budget for history is what the live data leaves of the target, or half of what it leaves of
+//! the hard limit if that is more. It depends on nothing that a member remembers, so a restart does
+//! not change it, and `gryadkactl` can compute it from the members' metrics.
 
 use crate::capacity::stage::Stage;
 

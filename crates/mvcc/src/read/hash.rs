@@ -1,4 +1,7 @@
 //! Hashes of the readable history, which do not depend on how far physical compaction has got.
+//!
+//! A hash covers the keys at the compacted revision and all later changes. HashKV returns it, and
+//! the members' daily comparison also covers the index of live keys.
 
 use etcd_proto::{Error, HashKvResponse, ResponseHeader};
 use xxhash_rust::xxh3::Xxh3;

@@ -11,6 +11,10 @@
 //!
 //! The scenario `proxies` of `bin/campaign links` shows the need for the extra time, and
 //! `bin/campaign starvation` the need to avoid handshakes.
+//!
+//! An overloaded member looks like a lossy link. So after a late response or a late timer, a link
+//! with TLS sends no copies for a while, and waits for a request that the other host has received.
+//! TCP keepalive probes that host meanwhile, so the wait ends soon after it has restarted.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};

@@ -18,6 +18,11 @@
 //!
 //! openraft keeps such a leader, and only rejects its appends. Its own setting for the first check
 //! (`quorum_loss_probe_interval`) periodically lets heartbeats through.
+//!
+//! A follower can take over if it has all committed entries, and is in contact with a nearby
+//! majority that does not include the leader. Without one, the leader stays and serves whenever it
+//! has a majority. A follower that lets the others campaign first stands itself after two rounds,
+//! because it may be the only member with all committed entries.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

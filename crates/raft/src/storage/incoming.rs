@@ -2,6 +2,10 @@
 //! state.
 //!
 //! Several chunks are in flight, and may overtake one another. Each waits for those before it.
+//!
+//! If the old state is too large to keep in memory beside the new one, the replica first stores the
+//! snapshot in blocks. It then commits to the snapshot with one durable write, drops the old state,
+//! and loads the new one. Reads wait during that last step.
 
 use std::io;
 use std::sync::Arc;

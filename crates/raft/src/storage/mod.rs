@@ -2,6 +2,9 @@
 //!
 //! Read `store/mod.rs` first: `Store` runs each `Job` on the storage thread. `LogStore` is the
 //! adapter that openraft calls, and `Retention` decides which entries to purge.
+//!
+//! If a member's median fsync takes 1 ms or more, it syncs on a second thread, and applies entries
+//! meanwhile.
 
 pub mod compaction;
 pub mod incoming;

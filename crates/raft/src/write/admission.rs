@@ -3,6 +3,11 @@
 //! `health::capacity::ResourceAccount` has the usage and the rules. A "full" disk still has a
 //! *reserve*, kept for deletes and TTL refreshes. A leader takes a `Share` of it before it appends
 //! such a command.
+//!
+//! A leader appends new data only if the voters that it reaches and that have room are a quorum. It
+//! may append a put before it notices that a voter is down. A full follower then takes that entry,
+//! which would otherwise block all later deletes and renewals. It cannot if its memory is exhausted
+//! and it has already fallen behind, so all writes then need the other voter.
 
 use std::collections::BTreeSet;
 

@@ -3,6 +3,9 @@
 //! the other nodes. While memory is short, a *heavy* client, which adds more than its allowance, is
 //! rejected first. The allowance depends on the top client of all nodes, so the nodes exchange a
 //! `CapacityReport`.
+//!
+//! Only new keys count against a client. A raw `PUT` on Raft does not read the key that it
+//! replaces, so it always counts as a new one.
 
 use std::net::IpAddr;
 use std::sync::atomic::Ordering::Relaxed;

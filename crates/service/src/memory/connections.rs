@@ -3,6 +3,9 @@
 //!
 //! As the memory fills, the client that holds the most can open no more streams. If the node is
 //! still about to run out of memory, that client's heaviest connections are closed.
+//!
+//! cgroup v2 charges socket buffers to the node's limit. A connection that has got a small receive
+//! buffer keeps it, and uploads only about 20 KB per round trip.
 
 use std::collections::{BinaryHeap, HashMap};
 use std::net::SocketAddr;

@@ -14,6 +14,10 @@
 //! what the other kinds leave, so no kind starves another. Nothing waits for a share while holding
 //! part of that share or of the pool, and work that needs several takes them in the order requests,
 //! responses, listings, pool. So waiting cannot deadlock.
+//!
+//! A stalled watcher holds the batch of old events that it is being sent, and the next one. Such
+//! batches get only a part of the pool, so that they cannot keep reads waiting. Once stalled
+//! watchers have used up that part, a healthy watcher that lags waits too.
 
 mod budget;
 pub(crate) mod calls;

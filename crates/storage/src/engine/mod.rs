@@ -53,6 +53,24 @@
 //!   write, unless the manifest already records it as durable. While the log is open, the manifest
 //!   catches up within a second.
 //! - A disk that acknowledges a sync and forgets it.
+//!
+//! # Contents of a node's store
+//!
+//! | space | contents |
+//! |---|---|
+//! | 1 | the member that the store belongs to |
+//! | 2, 3 | a replica's metadata, and its Raft log |
+//! | 4 to 6 | an acceptor's metadata, its keys, and its deleted keys |
+//! | 16 and above | a replica's applied state |
+//!
+//! `frame.rs`, `record.rs`, `reference.rs`, `manifest.rs` and `segment_index.rs` document the
+//! bytes. In the applied state, keys that start with `0xf5` to `0xfa` are v3's (see `mvcc`'s
+//! `rows`). `0xfb` marks a v2 directory, `0xfc` a key's TTL, and `0xfd` a directory's TTL.
+//!
+//! Store format 6 added the `.deletes` files, shared values, TTLs, directories and v3 keys. Format
+//! 7 added users, alarms and the marks of restores, and format 8 the entries for repairs. Format 9
+//! added the IDs of forwarded writes, and format 10 the times of revisions. Format 11 has the same
+//! records, and keeps 0.9.0 out of a cluster whose members hash their data in another order.
 
 mod append;
 mod error;

@@ -24,6 +24,9 @@
 //!
 //! Commands wait until the cluster is known. While the initial configuration is active, a starting
 //! proposer runs discovery even if it knows its cluster: an initial member may not be admitted yet.
+//!
+//! An acceptor that loses its disk while the first admissions are in flight may get another cluster
+//! ID. The nodes then log both IDs, and the operator must empty that acceptor again.
 
 use std::time::Duration;
 

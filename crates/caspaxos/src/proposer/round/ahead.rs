@@ -4,6 +4,9 @@
 //! is a cached promise like that of rule 7: a prepare quorum has promised the ballot and reported
 //! the value, and no accept has used the ballot. If a rival prepares in between, the acceptors
 //! reject the write's accept, and it starts over. A prepare that fails is not repeated.
+//!
+//! Scripts, large writes and contested keys get no early prepare. If the quorum is lost meanwhile,
+//! a prepared write ends as unknown, where it would otherwise have failed in its prepare.
 
 use kv::Key;
 

@@ -11,6 +11,10 @@
 //! The counter travels in `Fence::floor`, with an age (garbage collection number) of zero. That
 //! rejects no proposer and frees no tombstone: only a new age does
 //! ([watermarks](crate::proposer::garbage_collection)).
+//!
+//! An undetected copy thus never overwrites a write that was acknowledged after the restore,
+//! provided that all proposers were restarted, no node was starting while the copies were taken,
+//! and the `collection` intervals are not below their defaults.
 
 use crate::proposer::Proposer;
 use crate::proposer::context::Context;

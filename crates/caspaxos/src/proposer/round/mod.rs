@@ -3,6 +3,9 @@
 //! `Round::begin` chooses a read, a prepare, or an accept under a cached promise. A read succeeds
 //! if a prepare quorum replies and an accept quorum holds the newest value (rule 10). Otherwise it
 //! needs a *write-back*: a prepare and an accept that store the newest value again.
+//!
+//! A cached promise is discarded if its round does not complete, because the proposer could
+//! otherwise propose two values under one ballot, as Gryadka JS can after a timeout.
 
 mod ahead;
 mod backoff;

@@ -1,4 +1,6 @@
 //! A member's initial state for a new cluster, and whether two members share one history.
+//!
+//! etcd's database has no checksums, so converted members compare hashes of their last revisions.
 
 use std::collections::{BTreeMap, BTreeSet};
 

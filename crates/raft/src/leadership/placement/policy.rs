@@ -11,6 +11,9 @@
 //! - The successor is in contact with as many voters as the leader.
 //! - A voter counts as unfit well before it is slow enough to hand over as a leader.
 //! - Disks are compared with one another, never with a fixed limit.
+//!
+//! While the preferred member's disk is slow, the leader appends empty entries to see whether it
+//! has recovered, so even an idle cluster writes to disk.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

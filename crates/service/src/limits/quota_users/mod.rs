@@ -3,6 +3,10 @@
 //! Each member ranks the users by the entries that it applies, so it also knows those who write
 //! through other members. Near the quota, the user who has added the most gives way to lighter
 //! ones, and each of those gets half of the room that is left. A sole user gets the whole quota.
+//!
+//! A user's amount is what it has written or tried to write, less what it has deleted itself. It
+//! decays, and a restart resets it. A member cannot see what the others have admitted, so each
+//! write in flight counts once for each member.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
