@@ -10,6 +10,7 @@ from hosts.lab import ROOT, Lab
 
 MEMBERS = (1, 2, 3)
 OPERATOR = 4
+RAFT_SECTION = ("node-operations.md", "A Raft cluster")
 # What a new shell of the operator needs, once each guide has been followed.
 ETCD_SHELL = "cd ~/cluster; . ./env\n"
 NODE_SHELL = """cd /etc/gryadka
@@ -61,11 +62,14 @@ def allow_ssh(lab: Lab) -> None:
         lab.run(host, "mkdir -p ~/.ssh; cat >~/.ssh/authorized_keys", stdin=key + "\n")
 
 
-def start_nodes(lab: Lab, cluster_file: str, steps: str, before: str = "") -> str:
-    """Follows three-hosts.md with the cluster file under one of its headings."""
-    [text] = blocks("three-hosts.md", cluster_file, "json")
+def start_nodes(lab: Lab, protocol: str, before: str = "") -> None:
+    """Follows three-hosts.md with the manual's cluster file for Raft or CASPaxos."""
+    section = RAFT_SECTION if protocol == "Raft" else ("three-hosts.md", "1")
+    [text] = blocks(*section, "json")
     lab.run(OPERATOR, "mkdir -p /etc/gryadka; cat >/etc/gryadka/cluster.json", stdin=text)
-    return follow(lab, "three-hosts.md", steps, before)
+    follow(lab, "three-hosts.md", "[23]", before)
+    if protocol == "Raft":
+        follow(lab, *RAFT_SECTION, NODE_SHELL)
 
 
 def restore_from_archive(lab: Lab) -> None:

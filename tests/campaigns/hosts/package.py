@@ -151,11 +151,11 @@ def etcd_guide(lab: Lab) -> None:
         purge(lab, host, "/var/{lib,log}/gryadka-etcd/* /etc/gryadka-etcd/member.key")
 
 
-def node_guide(lab: Lab, name: str, cluster_file: str, steps: str) -> None:
+def node_guide(lab: Lab, protocol: str) -> None:
     for host in (*MEMBERS, OPERATOR):
         lab.run(host, "rm -rf /etc/gryadka /var/lib/gryadka; apt-get install -y /shared/gryadka.deb")
-    guides.start_nodes(lab, cluster_file, steps)
-    with writing(lab, name, NODE_SHELL, "gryadkactl put", "gryadkactl get"):
+    guides.start_nodes(lab, protocol)
+    with writing(lab, protocol, NODE_SHELL, "gryadkactl put", "gryadkactl get"):
         # A certificate that expires this soon causes a warning.
         renew = NODE_SHELL + "gryadkactl certs cluster.json r1 --days 9\n"
         follow(lab, "three-hosts.md", "3", renew)
@@ -172,6 +172,6 @@ def run(lab: Lab) -> None:
     check_installation(lab)
     etcd_guide(lab)
     say(f"{GUIDE} works")
-    node_guide(lab, "Raft", "1", "[2-4]")
-    node_guide(lab, "CASPaxos", "CASPaxos", "[23]")
+    node_guide(lab, "Raft")
+    node_guide(lab, "CASPaxos")
     say("three-hosts.md works")

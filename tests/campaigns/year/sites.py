@@ -119,7 +119,7 @@ class LocksSite:
         shorten = f"""file=/etc/gryadka/cluster.json
             text=$(jq '.collection.retain_ms = {round(3000 * day_seconds)}' $file); echo "$text" >$file
             """
-        guides.start_nodes(lab, "CASPaxos", "[23]", shorten)
+        guides.start_nodes(lab, "CASPaxos", shorten)
 
     def renew(self, before: str) -> str:
         self.lab.run(

@@ -1,4 +1,17 @@
 //! Archive file names, which encode a file's revisions and its predecessor.
+//!
+//! Every name starts with the number of its *timeline*, an unbroken history:
+//!
+//! - `TIMELINE_REVISION_TIME_HISTORY-FULL-PREVIOUS.backup` is an ordinary backup. An empty file of
+//!   the same name with `.lost` marks the last backup of a lost cluster, which never expires.
+//! - `TIMELINE_FIRST_LAST_TIME_HISTORY-FULL-PREVIOUS-ID.changes` has the changes of these
+//!   revisions.
+//! - `TIMELINE_REVISION_TIME_HISTORY-FULL-PREVIOUS.idle` is empty. The revision and the newest full
+//!   backup's users were still current at that time.
+//!
+//! `TIME` is in UTC. `HISTORY` is random for each archive, and `ID` for each file of changes.
+//! `PREVIOUS` is the preceding file's `ID`, and `FULL` identifies the newest full backup. In format
+//! 1, the names end with the time, and such an archive is continued with a `HISTORY` of 0.
 
 use std::fmt;
 use std::time::{Duration, SystemTime};

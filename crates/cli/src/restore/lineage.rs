@@ -5,6 +5,9 @@
 //!
 //! Every bootstrap generates a new cluster ID, so another history has the same ID only if data
 //! directories were rolled back. Comparing the revisions and keys detects that.
+//!
+//! Keys get new revisions in a history that stays. Those with a lease are then left out, because a
+//! lock's order is the order of its revisions.
 
 use etcd_proto::KeyValue;
 

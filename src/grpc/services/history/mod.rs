@@ -1,5 +1,11 @@
 //! The dashboard's queries on the history. Unlike a watch, each call reads a bounded part of it,
 //! and counts the keys of a large revision instead of sending them.
+//!
+//! Every listener with the v3 gateway serves them, to users with read access.
+//! `/v3/dashboard/changes` lists a range's revisions from `max_mod_revision` back to
+//! `min_mod_revision`. Its page may be empty; the next request sends the response's `next` as
+//! `max_mod_revision`, with its `resume`. `/v3/dashboard/intervals` divides the last `seconds` into
+//! intervals, and returns the first revision of each.
 
 mod changes;
 mod intervals;

@@ -1,7 +1,6 @@
 //! Sends fewer messages to the followers that a majority does not need ("thrifty" replication).
 //!
-//! Three rules delay a message, so that it carries more. `docs/lab/performance.md` gives their
-//! gains.
+//! Three rules delay a message, so that it carries more. Each gains over 10% with few clients.
 //!
 //! 1. **Entries.** The leader relies on the nearest followers that form a majority with it, and on
 //!    those that serve clients. Every other follower is *spare*, and *rests* (is sent no entries)

@@ -5,6 +5,9 @@
 //! A displaced log does not fail, because its open files may be the only copy of the data. It
 //! serves reads, completes the writes in flight, and pauses its maintenance. It is in place again
 //! once the directory is back.
+//!
+//! A node whose directory is gone rejects writes, but still passes `/livez`, so that nothing
+//! restarts it: its open files may be the only copy.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
