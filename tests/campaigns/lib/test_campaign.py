@@ -47,6 +47,12 @@ class Campaign(unittest.TestCase):
         self.expect("a", failed=1)
         self.expect("all", failed=1)
 
+    def test_help_installs_and_builds_nothing(self) -> None:
+        self.script("bin/packages.sh", "install_packages() { exit 9; }; build_unless_given() { exit 9; }")
+        self.script("tests/campaigns/a.sh", 'echo "got $1"')
+        shown = subprocess.check_output([self.root / "bin/campaign", "a", "--help"], text=True)
+        self.assertEqual(shown, "got --help\n")
+
     def test_a_missed_goal_fails_a_script_that_succeeds(self) -> None:
         for value, missed in [("0", 0), ("0.0001", 1), ("nan", 1)]:
             code = f"import harness; harness.figure('losses', float('{value}'), 0)"
