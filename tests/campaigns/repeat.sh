@@ -8,7 +8,7 @@
 # nodes, and is the last one. A test that this machine cannot run is a failure. Each round's output
 # stays in a new directory under target/repeat.
 #
-# GRYADKA_BIN names the programs to test. Cargo still builds its own, because the tests depend on them.
+# GRYADKA_BIN names a directory with the programs to test, which must include gryadka-migrate.
 #
 # Examples:
 #
@@ -30,8 +30,9 @@ source "$root/.ci/tests.sh"
 # That variable would run the tests at full size.
 unset CAMPAIGN
 provide_test_programs
-build_programs
-export GRYADKA_BIN=$release_programs
+[[ -n ${GRYADKA_BIN:-} ]] || build_programs
+GRYADKA_BIN=$(absolute "${GRYADKA_BIN:-$release_programs}")
+export GRYADKA_BIN
 tests=(cargo test --workspace --exclude sim --locked --test it --config "$(timed_runner)")
 "${tests[@]}" --no-run
 
