@@ -3,7 +3,7 @@
 #
 #   bin/campaign instructions [--record] [--profiles DIR] [--requests 50]
 #
-# callgrind counts them in one of three gryadka-etcd members (docs/lab/performance.md).
+# callgrind counts them in one of three gryadka-etcd members; instructions/counts.py has the method.
 # --record writes the counts to tests/campaigns/instructions/recorded.json.
 # --profiles keeps a profile of each count in DIR, for callgrind_annotate.
 # Needs root or sudo, valgrind and a C compiler.
