@@ -104,7 +104,7 @@ async fn open_both(
     let second = open(b, matches!(a, Operand::File(_)).then_some(&first)).await?;
     // Reads are linearizable, so if A and B are one cluster, A has now reached B's revision. A side
     // that stays behind lacks writes. The cluster ID would not show that, because copies share it.
-    if matches!(a, Operand::Member(..)) && first.revision < second.revision {
+    if revision.is_none() && matches!(a, Operand::Member(..)) && first.revision < second.revision {
         first = open(a, Some(&second)).await?;
     }
     Ok([first, second])
