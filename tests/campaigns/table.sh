@@ -144,7 +144,7 @@ campaign_fairness() {
 #
 #   bin/campaign feature-costs [--rows 'lease-*' restart] [--rounds 3] [--list]
 #
-# docs/lab/feature-costs.md has the method and the goals, which are those of the optimized build:
+# docs/lab/feature-costs.md has the method, and tests/README.md the goals, which need an optimized build:
 #
 #   bin/optimize && GRYADKA_BIN=target/optimized/bin bin/campaign feature-costs
 #

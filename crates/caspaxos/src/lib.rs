@@ -20,7 +20,33 @@
 //! reads need no write (rule 10). And each value carries a [`Lineage`], a record of its recent
 //! changes, from which a proposer learns whether a partly rejected accept took effect.
 //!
-//! "Rule N" in comments refers to the numbered rules in `docs/internals/architecture.md`.
+//! # Rules
+//!
+//! These rules make the protocol safe. Comments and tests cite them as "rule N". B is a ballot,
+//! and v a value.
+//!
+//! 1. An acceptor grants `prepare(B)` only if B is higher than every ballot that it has promised or
+//!    accepted for that key.
+//! 2. `accept(B, v, next)` stores v, and promises the ballot `next`. B must be at least the
+//!    promised ballot, and higher than the last accepted one. A repeat of the last accept succeeds,
+//!    but the same B with another value raises an alarm.
+//! 3. Nothing is acknowledged before it is on disk. The process exits if fsync fails.
+//! 4. For each key, an acceptor checks the ballot, writes and replies as one atomic step.
+//! 5. A ballot consists of a counter, the proposer's name and an *incarnation* of 64 random bits,
+//!    which is new at each start. So no ballot is used twice.
+//! 6. The proposer applies the commands to the value with the highest accepted ballot in a prepare
+//!    quorum. It runs the accept phase even if they leave the value unchanged.
+//! 7. The proposer may skip its next prepare, and use `next` with the value that it wrote, if the
+//!    acceptors that stored the write form a prepare quorum. Otherwise, or if the write did not
+//!    complete, it discards `next`. A prepare that has run ahead of its write yields such a promise
+//!    too.
+//! 8. An accept without a quorum may still take effect. The proposer applies its commands again
+//!    only after it has proof that the first attempt had no effect.
+//! 9. All commands that are waiting for one key are applied, in order, in one round.
+//! 10. A read needs no write if a prepare quorum has replied, and an accept quorum holds the newest
+//!     value under the same ballot. That value is committed, and no newer one is.
+//! 11. Every prepare quorum has an acceptor in common with every accept quorum (Howard, Malkhi and
+//!     Spiegelman, *Flexible Paxos*).
 //!
 //! # The cluster
 //!

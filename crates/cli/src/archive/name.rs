@@ -77,7 +77,7 @@ impl Link {
     }
 }
 
-/// A parsed file name. `docs/reference/backups.md` describes the syntax.
+/// A parsed file name. The [module](self) describes the syntax.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FileName {
     pub timeline: u32,

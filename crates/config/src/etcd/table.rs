@@ -151,7 +151,7 @@ pub const SETTINGS: &[Setting] = &[
     honoured("listen-metrics-urls", Text, "", "Where to serve only /metrics and the probes"),
     added("self-repair", Bool, "true", "Replace a store that is corrupt, missing or stale with the others' data"),
     added("audit-log", Text, "", "Write a JSON line for each change and failed login to this file, or to standard output for -"),
-    added("await-restore", Bool, "false", "In a new cluster, reject clients until `gryadkactl restore` has finished"),
+    added("await-restore", Bool, "false", "In a new cluster, reject clients until `gryadkactl restore` has finished; remove it afterwards"),
     added("root-password-file", Text, "", "While authentication is off, reject clients, and turn it on for a user root with the password in this file"),
     honoured("corrupt-check-time", Time, "0", "Interval at which stored bytes are verified and the members compare their states; 0 verifies daily"),
     honoured("compact-hash-check-enabled", Bool, "false", "Have the members compare their states after compactions"),

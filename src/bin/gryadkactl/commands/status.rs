@@ -19,9 +19,9 @@ use crate::runtime;
 #[structopt(after_help = "EXAMPLES:
     gryadkactl status --endpoints 127.0.0.1:2379
     gryadkactl status --cluster configs/gryadka-cluster.json
-    gryadkactl status --cluster configs/ten-nodes.json --wait 30s
+    gryadkactl status --cluster cluster.json --wait 30s
         waits until all nodes are ready
-    gryadkactl status --cluster configs/ten-nodes.json --watch 1s
+    gryadkactl status --cluster cluster.json --watch 1s
         refreshes every second until Ctrl-C
 
 EXIT CODES:

@@ -7,7 +7,7 @@
 //! once the directory is back.
 //!
 //! A node whose directory is gone rejects writes, but still passes `/livez`, so that nothing
-//! restarts it: its open files may be the only copy.
+//! restarts it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -4,6 +4,10 @@
 //! A removed segment's file (the *spare*) is filled with zeros and reused for a later segment.
 //! Allocating or freeing a file's space costs a commit of the file system's journal, which delays
 //! every sync: by up to 7 ms, and by 40 ms for a whole segment.
+//!
+//! Under load, garbage may grow to half the size of the live data. The store is cleaned more
+//! thoroughly when it is idle, or on `etcdctl defrag`. Cleaning frees no space that a running read,
+//! backup or snapshot still needs.
 
 mod cleaning;
 mod indexing;
