@@ -32,4 +32,4 @@ install_packages redis-server:redis-server ip:iproute2 iptables:iptables
 install_python redis==8.2.1
 perseus=$(binary perseus)
 "$python" -u "$campaigns/redis_api/failover.py" --perseus "$perseus" \
-  --sentinel "$root/crates/perseus/assets/redis-sentinel.json" "$@"
+  --sentinel "$root/crates/lab/assets/redis-sentinel.json" "$@"

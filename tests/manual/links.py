@@ -1,7 +1,7 @@
 """Checks the manual's links, in the checkout and in the Debian package.
 
-It also checks that an index lists each page, that each page that a source file names exists, and
-that the source has each metric of the reference.
+It also checks that an index lists each page, that each page and each file of a crate that is named
+anywhere exists, and that the source has each metric of the reference.
 """
 
 import re
@@ -66,6 +66,11 @@ def problems() -> Iterator[tuple[Path, str]]:
         for path, anchor in re.findall(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?", text):
             if not (ROOT / path).exists() or (anchor and anchor not in anchors(ROOT / path)):
                 yield source, f"{path}{anchor and '#'}{anchor} does not exist"
+
+    for file in {*sources, *pages}:
+        for path in re.findall(r"\bcrates/[\w./-]*\w", file.read_text(errors="replace")):
+            if not (ROOT / path).exists():
+                yield file, f"{path} does not exist"
 
     metrics = DOCS / "reference/metrics.md"
     code = "".join(it.read_text() for it in sources if it.suffix == ".rs" and "src" in it.parts)
