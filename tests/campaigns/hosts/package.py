@@ -45,6 +45,7 @@ def check_installation(lab: Lab) -> None:
     lab.run(
         1,
         """ls /usr/share/gryadka/{prometheus-alerts.yml,grafana-dashboard.json}
+        dpkg-query --show --showformat '${Depends}' gryadka | grep -q 'libc6 (>='
         zgrep -q backup /usr/share/man/man1/gryadkactl.1.gz
         for unit in gryadka@r1 gryadka-etcd gryadka-archive; do
           systemd-analyze verify $unit.service
