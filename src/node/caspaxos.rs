@@ -159,7 +159,6 @@ pub fn start_proposer(
     // Without a local acceptor, pick a random one as the nearest, so that proposers spread out.
     let any = || configuration.prepare.acceptors.choose(&mut rand::rng()).cloned();
     let nearest = own.as_ref().map(|(id, _)| id.clone()).or_else(any);
-    let initial_addresses = Vec::from_iter(founding.addresses.values().cloned());
     let links = Links {
         context: context.clone(),
         corruption: disk.corruption.clone(),
@@ -177,9 +176,9 @@ pub fn start_proposer(
     let admitter = Admitter::new(context.clone());
     let proposers = shards.iter().map(|shard| shard.clone().recipient()).collect();
     let cluster_id = view.cluster().clone();
-    let peers = deployment.peers.values().map(|url| (&Location::Peer(url.clone())).into());
-    let deployed = peers.chain(initial_addresses).collect();
-    let acceptors = AcceptorAdmin::new(proposer.id, shards, view, admitter.clone(), deployed)
+    let peers = deployment.peers.clone().into_iter();
+    let peers = peers.map(|(name, url)| (name, (&Location::Peer(url)).into())).collect();
+    let acceptors = AcceptorAdmin::new(proposer.id, shards, view, admitter.clone(), peers)
         .with_initial(links.founding);
     let own_acceptor = links.own.as_ref().map(|(id, _)| id.clone());
     let keyspace = ProposerKeyspace::start(acceptors.clone(), own_acceptor);

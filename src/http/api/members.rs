@@ -31,6 +31,9 @@ pub struct Member {
     client_urls: Vec<String>,
     #[serde(rename = "isLearner", skip_serializing_if = "std::ops::Not::not")]
     is_learner: bool,
+    /// Marks a CASPaxos node whose acceptor has been removed. It may still serve clients.
+    #[serde(rename = "isRemoved", skip_serializing_if = "std::ops::Not::not")]
+    is_removed: bool,
 }
 
 #[derive(Serialize)]
@@ -46,6 +49,7 @@ impl From<MemberView> for Member {
             peer_urls: vec![view.peer_url],
             client_urls: view.client_url.into_iter().collect(),
             is_learner: !view.is_voter,
+            is_removed: false,
         }
     }
 }
@@ -100,15 +104,17 @@ fn member_id(name: &str) -> ApiResult<ReplicaId> {
 pub async fn all(state: State) -> HttpResponse {
     let members = match state.members() {
         Some(members) => members.into_iter().map(Member::from).collect(),
-        None => client_urls(&state).into_iter().map(proposer).collect(),
+        None => client_urls(&state).into_iter().map(|node| proposer(&state, node)).collect(),
     };
     answer(&state, Ok(MemberList { members }))
 }
 
 /// A CASPaxos node that serves clients. Its id is a hash of its name.
-fn proposer((name, url): (String, String)) -> Member {
+fn proposer(state: &ClientState, (name, url): (String, String)) -> Member {
     let id = format!("{:x}", xxh3_64(name.as_bytes()));
-    Member { id, name, peer_urls: Vec::new(), client_urls: vec![url], is_learner: false }
+    let is_removed = state.acceptors().is_some_and(|it| it.is_former_node(&name));
+    let (peer_urls, client_urls) = (Vec::new(), vec![url]);
+    Member { id, name, peer_urls, client_urls, is_learner: false, is_removed }
 }
 
 /// `GET /v2/members/leader`: the Raft leader. It fails during an election, and on CASPaxos.

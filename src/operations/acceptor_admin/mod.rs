@@ -47,8 +47,8 @@ pub struct AcceptorAdmin {
     shards: Vec<Addr<Proposer>>,
     view: Arc<ProposerView>,
     admitter: Arc<Admitter>,
-    /// Every address in the deployment file, of peers and of acceptors, for `known_addresses`.
-    deployed: Arc<[AcceptorAddress]>,
+    /// The peer address of each other node in the deployment file, by the node's name.
+    peers: Arc<BTreeMap<String, AcceptorAddress>>,
     /// The address of each initial acceptor in the deployment file. It overrides the address that
     /// the cluster's configuration has for that acceptor.
     initial: Arc<BTreeMap<AcceptorId, AcceptorAddress>>,
@@ -130,21 +130,20 @@ impl AcceptorAdmin {
     }
 
     /// Creates a handle on a node's proposer shards, of which there must be at least one. `view`
-    /// belongs to the first shard. `proposer` and `deployed` are the proposer ID
-    /// and the addresses in the deployment file.
+    /// belongs to the first shard. `peers` has the other nodes' addresses, by their names.
     pub fn new(
         proposer: ProposerId,
         shards: Vec<Addr<Proposer>>,
         view: Arc<ProposerView>,
         admitter: Arc<Admitter>,
-        deployed: Vec<AcceptorAddress>,
+        peers: BTreeMap<String, AcceptorAddress>,
     ) -> Self {
         AcceptorAdmin {
             proposer,
             shards,
             view,
             admitter,
-            deployed: deployed.into(),
+            peers: Arc::new(peers),
             initial: Arc::default(),
             rewrites: false,
         }
@@ -177,7 +176,7 @@ impl AcceptorAdmin {
     /// and those in the configurations that have been active here.
     pub fn known_addresses(&self) -> Vec<AcceptorAddress> {
         let mut addresses = self.view.addresses();
-        addresses.extend(self.deployed.iter().cloned());
+        addresses.extend(self.peers.values().chain(self.initial.values()).cloned());
         addresses
     }
 

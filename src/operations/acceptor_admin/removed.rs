@@ -1,4 +1,5 @@
-//! Finds the hosts of removed acceptors, whose DNS names no longer have to resolve.
+//! Finds the hosts and nodes of removed acceptors. The deployment file still names them, but their
+//! DNS names no longer have to resolve, and they no longer have to run.
 
 use std::collections::BTreeSet;
 
@@ -7,20 +8,33 @@ use caspaxos::AcceptorAddress;
 use super::AcceptorAdmin;
 use crate::operations::location::Location;
 
-fn hosts<'a>(addresses: impl Iterator<Item = &'a AcceptorAddress>) -> BTreeSet<String> {
-    let host = |location| match location {
+fn host(address: &AcceptorAddress) -> Option<String> {
+    Some(match address.0.parse().ok()? {
         Location::Peer(url) => url.host().to_owned(),
         Location::Redis { address, .. } => address.host,
-    };
-    addresses.filter_map(|address| address.0.parse().ok()).map(host).collect()
+    })
 }
 
 impl AcceptorAdmin {
     /// The hosts that had an acceptor, and have none in the current configuration.
     pub(crate) fn former_hosts(&self) -> BTreeSet<String> {
-        let all = hosts(self.view.addresses().iter().chain(self.initial.values()));
-        let now = self.configuration();
+        self.former(host)
+    }
+
+    /// Whether this node had an acceptor, and has none in the current configuration.
+    pub(crate) fn is_former_node(&self, name: &str) -> bool {
+        let former = self.former(|address| Some(address.0.clone()));
+        self.peers.get(name).is_some_and(|address| former.contains(&address.0))
+    }
+
+    /// Maps the addresses of all acceptors so far to places, and returns the places that have no
+    /// acceptor now. One that is being repaired leaves the lists for a while, but is not removed.
+    fn former<T: Ord + Clone>(&self, place: fn(&AcceptorAddress) -> Option<T>) -> BTreeSet<T> {
+        let (seen, now) = (self.view.addresses(), self.configuration());
+        let all = BTreeSet::from_iter(seen.iter().chain(self.initial.values()).filter_map(place));
         let addresses = |id| [self.deployed_address(id), now.addresses.get(id)];
-        &all - &hosts(now.acceptors().flat_map(addresses).flatten())
+        let repaired = now.repairing().and_then(|target| target.address);
+        let present = now.acceptors().flat_map(addresses).flatten().chain(&repaired);
+        &all - &present.filter_map(place).collect()
     }
 }

@@ -65,7 +65,8 @@ fn start(level: u8) -> (Service, AcceptorAdmin) {
         )
     });
     let admitter = Admitter::new(Default::default());
-    let admin = AcceptorAdmin::new(name, shards.into(), views[0].clone(), admitter.clone(), vec![]);
+    let admin =
+        AcceptorAdmin::new(name, shards.into(), views[0].clone(), admitter.clone(), [].into());
     let keyspace = ProposerKeyspace::start(admin.clone(), Some("a1".into()));
     (Service::new(Backend::Caspaxos(Arc::new(keyspace)), admitter), admin)
 }

@@ -55,7 +55,7 @@ fn service(per_page: Duration) -> Service {
         Settings::default(),
     );
     let admitter = Admitter::new(Default::default());
-    let admin = AcceptorAdmin::new(id, vec![proposer], view, admitter.clone(), Vec::new());
+    let admin = AcceptorAdmin::new(id, vec![proposer], view, admitter.clone(), [].into());
     Service::new(
         Backend::Caspaxos(std::sync::Arc::new(ProposerKeyspace::start(admin, None))),
         admitter,

@@ -32,6 +32,11 @@ fn a_report_covers_all_members_or_fails() {
 }
 
 #[test]
+fn a_report_does_not_miss_a_stopped_node_whose_acceptor_was_removed() {
+    run(include_str!("etcd_operator/removed_node.sh"));
+}
+
+#[test]
 fn an_advertised_address_that_leads_to_another_member_is_not_trusted() {
     run(include_str!("etcd_operator/shared_address.sh"));
 }

@@ -30,6 +30,8 @@ struct Member {
     name: String,
     /// The advertised client URL, which a member gets when it first starts.
     url: Option<String>,
+    /// Whether this is a CASPaxos node whose acceptor has been removed, so that it need not run.
+    is_removed: bool,
 }
 
 impl ClusterHandle {
@@ -65,9 +67,10 @@ impl ClusterHandle {
             Err(_) => node.clone(),
         });
         let (mut nodes, mut skipped) = (Vec::from_iter(named), Skipped::default());
-        for (Member { name, .. }, reached) in members.into_iter().zip(reached) {
+        for (Member { name, is_removed, .. }, reached) in members.into_iter().zip(reached) {
             match reached {
                 Ok(node) => nodes.push(Node::new(name, node.with_pin(self.pin()))),
+                Err(_) if is_removed => {}
                 Err(why) => skipped.0.push((name, why)),
             }
         }
@@ -125,12 +128,14 @@ async fn list(node: &Operator, timeout: Duration) -> Result<Vec<Member>, Operato
     let member = |name: &str, id: &str, url: Option<&str>| Member {
         name: if name.is_empty() { id } else { name }.into(),
         url: url.map(str::to_owned),
+        is_removed: false,
     };
     match node.get("/v2/members", timeout).await {
         Ok(list) => {
             let members = list["members"].as_array().into_iter().flatten().map(|it| {
                 let [name, id] = ["name", "id"].map(|field| it[field].as_str().unwrap_or_default());
-                member(name, id, it["clientURLs"][0].as_str())
+                let is_removed = it["isRemoved"] == true;
+                Member { is_removed, ..member(name, id, it["clientURLs"][0].as_str()) }
             });
             Ok(members.collect())
         }
