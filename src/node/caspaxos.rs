@@ -176,7 +176,8 @@ pub fn start_proposer(
     let admitter = Admitter::new(context.clone());
     let proposers = shards.iter().map(|shard| shard.clone().recipient()).collect();
     let cluster_id = view.cluster().clone();
-    let peers = deployment.peers.clone().into_iter();
+    let own_url = deployment.peer_url().map(|url| (deployment.node.clone(), url));
+    let peers = deployment.peers.clone().into_iter().chain(own_url);
     let peers = peers.map(|(name, url)| (name, (&Location::Peer(url)).into())).collect();
     let acceptors = AcceptorAdmin::new(proposer.id, shards, view, admitter.clone(), peers)
         .with_initial(links.founding);

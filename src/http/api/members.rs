@@ -39,6 +39,10 @@ pub struct Member {
 #[derive(Serialize)]
 struct MemberList {
     members: Vec<Member>,
+    /// The CASPaxos acceptors whose nodes are missing from `members`, because this node's
+    /// deployment file is older than they are.
+    #[serde(rename = "unlistedAcceptors", skip_serializing_if = "Vec::is_empty")]
+    unlisted_acceptors: Vec<String>,
 }
 
 impl From<MemberView> for Member {
@@ -106,7 +110,9 @@ pub async fn all(state: State) -> HttpResponse {
         Some(members) => members.into_iter().map(Member::from).collect(),
         None => client_urls(&state).into_iter().map(|node| proposer(&state, node)).collect(),
     };
-    answer(&state, Ok(MemberList { members }))
+    let unlisted = state.acceptors().into_iter().flat_map(|it| it.unlisted());
+    let unlisted_acceptors = unlisted.map(|id| id.to_string()).collect();
+    answer(&state, Ok(MemberList { members, unlisted_acceptors }))
 }
 
 /// A CASPaxos node that serves clients. Its id is a hash of its name.

@@ -6,10 +6,10 @@
 //! current acceptors. An acceptor's *fence* is the lowest configuration number (epoch) and garbage
 //! collection number (age) that it serves; it rejects calls that carry lower ones.
 
+mod deployment_drift;
 mod merged;
 mod nodes;
 mod reachability;
-mod removed;
 mod repairs;
 mod sweeps;
 
@@ -47,7 +47,7 @@ pub struct AcceptorAdmin {
     shards: Vec<Addr<Proposer>>,
     view: Arc<ProposerView>,
     admitter: Arc<Admitter>,
-    /// The peer address of each other node in the deployment file, by the node's name.
+    /// The peer address of each node in the deployment file, by the node's name.
     peers: Arc<BTreeMap<String, AcceptorAddress>>,
     /// The address of each initial acceptor in the deployment file. It overrides the address that
     /// the cluster's configuration has for that acceptor.
@@ -130,7 +130,7 @@ impl AcceptorAdmin {
     }
 
     /// Creates a handle on a node's proposer shards, of which there must be at least one. `view`
-    /// belongs to the first shard. `peers` has the other nodes' addresses, by their names.
+    /// belongs to the first shard. `peers` has the nodes' addresses, by their names.
     pub fn new(
         proposer: ProposerId,
         shards: Vec<Addr<Proposer>>,

@@ -32,8 +32,13 @@ fn a_report_covers_all_members_or_fails() {
 }
 
 #[test]
-fn a_report_does_not_miss_a_stopped_node_whose_acceptor_was_removed() {
+fn a_report_does_not_fail_on_a_stopped_node_whose_acceptor_was_removed() {
     run(include_str!("etcd_operator/removed_node.sh"));
+}
+
+#[test]
+fn a_report_fails_if_it_cannot_find_the_node_of_an_added_acceptor() {
+    run(include_str!("etcd_operator/added_node.sh"));
 }
 
 #[test]

@@ -34,6 +34,13 @@ struct Member {
     is_removed: bool,
 }
 
+/// One node's list of the members.
+struct MemberList {
+    members: Vec<Member>,
+    /// The CASPaxos acceptors whose nodes were added after this node had read its deployment file.
+    unlisted: Vec<String>,
+}
+
 impl ClusterHandle {
     /// Returns a handle for these nodes, followed by all other members that respond. A node
     /// that was given only by its address gets its own name.
@@ -46,13 +53,21 @@ impl ClusterHandle {
         let Some((source, (_, cluster))) = live.next() else {
             return (self.clone(), Skipped::default());
         };
-        let mut members = match list(source, timeout).await {
-            Ok(members) => members,
+        let mut listed = match list(source, timeout).await {
+            Ok(listed) => listed,
             Err(error) => {
                 let why = format!("they cannot be listed: {}", explain(error));
                 return (self.clone(), Skipped(vec![("other members".into(), why)]));
             }
         };
+        // Another node may have started with a newer deployment file.
+        while !listed.unlisted.is_empty()
+            && let Some((node, _)) = live.find(|(_, (_, id))| id == cluster)
+        {
+            let other = list(node, timeout).await.ok();
+            listed = other.filter(|it| it.unlisted.len() < listed.unlisted.len()).unwrap_or(listed);
+        }
+        let MemberList { mut members, unlisted } = listed;
         // The user may reach a member at another address than it advertises.
         members.retain(|member| {
             !self.nodes.iter().zip(&given).any(|(node, identity)| match identity {
@@ -74,6 +89,9 @@ impl ClusterHandle {
                 Err(why) => skipped.0.push((name, why)),
             }
         }
+        let why = "the node of this acceptor is newer than the others' deployment files; give it \
+                   in --endpoints, or restart them with the current files";
+        skipped.0.extend(unlisted.into_iter().map(|acceptor| (acceptor, why.into())));
         (ClusterHandle { nodes: nodes.into(), ..self.clone() }, skipped)
     }
 }
@@ -124,7 +142,7 @@ async fn identify(
 }
 
 /// Lists the members. Only HTTP works on CASPaxos, and only gRPC on etcd or without etcd's login.
-async fn list(node: &Operator, timeout: Duration) -> Result<Vec<Member>, OperatorError> {
+async fn list(node: &Operator, timeout: Duration) -> Result<MemberList, OperatorError> {
     let member = |name: &str, id: &str, url: Option<&str>| Member {
         name: if name.is_empty() { id } else { name }.into(),
         url: url.map(str::to_owned),
@@ -137,7 +155,9 @@ async fn list(node: &Operator, timeout: Duration) -> Result<Vec<Member>, Operato
                 let is_removed = it["isRemoved"] == true;
                 Member { is_removed, ..member(name, id, it["clientURLs"][0].as_str()) }
             });
-            Ok(members.collect())
+            let unlisted = list["unlistedAcceptors"].as_array().into_iter().flatten();
+            let unlisted = unlisted.filter_map(Value::as_str).map(str::to_owned).collect();
+            Ok(MemberList { members: members.collect(), unlisted })
         }
         Err(error) => {
             let list = members_over_grpc(node, None, timeout).await.ok_or(error)?;
@@ -145,7 +165,7 @@ async fn list(node: &Operator, timeout: Duration) -> Result<Vec<Member>, Operato
                 let url = it.client_ur_ls.first().map(String::as_str);
                 member(&it.name, &format!("{:x}", it.id), url)
             });
-            Ok(members.collect())
+            Ok(MemberList { members: members.collect(), unlisted: Vec::new() })
         }
     }
 }

@@ -12,13 +12,14 @@ report() { gryadkactl $1 --endpoints 127.0.0.1:8001 --dial-timeout 20s; }
 
 # Without its acceptor, the node still serves clients, so it is covered while it runs.
 gryadkactl acceptors shrink a3 --cluster c.json
+eventually exits 0 '"isRemoved":true' curl -s 127.0.0.1:8001/v2/members
 eventually exits 0 '^p3 ' report status
 kill -9 %3
 for words in "${reports[@]}"; do eventually exits 0 '' report "$words"; done
 eventually exits 0 '^p2 ' report status
 grep '^p3 ' out && exit 1
 
-# A node that has never had an acceptor, or still has one, is missed.
+# A node that has never had an acceptor, or still has one, must run.
 kill -9 %4
 eventually exits 1 '^not ready: p4$' report status
 kill -9 %2

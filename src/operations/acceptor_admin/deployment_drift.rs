@@ -1,9 +1,11 @@
-//! Finds the hosts and nodes of removed acceptors. The deployment file still names them, but their
-//! DNS names no longer have to resolve, and they no longer have to run.
+//! Compares the current acceptors with the deployment file, which a node reads only at its start.
+//!
+//! The file still names the nodes of removed acceptors, which no longer have to run or to resolve.
+//! It lacks the nodes of acceptors that were added later.
 
 use std::collections::BTreeSet;
 
-use caspaxos::AcceptorAddress;
+use caspaxos::{AcceptorAddress, AcceptorId};
 
 use super::AcceptorAdmin;
 use crate::operations::location::Location;
@@ -25,6 +27,19 @@ impl AcceptorAdmin {
     pub(crate) fn is_former_node(&self, name: &str) -> bool {
         let former = self.former(|address| Some(address.0.clone()));
         self.peers.get(name).is_some_and(|address| former.contains(&address.0))
+    }
+
+    /// The built-in acceptors whose nodes are not in the deployment file.
+    pub(crate) fn unlisted(&self) -> Vec<AcceptorId> {
+        let now = self.configuration();
+        let is_unlisted = |id: &&AcceptorId| match self.location(&now, id) {
+            Some(peer @ Location::Peer(_)) if self.deployed_address(id).is_none() => {
+                let address = AcceptorAddress::from(&peer);
+                self.peers.values().all(|listed| *listed != address)
+            }
+            Some(_) | None => false,
+        };
+        now.acceptors().filter(is_unlisted).cloned().collect()
     }
 
     /// Maps the addresses of all acceptors so far to places, and returns the places that have no
