@@ -8,7 +8,7 @@ source "$lib/../../../bin/lib.sh"
 source "$root/bin/packages.sh"
 # The interpreter that .python-version selects. It is a path, because sudo changes PATH.
 python=$(cd "$root" && python3 -c 'import sys; print(sys.executable)')
-previous_release=7d732027
+previous_release=f77dc2eb
 campaigns=$(dirname "$lib")
 export PYTHONPATH=$lib:$campaigns PYTHONDONTWRITEBYTECODE=1
 

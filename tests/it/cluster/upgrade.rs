@@ -19,8 +19,8 @@ use crate::support::{
 
 const NEWEST_LEVEL: u64 = 7;
 /// Those of the previous release. Not every release adds a feature level or a wire version.
-const PREVIOUS_LEVEL: u64 = 6;
-const PREVIOUS_WIRE_VERSION: u64 = 15;
+const PREVIOUS_LEVEL: u64 = 7;
+const PREVIOUS_WIRE_VERSION: u64 = 16;
 
 on_both_protocols! {
     a_rolling_restart_fails_no_request
