@@ -8,6 +8,7 @@ use bytes::Bytes;
 use etcd_proto as pb;
 use futures::SinkExt;
 use futures::channel::mpsc;
+use futures::future::BoxFuture;
 use hyper::Uri;
 use hyper::http::uri::PathAndQuery;
 use prost::Message;
@@ -16,6 +17,7 @@ use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::{Extensions, Request, Response, Status, Streaming};
 use tonic_prost::ProstCodec;
 
+use super::codec::{RawCodec, WriteRequest};
 use super::methods::{Bidirectional, Unary};
 use super::transport::Transport;
 use crate::security::{Credentials, Security};
@@ -123,8 +125,25 @@ impl Client {
         path: &'static str,
         request: Q,
     ) -> Result<R, Status> {
-        let (mut grpc, path) = (self.ready().await?, PathAndQuery::from_static(path));
-        self.in_time(grpc.unary(self.request(request), path, ProstCodec::default())).await
+        let write: WriteRequest = Box::new(move |buffer| {
+            buffer.reserve(request.encoded_len());
+            request.encode_raw(buffer);
+        });
+        let response = self.call_raw(path, write).await?;
+        R::decode(response).map_err(|error| Status::internal(error.to_string()))
+    }
+
+    /// The future is boxed so that calling crates do not compile it again.
+    #[inline(never)]
+    fn call_raw(
+        &self,
+        path: &'static str,
+        request: WriteRequest,
+    ) -> BoxFuture<'_, Result<Bytes, Status>> {
+        Box::pin(async move {
+            let (mut grpc, path) = (self.ready().await?, PathAndQuery::from_static(path));
+            self.in_time(grpc.unary(self.request(request), path, RawCodec)).await
+        })
     }
 
     /// Calls the server-streaming method at `/package.Service/Method`.

@@ -5,6 +5,7 @@
 
 mod bulk;
 mod calls;
+mod codec;
 mod counted;
 mod methods;
 mod pager;
