@@ -37,7 +37,7 @@ pub use corruption::CorruptionHandler;
 pub(crate) use load::start_load;
 pub(crate) use proposer::countdowns::Countdowns;
 pub(crate) use proposer::rival_calls::overhear;
-pub use proposer::{LinkTo, Preempted, Proposer};
+pub use proposer::{LinkTo, Proposer};
 pub use replica::Replica;
 pub use replica::storage::start_replica_storage;
 pub(crate) use store_problems::StoreProblems;

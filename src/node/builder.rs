@@ -68,7 +68,6 @@ impl<'a> NodeBuilder<'a> {
             cluster: deployment.cluster.clone(),
             node: deployment.node.clone(),
             acceptor: None,
-            proposers: Vec::new(),
             replica: None,
             chaos: chaos.clone(),
         };
@@ -108,7 +107,6 @@ impl<'a> NodeBuilder<'a> {
             &self.chaos,
             threads,
         )?;
-        self.peer_state.proposers = running.proposers;
         self.acceptors = Some(running.acceptors);
         self.arbiters.extend(running.arbiters);
         self.add_service(Serving::Proposer, running.clients);

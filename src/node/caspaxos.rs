@@ -34,8 +34,8 @@ use super::store::disk::NodeDisk;
 use super::store::repair::Repair;
 use super::store::safety_copies::SafetyCopies;
 use crate::actors::{
-    Acceptor, ConfigurationKeeper, CorruptionHandler, Countdowns, LinkTo, Preempted, Proposer,
-    ProposerView, Siblings, StoreProblems,
+    Acceptor, ConfigurationKeeper, CorruptionHandler, Countdowns, LinkTo, Proposer, ProposerView,
+    Siblings, StoreProblems,
 };
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
 use crate::operations::scrub::repair_after_scrubs;
@@ -115,8 +115,6 @@ pub fn start_own_acceptor(
 pub struct RunningProposer {
     /// The state from which the listeners serve clients and operators.
     pub clients: ClientState,
-    /// The proposer's shards, which are told of other nodes' ballots at this node's acceptor.
-    pub proposers: Vec<Recipient<Preempted>>,
     /// The admin handle, through which the peer listener responds to peers that have restarted.
     pub acceptors: AcceptorAdmin,
     /// The event loops of all shards but the first.
@@ -174,7 +172,6 @@ pub fn start_proposer(
     let view = ProposerView::new(cluster, configuration, links.problems.clone());
     let (shards, arbiters) = start_shards(proposer, nearest, &links, &view, keeper)?;
     let admitter = Admitter::new(context.clone());
-    let proposers = shards.iter().map(|shard| shard.clone().recipient()).collect();
     let cluster_id = view.cluster().clone();
     let own_url = deployment.peer_url().map(|url| (deployment.node.clone(), url));
     let peers = deployment.peers.clone().into_iter().chain(own_url);
@@ -219,7 +216,7 @@ pub fn start_proposer(
         disk: disk.opened(),
         metrics: Metrics::new(disk.opened().as_ref(), deployment.slow()),
     };
-    Ok(RunningProposer { clients, proposers, acceptors, arbiters })
+    Ok(RunningProposer { clients, acceptors, arbiters })
 }
 
 /// Asks the other nodes how much of their keys' TTLs is left, and whether they can reach this

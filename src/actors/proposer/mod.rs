@@ -22,9 +22,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, Addr, ArbiterHandle, AsyncContext, Context, Handler, Message, Recipient};
+use actix::{Actor, Addr, ArbiterHandle, AsyncContext, Context, Handler, Recipient};
 use caspaxos::{
-    AcceptorAddress, AcceptorId, Ballot, Collected, CommandId, Configuration, Effect, Epoch, Event,
+    AcceptorAddress, AcceptorId, Collected, CommandId, Configuration, Effect, Epoch, Event,
     Failure, Leases, Listing, ProposerId, ReconfigurationError, Reply, Settings, Token,
     Unidentified, WatcherId,
 };
@@ -125,11 +125,6 @@ pub struct Proposer {
     /// Whether the warning about stalled writes has been logged for the current stall.
     is_stalled: bool,
 }
-
-/// The ballots that other proposers have asked this node's acceptor to promise.
-#[derive(Message)]
-#[rtype(result = "()")]
-pub struct Preempted(pub Vec<(Key, Ballot)>);
 
 /// Creates a proposer's link to an acceptor.
 pub type LinkTo =
@@ -411,15 +406,6 @@ impl Handler<Replies> for Proposer {
                 self.on_listed(id, &from, None, ctx);
             }
         }
-    }
-}
-
-impl Handler<Preempted> for Proposer {
-    type Result = ();
-
-    fn handle(&mut self, Preempted(ballots): Preempted, ctx: &mut Context<Self>) {
-        let events = ballots.into_iter().map(|(key, by)| Event::Preempted { key, by });
-        self.handle_events(events, ctx);
     }
 }
 

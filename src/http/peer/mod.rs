@@ -14,13 +14,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use crate::actors::proposer::shards::shard_of;
 use actix::Recipient;
 use actix_web::http::StatusCode;
 use actix_web::http::header::HeaderName;
 use actix_web::web::{self, Bytes};
 use actix_web::{HttpRequest, HttpResponse, ResponseError};
-use caspaxos::{AcceptorId, Call};
+use caspaxos::AcceptorId;
 use futures::FutureExt;
 use identity::FeatureLevel;
 use net::chaos::Chaos;
@@ -38,7 +37,7 @@ use storage::Disk;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::task::spawn_local;
 
-use crate::actors::{Preempted, overhear};
+use crate::actors::overhear;
 use crate::frontend::body;
 use crate::operations::AcceptorAdmin;
 
@@ -62,9 +61,6 @@ pub struct PeerState {
     pub node: String,
     /// The node's acceptor, if it runs one.
     pub acceptor: Option<(AcceptorId, Recipient<ServeAcceptor>)>,
-    /// The proposer's shards, which are notified of other nodes' ballots. `shard_of` assigns the
-    /// keys to them.
-    pub proposers: Vec<Recipient<Preempted>>,
     /// The node's replica, if it runs one.
     pub replica: Option<(ReplicaId, Recipient<ServeReplica>)>,
     /// Fault injection, which may be simulating a crash of this node.
@@ -253,10 +249,8 @@ async fn serve(
     Ok(match calls {
         BatchCalls::Acceptor { to, calls } => {
             let acceptor = wanted("acceptor", &to, &state.acceptor, &sender, &state.node)?;
-            match acceptors {
-                Some(acceptors) => overhear(&calls, acceptors.shards().proposers),
-                // Embedding programs have no `AcceptorAdmin`, so use the shards in `PeerState`.
-                None => announce_ballots(&calls, &state.proposers),
+            if let Some(acceptors) = acceptors {
+                overhear(&calls, acceptors.shards().proposers);
             }
             ServeAcceptor::ask(acceptor, calls, held).await.map(BatchReplies::Acceptor)
         }
@@ -302,21 +296,6 @@ fn wanted<'a, Id: PartialEq + Display, Actor>(
         "node {sender} wants {kind} {wanted}, but node {node} runs {here}; check the {kind}s \
          of both deployment files"
     ))
-}
-
-/// Notifies this node's proposers of the ballots that another node asks the local acceptor to
-/// promise, because the acceptor will then reject the proposers' lower ballots on those keys.
-fn announce_ballots(calls: &[Call], proposers: &[Recipient<Preempted>]) {
-    if proposers.is_empty() {
-        return;
-    }
-    let mut parts: Vec<_> = proposers.iter().map(|_| Vec::with_capacity(calls.len())).collect();
-    for (key, ballot) in calls.iter().filter_map(|call| call.request.promise()) {
-        parts[shard_of(key, proposers.len())].push((key.clone(), ballot));
-    }
-    for (proposer, part) in proposers.iter().zip(parts).filter(|(_, part)| !part.is_empty()) {
-        proposer.do_send(Preempted(part));
-    }
 }
 
 #[cfg(test)]

@@ -74,7 +74,6 @@ fn serve(address: SocketAddr) -> (SocketAddr, ServerHandle) {
         cluster: "test".into(),
         node: "p2".into(),
         acceptor: None,
-        proposers: Vec::new(),
         replica: Some((2, FakeReplica.start().recipient())),
         chaos: Chaos::default(),
     });
