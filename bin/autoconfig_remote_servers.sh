@@ -72,10 +72,12 @@ if [ "$(id -u)" = 0 ] && [ -d /run/systemd/system ]; then
 else
   setsid nohup sh -c "echo \$\$ >node.pid; exec \"$PWD/gryadka\" \"$1.json\"" >>node.log 2>&1 </dev/null &
 fi'
+# A node that has exited stays a zombie until process 1 collects it, which in a container may be late.
 stop="$runs"' || { echo "$1 does not run"; exit 0; }
 kill -TERM "$pid"
-for _ in $(seq 100); do [ -d "/proc/$pid" ] || break; sleep 0.1; done
-[ ! -d "/proc/$pid" ] || kill -KILL "$pid"
+is_alive() { grep -qs "^State:.[^ZX]" "/proc/$pid"/task/*/status; }
+for _ in $(seq 100); do is_alive || break; sleep 0.1; done
+! is_alive || kill -KILL "$pid"
 rm -f node.pid
 echo "$1 is stopped"'
 
