@@ -3,7 +3,7 @@
 use load::cluster::Protocol;
 use serde_json::json;
 
-use crate::support::{Answer, Cluster, get, request, wait_until};
+use crate::support::{Answer, Cluster, get, get_once, request, wait_until};
 
 fn send(cluster: &Cluster, method: &str, path: &str, body: &str) -> Answer {
     let body = Some(("text/plain", body.as_bytes()));
@@ -107,7 +107,7 @@ fn stale_reads_are_local_and_all_others_need_a_quorum() {
             for (path, status) in reads.into_iter().chain(v2("d/k")).chain(v2("d")) {
                 let url = format!("{}{path}", cluster.url(0));
                 scope.spawn(move || {
-                    let response = get(&url);
+                    let response = if status == 503 { get_once(&url) } else { get(&url) };
                     assert_eq!(response.status, status, "{default} {path}");
                     assert!(status != 200 || response.header("X-Raft-Index").is_some(), "{path}");
                     assert!(status != 400 || response.text().contains("linearizable or stale"));

@@ -75,7 +75,7 @@ fn a_member_that_is_far_behind_catches_up_by_a_snapshot_and_survives_kills() {
     let commands = rounds(10_000, 100_000);
     // Under this load an entry holds thirty commands or so.
     let entries = commands / 32;
-    let kills = rounds(4, 20);
+    let kills = rounds(MOMENTS.len(), 20);
     let settings = json!({ "snapshot_entries": entries / 5, "keep_entries": entries / 100 + 1 });
     let mut cluster = Cluster::replicas(settings);
     let leader = cluster.leader().expect("one leads");
@@ -85,7 +85,7 @@ fn a_member_that_is_far_behind_catches_up_by_a_snapshot_and_survives_kills() {
     let changes = || cluster.ask(leader, "/raft").and_then(|state| state["changes"].as_u64());
     wait_until("the others are far ahead", || changes().is_some_and(|done| done >= commands));
     for kill in 0..kills {
-        let moment = MOMENTS[kill as usize % MOMENTS.len()];
+        let moment = MOMENTS[kill % MOMENTS.len()];
         straggler.wait_for_purge(&cluster, &load, applied);
         straggler.launch_until(&mut cluster, moment);
         applied = straggler.kill(&mut cluster, leader);

@@ -7,9 +7,7 @@ use rand::{RngExt, SeedableRng};
 
 use crate::support::campaign::rounds;
 use crate::support::load::Load;
-use crate::support::{
-    Cluster, Protocol, form_request, get, request, wait_for_end, wait_until, write,
-};
+use crate::support::{Cluster, Protocol, get, get_once, request, wait_for_end, wait_until, write};
 
 on_both_protocols! {
     kill_9_of_one_node_after_the_other_loses_nothing
@@ -122,7 +120,7 @@ fn a_write_rejected_without_a_quorum_never_takes_effect(protocol: Protocol) {
     let mut possible = vec!["before".to_owned()];
     wait_until("a write is rejected", || {
         let value = format!("write-{}", possible.len());
-        let response = form_request("PUT", &url, &format!("value={value}"));
+        let response = request("PUT", &format!("{url}?value={value}"), None).unwrap();
         match (response.status, response.json()["outcome"].as_str()) {
             (503, Some("failed")) => return true,
             (504, Some("unknown")) => possible.push(value),
@@ -132,7 +130,7 @@ fn a_write_rejected_without_a_quorum_never_takes_effect(protocol: Protocol) {
     });
     let read = request("GET", &url, None).unwrap();
     assert_eq!((read.status, &read.json()["outcome"]), (503, &"failed".into()));
-    assert_eq!(get(&format!("{}/health", cluster.url(0))).status, 503);
+    assert_eq!(get_once(&format!("{}/health", cluster.url(0))).status, 503);
     assert_eq!(get(&format!("{}/livez", cluster.url(0))).status, 200);
     for node in [1, 2] {
         cluster.launch(node);

@@ -3,6 +3,7 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -98,14 +99,17 @@ fn incomplete_bodies_stay_within_their_share(protocol: Protocol) {
     assert_eq!(put(&format!("{}/k", cluster.url(0)), &vec![b'x'; MIB]).status, 204);
 }
 
-/// Reads just enough that the node does not disconnect a client for reading nothing, until the
-/// connection is shut down.
-fn read_slowly(mut stream: TcpStream) {
+/// Reads just enough that the node does not disconnect a client for reading nothing. Dropping the
+/// result closes the connection.
+fn read_slowly(mut stream: TcpStream) -> Sender<()> {
+    let (stop, stopped) = channel();
     std::thread::spawn(move || {
-        while stream.read_exact(&mut vec![0; MIB / 8]).is_ok() {
-            std::thread::sleep(Duration::from_secs(2));
+        while stream.read_exact(&mut vec![0; MIB / 8]).is_ok()
+            && stopped.recv_timeout(Duration::from_secs(2)) == Err(RecvTimeoutError::Timeout)
+        {
         }
     });
+    stop
 }
 
 fn unread_responses_stay_within_their_share(protocol: Protocol) {
@@ -124,8 +128,7 @@ fn unread_responses_stay_within_their_share(protocol: Protocol) {
         wait_until("a further slow reader is served", || {
             let stream = send(&cluster, 8001, request);
             let status = BufReader::new(&stream).lines().next().unwrap().unwrap();
-            read_slowly(stream.try_clone().unwrap());
-            lazy.push(stream);
+            lazy.push(read_slowly(stream));
             status == "HTTP/1.1 200 OK"
         });
     }
@@ -140,7 +143,6 @@ fn unread_responses_stay_within_their_share(protocol: Protocol) {
         let grown_bytes = cluster.node(0).memory_bytes().saturating_sub(before_bytes);
         judge("60 responses of 16 MiB that nobody reads, MiB", grown_bytes >> 20, 640);
     }
-    lazy.iter().for_each(|it| drop(it.shutdown(std::net::Shutdown::Both)));
     drop(lazy);
     wait_until_free(&cluster, "read_responses");
     wait_until_free(&cluster, "listings");

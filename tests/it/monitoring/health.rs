@@ -7,8 +7,8 @@ use std::process::Command;
 use crate::consistency::chaos::matrix::Matrix;
 use crate::support::redis_server::RedisServer;
 use crate::support::{
-    Cluster, Protocol, file_at, freeze, get, move_to_redis, own_address, program, put, request,
-    require, shipped_timeouts, wait_until, write,
+    Cluster, Protocol, file_at, freeze, get, move_to_redis, own_address, program, put, put_once,
+    request, require, shipped_timeouts, wait_until, write,
 };
 
 fn wait_for(cluster: &Cluster, path: &str, text: &str) {
@@ -174,7 +174,7 @@ fn clients_and_operators_get_the_reason_from_redis() {
     let url = format!("{}/k", cluster.url(0));
     let fails_with = |reason: &str| {
         wait_until(reason, || {
-            let response = put(&url, b"v");
+            let response = put_once(&url, b"v");
             assert!(!response.text().contains("disk"), "{response:?}");
             response.text().contains(reason) && !response.text().contains("bootstrapping")
         });

@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 
 use crate::support::browser::Browser;
 use crate::support::{
-    Cluster, Process, Protocol, get, own_address, program, require, start, wait_for_log,
-    wait_for_value, wait_until, write,
+    Cluster, Process, Protocol, get, get_once, own_address, program, put_once, require, start,
+    wait_for_log, wait_for_value, wait_until, write,
 };
 
 on_both_protocols! {
@@ -238,7 +238,7 @@ fn who_does_not_answer_is_named(protocol: Protocol) {
     health::http_10_is_framed_correctly(&cluster);
     health::tolerance_follows_failures(&mut cluster);
     wait_until("a refused request names both", || {
-        let answer = crate::support::put(&format!("{}/k", cluster.url(0)), b"w");
+        let answer = put_once(&format!("{}/k", cluster.url(0)), b"w");
         assert!([503, 504].contains(&answer.status), "{answer:?}");
         let names =
             |id: &&str| answer.text().contains(&format!("{kind} {id} has not answered for"));
@@ -246,7 +246,7 @@ fn who_does_not_answer_is_named(protocol: Protocol) {
     });
     cluster.wait_for_log(0, "slow: PUT /k took ");
     wait_until("the readiness check names both", || {
-        let checks = get(&format!("{}/readyz?verbose", cluster.url(0)));
+        let checks = get_once(&format!("{}/readyz?verbose", cluster.url(0)));
         assert_eq!(checks.status, 503);
         silent.iter().all(|id| checks.text().contains(&format!("[-]{kind} {id} silent for ")))
     });

@@ -6,7 +6,9 @@ use std::process::{Command, Output};
 use serde_json::{Value, json};
 
 use crate::support::campaign::rounds;
-use crate::support::{Cluster, Protocol, get, program, put, request, wait_until, write, wrk};
+use crate::support::{
+    Cluster, Protocol, get, get_once, program, put, put_once, request, wait_until, write, wrk,
+};
 
 on_both_protocols! {
     one_node_is_enough_for_a_new_cluster
@@ -45,7 +47,7 @@ fn one_node_is_enough_for_a_new_cluster(protocol: Protocol) {
     // One of the former cluster has no part in it, and changes nothing.
     cluster.launch(1);
     wait_until("the other one listens", || cluster.ask(1, "/version").is_some());
-    assert_ne!(put(&format!("{}/k", cluster.url(1)), b"x").status, 204);
+    assert_ne!(put_once(&format!("{}/k", cluster.url(1)), b"x").status, 204);
     assert_eq!(get(&key).body, b"w");
     cluster.kill(1);
     if protocol == Protocol::Caspaxos {
@@ -245,7 +247,7 @@ fn a_replica_serves_stale_reads_only_once_it_has_caught_up() {
     cluster.stop(0);
     cluster.launch(0);
     wait_until("it listens", || cluster.ask(0, "/version").is_some());
-    assert_eq!(statuses(), [503; 3]);
+    assert_eq!(urls.each_ref().map(|url| get_once(url).status), [503; 3]);
 }
 
 /// Nobody should make one (docs/run/backup.md), and somebody will.

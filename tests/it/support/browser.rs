@@ -79,6 +79,9 @@ impl Chromium {
             "--disable-background-networking",
             "--disable-component-update",
             "--no-proxy-server",
+            // Each window would otherwise render parts of its toolbar as further pages.
+            "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,\
+             InitialWebUI,WebUIReloadButton,PreloadTopChromeWebUI,SpareRendererForSitePerProcess",
             &directory,
         ];
         let wanted = json!({ "capabilities": { "alwaysMatch": {

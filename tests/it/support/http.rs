@@ -76,7 +76,8 @@ pub const FORM: &str = "application/x-www-form-urlencoded";
 
 /// Sends a request that must get a response. A stalled node may let a deadline pass, and then says
 /// that the request had no effect: 408, or a 503 that did not come at once. Such a request is sent
-/// again, twice at most, and reported. A test that expects that response uses [`request`].
+/// again, twice at most, and reported. A test that expects that response uses [`get_once`] or
+/// [`put_once`], and so waits for the deadline only once.
 fn exchange(method: &str, url: &str, body: Option<(&str, &[u8])>) -> Answer {
     /// Just below the shortest deadline, which is that of a health check.
     const WAITED: Duration = Duration::from_millis(900);
@@ -122,4 +123,15 @@ pub fn write(url: &str, value: &[u8]) -> Duration {
 /// A PUT of raw bytes; see [`exchange`].
 pub fn put(url: &str, body: &[u8]) -> Answer {
     exchange("PUT", url, Some(("application/octet-stream", body)))
+}
+
+/// A GET that is not repeated.
+pub fn get_once(url: &str) -> Answer {
+    request("GET", url, None).unwrap_or_else(|error| panic!("{url}: {error}"))
+}
+
+/// A PUT of raw bytes that is not repeated.
+pub fn put_once(url: &str, body: &[u8]) -> Answer {
+    request("PUT", url, Some(("application/octet-stream", body)))
+        .unwrap_or_else(|error| panic!("{url}: {error}"))
 }

@@ -4,13 +4,24 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 
 use serde_json::Value;
 
-use crate::support::{Protocol, program, require};
+use crate::support::{program, require};
 
+/// The ports of the benchmarks' clusters are always the same. So these cases run in turn, and as
+/// separate tests they would only keep other tests from starting.
 #[test]
+fn each_benchmark_measures_what_it_says() {
+    a_round_measures_each_work_and_leaves_nothing();
+    a_selected_workload_is_measured_over_grpc();
+    random_arrivals_wait_for_delayed_syncs();
+    growth_is_measured_and_drawn();
+    a_curve_that_breaks_off_leaves_the_others_alone();
+    a_soak_tells_of_each_window("caspaxos");
+    a_soak_tells_of_each_window("raft");
+}
+
 fn a_round_measures_each_work_and_leaves_nothing() {
     let directory = crate::support::directory();
     let subjects = "caspaxos,etcd-v2,limits";
@@ -39,7 +50,6 @@ fn figures(results: &Value, workload: &str, metric: &str) -> Vec<f64> {
     selected.map(|it| it["figures"][0].as_f64().expect("a number")).collect()
 }
 
-#[test]
 fn a_selected_workload_is_measured_over_grpc() {
     let directory = crate::support::directory();
     let arguments = ["rows", "memory", "--keys", "100", "--duration", "10ms", "--connections", "2"];
@@ -48,7 +58,6 @@ fn a_selected_workload_is_measured_over_grpc() {
     assert!(row.starts_with("| memory | Raft | MiB") && row.contains("x | <= 1x |"), "{table}");
 }
 
-#[test]
 fn random_arrivals_wait_for_delayed_syncs() {
     require("strace");
     let directory = crate::support::directory();
@@ -60,14 +69,10 @@ fn random_arrivals_wait_for_delayed_syncs() {
     assert!(medians.len() == 2 && medians.iter().all(|ms| *ms >= 20.0), "{table}");
 }
 
-/// The ports of its clusters are always the same.
-static PORTS: Mutex<()> = Mutex::new(());
-
 /// What `gryadka-bench` prints, and the figures that it wrote.
 fn measured(arguments: &[&str], directory: &Path) -> (String, Value) {
     require("wrk");
     require("etcd");
-    let _held = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
     let json = directory.join("figures.json");
     let mut bench = Command::new(program("gryadka-bench"));
     bench.args(arguments).arg("--directory").arg(directory.join("cluster"));
@@ -77,7 +82,6 @@ fn measured(arguments: &[&str], directory: &Path) -> (String, Value) {
     (String::from_utf8(output.stdout).unwrap(), figures)
 }
 
-#[test]
 fn growth_is_measured_and_drawn() {
     let directory = crate::support::directory();
     let svg = directory.path().join("growth.svg");
@@ -106,9 +110,7 @@ fn growth_is_measured_and_drawn() {
     assert!(svg.contains("PUT/s by shards") && svg.contains("CASPaxos"), "{svg}");
 }
 
-#[test]
 fn a_curve_that_breaks_off_leaves_the_others_alone() {
-    let _held = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
     let directory = crate::support::directory();
     let mut bench = Command::new(program("gryadka-bench"));
     bench.args(["growth", "--rounds", "1", "--duration", "1s", "--dimensions", "nodes"]);
@@ -124,10 +126,7 @@ fn a_curve_that_breaks_off_leaves_the_others_alone() {
     assert_eq!(output.status.code(), Some(1));
 }
 
-on_both_protocols!(a_soak_tells_of_each_window);
-
-fn a_soak_tells_of_each_window(protocol: Protocol) {
-    let subject = if protocol == Protocol::Raft { "raft" } else { "caspaxos" };
+fn a_soak_tells_of_each_window(subject: &str) {
     let directory = crate::support::directory();
     let arguments = ["soak", subject, "--windows", "3", "--window", "1s", "--keys", "100"];
     let (table, soak) = measured(&arguments, directory.path());

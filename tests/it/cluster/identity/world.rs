@@ -9,7 +9,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::support::{
-    Cluster, Process, Protocol, cluster_file, freeze, get, program, put, request, start,
+    Cluster, Process, Protocol, cluster_file, freeze, get_once, program, put, request, start,
     wait_for_end, wait_until,
 };
 
@@ -179,7 +179,7 @@ impl World {
             Fate::Serves => self.cluster.wait_ready(index),
             Fate::IsMute => {
                 assert!(!self.probe(index), "it answers: {text}");
-                let health = get(&format!("{}/health", self.cluster.url(index)));
+                let health = get_once(&format!("{}/health", self.cluster.url(index)));
                 let reason = health.text();
                 let is_told = parts.iter().any(|part| reason.contains(part));
                 assert!(is_told || self.cluster.protocol == Protocol::Raft, "{reason}");

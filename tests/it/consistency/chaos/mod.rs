@@ -14,8 +14,8 @@ use crate::support::campaign::{judge, rounds};
 use crate::support::hosts::with_hosts;
 use crate::support::load::Load;
 use crate::support::{
-    Answer, Cluster, Protocol, get, program, put, request, start, wait_for_end, wait_for_value,
-    wait_until, write,
+    Answer, Cluster, Protocol, get, get_once, program, put, put_once, request, start, wait_for_end,
+    wait_for_value, wait_until, write,
 };
 
 on_both_protocols! {
@@ -253,9 +253,9 @@ fn a_leader_that_is_alone_says_that_nobody_leads_and_refuses_for_certain() {
     matrix.cut(leader, (true, true));
     wait_until("it knows", || raft(&cluster, leader)["leader"].is_null());
     assert_eq!(raft(&cluster, leader)["role"], "follower");
-    let refused = put(&format!("{}/key", cluster.url(leader)), b"v");
+    let refused = put_once(&format!("{}/key", cluster.url(leader)), b"v");
     assert_eq!((refused.status, &refused.json()["outcome"]), (503, &json!("failed")));
-    assert_eq!(get(&format!("{}/readyz", cluster.url(leader))).status, 503);
+    assert_eq!(get_once(&format!("{}/readyz", cluster.url(leader))).status, 503);
     assert_eq!(get(&format!("{}/v2/members/leader", cluster.url(leader))).status, 503);
 }
 

@@ -106,7 +106,7 @@ fn a_member_that_runs_says_that_it_must_be_added_and_then_votes_at_once() {
     let url = format!("http://{}:42379", terminals.address);
     let told = format!("has no member 4 yet; add it: curl -X POST http://A-MEMBER/4 -d {url}");
     wait_for_log(&terminals.members[&4], &told);
-    let answer = crate::support::put(&format!("{}/k", terminals.url(4)), b"w");
+    let answer = crate::support::put_once(&format!("{}/k", terminals.url(4)), b"w");
     assert_eq!(answer.status, 503);
     assert!(answer.text().contains(&told), "{}", answer.text());
     assert_eq!(terminals.members(1).len(), 3);

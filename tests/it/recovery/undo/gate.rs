@@ -31,7 +31,9 @@ pub fn fail_one(cluster: &Cluster, mut command: Command, marker: &'static str, n
     let count = Arc::new(AtomicUsize::new(0));
     let counted = count.clone();
     relay(cluster, &mut command, marker, move |client| {
-        let response = b"HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\n\r\n";
+        // Nothing more is relayed on this connection, so a further request would wait for its timeout.
+        let response =
+            b"HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
         counted.fetch_add(1, Relaxed) == nth && client.write_all(response).is_ok()
     });
     command.output().unwrap();
