@@ -19,7 +19,7 @@ fi
 # shellcheck disable=SC2034 # The scripts that source this file use it.
 release_programs=$(absolute "${CARGO_TARGET_DIR:-target}")/release
 build_programs() {
-  cargo build --release --locked --package gryadka --package gryadka-migrate
+  cargo build --release --locked
 }
 
 # Prints how many process tests run at once. They mostly wait, so several run per core.

@@ -8,7 +8,7 @@
 # nodes, and is the last one. A test that this machine cannot run is a failure. Each round's output
 # stays in a new directory under target/repeat.
 #
-# GRYADKA_BIN names a directory with the programs to test, which must include gryadka-migrate.
+# GRYADKA_BIN names a directory with the programs to test.
 #
 # Examples:
 #

@@ -453,7 +453,7 @@ campaign_upgrade() {
   cd "$root"
   build_previous_release
   export GRYADKA_BEFORE CAMPAIGN=1
-  cargo test --release --test it -- upgrade:: --include-ignored --nocapture --test-threads 1
+  cargo test --profile campaign --test it -- upgrade:: --include-ignored --nocapture --test-threads 1
 }
 
 # Locks, elections, leases and watches of etcd's Go client 3.7 and of jetcd, under faults

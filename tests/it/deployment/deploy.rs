@@ -196,11 +196,8 @@ fn repository() -> TempDir {
     }
     let programs = dir.path().join("programs");
     fs::create_dir(&programs).unwrap();
-    for (name, program) in [
-        ("gryadkactl", env!("CARGO_BIN_EXE_gryadkactl")),
-        ("raftkvd", env!("CARGO_BIN_EXE_raftkvd")),
-    ] {
-        std::os::unix::fs::symlink(program, programs.join(name)).unwrap();
+    for name in ["gryadkactl", "raftkvd"] {
+        std::os::unix::fs::symlink(program(name), programs.join(name)).unwrap();
     }
     fakes(&programs, "gryadka perseus");
     dir
@@ -292,7 +289,7 @@ fn raftkvd_explains_its_command_line() {
 fn every_script_helps_and_refuses_what_it_does_not_know() {
     let repository = repository();
     let root = repository.path();
-    let programs = program("gryadka").parent().unwrap().to_str().unwrap().to_owned();
+    let programs = program("").components().as_path().to_str().unwrap().to_owned();
     let run = |name: &str, args: &[&str]| script_with(root, &programs, name, args);
     let index = fs::read_to_string(root.join("bin/README.md")).unwrap();
     for path in files(&root.join("bin")) {

@@ -8,7 +8,9 @@ use load::cluster::ends_with_stdin;
 use net::tls::{Authority, Holder};
 
 use crate::support::site::Site;
-use crate::support::{own_address, program, request, require, start, wait_for_end, wait_until};
+use crate::support::{
+    own_address, request, require, start, use_programs, wait_for_end, wait_until,
+};
 
 /// Runs the unit's command as systemd would.
 const SYSTEM: &str = include_str!("command/system.sh");
@@ -43,7 +45,7 @@ fn the_documented_commands_replace_etcd_and_bring_it_back() {
     }
     let mut shell = ends_with_stdin("bash");
     shell.args(["-ec", &script]).current_dir(dir.path());
-    shell.env("GRYADKA_BIN", program("gryadka-etcd").parent().unwrap());
+    use_programs(&mut shell);
     shell.env("ETCDCTL_ENDPOINTS", client).env("ETCDCTL_COMMAND_TIMEOUT", "60s");
     let mut shell = start(shell, &dir.path().join("log"));
     assert!(wait_for_end(&mut shell).success(), "{}", shell.log());

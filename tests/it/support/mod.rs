@@ -14,6 +14,7 @@ pub mod hosts;
 mod http;
 pub mod load;
 pub mod plain_proposers;
+mod programs;
 pub mod recorded;
 pub mod redis_server;
 mod requirements;
@@ -22,7 +23,7 @@ pub mod site;
 mod threads;
 mod waiting;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicU16, Ordering};
 
@@ -32,6 +33,7 @@ use config::RaftSettings;
 pub use directory::{directory, memory_directory};
 use identity::ClusterId;
 use lab::faults::Host;
+pub use programs::{program, use_programs};
 pub use requirements::*;
 pub use signals::{freeze, uninterrupted};
 use tempfile::TempDir;
@@ -81,14 +83,6 @@ pub fn own_address() -> String {
     format!("127.{second}.{third}.{low}")
 }
 
-/// The path of a program of this package, in `GRYADKA_BIN` or else where cargo has built it.
-pub fn program(name: &str) -> PathBuf {
-    if let Some(directory) = std::env::var_os("GRYADKA_BIN").filter(|path| !path.is_empty()) {
-        return std::path::absolute(directory).expect("a directory").join(name);
-    }
-    Path::new(env!("CARGO_BIN_EXE_gryadka")).with_file_name(name)
-}
-
 /// A directory with the scripts, the shipped configurations and the matrix in it, as in a
 /// clone of the repository.
 pub fn checkout() -> TempDir {
@@ -99,11 +93,6 @@ pub fn checkout() -> TempDir {
     copy.arg("-r").args(["bin", "configs", "matrix"].map(|name| root.join(name))).arg(dir.path());
     assert!(copy.status().expect("cp").success());
     dir
-}
-
-/// Has the scripts use the programs under test.
-pub fn use_programs(script: &mut Command) {
-    script.env("GRYADKA_BIN", program("gryadka").parent().expect("a directory"));
 }
 
 /// Starts a program; it is killed when the test is done with it.

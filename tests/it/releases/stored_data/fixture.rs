@@ -14,8 +14,7 @@ use ureq::Agent;
 
 use crate::support::hosts::with_hosts;
 use crate::support::{
-    Answer, Process, TIMEOUT, program, request, require, start, use_programs, wait_for_log,
-    wait_until,
+    Answer, Process, TIMEOUT, program, request, require, start, wait_for_log, wait_until,
 };
 
 /// The release whose data needs `gryadka-migrate`.
@@ -91,9 +90,8 @@ impl Fixture {
     }
 
     pub fn migrate(&self, kind: &str) -> String {
-        built("gryadka-migrate");
         let mut script = Command::new(releases().join("migrate.sh"));
-        use_programs(&mut script);
+        script.env("GRYADKA_BIN", built("gryadka-migrate").parent().unwrap());
         run(script.arg(kind).current_dir(&self.directory), 0)
     }
 

@@ -240,7 +240,7 @@ fn command(program_path: &Path, dir: &Path) -> Command {
 /// standard output and standard error.
 #[track_caller]
 fn shell(dir: &Path, line: &str, code: i32) -> (String, String) {
-    let programs = program("gryadka").with_file_name("");
+    let programs = program("");
     let mut shell = command(Path::new("bash"), dir);
     shell.env("PATH", format!("{}:{}", programs.display(), std::env::var("PATH").unwrap()));
     let output =
