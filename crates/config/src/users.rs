@@ -73,7 +73,8 @@ impl Token {
     /// Hashes a token.
     pub fn of(token: &str) -> Token {
         let digest = Sha256::digest(token.as_bytes());
-        Token(digest.iter().map(|byte| format!("{byte:02x}")).collect())
+        let halves = digest.as_chunks().0.iter().map(|half| u128::from_be_bytes(*half));
+        Token(halves.map(|half| format!("{half:032x}")).collect())
     }
 }
 
@@ -200,6 +201,14 @@ fn spellings(token: &str) -> impl Iterator<Item = Token> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_token_is_stored_as_its_sha256_in_hexadecimal_with_leading_zeros() {
+        for token in (0..200).map(|number| format!("token{number}")) {
+            let digits = Sha256::digest(&token).into_iter().map(|byte| format!("{byte:02x}"));
+            assert_eq!(Token::of(&token).0, String::from_iter(digits));
+        }
+    }
 
     #[test]
     fn users_are_known_by_their_tokens() {
