@@ -16,8 +16,8 @@ use service::v2::raft_keyspace::{Feed, ReplicaKeyspace};
 use service::v3::{FeedSettings, V3Feed};
 use service::{Backend, RaftBackend};
 use service::{Service, V3};
-use tokio::task::spawn_local;
 
+use super::tasks::spawn_local;
 use super::world::World;
 
 /// How long a v3 request may take.

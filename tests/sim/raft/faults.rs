@@ -8,12 +8,12 @@ use rand::RngExt;
 use rand::seq::IteratorRandom;
 use seeds::pick;
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep};
 
 use super::machine::{crash, start, url};
 use super::network::Cut;
 use super::parameters::Span;
+use super::tasks::spawn_local;
 use super::world::World;
 
 /// The ids of new members end here.

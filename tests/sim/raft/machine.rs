@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use acceptor_store::StoreError;
+use futures::FutureExt;
 use identity::generation::Generation;
 use identity::{ClusterId, Nonce, OwnCluster};
 use raft::{
@@ -85,7 +86,7 @@ pub struct Life {
 impl Life {
     /// Does something within the replica; it ends with it.
     pub fn spawn(&self, work: impl Future<Output = ()> + 'static) {
-        self.tasks.spawn_local(work);
+        self.tasks.spawn_local(work.boxed_local());
     }
 
     /// Suspends all its tasks.

@@ -15,7 +15,7 @@
 //! those then time its return after short [`interruptions`].
 //!
 //! ```text
-//! cargo test --workspace --test sim raft::  # 64 seeds
+//! cargo test --workspace --test sim --config .ci/simulators.toml raft::  # 64 seeds
 //! SIM_SEEDS=20000 cargo test --release --workspace --test sim raft::
 //! SIM_SEED=1234 cargo test --workspace --test sim -- raft::replay --ignored --nocapture
 //! ```
@@ -56,6 +56,7 @@ mod runner;
 mod stability;
 mod stale_copies;
 mod statistics;
+mod tasks;
 mod timing;
 mod transfers;
 mod v3;

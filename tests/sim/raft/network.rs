@@ -11,10 +11,10 @@ use futures::future::BoxFuture;
 use raft::{Call, Connection, Lane, Message, Peers, ReplicaId, Reply, RpcError};
 use rand::RngExt;
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::parameters::NetworkParameters;
+use super::tasks::spawn_local;
 use super::world::World;
 
 /// A connection that is silent for so long is given up.

@@ -10,7 +10,6 @@ use raft::{DistrustReason, ReplicaId, ShortcutBug};
 use rand::RngExt;
 use rand::seq::IteratorRandom;
 use storage::{Disk, SimulatedDirectory};
-use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep};
 
 use super::healing::heal;
@@ -19,6 +18,7 @@ use super::other_disks::is_known_to_be_older;
 use super::parameters::Span;
 use super::replies::{LONG, ask, check_with, replica, separate, until};
 use super::runner::run_script;
+use super::tasks::spawn_local;
 use super::world::{Run, World};
 
 const PAUSE: Span = Span(30, 1_300);

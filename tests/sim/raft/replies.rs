@@ -94,14 +94,19 @@ fn run<const MEMBERS: usize>(
 ) -> seeds::Run<Statistics> {
     let run = run_script(seed, bug, false, async |world| {
         prepare(world);
-        let members = world.start_without_faults(MEMBERS as u64).await;
-        let mut members = members.expect("it starts");
-        sleep(LONG).await;
-        members.sort_by_key(|id| !world.leads(*id));
+        let members = start_with_leader_first(world, MEMBERS).await;
         script(world, members.try_into().expect("all are members")).await;
         heal(world).await;
     });
     (run.statistics, run.result)
+}
+
+/// Not generic, so that it is compiled once rather than for each script.
+async fn start_with_leader_first(world: &Rc<World>, count: usize) -> Vec<ReplicaId> {
+    let mut members = world.start_without_faults(count as u64).await.expect("it starts");
+    sleep(LONG).await;
+    members.sort_by_key(|id| !world.leads(*id));
+    members
 }
 
 pub fn replica(world: &World, id: ReplicaId) -> Replica {

@@ -12,7 +12,6 @@ use raft::{ReplicaId, RestoreBatch};
 use rand::RngExt;
 use seeds::restores::{Request, Restores};
 use tokio::sync::oneshot;
-use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::coordination::{knowing_a_leader, pause};
@@ -20,6 +19,7 @@ use super::faults::disturb;
 use super::healing::heal;
 use super::machine::Replica;
 use super::parameters::Span;
+use super::tasks::spawn_local;
 use super::world::World;
 
 const PAUSE: Span = Span(1, 40);

@@ -18,10 +18,11 @@ use std::time::Duration;
 use futures::future::join_all;
 pub use model::Model;
 use raft::ReplicaId;
-use tokio::task::{JoinHandle, spawn_local};
+use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use super::faults::{change_members, disturb, pause_replicas};
+use super::tasks::spawn_local;
 use super::world::World;
 
 /// How long leases may take to expire in a healed cluster, on the slowest clock too.

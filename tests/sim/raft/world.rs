@@ -12,7 +12,7 @@ use raft::{Bug, Call, LogCommand, Message, PeerRequest, ReplicaId, Reply, Vote};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use tokio::sync::{Notify, mpsc, oneshot};
-use tokio::task::{JoinHandle, spawn_local};
+use tokio::task::JoinHandle;
 use tokio::time::{Duration, Instant};
 
 use super::api::Api;
@@ -31,6 +31,7 @@ use super::network::{Caller, Envelope, Network, carry};
 use super::other_disks::give_other_disks;
 use super::parameters::{Parameters, Span};
 use super::statistics::Statistics;
+use super::tasks::spawn_local;
 use super::v3::{self, Model};
 use super::{hosting, restoring};
 use crate::hosts::Host;
