@@ -99,8 +99,8 @@ fn incomplete_bodies_stay_within_their_share(protocol: Protocol) {
     assert_eq!(put(&format!("{}/k", cluster.url(0)), &vec![b'x'; MIB]).status, 204);
 }
 
-/// Reads just enough that the node does not disconnect a client for reading nothing. Dropping the
-/// result closes the connection.
+/// Reads just enough that the node does not disconnect a client for reading nothing. Once the result
+/// is dropped, the connection closes after the current read.
 fn read_slowly(mut stream: TcpStream) -> Sender<()> {
     let (stop, stopped) = channel();
     std::thread::spawn(move || {

@@ -25,6 +25,8 @@ struct Chromium {
     session: String,
     /// The window that it started with. Closing the last one would end the session.
     first_window: Value,
+    /// The window to which commands go.
+    current_window: Value,
     /// The lines on the consoles of all windows that no test has taken yet.
     console: Vec<String>,
     /// A static is never dropped, so those of the shared browser end when this process does.
@@ -91,15 +93,26 @@ impl Chromium {
         let id = ask("POST", &sessions, &wanted)["sessionId"].clone();
         let session = format!("{sessions}/{}", id.as_str().expect("an id"));
         let first_window = get(&format!("{session}/window")).json()["value"].take();
-        Chromium { session, first_window, console: Vec::new(), _driver: driver, _cleaner: cleaner }
+        let (current_window, console) = (first_window.clone(), Vec::new());
+        Chromium {
+            session,
+            first_window,
+            current_window,
+            console,
+            _driver: driver,
+            _cleaner: cleaner,
+        }
     }
 
     fn command(&self, path: &str, what: &Value) -> Value {
         ask("POST", &format!("{}/{path}", self.session), what)
     }
 
-    fn switch_to(&self, window: &Value) {
-        self.command("window", &json!({ "handle": window }));
+    fn switch_to(&mut self, window: &Value) {
+        if self.current_window != *window {
+            self.command("window", &json!({ "handle": window }));
+            self.current_window = window.clone();
+        }
     }
 }
 
@@ -126,8 +139,9 @@ impl Browser {
 
     fn open_in(own: Option<Mutex<Chromium>>, url: &str) -> Browser {
         let window = {
-            let chromium = Chromium::lock(own.as_ref());
-            chromium.switch_to(&chromium.first_window);
+            let mut chromium = Chromium::lock(own.as_ref());
+            let first_window = chromium.first_window.clone();
+            chromium.switch_to(&first_window);
             chromium.command("window/new", &json!({ "type": "window" }))["handle"].take()
         };
         let browser = Browser { window, hosts: Mutex::default(), own };
@@ -137,7 +151,7 @@ impl Browser {
     }
 
     fn focus(&self) -> MutexGuard<'_, Chromium> {
-        let chromium = Chromium::lock(self.own.as_ref());
+        let mut chromium = Chromium::lock(self.own.as_ref());
         chromium.switch_to(&self.window);
         chromium
     }
@@ -233,7 +247,8 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        let chromium = Chromium::lock(self.own.as_ref());
+        let mut chromium = Chromium::lock(self.own.as_ref());
+        chromium.current_window = Value::Null;
         let (url, window) =
             (format!("{}/window", chromium.session), json!({ "handle": self.window }));
         let switched =

@@ -14,19 +14,23 @@ pub const TIMEOUT: Duration = Duration::from_secs(120);
 const SHORTEST_PAUSE: Duration = Duration::from_millis(10);
 const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 
-/// Returns whether the condition held before the deadline. The pauses grow with the wait, because
-/// an attempt often costs a request or a process.
+/// Returns whether the condition held before the deadline. An attempt often costs a request, a
+/// process or a browser's work, so the pauses grow with the wait and with the time of an attempt.
 fn poll(mut is_met: impl FnMut() -> bool) -> bool {
     let started = Instant::now();
-    while !is_met() {
+    loop {
+        let attempt = Instant::now();
+        if is_met() {
+            return true;
+        }
         if started.elapsed() >= TIMEOUT {
             return false;
         }
+        let by_wait = (started.elapsed() / 8).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+        let by_attempt = 3 * attempt.elapsed().min(LONGEST_PAUSE);
         // A campaign measures how long some waits take.
-        let longest = super::campaign::rounds(LONGEST_PAUSE, SHORTEST_PAUSE);
-        std::thread::sleep((started.elapsed() / 8).clamp(SHORTEST_PAUSE, longest));
+        std::thread::sleep(super::campaign::rounds(by_wait.max(by_attempt), SHORTEST_PAUSE));
     }
-    true
 }
 
 /// Waits for a condition, with a deadline.

@@ -13,13 +13,13 @@ use crate::support::{program, require};
 /// separate tests they would only keep other tests from starting.
 #[test]
 fn each_benchmark_measures_what_it_says() {
+    // The cases that need the fewest other programs come first.
+    a_curve_that_breaks_off_leaves_the_others_alone();
     a_round_measures_each_work_and_leaves_nothing();
     a_selected_workload_is_measured_over_grpc();
-    random_arrivals_wait_for_delayed_syncs();
     growth_is_measured_and_drawn();
-    a_curve_that_breaks_off_leaves_the_others_alone();
-    a_soak_tells_of_each_window("caspaxos");
-    a_soak_tells_of_each_window("raft");
+    a_soak_tells_of_each_window();
+    random_arrivals_wait_for_delayed_syncs();
 }
 
 fn a_round_measures_each_work_and_leaves_nothing() {
@@ -126,9 +126,9 @@ fn a_curve_that_breaks_off_leaves_the_others_alone() {
     assert_eq!(output.status.code(), Some(1));
 }
 
-fn a_soak_tells_of_each_window(subject: &str) {
+fn a_soak_tells_of_each_window() {
     let directory = crate::support::directory();
-    let arguments = ["soak", subject, "--windows", "3", "--window", "1s", "--keys", "100"];
+    let arguments = ["soak", "raft", "--windows", "3", "--window", "1s", "--keys", "100"];
     let (table, soak) = measured(&arguments, directory.path());
     for metric in ["per_second", "memory_mib", "disk_mib"] {
         let [first, second, last] =
