@@ -37,7 +37,7 @@ LINTERS = {
     "workflows": (".github/*",),
 }
 # These decide how everything is built or checked, although their folders are known.
-SETTINGS = ("*Cargo.toml", "bin/check", "bin/lib.sh", "bin/unpack.sh")
+SETTINGS = ("*.toml", "*.shellcheckrc", "bin/check", "bin/lib.sh", "bin/unpack.sh")
 # No test in Rust reads these, and the campaigns' own tests always run.
 ONLY_LINTED = ("tests/campaigns/*", "tests/chart/*", "tests/manual/*", ".github/*", "LICENSE-*")
 # The server's tests use these, and so may those of another package.
@@ -54,7 +54,10 @@ class Package:
 
 
 def output_of(*command: str) -> str:
-    return subprocess.check_output(command, text=True)
+    done = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False)
+    if done.returncode:
+        sys.exit(f"`{' '.join(command)}` has failed")
+    return done.stdout
 
 
 def matches(name: str, patterns: Iterable[str]) -> bool:

@@ -5,10 +5,10 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-/// The packages of a build.
+/// The packages of a build, each with its features.
 fn packages(selection: &str) -> BTreeSet<String> {
     let mut cargo = Command::new(env!("CARGO"));
-    cargo.args(["tree", "--frozen", "--prefix=none", "--color=never", "--format={p}"]);
+    cargo.args(["tree", "--frozen", "--prefix=none", "--color=never", "--format={p} {f}"]);
     let output = cargo.args(selection.split(' ')).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap().lines().map(|line| line.replace(" (*)", "")).collect()
@@ -26,6 +26,15 @@ fn the_servers_and_the_client_library_build_without_what_they_do_not_need() {
     }
     assert!(has("--package=gryadka", "mimalloc"));
     assert!(!has("--package=client", "mimalloc"));
+}
+
+/// `bin/check` compiles the servers without their default features, but with those of all libraries.
+#[test]
+fn the_servers_alone_enable_the_same_features_of_their_libraries() {
+    let all = packages("--edges=no-dev --package=gryadka");
+    let servers = packages("--edges=no-dev --package=gryadka --no-default-features");
+    let different = Vec::from_iter(servers.difference(&all));
+    assert!(different.iter().all(|it| it.starts_with("gryadka v")), "{different:#?}");
 }
 
 #[test]

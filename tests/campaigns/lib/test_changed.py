@@ -85,7 +85,7 @@ class Selection(unittest.TestCase):
         self.assertEqual(self.plan("configs/chart/scripts/transfer.sh").linters, {"shell", "chart"})
 
     def test_settings_and_unknown_files_select_everything(self):
-        for file in ["Cargo.lock", "crates/kv/Cargo.toml", ".ci/lint", "bin/check", "matrix", "new/file.rs", "the Rust toolchain"]:
+        for file in ["Cargo.lock", "crates/kv/Cargo.toml", ".ci/lint", "bin/check", "tests/campaigns/ruff.toml", "matrix", "new/file.rs", "the Rust toolchain"]:
             self.assertFalse(CHANGED["Plan"](self.workspace, USES).add_file(file), file)
 
 

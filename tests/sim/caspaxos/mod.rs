@@ -8,7 +8,7 @@
 //! answer. Flaws that are planted on purpose must be found.
 //!
 //! ```text
-//! cargo test --workspace --test sim caspaxos::  # 2,000 seeds
+//! cargo test --workspace --test sim --config .ci/simulators.toml caspaxos::  # 2,000 seeds
 //! SIM_SEEDS=100000 cargo test --release --workspace --test sim caspaxos::
 //! SIM_SEED=1234 cargo test --workspace --test sim -- caspaxos::replay --ignored --nocapture
 //! ```
