@@ -47,6 +47,8 @@ fn leaked_watchers_stop_only_the_connection_that_leaks_them() {
 fn the_operator_sees_who_did_what_and_can_disconnect_them() {
     let site = Site::new();
     let mut member = site.start(1, "--audit-log=audit.log --bcrypt-cost=4");
+    // A member accepts writes before the member list has its URL, through which `clients` finds it.
+    wait_until_ready(&member);
     for name in ["root", "ann"] {
         site.call(1, "auth/user/add", &json!({ "name": name, "password": "secret-password" }));
         site.call(1, "auth/user/grant", &json!({ "user": name, "role": "root" }));
