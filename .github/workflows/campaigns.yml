@@ -25,7 +25,7 @@ jobs:
       fail-fast: false
       matrix:
         # tests/campaigns/lib/test_nightly.py requires a campaign here for each ignored test.
-        name: [cgroup-v2, fairness, feature-costs, health, instructions, leader-loss, names, repeat, robustness, simulation, training, undo, upgrade]
+        name: [cgroup-v2, fairness, feature-costs, health, instructions, leader-loss, names, ordinary-events, repeat, robustness, simulation, training, undo, upgrade]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     container:
@@ -55,7 +55,7 @@ jobs:
       - uses: Swatinem/rust-cache@v2
         with:
           key: ${{ matrix.name }}
-      - if: matrix.name == 'robustness' || matrix.name == 'feature-costs'
+      - if: matrix.name == 'robustness' || matrix.name == 'feature-costs' || matrix.name == 'ordinary-events'
         uses: actions/setup-go@v6
         with:
           go-version-file: tests/campaigns/robustness/go.mod
@@ -78,6 +78,11 @@ jobs:
         with:
           name: repeat
           path: target/repeat
+      - if: failure() && matrix.name == 'ordinary-events'
+        uses: actions/upload-artifact@v6
+        with:
+          name: ordinary-events
+          path: /tmp/campaign-*/**/*.log
       - if: failure() && matrix.name == 'robustness'
         uses: actions/upload-artifact@v6
         with:

@@ -337,6 +337,31 @@ campaign_operator() {
   exit "$status"
 }
 
+# Reboots, renewals and other ordinary events cost no more than on etcd 3.7
+#
+#   bin/campaign ordinary-events [--events NAME...] [--systems raft caspaxos] [--variants alone one-down]
+#                                [--victim leader|follower] [--repeats 2] [--jobs 5] [--logs DIRECTORY]
+#
+# Events: reboot, kill, rolling-restart, renewal, wrong-usage, wrong-name, wrong-issuer, key-not-copied,
+# deleted-directory, moved-directory, moved-volume, new-address, paused-host, full-quota and shared-quota.
+#
+# Each event hits a new cluster of three, with TLS, users and a steady Go client. gryadka must not need an
+# operator where etcd does not, nor fail requests for over a second longer. A row that misses only the
+# time gets --repeats more trials, and the medians decide. docs/lab/ordinary-events.md has the method
+# and the exceptions. --logs keeps the logs of the members and the client, even if all rows hold.
+#
+# Takes about ten minutes. Needs Go 1.27, and root or sudo.
+#
+# Examples:
+#
+#   bin/campaign ordinary-events --events wrong-usage --systems raft --variants alone
+campaign_ordinary-events() {
+  install_packages ip:iproute2 nsenter:util-linux openssl:openssl
+  ETCD_BIN=$(build_etcd 3.7)
+  build_go "$campaigns/ordinary_events/client" "$root/target/ordinary-events/client"
+  run_isolated ordinary_events/main.py "$root/target/ordinary-events/client" "$@"
+}
+
 # Patroni on etcd, Raft and CASPaxos: failover time, and no failover when a store node fails
 #
 #   bin/campaign patroni [--stores etcd raft caspaxos] [--faults kill partition] [--failovers 3]

@@ -8,13 +8,14 @@ import subprocess
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 SUBNET = "10.99"
 # The address at which containers reach the campaign's own servers.
 GATEWAY = f"{SUBNET}.0.1"
 
 
-def run(line, *more, **options):
+def run(line: str, *more: str | Path, **options: Any) -> subprocess.CompletedProcess[str]:
     return subprocess.run([*line.split(), *more], check=True, text=True, **options)
 
 
@@ -35,7 +36,7 @@ class Image:
 class Engine:
     """Must be created in private network and mount namespaces."""
 
-    def __init__(self, directory):
+    def __init__(self, directory: Path) -> None:
         self.directory = directory
         self.hosts, self.numbers = directory / "hosts", itertools.count(2)
         self.hosts.write_text("127.0.0.1 localhost\n")
@@ -45,7 +46,7 @@ class Engine:
         run("ip link add containers address 02:00:00:00:00:01 up type bridge")
         run(f"ip address add {GATEWAY}/16 dev containers")
 
-    def connect(self, name):
+    def connect(self, name: str) -> str:
         """Gives a name a network namespace, and returns its address, which is never reused."""
         number = next(self.numbers)
         address = f"{SUBNET}.{number // 250}.{number % 250 + 2}"
@@ -56,7 +57,7 @@ class Engine:
             hosts.write(f"{address} {name}\n")
         return address
 
-    def disconnect(self, name):
+    def disconnect(self, name: str) -> None:
         run(f"ip netns delete {name}")
 
 
