@@ -29,7 +29,6 @@ use service::{Service, V3};
 use storage::{ReplicaIdentity, claim};
 
 use super::error::StartError;
-use super::monitors::initial_members::InitialMembers;
 use super::store::disk::NodeDisk;
 use super::store::repair::Repair;
 use crate::actors::{self, start_replica_storage};
@@ -114,11 +113,6 @@ pub async fn start_replica(
         let take_turn = async move || spared.can_be_spared().await;
         spawn_background(repair_after_scrubs(context.clone(), disk.corruption.clone(), take_turn));
     }
-    let initial = match &member.initial_urls {
-        Some(urls) => InitialMembers::ByUrl(urls.clone()),
-        None => InitialMembers::ById(actor.members.clone()),
-    };
-    spawn_background(initial.warn_of_unknown(replica.clone(), deployment.node.clone()));
     spawn_background(replica.clone().share_token_uses(api.auth_token_ttl));
     let has_tls = peers.schemes != PeerSchemes::Uniform && client::tls_generation().is_some();
     spawn_background(keep_connections(context.clone(), replica.clone(), has_tls));
@@ -227,7 +221,7 @@ fn settings(config: &NodeConfig, actor: &RaftActor) -> Settings {
         priority: actor.settings.priority,
         awaits_restore: deployment.await_restore,
         empty_cluster: member.empty_cluster,
-        lists_others: member.initial_urls.as_ref().map_or(actor.members.len(), Vec::len) > 1,
+        lists_others: member.lists_others.unwrap_or(actor.members.len() > 1),
         ..Settings::default()
     }
 }

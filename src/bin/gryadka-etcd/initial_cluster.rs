@@ -32,14 +32,12 @@ impl Bootstrap {
         }
     }
 
-    /// Returns one peer URL for each member that is known to be distinct. It takes only one of
-    /// `others`, because all of them may belong to the same member.
-    pub fn one_url_each(&self) -> Vec<HttpUrl> {
-        let members = match self {
-            Bootstrap::New(initial) => Vec::from_iter(initial.urls.values()),
-            Bootstrap::Existing { own, others } => vec![own, others],
-        };
-        members.into_iter().filter_map(|urls| urls.first()).cloned().collect()
+    /// Whether the list of initial members names another member than this one.
+    pub fn lists_others(&self) -> bool {
+        match self {
+            Bootstrap::New(initial) => initial.urls.len() > 1,
+            Bootstrap::Existing { others, .. } => !others.is_empty(),
+        }
     }
 }
 

@@ -118,8 +118,7 @@ impl Plan {
         let schemes = if has_tls { PeerSchemes::TlsFirst } else { PeerSchemes::PlainFirst };
         let peers = PeerConfig { min_timeout: member.election_timeout(), schemes };
         let mut node = node_config(given, member.without_replica(), listeners, peers, &mut notes)?;
-        node.member.initial_urls =
-            Some(bootstrap.as_ref().map(Bootstrap::one_url_each).unwrap_or_default());
+        node.member.lists_others = Some(bootstrap.as_ref().is_ok_and(Bootstrap::lists_others));
         let is_on = |name| given.variables.get(name).and_then(|it| parse_flag(it)) == Some(true);
         Ok(Plan {
             bootstrap,

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use identity::ClusterId;
 use net::tls::Tls;
-use os::address::HttpUrl;
 
 use self::api::ApiConfig;
 use self::listeners::{HostNames, Listeners};
@@ -80,8 +79,8 @@ pub struct MemberConfig {
     pub bootstrap_record: serde_json::Value,
     /// The cluster that this member has bootstrapped, if that cluster began without data.
     pub empty_cluster: Option<ClusterId>,
-    /// One peer URL for each initial member, if the operator lists them without IDs.
-    pub initial_urls: Option<Vec<HttpUrl>>,
+    /// Whether there are other initial members, if the operator lists them without IDs.
+    pub lists_others: Option<bool>,
     /// Instructions for replacing this member, for error messages.
     pub replacement: Option<String>,
     /// A line for the log, for whenever the member loses its quorum.

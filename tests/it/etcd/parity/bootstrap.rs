@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{Site, THREE};
 use crate::support::{Process, program, wait_for_log, wait_until};
 
-const UNKNOWN: &str = "members that its cluster does not have";
+const NO_WRITES: &str = "its settings now list other members, so it takes no writes";
 
 fn start(site: &Site, member: u8, more: &str) -> Process {
     site.start(member, &format!("{THREE} {more}"))
@@ -89,10 +89,10 @@ fn a_lone_member_warns_of_a_longer_initial_cluster() {
     let site = Site::new();
     let member = site.start(1, "");
     put(&site, 1, "b2xk");
-    assert!(!member.log().contains(UNKNOWN));
+    assert!(!member.log().contains(NO_WRITES));
     drop(member);
     for state in ["new", "existing"] {
         let member = start(&site, 1, &format!("--initial-cluster-state={state}"));
-        wait_for_log(&member, &format!("{UNKNOWN}: http://{}:1", site.host));
+        wait_for_log(&member, NO_WRITES);
     }
 }

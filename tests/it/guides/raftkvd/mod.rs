@@ -201,15 +201,13 @@ fn a_single_member_takes_no_writes_under_a_longer_list_of_members() {
     let mut terminals = Terminals::new();
     let alone = guide("bin/raftkvd --id 1");
     terminals.start(1, &alone);
-    let warning = "members that its cluster does not have";
+    let warning = "so it takes no writes";
     assert!(!terminals.members[&1].log().contains(warning));
     terminals.members.remove(&1);
 
     let others = "http://127.0.0.1:22379,http://127.0.0.1:32379";
     terminals.launch(1, &alone.replace(":12379", &format!(":12379,{others}")));
-    let line = format!("{warning}: {}", terminals.here(others).replace(',', ", "));
-    wait_for_log(&terminals.members[&1], &line);
-    wait_for_log(&terminals.members[&1], "so it takes no writes");
+    wait_for_log(&terminals.members[&1], warning);
     assert_eq!(terminals.put(1, "k", "v"), 503);
 }
 
