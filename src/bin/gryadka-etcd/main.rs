@@ -148,14 +148,20 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     // The member learns its ID and its cluster under these preliminary settings.
     let context = Arc::new(config.clone().into());
 
-    let mut forces_new_cluster = plan.forces_new_cluster;
-    if forces_new_cluster {
-        config.member.advice_without_quorum = Some(data_directory::forced_recovery::advice(layout));
-        if let Some(why) = data_directory::forced_recovery::why_ignored(&context, member)? {
-            log::warn!("ignoring --force-new-cluster, because {why}");
-            forces_new_cluster = false;
-        }
+    let (mut forces_new_cluster, mut uses_flag) =
+        (plan.forces_new_cluster, plan.forces_new_cluster);
+    if forces_new_cluster
+        && let Some(why) = data_directory::forced_recovery::why_ignored(&context, member)?
+    {
+        (forces_new_cluster, uses_flag) = (false, why.uses_flag(layout.database().is_file()));
+        let risk = "; remove it, or it will act at the first start at which they do not respond";
+        log::warn!(
+            "ignoring --force-new-cluster, because {why}{}",
+            if uses_flag { "" } else { risk }
+        );
     }
+    config.member.advice_without_quorum =
+        uses_flag.then(|| data_directory::forced_recovery::advice(layout));
     let (mut identity, has_data) =
         data_directory::prepare::prepare(plan, &context, forces_new_cluster, &mut early)?;
     let (id, bootstrap_record) = (identity.id, data_directory::prepare::bootstrap_record(layout));
@@ -170,7 +176,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     if forces_new_cluster && has_data {
         data_directory::forced_recovery::recover(&mut config.deployment, &member.peer_url)?;
     }
-    data_directory::forced_recovery::record(layout, plan.forces_new_cluster)?;
+    data_directory::forced_recovery::record(layout, uses_flag)?;
     node::run(config, early, stop).map_err(|error| with_etcds_remedy(error, id, member.self_repair))
 }
 

@@ -1,6 +1,6 @@
 //! `--force-new-cluster`: gathers the facts for [the
 //! decision](raft::bootstrap::etcd::forced_recovery), carries out the recovery, and records that a
-//! start has had the flag.
+//! start has used the flag up.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -32,7 +32,7 @@ use crate::plan::Member;
 /// The path at which etcd's peer listener lists the members.
 const ETCD_MEMBERS_PATH: &str = "/members";
 
-/// An empty file, which exists while the latest start has had the flag.
+/// An empty file, which exists from the start that uses the flag up until one without the flag.
 fn marker(layout: &Layout) -> PathBuf {
     layout.own().join("force-new-cluster")
 }
@@ -52,10 +52,10 @@ pub fn why_ignored(context: &Arc<Context>, member: &Member) -> Result<Option<Ign
     Ok(check(&facts).err())
 }
 
-/// Durably records whether this start has the flag. Call it after the recovery, if there is one.
-pub fn record(layout: &Layout, is_given: bool) -> Result<(), String> {
+/// Durably records whether the flag is used up. Call it after the recovery, if there is one.
+pub fn record(layout: &Layout, is_used: bool) -> Result<(), String> {
     let path = marker(layout);
-    let recorded: io::Result<()> = match (is_given, path.exists()) {
+    let recorded: io::Result<()> = match (is_used, path.exists()) {
         (true, false) => os::files::replace(&path, b"", 0o600),
         (false, true) => {
             fs::remove_file(&path).and_then(|()| storage::sync_directory(&layout.own()))

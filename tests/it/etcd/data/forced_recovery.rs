@@ -79,7 +79,7 @@ fn a_flag_that_stays_recovers_once_and_leaves_self_repair_on() {
 #[test]
 fn a_first_use_is_ignored_beside_a_quorum_unless_it_starts_a_copy_elsewhere() {
     let site = Site::of(3);
-    let [first, _second, _third] = site.start_all(GRYADKA);
+    let [first, second, third] = site.start_all(GRYADKA);
     drop(first);
     site.shell("cp -a 1 4").unwrap();
     let _copy = site.serve(GRYADKA, 4, FORCE);
@@ -87,6 +87,12 @@ fn a_first_use_is_ignored_beside_a_quorum_unless_it_starts_a_copy_elsewhere() {
     let first = site.serve(GRYADKA, 1, FORCE);
     wait_for_log(&first, "the other members are running, and are a quorum");
     assert_eq!(site.member_count(1), 3);
+
+    // That start has not used the flag up.
+    wait_for_log(&first, "remove it, or it will act");
+    drop((first, second, third));
+    let _first = site.serve(GRYADKA, 1, FORCE);
+    assert_eq!((site.member_count(1), site.ctl(1, "get a")), (1, "a\nfirst\n".into()));
 }
 
 #[test]
@@ -99,9 +105,14 @@ fn a_switch_from_etcd_with_the_flag_keeps_one_cluster() {
     let first = site.start_as(GRYADKA, 1, FORCE);
     wait_for_log(&first, "still runs there");
     drop((second, third));
-    let _second = site.serve(GRYADKA, 2, "");
+    let second = site.serve(GRYADKA, 2, "");
     site.write_key(1, "a switched");
     assert_eq!((site.member_count(1), site.ctl(2, "get a")), (3, "a\nswitched\n".into()));
+
+    // The flag is left over from etcd, so it does not act after a power cut either.
+    drop((first, second));
+    let first = site.start_as(GRYADKA, 1, FORCE);
+    wait_for_log(&first, "the previous start had it too");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Decides whether `--force-new-cluster` takes effect at this start.
 //!
 //! etcd obeys the flag at every start, so a flag that stays after a recovery splits the cluster at
-//! the next restart. Here it takes effect only at the first of the starts that have it. Directories
+//! the next restart. Here it takes effect at most once among the starts that have it. Directories
 //! of etcd and of earlier releases do not say whether it was used, so it is also ignored while the
 //! other members are a quorum that lists this one.
 
@@ -11,7 +11,7 @@ use identity::ReplicaId;
 
 /// What a member that starts with the flag knows.
 pub enum Facts {
-    /// The previous start had the flag too.
+    /// The previous start had the flag too, and it is used up.
     WasGiven,
     /// The member has no data of a cluster.
     Empty,
@@ -33,6 +33,14 @@ pub enum Ignored {
     Empty,
     #[error("the other members are running, and are a quorum")]
     QuorumRuns,
+}
+
+impl Ignored {
+    /// Whether later starts must ignore the flag too, because it is provably left over: it has
+    /// acted, is older than the data, or comes with a directory of etcd (`is_converting`).
+    pub fn uses_flag(self, is_converting: bool) -> bool {
+        self != Ignored::QuorumRuns || is_converting
+    }
 }
 
 /// Fails unless the member is to become the only member of a new cluster.
