@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use backup::Entry;
 use backup::etcd::{Database, verify_hash};
@@ -25,14 +26,21 @@ use crate::v3_data::spool::explain;
 /// A side of a comparison, as the user has named it.
 pub enum Operand {
     File(PathBuf),
-    /// The URL of a cluster's member, and the credentials for it.
-    Member(String, Security),
+    /// The URL of a cluster's member, the credentials for it, and the timeout of a request.
+    Member(String, Security, Duration),
 }
 
 impl Operand {
+    /// The default timeout of a request.
+    pub const TIMEOUT: Duration = Server::TIMEOUT;
+
     /// Chooses a member that has responded to [`ClusterHandle::check`].
     pub fn member_of(cluster: &ClusterHandle, security: Security) -> Operand {
-        Operand::Member(cluster.urls()[cluster.current()].into(), security)
+        Operand::Member(
+            cluster.urls()[cluster.current()].into(),
+            security,
+            cluster.timeouts().request,
+        )
     }
 }
 
@@ -90,9 +98,9 @@ async fn open_both(
     let past = revision.filter(|it| *it > 0);
     let open = async |operand: &Operand, other: Option<&Side<'static>>| match operand {
         Operand::File(path) => read_file(path, prefix, past),
-        Operand::Member(url, security) => {
+        Operand::Member(url, security, timeout) => {
             let at = past.or(other.filter(|_| revision.is_none()).map(|it| it.revision));
-            let server = Server::connect(url, security).await?;
+            let server = Server::connect(url, security, *timeout).await?;
             Side::live(server, prefix_range(prefix), at.unwrap_or(i64::MAX)).await
         }
     };

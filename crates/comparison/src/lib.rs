@@ -42,7 +42,7 @@ pub async fn compare(
         differences += 1;
         report(line);
     };
-    let (mut next_a, mut next_b) = (a.next_key().await?, b.next_key().await?);
+    let (mut next_a, mut next_b) = (a.next_key(&mut b).await?, b.next_key(&mut a).await?);
     while let Some(key) = next_a.iter().chain(&next_b).map(|it| it.key.clone()).min() {
         let pair = [next_a.take_if(|it| it.key == key), next_b.take_if(|it| it.key == key)];
         if let Some(what) = key_difference(&pair) {
@@ -52,10 +52,10 @@ pub async fn compare(
             attached.extend(pair.iter().flatten().map(|it| it.lease).filter(|id| *id != 0));
         }
         if pair[0].is_some() {
-            next_a = a.next_key().await?;
+            next_a = a.next_key(&mut b).await?;
         }
         if pair[1].is_some() {
-            next_b = b.next_key().await?;
+            next_b = b.next_key(&mut a).await?;
         }
         keys += 1;
     }

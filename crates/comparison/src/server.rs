@@ -1,6 +1,7 @@
 //! Reads from one member of a running cluster, of etcd or of gryadka.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bytes::Bytes;
 use client::Security;
@@ -22,8 +23,16 @@ pub struct Server {
 }
 
 impl Server {
-    pub async fn connect(url: &str, security: &Security) -> Result<Server, Error> {
-        let connected = Client::connect_with(url, security).await;
+    /// The default timeout of a request, as in etcdctl.
+    pub const TIMEOUT: Duration = Duration::from_secs(5);
+
+    /// Connects. `timeout` applies to that, and to each request.
+    pub async fn connect(
+        url: &str,
+        security: &Security,
+        timeout: Duration,
+    ) -> Result<Server, Error> {
+        let connected = Client::connect_within(url, security, timeout).await;
         let given = connected.map_err(|status| Error::Call { url: url.into(), status })?;
         Ok(Server { url: url.into(), current: given.clone(), given })
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 
 use bytes::Bytes;
-use client::v3::{Pager, etcd_error, read_page};
+use client::v3::{PAGE_BYTES, Pager, etcd_error, pair_bytes, read_page};
 use etcd_proto::KeyValue;
 use mvcc::AuthData;
 
@@ -29,17 +29,19 @@ pub struct Side<'a> {
     /// The revision that the source has reached.
     pub latest: i64,
     source: Source<'a>,
+    /// The keys that have been read from the source, but not yet compared.
+    page: VecDeque<KeyValue>,
 }
 
 enum Source<'a> {
     Saved(Saved<'a>),
-    Live { server: Box<Server>, pager: Pager, page: VecDeque<KeyValue> },
+    Live { server: Box<Server>, pager: Pager },
 }
 
 impl<'a> Side<'a> {
     /// Saved data whose keys are as of `revision`, and whose other parts are as of `latest`.
     pub fn saved(saved: Saved<'a>, revision: i64, latest: i64) -> Self {
-        Side { revision, latest, source: Source::Saved(saved) }
+        Side { revision, latest, source: Source::Saved(saved), page: VecDeque::new() }
     }
 
     /// A range of a cluster's keys, at `revision` or, if it has not reached that, at its latest.
@@ -49,25 +51,27 @@ impl<'a> Side<'a> {
         revision: i64,
     ) -> Result<Self, Error> {
         let latest = server.header(&range.0).await?.revision;
-        let source =
-            Source::Live { server: server.into(), pager: Pager::new(range), page: VecDeque::new() };
-        Ok(Side { revision: revision.min(latest), latest, source })
+        let source = Source::Live { server: server.into(), pager: Pager::new(range) };
+        Ok(Side { revision: revision.min(latest), latest, source, page: VecDeque::new() })
     }
 
     fn is_live(&self) -> bool {
         matches!(self.source, Source::Live { .. })
     }
 
-    pub(crate) async fn next_key(&mut self) -> Result<Option<KeyValue>, Error> {
-        let (server, pager, page) = match &mut self.source {
-            Source::Saved(Saved { name, keys, .. }) => {
-                return keys.next().transpose().map_err(|error| Error::unreadable(name, error));
-            }
-            Source::Live { server, pager, page } => (server, pager, page),
+    /// Returns the next key. If `other` is saved data, its values predict the size of a page.
+    pub(crate) async fn next_key(
+        &mut self,
+        other: &mut Side<'_>,
+    ) -> Result<Option<KeyValue>, Error> {
+        let Source::Live { server, pager } = &mut self.source else {
+            self.keys_that_fit(1)?;
+            return Ok(self.page.pop_front());
         };
-        while page.is_empty()
-            && let Some(request) = pager.request(self.revision)
+        while self.page.is_empty()
+            && let Some(mut request) = pager.request(self.revision)
         {
+            request.limit = other.keys_that_fit(request.limit)?;
             let response =
                 server.read(async |client| read_page(client, request.clone()).await).await;
             let response = response.map_err(|status| match etcd_error(&status) {
@@ -77,9 +81,27 @@ impl<'a> Side<'a> {
                 _ => server.failure(status),
             })?;
             pager.advance(&response);
-            *page = response.kvs.into();
+            self.page = response.kvs.into();
         }
-        Ok(page.pop_front())
+        Ok(self.page.pop_front())
+    }
+
+    /// Reads ahead in saved data, and returns how many of its next `limit` keys fill a page.
+    pub(crate) fn keys_that_fit(&mut self, limit: i64) -> Result<i64, Error> {
+        let Source::Saved(Saved { name, keys, .. }) = &mut self.source else { return Ok(limit) };
+        let mut bytes = 0;
+        for (index, count) in (1..=limit).enumerate() {
+            if index == self.page.len() {
+                let next = keys.next().transpose().map_err(|it| Error::unreadable(&*name, it))?;
+                self.page.extend(next);
+            }
+            let Some(pair) = self.page.get(index) else { break };
+            bytes += pair_bytes(pair);
+            if bytes >= PAGE_BYTES {
+                return Ok(count);
+            }
+        }
+        Ok(limit)
     }
 
     /// Reads the leases `only`, or else all leases, users and roles.

@@ -107,3 +107,19 @@ fn a_part_of_the_keys_has_only_their_leases() {
     let found = findings(true, |it| (it.leases, it.auth) = Default::default());
     assert_eq!(found, [vec!["lease 0000000000000001: only in A"], vec![]]);
 }
+
+#[test]
+fn saved_data_predicts_where_large_values_begin() {
+    let pair = |bytes| KeyValue { value: vec![0; bytes].into(), ..KeyValue::default() };
+    let (small, large) = (vec![pair(1); 10], vec![pair(client::v3::PAGE_BYTES / 4); 10]);
+    for (keys, limit, expected) in [
+        ([&small[..], &large].concat(), 1000, 14),
+        ([&small[..], &large].concat(), 12, 12),
+        (vec![pair(2 * client::v3::PAGE_BYTES)], 1000, 1),
+        (small, 1000, 1000),
+    ] {
+        let (Data { leases, auth, .. }, keys) = (original(), Box::new(keys.into_iter().map(Ok)));
+        let mut side = Side::saved(Saved { name: "file".into(), keys, leases, auth }, 3, 3);
+        assert_eq!(side.keys_that_fit(limit).unwrap(), expected);
+    }
+}

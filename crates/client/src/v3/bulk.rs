@@ -1,24 +1,42 @@
 //! Reads that may be large: pages of a range, and snapshots.
 
-use etcd_proto::{Error, RangeRequest, RangeResponse, SnapshotRequest, SnapshotResponse};
+use std::sync::atomic::Ordering::Relaxed;
+
+use etcd_proto::{
+    Error, RangeRequest, RangeResponse, RangeStreamResponse, SnapshotRequest, SnapshotResponse,
+};
 use futures::{Stream, stream};
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
-use super::calls::{Client, DEFAULT_TIMEOUT, etcd_error};
+use super::calls::{Client, etcd_error, within};
+use super::pager::{PAGE_BYTES, UNBOUNDED_PAGE_KEYS, pair_bytes};
 
 /// How many calls are in flight when many small items, such as leases, are read one by one.
 pub const CONCURRENT_READS: usize = 32;
+/// The largest response that is accepted for a page of several keys.
+const MAX_PAGE_BYTES: usize = 4 * PAGE_BYTES;
 
-/// Reads a range. While the node lacks the memory for it, retries with a lower `range.limit`.
+/// Reads a range. While it is too large, retries with a lower `range.limit`.
+///
+/// A read of several values at a given revision is also bounded in bytes, so it may return fewer
+/// keys than its limit, and no header.
 pub async fn read_page(client: &Client, mut range: RangeRequest) -> Result<RangeResponse, Status> {
-    let lacks_memory = |status: &Status| {
-        status.code() == Code::ResourceExhausted
-            && !matches!(etcd_error(status), Error::TooManyRequests | Error::NoSpace)
+    let is_too_large = |status: &Status| {
+        matches!(status.code(), Code::ResourceExhausted | Code::OutOfRange)
+            && !matches!(
+                etcd_error(status),
+                Error::TooManyRequests | Error::NoSpace | Error::Compacted | Error::FutureRevision
+            )
     };
     loop {
-        match client.call(range.clone()).await {
-            Err(status) if lacks_memory(&status) && range.limit > 1 => {
+        let result = if range.limit > 1 && range.revision > 0 && !range.keys_only {
+            read_bounded(&client.clone().with_max_response(MAX_PAGE_BYTES), &mut range).await
+        } else {
+            client.call(range.clone()).await
+        };
+        match result {
+            Err(status) if is_too_large(&status) && range.limit > 1 => {
                 range.limit = (range.limit / 16).max(1)
             }
             result => return result,
@@ -26,13 +44,45 @@ pub async fn read_page(client: &Client, mut range: RangeRequest) -> Result<Range
     }
 }
 
+/// Reads about [`PAGE_BYTES`] of a range. A server without RangeStream builds its whole response
+/// before the client can reject it, so for such a server, this lowers `range.limit`.
+async fn read_bounded(client: &Client, range: &mut RangeRequest) -> Result<RangeResponse, Status> {
+    if !client.lacks_range_stream.load(Relaxed) {
+        match within(client.timeout, read_parts(client, range.clone())).await {
+            Err(status) if status.code() == Code::Unimplemented => {
+                client.lacks_range_stream.store(true, Relaxed);
+            }
+            result => return result,
+        }
+    }
+    range.limit = range.limit.min(UNBOUNDED_PAGE_KEYS);
+    client.call(range.clone()).await
+}
+
+/// Joins the parts of a streamed range, and cancels the stream when they fill a page.
+async fn read_parts(client: &Client, range: RangeRequest) -> Result<RangeResponse, Status> {
+    let mut parts = client.stream_at("/etcdserverpb.KV/RangeStream", range).await?;
+    let (mut page, mut bytes) = (RangeResponse::default(), 0);
+    while let Some(RangeStreamResponse { range_response }) = parts.message().await? {
+        let mut part = range_response.unwrap_or_default();
+        bytes += part.kvs.iter().map(pair_bytes).sum::<usize>();
+        page.kvs.append(&mut part.kvs);
+        page = RangeResponse { kvs: page.kvs, ..part };
+        if bytes >= PAGE_BYTES {
+            return Ok(RangeResponse { more: true, ..page });
+        }
+    }
+    Ok(page)
+}
+
 /// Asks for a snapshot, and returns its parts. The stream fails if the node stalls.
 pub async fn read_snapshot(
     client: &Client,
 ) -> Result<impl Stream<Item = Result<SnapshotResponse, Status>> + Unpin + use<>, Status> {
     let parts = client.stream_at("/etcdserverpb.Maintenance/Snapshot", SnapshotRequest {}).await?;
-    Ok(Box::pin(stream::try_unfold(parts, async |mut parts| {
-        let part = timeout(DEFAULT_TIMEOUT, parts.message()).await;
+    let patience = client.timeout;
+    Ok(Box::pin(stream::try_unfold(parts, move |mut parts| async move {
+        let part = timeout(patience, parts.message()).await;
         let part = part.map_err(|_| Status::deadline_exceeded("it has stalled"))??;
         Ok(part.map(|part| (part, parts)))
     })))

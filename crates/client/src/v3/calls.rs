@@ -1,7 +1,7 @@
 //! Unary calls and streams, with credentials and a timeout.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,7 +22,7 @@ use super::methods::{Bidirectional, Unary};
 use super::transport::Transport;
 use crate::security::{Credentials, Security};
 
-pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The largest response that is accepted, as in etcd's own client.
 const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
 /// How many requests a [`Duplex`] buffers before `send` waits.
@@ -33,8 +33,10 @@ const QUEUED_REQUESTS: usize = 16;
 pub struct Client {
     grpc: Grpc<Transport>,
     metadata: MetadataMap,
-    timeout: Duration,
+    pub(super) timeout: Duration,
     received_bytes: Arc<AtomicU64>,
+    /// Whether the node has rejected RangeStream, which etcd has only since 3.7.
+    pub(super) lacks_range_stream: Arc<AtomicBool>,
 }
 
 impl Client {
@@ -47,6 +49,16 @@ impl Client {
     /// Connects with the given credentials. The token is sent only over TLS or loopback.
     pub async fn connect_with(url: &str, credentials: &Security) -> Result<Client, Status> {
         Self::dial(url, Credentials::own(credentials)).await
+    }
+
+    /// Like [`Client::connect_with`], but `timeout` limits the connection attempt and each call.
+    #[doc(hidden)]
+    pub async fn connect_within(
+        url: &str,
+        credentials: &Security,
+        timeout: Duration,
+    ) -> Result<Client, Status> {
+        Ok(within(timeout, Self::connect_with(url, credentials)).await?.with_timeout(timeout))
     }
 
     async fn dial(url: &str, credentials: Credentials) -> Result<Client, Status> {
@@ -62,7 +74,8 @@ impl Client {
         let received_bytes = transport.received_bytes.clone();
         let grpc =
             Grpc::with_origin(transport, origin).max_decoding_message_size(MAX_RESPONSE_BYTES);
-        Ok(Client { grpc, metadata, timeout: DEFAULT_TIMEOUT, received_bytes })
+        let lacks_range_stream = Arc::default();
+        Ok(Client { grpc, metadata, timeout: DEFAULT_TIMEOUT, received_bytes, lacks_range_stream })
     }
 
     /// How much has arrived on the connection, including parts of unfinished messages.
@@ -105,6 +118,11 @@ impl Client {
     /// Limits each unary call and the opening of each stream (default: 30 s).
     pub fn with_timeout(self, timeout: Duration) -> Client {
         Client { timeout, ..self }
+    }
+
+    /// Makes a response of more than `bytes` fail with `OutOfRange`, before it is received.
+    pub(super) fn with_max_response(self, bytes: usize) -> Client {
+        Client { grpc: self.grpc.max_decoding_message_size(bytes), ..self }
     }
 
     /// Sends a header with every call, such as `hasleader: true`. Panics if it is invalid.
@@ -206,12 +224,18 @@ impl Client {
         &self,
         call: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, Status> {
-        let Ok(response) = tokio::time::timeout(self.timeout, call).await else {
-            let timeout = humantime::format_duration(self.timeout);
-            return Err(Status::deadline_exceeded(format!("no response within {timeout}")));
-        };
-        response.map(Response::into_inner)
+        within(self.timeout, call).await.map(Response::into_inner)
     }
+}
+
+pub(super) async fn within<T>(
+    timeout: Duration,
+    call: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    tokio::time::timeout(timeout, call).await.map_err(|_| {
+        let timeout = humantime::format_duration(timeout);
+        Status::deadline_exceeded(format!("no response within {timeout}"))
+    })?
 }
 
 /// The error of etcd that a status stands for.

@@ -18,5 +18,5 @@ pub use calls::etcd_error;
 pub use calls::{Client, Duplex};
 pub use methods::{Bidirectional, Unary, prefix_range};
 #[doc(hidden)]
-pub use pager::Pager;
+pub use pager::{PAGE_BYTES, Pager, pair_bytes};
 pub use tonic::{Code, Status};

@@ -5,18 +5,20 @@
 //! `bits` bits with its start key. Blocks shrink if they hold many pages, and grow if few keys.
 
 use bytes::Bytes;
-use etcd_proto::{RangeRequest, RangeResponse};
+use etcd_proto::{KeyValue, RangeRequest, RangeResponse};
 
 /// The target size of a page. etcd can limit only a page's key count, so each request's limit is
 /// derived from the size of the previous page.
-const PAGE_BYTES: usize = 4 << 20;
-/// The most keys per page. Even this many of the largest values fit into one gRPC message.
+pub const PAGE_BYTES: usize = 4 << 20;
 const MAX_PAGE_KEYS: i64 = 1000;
+/// The most keys per page from a server that cannot end a page by its size. Large values may follow
+/// small ones at any key, so only this bounds the server's memory. Smaller pages cost round trips.
+pub(super) const UNBOUNDED_PAGE_KEYS: i64 = 128;
 const FIRST_PAGE_KEYS: i64 = 16;
-/// A block should hold `FEW_KEYS` to `MANY_KEYS`. That can be several pages, because etcd counts a
-/// key far faster than it reads one.
-const FEW_KEYS: i64 = 2 * MAX_PAGE_KEYS;
-const MANY_KEYS: i64 = 16 * MAX_PAGE_KEYS;
+/// A block should hold `FEW_PAGES` to `MANY_PAGES`, because etcd counts a key far faster than it
+/// reads one.
+const FEW_PAGES: i64 = 2;
+const MANY_PAGES: i64 = 16;
 /// After a sparse block, the next block's common prefix is this many bits shorter, which widens it.
 /// The step doubles for every 8 empty blocks in a row.
 const GROWTH_BITS: usize = 4;
@@ -29,6 +31,8 @@ pub struct Pager {
     start: Option<Bytes>,
     end: Bytes,
     limit: i64,
+    /// How many keys the longest page had, which is the unit of a block's size.
+    page_keys: i64,
     /// How many leading bits the keys of the block share.
     bits: usize,
     /// How many keys of the block have been read.
@@ -40,7 +44,8 @@ pub struct Pager {
 impl Pager {
     /// Starts at the beginning of a range, which is a key and a `range_end`.
     pub fn new((start, end): (Bytes, Bytes)) -> Pager {
-        Pager { start: Some(start), end, limit: FIRST_PAGE_KEYS, bits: 0, block_keys: 0, gaps: 0 }
+        let (limit, page_keys) = (FIRST_PAGE_KEYS, UNBOUNDED_PAGE_KEYS);
+        Pager { start: Some(start), end, limit, page_keys, bits: 0, block_keys: 0, gaps: 0 }
     }
 
     /// Builds the read of the next page at `revision`. Returns `None` after the last page.
@@ -54,11 +59,12 @@ impl Pager {
     pub fn advance(&mut self, page: &RangeResponse) {
         let count = page.kvs.len();
         self.block_keys += count as i64;
+        self.page_keys = self.page_keys.max(count as i64);
         if let (true, [first, ..], [.., last]) = (page.more, &page.kvs[..], &page.kvs[..]) {
-            let bytes: usize = page.kvs.iter().map(|it| it.key.len() + it.value.len()).sum();
+            let bytes: usize = page.kvs.iter().map(pair_bytes).sum();
             self.limit =
                 ((count * PAGE_BYTES / bytes.max(PAGE_BYTES / 2)) as i64).clamp(1, MAX_PAGE_KEYS);
-            if page.count > MANY_KEYS {
+            if page.count > MANY_PAGES * self.page_keys {
                 (self.bits, self.block_keys) = (common_bits(&first.key, &last.key), 0);
             }
             self.start = Some([&last.key[..], b"\0"].concat().into());
@@ -66,7 +72,7 @@ impl Pager {
         }
         self.start = self.start.take().and_then(|start| self.next_block(&start));
         self.gaps = if self.block_keys == 0 { self.gaps + 1 } else { 0 };
-        if std::mem::take(&mut self.block_keys) < FEW_KEYS {
+        if std::mem::take(&mut self.block_keys) < FEW_PAGES * self.page_keys {
             self.bits = self.bits.saturating_sub(GROWTH_BITS << (self.gaps / 8).min(24));
         }
     }
@@ -75,6 +81,11 @@ impl Pager {
     fn next_block(&self, key: &[u8]) -> Option<Bytes> {
         end_of_block(key, self.bits).filter(|next| self.end == OPEN || *next < self.end)
     }
+}
+
+/// How much a key and its value add to the size of a page.
+pub fn pair_bytes(pair: &KeyValue) -> usize {
+    pair.key.len() + pair.value.len()
 }
 
 /// Returns the first key after the block of keys that share their first `bits` bits with `key`, or
@@ -96,12 +107,11 @@ fn common_bits(one: &[u8], other: &[u8]) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use etcd_proto::KeyValue;
-
     use super::*;
 
-    /// Reads all keys as etcd would serve them. Returns the requests, and the keys that it counted.
-    fn read(mut keys: Vec<Bytes>) -> (usize, usize) {
+    /// Reads all keys as etcd would serve them, at most `page_keys` at a time. Returns the requests,
+    /// and the keys that it counted.
+    fn read(mut keys: Vec<Bytes>, page_keys: i64) -> (usize, usize) {
         keys.sort();
         let (mut pager, mut read, mut requests, mut counted) =
             (Pager::new((OPEN.into(), OPEN.into())), 0, 0, 0);
@@ -109,7 +119,7 @@ mod tests {
             let from = keys.partition_point(|it| *it < key);
             let to = keys.partition_point(|it| range_end == OPEN || *it < range_end);
             assert_eq!(from, read, "no key is skipped or repeated");
-            read = to.min(from + limit as usize);
+            read = to.min(from + limit.min(page_keys) as usize);
             let kv = |key: &Bytes| KeyValue { key: key.clone(), ..Default::default() };
             let (kvs, count) = (keys[from..read].iter().map(kv).collect(), (to - from) as i64);
             pager.advance(&RangeResponse { header: None, kvs, more: read < to, count });
@@ -129,12 +139,17 @@ mod tests {
             |at| [&[[0, 0xff][at % 2]; 60][..], &at.to_be_bytes()].concat(),
         ];
         for (number, shape) in shapes.into_iter().enumerate() {
-            let (requests, counted) = read((0..COUNT).map(|at| shape(at).into()).collect());
-            // Pages without an upper bound count 100 times as many keys as there are.
-            let is_bounded = requests < COUNT / 100 && counted < 20 * COUNT;
-            assert!(is_bounded, "shape {number}: {requests} requests counted {counted} keys");
+            for (page_keys, most) in
+                [(MAX_PAGE_KEYS, COUNT / 100), (UNBOUNDED_PAGE_KEYS, COUNT / 40)]
+            {
+                let (requests, counted) =
+                    read((0..COUNT).map(|at| shape(at).into()).collect(), page_keys);
+                // Pages without an upper bound count 100 times as many keys as there are.
+                let is_bounded = requests < most && counted < 20 * COUNT;
+                assert!(is_bounded, "shape {number}: {requests} requests counted {counted} keys");
+            }
         }
-        assert_eq!(read(Vec::new()), (1, 0));
-        assert_eq!(read(vec![OPEN.into(), Bytes::from_static(b"\xff")]), (1, 2));
+        assert_eq!(read(Vec::new(), MAX_PAGE_KEYS), (1, 0));
+        assert_eq!(read(vec![OPEN.into(), Bytes::from_static(b"\xff")], MAX_PAGE_KEYS), (1, 2));
     }
 }

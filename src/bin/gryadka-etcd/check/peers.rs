@@ -1,6 +1,6 @@
-//! Checks that the members will reach one another, and that their data agrees.
+//! Checks that the members will reach one another and, in a rehearsal, that their data agrees.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use actix_web::http::StatusCode;
@@ -13,6 +13,7 @@ use peer::DiscoveryClient;
 use peer::transport::error::CallError;
 use raft::bootstrap::etcd::origin::Origin;
 use serde_json::Value;
+use service::node::context::Context;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::{TlsAcceptor, TlsConnector, rustls};
 
@@ -22,6 +23,15 @@ use crate::plan::Plan;
 
 /// The path at which etcd's peer listener returns a hash of its keys up to a revision.
 const HASH_PATH: &str = "/members/hashkv";
+
+/// What a comparison of the members' data needs.
+pub struct Peers {
+    context: Arc<Context>,
+    own: u64,
+    /// The members that have responded, each with a peer URL that works.
+    urls: BTreeMap<u64, HttpUrl>,
+    revision: i64,
+}
 
 pub fn check(
     report: &mut Report,
@@ -58,14 +68,9 @@ pub fn check(
                 .push("etcd is not running here, so the other members were not asked".into());
         } else if tls.is_some() || !plan.peers_need_tls() {
             let is_generated = plan.peer_tls.as_ref().is_some_and(|it| it.generated.is_some());
-            ask_members(
-                report,
-                &DiscoveryClient::new(&context),
-                (id, &origin),
-                revision,
-                is_generated,
-            )
-            .await;
+            let inquirer = DiscoveryClient::new(&context);
+            let urls = ask_members(report, &inquirer, (id, &origin), is_generated).await;
+            report.peers = Some(Peers { context, own: id, urls, revision });
         }
     });
 }
@@ -84,16 +89,15 @@ async fn shake_hands(tls: &Tls, url: &HttpUrl) -> Result<(), String> {
     }
 }
 
-/// Checks that a majority of the voters responds, and that their data hashes match this member's.
+/// Checks that a majority of the voters responds, and returns a URL of each member that does.
 /// With auto-TLS (`is_generated`) a failed handshake counts as a response, because this server
 /// cannot use the kind of key that etcd generates.
 async fn ask_members(
     report: &mut Report,
     inquirer: &DiscoveryClient,
     (own, origin): (u64, &Origin),
-    revision: i64,
     is_generated: bool,
-) {
+) -> BTreeMap<u64, HttpUrl> {
     let no_common_key = &rustls::Error::AlertReceived(rustls::AlertDescription::HandshakeFailure);
 
     let asked = origin.members.iter().map(async |(id, urls)| {
@@ -108,19 +112,35 @@ async fn ask_members(
         }
         (*id, failures, url)
     });
-    let (mut responding, mut hashes) = (BTreeSet::from([own]), BTreeMap::new());
+    let mut urls = BTreeMap::new();
     for (id, failures, url) in join_all(asked).await {
         report.notes.extend(failures);
-        let Some(url) = url else { continue };
-        responding.insert(id);
-        // etcd pauses its writes while it hashes, so only one member does that at a time.
-        hashes.extend(hash(inquirer, url, revision).await.map(|hash| (id, hash)));
+        urls.extend(url.map(|url| (id, url.clone())));
     }
-    if !origin.is_quorum(&responding) {
+    if !origin.is_quorum(&urls.keys().copied().chain([own]).collect()) {
         report.problems.push("no majority of the voters responds at its peer URLs".into());
     }
-    for id in responding.iter().filter(|id| **id != own) {
-        match hashes.get(&own).zip(hashes.get(id)).filter(|(own, other)| own.0 == other.0) {
+    urls
+}
+
+/// Checks that the other members' hashes of their data match this member's.
+///
+/// etcd pauses its writes while it hashes, so only one member does that at a time. A leader's pause
+/// delays all clients, so another member asks it only if no follower could be compared.
+pub async fn compare_hashes(report: &mut Report, leader: Option<u64>) {
+    let Some(Peers { context, own, mut urls, revision }) = report.peers.take() else { return };
+    let inquirer = &DiscoveryClient::new(&context);
+    let Some(url) = urls.remove(&own).filter(|_| !urls.is_empty()) else { return };
+    let (own, mut is_compared) = (hash(inquirer, &url, revision).await, false);
+    let last = leader.and_then(|id| urls.remove_entry(&id));
+    for (id, url) in urls.into_iter().chain(last) {
+        if is_compared && Some(id) == leader {
+            break;
+        }
+        let other = if own.is_some() { hash(inquirer, &url, revision).await } else { None };
+        let pair = own.zip(other).filter(|(own, other)| own.0 == other.0);
+        is_compared |= pair.is_some();
+        match pair {
             None => report.notes.push(format!("the data could not be compared with member {id:x}")),
             Some((own, other)) if own == other => {}
             Some(_) => report.problems.push(format!(

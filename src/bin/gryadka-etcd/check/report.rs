@@ -1,5 +1,7 @@
 //! The findings of `--check`, `--rehearse` and `--check-return`.
 
+use super::peers::Peers;
+
 /// The most keys that are listed for one kind of problem.
 pub const MAX_LISTED_KEYS: usize = 20;
 
@@ -12,6 +14,8 @@ pub struct Report {
     pub results: Vec<String>,
     /// `None` unless etcd is running on the data directory.
     pub data: Option<LiveData>,
+    /// `None` unless the other members were asked.
+    pub peers: Option<Peers>,
 }
 
 impl Report {

@@ -2,14 +2,16 @@
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use bytes::Bytes;
-use cli::{Operand, boxed, is_stream, output_failure};
+use cli::{Operand, Timeouts, boxed, is_stream, output_failure};
 use client::Security;
 use config::EXIT_BAD_CONFIG;
-use gryadka::process::fail;
+use gryadka::process::{fail, parse_duration};
 use structopt::StructOpt;
 
+use super::keys::duration_variable;
 use super::v3_options::bytes;
 use crate::connection::address::Address;
 use crate::connection::credentials::Credentials;
@@ -60,10 +62,13 @@ pub struct Arguments {
     /// The login for B, if it differs
     #[structopt(long, value_name = "NAME[:PASSWORD]")]
     b_user: Option<String>,
+    /// How long a member may take to respond (default: ETCDCTL_COMMAND_TIMEOUT, or 5s)
+    #[structopt(long, alias = "timeout", value_name = "TIME", parse(try_from_str = parse_duration))]
+    command_timeout: Option<Duration>,
 }
 
 /// An existing file goes before an address of the same spelling.
-async fn operand(word: OsString, credentials: Credentials) -> Operand {
+async fn operand(word: OsString, credentials: Credentials, request: Duration) -> Operand {
     let path = Path::new(&word);
     if is_stream(path) || path.exists() {
         return Operand::File(word.into());
@@ -73,7 +78,8 @@ async fn operand(word: OsString, credentials: Credentials) -> Operand {
     let Ok(addresses) = addresses else {
         fail(EXIT_BAD_CONFIG, format!("{text:?} is neither an existing file nor HOST:PORT"))
     };
-    let settings = Nodes::at(addresses, credentials).settings(Effect::Reads);
+    let timeouts = Timeouts { dial: Timeouts::default().dial.min(request), request };
+    let settings = Nodes::at(addresses, credentials).settings_with(Effect::Reads, timeouts);
     let cluster = settings.open().await.unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
     // Finding the scheme of the endpoints may have selected certificates.
     Operand::member_of(&cluster, Security { tls: Security::tls_of_process(), ..settings.security })
@@ -81,10 +87,14 @@ async fn operand(word: OsString, credentials: Credentials) -> Operand {
 
 /// Compares, and exits as diff does.
 pub fn run(arguments: Arguments) -> ! {
-    let Arguments { a, b, prefix, rev, credentials, b_cacert, b_cert, b_key, b_user } = arguments;
+    let Arguments { a, b, prefix, rev, credentials, b_cacert, b_cert, b_key, b_user, .. } =
+        arguments;
+    let timeout =
+        arguments.command_timeout.or_else(|| duration_variable("ETCDCTL_COMMAND_TIMEOUT"));
+    let timeout = timeout.unwrap_or(Operand::TIMEOUT);
     let of_b = credentials.clone().replaced_by(b_cacert, b_cert.zip(b_key), b_user);
     let done = async {
-        let operands = [operand(a, credentials).await, operand(b, of_b).await];
+        let operands = [operand(a, credentials, timeout).await, operand(b, of_b, timeout).await];
         let revision = rev.map(|it| it.try_into().unwrap_or(i64::MAX));
         let is_same = boxed::compare(operands, prefix.unwrap_or_default(), revision).await?;
         match output_failure() {

@@ -70,15 +70,19 @@ impl Target {
     }
 
     fn timeout(&self) -> Duration {
-        let read = |name| {
-            let invalid = |why| fail(EXIT_BAD_CONFIG, format!("{name}: {why}"));
-            Some(parse_duration(&variable(name)?).unwrap_or_else(invalid))
-        };
         let etcdctls = self.nodes.follows_etcdctl().then_some("ETCDCTL_COMMAND_TIMEOUT");
-        let ours =
-            self.timeout.or(self.nodes.command_timeout()).or_else(|| read("GRYADKA_TIMEOUT"));
-        ours.or_else(|| read(etcdctls?)).unwrap_or(TIMEOUT)
+        let ours = self
+            .timeout
+            .or(self.nodes.command_timeout())
+            .or_else(|| duration_variable("GRYADKA_TIMEOUT"));
+        ours.or_else(|| duration_variable(etcdctls?)).unwrap_or(TIMEOUT)
     }
+}
+
+/// The time in an environment variable, if that is set. Exits if it is invalid.
+pub fn duration_variable(name: &str) -> Option<Duration> {
+    let invalid = |why| fail(EXIT_BAD_CONFIG, format!("{name}: {why}"));
+    Some(parse_duration(&variable(name)?).unwrap_or_else(invalid))
 }
 
 fn cluster(file: &ClusterFile) -> Cluster {

@@ -136,7 +136,7 @@ fn a_member_whose_data_contradicts_the_others_is_found_beforehand_and_left_out()
     site.stop(&mut etcds[2]);
     site.shell("LC_ALL=C sed -i s/precious/previous/g 3/member/snap/db").unwrap();
     etcds[2] = site.serve(ETCD, 3, "");
-    assert!(site.offline(3, "--check", "", 1).contains("etcd's data differs"));
+    assert!(site.offline(3, "--rehearse", "", 1).contains("etcd's data differs"));
     etcds.iter_mut().for_each(|etcd| etcd.kill());
 
     // Two members that disagree cannot tell which of them is right.

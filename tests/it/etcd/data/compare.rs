@@ -1,8 +1,10 @@
 //! `gryadkactl compare` on a real etcd, on `gryadka-etcd`, and on their files.
 
+use client::v3::{Client, PAGE_BYTES, Pager, pair_bytes, prefix_range, read_page};
 use serde_json::json;
 
 use super::servers::{ETCD, GRYADKA};
+use crate::support::freeze;
 use crate::support::site::Site;
 
 fn compare(site: &Site, words: &str, code: i32) -> String {
@@ -152,4 +154,46 @@ fn a_cluster_that_takes_writes_equals_itself() {
             site.call(2, "kv/put", &json!({"key": "YQ==", "value": "MQ=="}));
         }
     });
+}
+
+#[test]
+fn a_frozen_server_fails_a_comparison_after_the_timeout() {
+    let site = Site::new();
+    let server = site.serve(GRYADKA, 2, "");
+    freeze(&server);
+    let shown = compare(&site, "OURS OURS --command-timeout 100ms", 2);
+    assert!(shown.contains("no response within 100ms"), "{shown}");
+}
+
+#[tokio::test]
+async fn pages_stay_bounded_when_large_values_follow_small_ones() {
+    const LARGE_BYTES: usize = 1 << 20;
+    let (site, small, large) = (Site::new(), 130, 36);
+    let _servers = [site.serve(ETCD, 1, ""), site.serve(GRYADKA, 2, "")];
+    for number in [1, 2] {
+        let client = Client::connect(&site.url(number)).await.unwrap();
+        for at in 0..small + large {
+            let value = vec![b'x'; if at < small { 1 } else { LARGE_BYTES }];
+            client.put(format!("{at:03}"), value).await.unwrap();
+        }
+        let (mut pager, mut keys) = (Pager::new(prefix_range("")), Vec::new());
+        while let Some(request) = pager.request(1 + small + large) {
+            let page = read_page(&client, request).await.unwrap();
+            let bytes: usize = page.kvs.iter().map(pair_bytes).sum();
+            assert!(bytes <= 4 * PAGE_BYTES, "member {number} has sent {bytes} bytes");
+            pager.advance(&page);
+            keys.extend(page.kvs.into_iter().map(|it| it.key));
+        }
+        assert_eq!(keys, Vec::from_iter((0..small + large).map(|at| format!("{at:03}"))));
+    }
+    compare(&site, "ETCD OURS", 0);
+
+    // A file knows the sizes, so etcd builds no response that is then rejected.
+    site.ctl(1, "snapshot save all.db");
+    for sides in ["all.db ETCD", "ETCD all.db"] {
+        let sent = || site.metric(1, "etcd_network_client_grpc_sent_bytes_total") as usize;
+        let before = sent();
+        compare(&site, sides, 0);
+        assert!(sent() - before < (large as usize + 1) * LARGE_BYTES, "{sides}");
+    }
 }

@@ -67,8 +67,14 @@ fn an_interrupted_rehearsal_cleans_up_and_a_second_one_stays_out() {
     site.ctl(1, "put a 1");
     // The rehearsal waits for etcd's response.
     freeze(&etcd);
+    let start = |timeout| {
+        let mut command = site.command(&program(GRYADKA), 1, "--rehearse");
+        command.env("ETCDCTL_COMMAND_TIMEOUT", timeout);
+        std::fs::write(site.path("m1.log"), "").unwrap();
+        site.launch(1, command)
+    };
     for signal in ["INT", "TERM", "HUP"] {
-        let mut rehearsal = site.start_as(GRYADKA, 1, "--rehearse");
+        let mut rehearsal = start("100s");
         wait_until("the scratch directory", || site.path(SCRATCH).exists());
         assert!(site.offline(1, "--rehearse", "", 1).contains("another rehearsal"));
         assert_eq!(site.shell(&format!("stat -c %a {SCRATCH}")).unwrap(), "700\n");
@@ -76,6 +82,35 @@ fn an_interrupted_rehearsal_cleans_up_and_a_second_one_stays_out() {
         assert_eq!(wait_for_end(&mut rehearsal).code(), Some(1), "{}", rehearsal.log());
         assert!(rehearsal.log().contains("interrupted") && !site.path(SCRATCH).exists());
     }
+    let mut rehearsal = start("100ms");
+    assert_eq!(wait_for_end(&mut rehearsal).code(), Some(1));
+    assert!(rehearsal.log().contains("no response within 100ms"), "{}", rehearsal.log());
+}
+
+#[test]
+fn only_a_rehearsal_makes_etcd_hash_and_it_spares_the_leader_where_it_can() {
+    let site = Site::of(3);
+    let mut etcds = [1, 2, 3].map(|number| site.start_as(ETCD, number, "--election-timeout=5000"));
+    (1..=3).for_each(|number| site.wait_for(number));
+    site.ctl(1, "put a 1");
+    let mut members = [1, 2, 3];
+    members.sort_by_key(|number| site.metric(*number, "etcd_server_is_leader") == 0.0);
+    let [leader, follower, other] = members;
+    let hashes = |number| site.metric(number, "etcd_mvcc_hash_rev_duration_seconds_count") as u32;
+
+    for (number, action, expected) in [
+        (follower, "--check", [0, 0, 0]),
+        (leader, "--check", [0, 0, 0]),
+        (follower, "--rehearse", [0, 1, 1]),
+        (leader, "--rehearse", [1, 2, 2]),
+    ] {
+        let report = site.offline(number, action, "", 0);
+        assert!(!report.contains("could not be compared"), "{report}");
+        assert_eq!(members.map(hashes), expected, "{action} on member {number}");
+    }
+    etcds[usize::from(other) - 1].kill();
+    site.offline(follower, "--rehearse", "", 0);
+    assert_eq!([leader, follower].map(hashes), [2, 3]);
 }
 
 #[test]

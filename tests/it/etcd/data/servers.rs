@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::support::site::{PLAIN_URLS, Site};
 use crate::support::{
-    Process, own_address, program, request, require, start, wait_for_end, wait_until,
+    Process, get, own_address, program, request, require, start, wait_for_end, wait_until,
 };
 
 pub const ETCD: &str = "etcd";
@@ -116,6 +116,13 @@ impl Site {
         });
     }
 
+    /// The value of a member's metric without labels.
+    pub fn metric(&self, number: u8, name: &str) -> f64 {
+        let page = get(&format!("{}/metrics", self.url(number)));
+        let value = page.text().lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        value.expect(name).parse().unwrap()
+    }
+
     pub fn stop(&self, process: &mut Process) {
         process.signal("TERM");
         wait_for_end(process);
@@ -134,6 +141,7 @@ impl Site {
         let (name, rest) = line.split_once(' ').unwrap();
         let output = Command::new(program(name))
             .args(rest.split(' '))
+            .env("ETCDCTL_COMMAND_TIMEOUT", "100s")
             .current_dir(self.dir.path())
             .output()
             .unwrap();

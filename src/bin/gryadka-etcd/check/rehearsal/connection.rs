@@ -2,6 +2,7 @@
 
 use std::env;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use client::Security;
 use client::v3::{Code, Status, etcd_error, prefix_range};
@@ -9,7 +10,8 @@ use comparison::Server;
 use config::etcd::addresses::urls;
 use config::etcd::certificates::Authorities;
 use config::etcd::raw_settings::RawSettings;
-use etcd_proto::{Error, RangeRequest};
+use etcd_proto::{Error, RangeRequest, StatusRequest};
+use gryadka::process::parse_duration;
 use net::tls::{Files, Policy, Tls, system_bundle};
 
 use crate::plan::Plan;
@@ -17,6 +19,7 @@ use crate::plan::Plan;
 pub struct Connection {
     pub url: String,
     pub security: Security,
+    timeout: Duration,
 }
 
 fn variable(name: &str) -> Option<String> {
@@ -44,12 +47,21 @@ impl Connection {
                  GRYADKA_PLAINTEXT_TOKEN=1"
             ));
         }
-        Ok(Connection { url, security: Security { tls, token } })
+        let timeout = variable("ETCDCTL_COMMAND_TIMEOUT").map(|it| parse_duration(&it)).transpose();
+        let timeout = timeout.map_err(|why| format!("ETCDCTL_COMMAND_TIMEOUT: {why}"))?;
+        let security = Security { tls, token };
+        Ok(Connection { url, security, timeout: timeout.unwrap_or(Server::TIMEOUT) })
+    }
+
+    /// Asks a learner for its leader. A learner serves no login, so etcd may reject this.
+    pub async fn leader_of_learner(&self) -> Option<u64> {
+        let mut server = Server::connect(&self.url, &self.security, self.timeout).await.ok()?;
+        Some(server.read(async |client| client.call(StatusRequest {}).await).await.ok()?.leader)
     }
 
     /// Connects and logs in. Fails unless the URL leads to the member with this ID.
     pub async fn open(&self, member: u64) -> Result<Server, String> {
-        let server = Server::connect(&self.url, &self.security).await;
+        let server = Server::connect(&self.url, &self.security, self.timeout).await;
         let mut server = server.map_err(|error| format!("{error}; {CREDENTIALS}"))?;
         let probe = RangeRequest { key: prefix_range("").0, ..RangeRequest::default() };
         let response = server.read(async |client| client.call(probe.clone()).await).await;

@@ -26,6 +26,7 @@ use storage::Disk;
 use self::connection::Connection;
 use self::scratch::Scratch;
 use super::behaviour::{self, Observed};
+use super::peers::compare_hashes;
 use super::report::{LiveData, MAX_LISTED_KEYS, Report};
 use crate::data_directory::conversion::{Source, unreadable};
 use crate::data_directory::identity::STORE;
@@ -36,14 +37,17 @@ pub fn rehearse(report: &mut Report, plan: &Plan, given: &RawSettings) {
     let result = actix::System::new().block_on(async {
         let data =
             report.data.ok_or("--rehearse needs etcd to be running on this data directory")?;
+        let connection = Connection::new(plan, given);
         if data.is_learner {
+            if let Ok(connection) = connection {
+                compare_hashes(report, connection.leader_of_learner().await).await;
+            }
             report
                 .notes
                 .push("a learner serves no snapshot, so this member was only checked".into());
             return Ok(());
         }
-        let connection = Connection::new(plan, given)?;
-        let scratch = Scratch::create(&plan.member.layout)?;
+        let (connection, scratch) = (connection?, Scratch::create(&plan.member.layout)?);
         scratch.until_interrupted(run(report, plan, &connection, data, &scratch)).await
     });
     report.problems.extend(result.err());
@@ -61,6 +65,10 @@ async fn run(
     let status = status.map_err(|status| connection.failure(&status))?;
     let free = [free_bytes(&scratch.path), available_memory_bytes()];
     forecast::check_room(data, status.db_size.unsigned_abs(), free)?;
+    compare_hashes(report, Some(status.leader)).await;
+    if !report.problems.is_empty() {
+        return Ok(());
+    }
     // If memory runs out nevertheless, the kernel should end this process and not etcd.
     let _ = fs::write("/proc/self/oom_score_adj", "1000");
 
