@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use client::{Operator, OperatorError};
 use futures::future::join_all;
 use health::status::{Repair, read};
-use serde_json::json;
 
 use super::ControlError;
 use super::cluster::{ClusterHandle, Node};
@@ -26,8 +25,10 @@ const COMPARE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Makes every node verify its store, and prints the results. Fails unless all are intact.
 pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
     let (cluster, skipped) = &cluster.with_all_members().await;
-    let (nodes, body) = (cluster.nodes(), json!({}));
-    let started = cluster.ask_all(async |node| node.post(PATH, &body, TIMEOUT).await).await;
+    let nodes = cluster.nodes();
+    // A node closes the connection after a body that it does not read. Behind a load balancer, the
+    // next connection would lead to another node.
+    let started = cluster.ask_all(async |node| node.post_text(PATH, "", TIMEOUT).await).await;
     let scrubs = nodes.iter().zip(started).map(async |(node, started)| match started {
         Ok(_) => wait(node, None, Duration::ZERO).await.map(Some),
         Err(OperatorError::Refused { message, .. }) if message.contains(NO_STORE) => {
@@ -39,7 +40,7 @@ pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
     let mut results = join_all(scrubs).await;
     // Compare only intact stores: reading corrupt values would stop a member.
     if results.iter().all(Result::is_ok) {
-        let started = nodes.iter().map(|node| node.post("/v2/admin/compare", &body, TIMEOUT));
+        let started = nodes.iter().map(|node| node.post_text("/v2/admin/compare", "", TIMEOUT));
         let started = join_all(started).await;
         let index = started.iter().filter_map(|it| it.as_ref().ok()?["comparesAt"].as_u64()).max();
         let timeout = 2 * began.elapsed() + COMPARE_TIMEOUT;

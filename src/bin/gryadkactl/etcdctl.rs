@@ -21,8 +21,9 @@ const GLOBAL_OPTIONS: [&str; 16] = [
     "--write-out",
     "-w",
 ];
-/// The global options that take a value only after `=`.
-const SWITCHES: [&str; 3] = ["--debug", "--insecure-skip-tls-verify", "--insecure-transport"];
+/// The global options that take no value, or one only after `=`.
+const SWITCHES: [&str; 4] =
+    ["--debug", "--insecure-skip-tls-verify", "--insecure-transport", "--no-discovery"];
 /// The commands whose subcommands take the global options.
 const GROUPS: [&str; 4] = ["acceptors", "chaos", "upgrade", "v3"];
 

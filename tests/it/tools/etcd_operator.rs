@@ -47,6 +47,21 @@ fn an_advertised_address_that_leads_to_another_member_is_not_trusted() {
 }
 
 #[test]
+fn every_command_works_behind_a_load_balancer_without_discovery() {
+    run(include_str!("etcd_operator/load_balancer.sh"));
+}
+
+#[test]
+fn status_shows_a_ready_node_with_figures_from_after_its_probe() {
+    run(include_str!("etcd_operator/slow_probe.sh"));
+}
+
+#[test]
+fn a_report_waits_for_a_new_member_to_list_itself() {
+    run(include_str!("etcd_operator/unpublished.sh"));
+}
+
+#[test]
 fn status_fails_if_it_may_not_list_the_members() {
     run(include_str!("etcd_operator/unlisted.sh"));
 }

@@ -8,8 +8,11 @@ use serde_json::Value;
 
 use super::identity::members_over_grpc;
 use super::login_errors::explain;
-use super::{ClusterHandle, Node};
+use super::{ClusterHandle, Node, RETRY_AFTER};
 use crate::ControlError;
+
+/// How many times a node's list of the members is read again while it lacks that node.
+const PUBLICATION_POLLS: usize = 10;
 
 /// The members that a report leaves out: each one's name, and the reason.
 #[derive(Default)]
@@ -43,17 +46,20 @@ struct MemberList {
 
 impl ClusterHandle {
     /// Returns a handle for these nodes, followed by all other members that respond. A node
-    /// that was given only by its address gets its own name.
+    /// that was given only by its address gets its own name. Without discovery, nothing changes.
     pub(crate) async fn with_all_members(&self) -> (ClusterHandle, Skipped) {
+        if !self.discovers {
+            return (self.clone(), Skipped::default());
+        }
         let timeout = self.timeouts.dial;
         let given = self.ask_all(async |node| identify(node, None, timeout).await).await;
         let mut live =
             self.nodes.iter().zip(&given).filter_map(|it| Some((it.0, it.1.as_ref().ok()?)));
         // If no node responds, the command fails with their own errors.
-        let Some((source, (_, cluster))) = live.next() else {
+        let Some((source, (name, cluster))) = live.next() else {
             return (self.clone(), Skipped::default());
         };
-        let mut listed = match list(source, timeout).await {
+        let mut listed = match list_with_itself(source, name, timeout).await {
             Ok(listed) => listed,
             Err(error) => {
                 let why = format!("they cannot be listed: {}", explain(error));
@@ -139,6 +145,23 @@ async fn identify(
     let header = list.header.unwrap_or_default();
     let own = list.members.into_iter().find(|member| member.id == header.member_id);
     Ok((own.unwrap_or_default().name, header.cluster_id.into()))
+}
+
+/// Lists the members. A new member serves shortly before the list has its `name` and its URL.
+async fn list_with_itself(
+    node: &Operator,
+    name: &str,
+    timeout: Duration,
+) -> Result<MemberList, OperatorError> {
+    for _ in 0..PUBLICATION_POLLS {
+        let listed = list(node, timeout).await?;
+        let mut members = listed.members.iter();
+        if members.clone().any(|it| it.name == name) || members.all(|it| it.url.is_some()) {
+            return Ok(listed);
+        }
+        tokio::time::sleep(RETRY_AFTER).await;
+    }
+    list(node, timeout).await
 }
 
 /// Lists the members. Only HTTP works on CASPaxos, and only gRPC on etcd or without etcd's login.

@@ -63,6 +63,8 @@ pub struct ClusterHandle {
     /// The index of the node in use.
     current: Rc<Cell<usize>>,
     identity: Rc<Identity>,
+    /// Whether [`Self::with_all_members`] looks for the members that were not named.
+    discovers: bool,
 }
 
 #[derive(Default)]
@@ -86,6 +88,10 @@ impl ClusterHandle {
         ClusterHandle { timeouts, ..self }
     }
 
+    pub fn with_discovery(self, discovers: bool) -> ClusterHandle {
+        ClusterHandle { discovers, ..self }
+    }
+
     /// Creates a handle for the nodes at these URLs, without sending a request.
     pub fn at(urls: impl IntoIterator<Item = impl AsRef<str>>) -> ClusterHandle {
         let node = |url: &str| (url.to_owned(), Operator::new(url));
@@ -99,6 +105,7 @@ impl ClusterHandle {
             timeouts: Timeouts::default(),
             current: Rc::default(),
             identity: Rc::default(),
+            discovers: true,
         }
     }
 

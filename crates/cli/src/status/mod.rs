@@ -223,12 +223,10 @@ async fn status(node: &Deployment, timeout: Duration) -> Report {
     let Some(url) = client else {
         return Report { node: node.node.clone(), shown, ..Report::default() };
     };
-    let body = async {
-        match admin {
-            Some(admin) => Some(Operator::new(&admin).get("/debug", timeout).await),
-            None => {
-                endpoint::describe(&Operator::new(&url), timeout).await.ok().map(|it| Ok(json!(it)))
-            }
+    let body = async || match &admin {
+        Some(admin) => Some(Operator::new(admin).get("/debug", timeout).await),
+        None => {
+            endpoint::describe(&Operator::new(&url), timeout).await.ok().map(|it| Ok(json!(it)))
         }
     };
     complete(shown, &Operator::new(&url), timeout, body).await
@@ -239,7 +237,7 @@ async fn status_at(given_name: &str, url: &str, timeout: Duration) -> Report {
     let name = Some(given_name).filter(|name| !url.ends_with(&format!("//{name}")));
     let client = Operator::new(url);
     let body =
-        async { Some(endpoint::describe(&client, timeout).await.map(|status| json!(status))) };
+        async || Some(endpoint::describe(&client, timeout).await.map(|status| json!(status)));
     let mut shown = complete(json!({ "node": name, "client": url }), &client, timeout, body).await;
     if shown.node.is_empty() {
         shown.node = given_name.into();
@@ -247,16 +245,18 @@ async fn status_at(given_name: &str, url: &str, timeout: Duration) -> Report {
     shown
 }
 
-/// Builds a node's report from its client listener's responses and from `body`, a future that
-/// yields the node's status in the format of `/debug`.
+/// Builds a node's report from its client listener's responses and from `body`, which reads the
+/// node's status in the format of `/debug`.
 async fn complete(
     mut shown: Value,
     client: &Operator,
     timeout: Duration,
-    body: impl Future<Output = Option<Result<Value, OperatorError>>>,
+    body: impl AsyncFn() -> Option<Result<Value, OperatorError>>,
 ) -> Report {
-    let (version, health, body) =
-        futures::join!(client.get("/version", timeout), client.get("/health", timeout), body);
+    let describe = async || futures::join!(client.get("/version", timeout), body());
+    let (health, earlier) = futures::join!(client.get("/health", timeout), describe());
+    // The probe waits for the node to catch up, so a ready node is described again after it.
+    let (version, body) = if health.is_ok() { describe().await } else { earlier };
     let (body, refused) = match body {
         Some(Ok(body)) => (body, None),
         Some(Err(error @ OperatorError::Refused { .. })) => {

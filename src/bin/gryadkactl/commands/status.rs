@@ -14,7 +14,8 @@ use crate::runtime;
 /// Show the health of all members, and what is wrong
 ///
 /// One endpoint is enough, because the command finds the other members. It names slow disks and
-/// links, and the largest prefix if space is short.
+/// links, and the largest prefix if space is short. A container's health check should pass
+/// --no-discovery.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl status --endpoints 127.0.0.1:2379
@@ -44,9 +45,6 @@ pub struct Status {
     /// Omit the lines about the whole cluster, as does GRYADKA_NO_SUMMARY=1
     #[structopt(long)]
     no_summary: bool,
-    /// Check only the nodes that are named, as a container's health check should
-    #[structopt(long)]
-    no_discovery: bool,
 }
 
 /// Show each member's request rate, latency, sync time and round trip
@@ -70,7 +68,7 @@ pub struct Top {
 }
 
 /// Shows the status, and exits.
-pub fn status(Status { nodes, wait, watch, write, no_summary, no_discovery }: Status) -> ! {
+pub fn status(Status { nodes, wait, watch, write, no_summary }: Status) -> ! {
     let is_omitted =
         std::env::var_os("GRYADKA_NO_SUMMARY").is_some_and(|it| !it.is_empty() && it != "0");
     let settings = nodes.waiting(wait.unwrap_or_default()).settings(Effect::Reads);
@@ -79,7 +77,7 @@ pub fn status(Status { nodes, wait, watch, write, no_summary, no_discovery }: St
         watch,
         format: write.unwrap_or(Format::Table),
         has_summary: !no_summary && !is_omitted,
-        discovers: !no_discovery,
+        discovers: settings.discovers,
         timeout: settings.timeouts.dial,
     };
     let shown = async {

@@ -46,6 +46,9 @@ pub struct Nodes {
     /// How long to wait for a node before going on with the others
     #[structopt(long, value_name = "TIME", parse(try_from_str = parse_duration))]
     dial_timeout: Option<Duration>,
+    /// Never look for other members than those named, as behind a load balancer
+    #[structopt(long)]
+    no_discovery: bool,
     // The manual lists these options of etcdctl.
     #[structopt(long, hidden = true, parse(try_from_str = parse_duration))]
     command_timeout: Option<Duration>,
@@ -143,6 +146,7 @@ impl Nodes {
             security,
             bare_scheme,
             timeouts: Timeouts { dial: self.dial_timeout.unwrap_or(timeouts.dial), ..timeouts },
+            discovers: !self.no_discovery,
             is_verbose: Switch::of_option(self.debug) == Some(true),
         }
     }

@@ -39,6 +39,8 @@ pub struct Settings {
     pub has_password: bool,
     pub bare_scheme: BareScheme,
     pub timeouts: Timeouts,
+    /// Whether a command may look for the members that were not named.
+    pub discovers: bool,
     pub is_verbose: bool,
 }
 
@@ -115,7 +117,7 @@ impl Settings {
         let cluster =
             ClusterHandle::new(&self.endpoints(self.timeouts.request).await, self.timeouts);
         hints::expect_listeners(&cluster, "client");
-        cluster
+        cluster.with_discovery(self.discovers)
     }
 
     /// Returns a handle on the client listeners, after checking that they form one cluster.
