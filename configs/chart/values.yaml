@@ -34,7 +34,7 @@ resources:
 threads: 1
 
 raft:
-  # How much v3 history to keep. "0" keeps all of it.
+  # How much v3 history to keep. "0" keeps all of it, and "" as much as fits the memory and the disk.
   autoCompactionRetention: 1h
 caspaxos:
   # With `connection`, a Redis connection's commands take effect in the order in which they were sent.

@@ -95,7 +95,8 @@ pub fn run(
             && let Some(raft) = &deployment.actors.raft
         {
             // This task comes first, because the quota's depends on its compaction mode.
-            spawn_background(v3.clone().compact_automatically(raft.settings.auto_compaction));
+            let compaction = raft.settings.auto_compaction.unwrap_or_default();
+            spawn_background(v3.clone().compact_automatically(compaction));
             spawn_background(v3.clone().watch_quota());
             spawn_background(v3.watch_untimed_revisions());
         }

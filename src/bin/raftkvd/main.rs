@@ -97,12 +97,12 @@ struct Arguments {
     /// cluster; remove it once the cluster is restored
     #[structopt(long, conflicts_with = "force-new-cluster")]
     await_restore: bool,
-    /// How to read --auto-compaction-retention: periodic or revision (default: periodic). The mode
-    /// fit takes no retention, and keeps as much history as fits
+    /// periodic, revision, or fit, which takes no retention and keeps as much v3 history as fits
+    /// (default: fit, or periodic if a retention is set)
     #[structopt(long, value_name = "MODE")]
     auto_compaction_mode: Option<String>,
-    /// The v3 history to keep: hours or a duration such as 30m, or a number of revisions
-    /// (default: 0, which keeps everything)
+    /// The v3 history to keep: hours or a duration such as 30m, or a number of revisions.
+    /// 0 keeps everything
     #[structopt(long, value_name = "AMOUNT")]
     auto_compaction_retention: Option<String>,
     /// Do not store the parent directories of v2 writes, so that a directory vanishes with its
@@ -168,9 +168,9 @@ impl Arguments {
         node.listen.admin = admin.transpose()?;
 
         let raft = &mut node.actors.raft.as_mut().expect("raftkvd runs a replica").settings;
-        let retention = self.auto_compaction_retention.as_deref().unwrap_or("0");
+        let retention = self.auto_compaction_retention.as_deref();
         let setting = AutoCompaction::parse(self.auto_compaction_mode.as_deref(), retention);
-        raft.auto_compaction = setting.map_err(|why| format!("auto-compaction: {why}"))?;
+        raft.auto_compaction = Some(setting.map_err(|why| format!("auto-compaction: {why}"))?);
         raft.implicit_directories = self.implicit_directories;
         raft.priority = self.leader_priority;
         if let Some(max) = self.election_timeout {

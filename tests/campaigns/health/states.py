@@ -77,7 +77,7 @@ def learner(system: System) -> Steps:
 
 def free_the_quota(system: System) -> None:
     deleted = system.v3("kv/deleterange", key=b64(b"data/"), range_end=b64(b"data0"))
-    if system.variables.get("ETCD_AUTO_COMPACTION_MODE") == "fit":
+    if system.is_ours and "ETCD_AUTO_COMPACTION_MODE" not in system.variables:
         return
     system.v3("kv/compaction", revision=deleted["header"]["revision"], physical=True)
     for node in system.nodes:

@@ -10,22 +10,25 @@ use serde_json::Value;
 #[serde(try_from = "Fields", into = "Fields")]
 pub enum AutoCompaction {
     /// All history, until a client compacts.
-    #[default]
     Off,
     /// The changes made within this period.
     Periodic(Duration),
     /// This many revisions.
     Revision(u64),
     /// As much history as fits into the memory, the disk and the quota.
+    #[default]
     Fit,
 }
 
 impl AutoCompaction {
-    /// Parses etcd's `--auto-compaction-mode` (default: periodic) and
-    /// `--auto-compaction-retention`.
-    pub fn parse(mode: Option<&str>, retention: &str) -> Result<Self, String> {
+    /// Parses etcd's `--auto-compaction-mode` and `--auto-compaction-retention`. Without either,
+    /// the mode is `fit`. As in etcd, a retention alone is periodic, and a mode alone has the
+    /// retention 0.
+    pub fn parse(mode: Option<&str>, retention: Option<&str>) -> Result<Self, String> {
+        let mode = mode.unwrap_or(if retention.is_some() { "periodic" } else { "fit" });
+        let retention = retention.unwrap_or("0");
         let invalid = |expected| format!("invalid retention {retention:?}; expected {expected}");
-        match (mode.unwrap_or("periodic"), retention.parse::<u64>()) {
+        match (mode, retention.parse::<u64>()) {
             ("periodic" | "revision", Ok(0)) => Ok(Self::Off),
             ("periodic", Ok(hours)) if hours <= u32::MAX.into() => {
                 Ok(Self::Periodic(Duration::from_hours(hours)))
@@ -54,9 +57,11 @@ impl TryFrom<Fields> for AutoCompaction {
     type Error = String;
 
     fn try_from(Fields { mode, retention }: Fields) -> Result<Self, String> {
-        let implied = (mode.as_deref() == Some("fit")).then(|| 0.into());
-        let retention = retention.or(implied).ok_or("missing field `retention`")?;
-        Self::parse(mode.as_deref(), retention.as_str().unwrap_or(&retention.to_string()))
+        if retention.is_none() && mode.as_ref().is_some_and(|mode| mode != "fit") {
+            return Err("missing field `retention`".into());
+        }
+        let retention = retention.map(|it| it.as_str().map_or_else(|| it.to_string(), Into::into));
+        Self::parse(mode.as_deref(), retention.as_deref())
     }
 }
 

@@ -80,9 +80,10 @@ pub struct RaftSettings {
     pub keep_bytes: u64,
     /// The consistency of a v2 GET without `quorum=` (default: linearizable).
     pub v2_default: ReadDefault,
-    /// How much v3 history the replica keeps while it leads.
-    #[serde(skip_serializing_if = "is_default")]
-    pub auto_compaction: AutoCompaction,
+    /// How much v3 history the replica keeps; `None` means the mode `fit`. A given setting is
+    /// always written to a deployment file, because release 0.10.0 has another default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub auto_compaction: Option<AutoCompaction>,
     /// Whether v2 writes through this replica skip creating parent directories, which then vanish
     /// with their last key. It takes effect once the cluster has reached feature level 3.
     #[serde(skip_serializing_if = "is_default")]
@@ -105,7 +106,7 @@ impl Default for RaftSettings {
             keep_entries: 5_000,
             keep_bytes: 64 << 20,
             v2_default: ReadDefault::Linearizable,
-            auto_compaction: AutoCompaction::Off,
+            auto_compaction: None,
             implicit_directories: false,
             priority: None,
         }
@@ -159,7 +160,7 @@ impl RaftSettingsFields {
             keep_entries: self.keep_entries.unwrap_or(base.keep_entries),
             keep_bytes: self.keep_bytes.unwrap_or(base.keep_bytes),
             v2_default: self.v2_default.unwrap_or(base.v2_default),
-            auto_compaction: self.auto_compaction.unwrap_or(base.auto_compaction),
+            auto_compaction: self.auto_compaction.or(base.auto_compaction),
             implicit_directories: self.implicit_directories.unwrap_or(base.implicit_directories),
             priority: self.priority.or(base.priority),
         }

@@ -83,7 +83,7 @@ pub fn raft_settings(given: &RawSettings, notes: &mut Vec<Note>) -> Result<RaftS
         snapshot_entries: NonZeroU64::new(given.number("snapshot-count"))
             .unwrap_or(usual.snapshot_entries),
         keep_entries: given.number("snapshot-catchup-entries"),
-        auto_compaction: auto_compaction(given, notes)?,
+        auto_compaction: Some(auto_compaction(given, notes)?),
         priority: Some(given.number("leader-priority").try_into().map_err(too_high)?),
         ..usual
     })
@@ -91,14 +91,15 @@ pub fn raft_settings(given: &RawSettings, notes: &mut Vec<Note>) -> Result<RaftS
 
 fn auto_compaction(given: &RawSettings, notes: &mut Vec<Note>) -> Result<AutoCompaction, String> {
     let modes = [("periodic", "periodic"), ("revision", "revision"), ("fit", "fit")];
-    let mode = given.choice("auto-compaction-mode", &modes)?;
+    let has_mode = !given.text("auto-compaction-mode").is_empty();
+    let mode = has_mode.then(|| given.choice("auto-compaction-mode", &modes)).transpose()?;
     let retention = given.text("auto-compaction-retention");
     // Rewrite a Go duration, which may be a fraction such as 0.5h, for `AutoCompaction::parse`.
     let plain = match values::duration(retention) {
         None => retention.to_owned(),
         Some(Duration::ZERO) => "0".into(),
-        Some(_) if mode == "fit" => retention.to_owned(),
-        Some(time) if mode == "periodic" => format!("{}ms", time.as_millis().max(1000)),
+        Some(_) if mode == Some("fit") => retention.to_owned(),
+        Some(time) if mode != Some("revision") => format!("{}ms", time.as_millis().max(1000)),
         Some(time) => {
             let line = format!(
                 "--auto-compaction-retention: as in etcd, {retention} keeps {} revisions, one for \
@@ -109,7 +110,7 @@ fn auto_compaction(given: &RawSettings, notes: &mut Vec<Note>) -> Result<AutoCom
             time.as_nanos().to_string()
         }
     };
-    AutoCompaction::parse(Some(mode), &plain)
+    AutoCompaction::parse(mode, Some(&*plain).filter(|it| !it.is_empty()))
         .map_err(|why| invalid("auto-compaction-retention", why))
 }
 

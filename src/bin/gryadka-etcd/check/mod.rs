@@ -65,6 +65,11 @@ impl Report {
         if plan.node.api.quota_bytes.is_none() {
             self.notes.push("there is no quota unless --quota-backend-bytes is set".into());
         }
+        if !given.has("auto-compaction-mode") && !given.has("auto-compaction-retention") {
+            let line = "unlike in etcd, the oldest history is compacted when the quota, memory or \
+                        disk runs short; to keep all of it, set --auto-compaction-retention=0";
+            self.notes.push(line.into());
+        }
         Some(plan)
     }
 

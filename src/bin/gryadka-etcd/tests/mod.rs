@@ -272,7 +272,7 @@ fn flags_variables_and_files_say_the_same() {
         assert_eq!(plan.node.api.watch_progress_interval, Some(Duration::from_secs(5)));
         assert_eq!(
             plan.member.raft.auto_compaction,
-            AutoCompaction::Periodic(Duration::from_secs(1800))
+            Some(AutoCompaction::Periodic(Duration::from_secs(1800)))
         );
         assert_eq!(plan.logging.outputs, ["stderr", "stdout"]);
         assert_eq!(notes(&plan), [""; 0]);
@@ -404,8 +404,28 @@ fn files_are_read_as_leniently_as_etcd_reads_them() {
 }
 
 #[test]
+fn history_is_kept_as_far_as_it_fits_unless_a_mode_or_a_retention_is_set() {
+    use AutoCompaction::{Fit, Off};
+    for (line, file, expected) in [
+        ("", "", Fit),
+        ("--quota-backend-bytes=1000 ETCD_AUTO_COMPACTION_RETENTION=", "", Fit),
+        ("--config-file=f", "name: a", Fit),
+        ("--config-file=f", "auto-compaction-mode: ''\nauto-compaction-retention: ''", Fit),
+        ("--auto-compaction-retention=0", "", Off),
+        ("ETCD_AUTO_COMPACTION_RETENTION=0s", "", Off),
+        ("--config-file=f", "auto-compaction-retention: 0", Off),
+        ("--config-file=f", "auto-compaction-retention: '0'", Off),
+        ("--auto-compaction-mode=periodic", "", Off),
+        ("ETCD_AUTO_COMPACTION_MODE=revision", "", Off),
+    ] {
+        let plan = Plan::new(&given(line, file).unwrap()).unwrap();
+        assert_eq!(plan.member.raft.auto_compaction, Some(expected), "{line} {file}");
+    }
+}
+
+#[test]
 fn odd_values_that_etcd_accepts_do_not_stop_the_start() {
-    let compaction = |line| plan(line).member.raft.auto_compaction;
+    let compaction = |line| plan(line).member.raft.auto_compaction.unwrap();
     let by_revision = compaction("--auto-compaction-mode=revision --auto-compaction-retention=5m");
     assert_eq!(by_revision, AutoCompaction::Revision(300_000_000_000));
     let often = compaction("--auto-compaction-retention=10ms");

@@ -18,6 +18,7 @@ fn the_quota_is_etcds_default_unless_it_is_set_or_turned_off() {
 #[test]
 fn etcd_rejects_our_flags_and_values_but_ignores_our_variables_and_keys() {
     for (line, file, rejected, ignored) in [
+        ("", "", 0, 0),
         ("--name=a --auto-compaction-mode=revision --host-whitelist=localhost", "", 0, 0),
         ("ETCD_AUTO_COMPACTION_MODE=fit --threads=2 --host-whitelist=a,local", "", 3, 0),
         ("ETCD_AUDIT_LOG=a GRYADKA_THREADS=2", "", 0, 2),

@@ -182,6 +182,10 @@ fn the_check_predicts_each_refusal_and_etcd_still_starts_afterwards() {
     let mut etcd = site.serve(ETCD, 1, "");
     site.ctl(1, "put a 1");
     site.stop(&mut etcd);
+    for (flags, has_note) in [("", true), ("--auto-compaction-retention=0", false)] {
+        let report = site.offline(1, "--check", flags, 0);
+        assert_eq!(report.contains("oldest history is compacted"), has_note, "{report}");
+    }
     let report = site.offline(1, "--check", "--proxy=on --bcrypt-cost=20 --enable-pprof", 1);
     for line in ["problem: --proxy", "problem: --bcrypt-cost", "note: --enable-pprof", "2 problems"]
     {

@@ -162,7 +162,7 @@ fn a_log_that_nobody_reads_stalls_nothing_and_counts_its_lost_lines() {
 #[test]
 fn a_rescue_that_exceeds_the_quota_writes_nothing() {
     let site = Site::new();
-    let _member = site.start(1, "--quota-backend-bytes=1000000");
+    let _member = site.start(1, "--quota-backend-bytes=1000000 --auto-compaction-retention=0");
     let operate = |line: &str| {
         site.shell(&format!(
             "{} {line} --endpoints {}",

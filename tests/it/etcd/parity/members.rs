@@ -49,7 +49,8 @@ fn members_that_all_moved_to_https_without_an_update_still_serve() {
 #[test]
 fn a_quota_holds_for_writes_through_another_member_and_a_learner_may_have_two_urls() {
     let site = Site::new();
-    let _limited = site.start(1, &format!("{PAIR} --quota-backend-bytes=100000"));
+    let flags = format!("{PAIR} --quota-backend-bytes=100000 --auto-compaction-retention=0");
+    let _limited = site.start(1, &flags);
     let _other = site.start(2, PAIR);
     let id = &site.call(1, "kv/range", &json!({ "key": "aw==" }))["header"]["member_id"];
     let [taken, first, second] = [2, 3, 4].map(|it| format!("http://{}:1{it}380", site.host));

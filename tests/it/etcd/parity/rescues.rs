@@ -1,4 +1,4 @@
-//! Reverts and restores at a quota, in the mode `fit`.
+//! Reverts and restores at a quota, in the default mode `fit`.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -7,7 +7,7 @@ use serde_json::json;
 use super::Site;
 use crate::support::{get, program, wait_until};
 
-const FIT: &str = "--quota-backend-bytes=1000000 --auto-compaction-mode=fit";
+const FIT: &str = "--quota-backend-bytes=1000000";
 
 /// Returns standard output and standard error.
 fn operate(site: &Site, member: u8, line: &str) -> Result<String, String> {

@@ -33,11 +33,12 @@ on_both_protocols! {
 const AMPLE_KIB: u64 = 1 << 20;
 const REDIS_PORT: u16 = 6379;
 
+/// Without `compaction`, a Raft cluster keeps all history.
 fn start(protocol: Protocol, nodes: usize, kib: u64, compaction: Option<Value>) -> Cluster {
     let address = own_address();
     let mut file = file_at(&address, protocol, nodes);
-    if let Some(setting) = compaction {
-        file["raft"]["auto_compaction"] = setting;
+    if protocol == Protocol::Raft {
+        file["raft"]["auto_compaction"] = compaction.unwrap_or_else(|| json!({ "retention": 0 }));
     }
     if protocol == Protocol::Caspaxos {
         file["nodes"]["p1"]["listen"]["redis"] = format!("{address}:{REDIS_PORT}").into();
