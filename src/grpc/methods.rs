@@ -29,6 +29,7 @@ pub fn all() -> Vec<Method> {
 
         unary(etcd_proto::times::PATH, &[], Keys(Read), kv::times),
         unary(etcd_proto::usage::PATH, &[], Keys(Read), kv::usage),
+        unary(etcd_proto::share::PATH, &[], Keys(Read), kv::share),
         unary("/gryadka.Dashboard/Changes", &["dashboard/changes"], Keys(Read), history::changes),
         unary("/gryadka.Dashboard/Intervals", &["dashboard/intervals"],
             Keys(Read), history::intervals),

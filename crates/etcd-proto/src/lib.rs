@@ -10,6 +10,8 @@
 pub mod encoding;
 mod error;
 #[doc(hidden)]
+pub mod share;
+#[doc(hidden)]
 pub mod times;
 #[doc(hidden)]
 pub mod usage;

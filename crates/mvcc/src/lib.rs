@@ -31,7 +31,7 @@ mod rows;
 mod tests;
 pub mod watch;
 
-pub use auth::{Auth, AuthChange, AuthCommand, AuthData, Principal, Rights, UserEntry};
+pub use auth::{Auth, AuthChange, AuthCommand, AuthData, Principal, ROOT, Rights, UserEntry};
 pub use batch::{Batch, Logged, Replay};
 pub use command::growth::{Growth, Written};
 pub use command::validation::{

@@ -3,6 +3,7 @@
 
 use client::v3::prefix_range;
 use config::Role::{Read, Write};
+use etcd_proto::share::ShareRequest;
 use etcd_proto::times::{TimesRequest, TimesResponse};
 use etcd_proto::usage::{UsageRequest, UsageResponse};
 use etcd_proto::{
@@ -78,6 +79,11 @@ pub async fn txn(call: Call, request: TxnRequest) -> Result<TxnResponse> {
 /// Looks up revision times. It needs no quorum: the caller got those revisions from this member.
 pub async fn times(call: Call, request: TimesRequest) -> Result<TimesResponse> {
     call.v3().times(request)
+}
+
+/// Checks the caller's share of the quota. Like the check of a write, it needs no quorum.
+pub async fn share(call: Call, request: ShareRequest) -> Result<()> {
+    call.v3().check_share(request)
 }
 
 /// Sums the space of a prefix by child. Like a range, it needs read access to the whole prefix.

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use etcd_proto::{AuthUserGrantRoleRequest, Error, User};
-use mvcc::AuthChange;
+use mvcc::{AuthChange, ROOT};
 use os::spawn_background;
 use raft::AUTH_LEVEL;
 use service::{RepeatedWarning, V3};
@@ -13,7 +13,6 @@ use service::{RepeatedWarning, V3};
 use crate::http::ClientState;
 
 const RETRY_AFTER: Duration = Duration::from_millis(200);
-const ROOT: &str = "root";
 
 impl ClientState {
     /// Starts a task that enables authentication whenever it is off, except during a restore.

@@ -1,6 +1,7 @@
 //! Estimates how many bytes a set of writes adds to a member's quota, memory and disk usage.
 
 use etcd_proto::KeyValue;
+use etcd_proto::share::ShareRequest;
 use health::capacity::Resource;
 
 /// The bytes that a key version or tombstone takes on top of its key and value (quota and disk).
@@ -33,6 +34,8 @@ pub struct Growth {
     memory: Change,
     /// Raw, v2 and Redis keys, which have no history and are outside the quota.
     other_bytes: i64,
+    /// What the writes take of their user's share of the quota.
+    pub(crate) share: ShareRequest,
 }
 
 impl Growth {
@@ -43,6 +46,10 @@ impl Growth {
         let bytes = |it: Option<&KeyValue>| it.map(|it| tombstone_bytes + it.value.len() as i64);
         let live_bytes = bytes(after).unwrap_or(0) - bytes(before).unwrap_or(0);
         self.stored.add(bytes(after).unwrap_or(tombstone_bytes), live_bytes);
+        self.share.stored_bytes = self.stored.total_bytes();
+        self.share.added_bytes += live_bytes.max(0);
+        self.share.deleted_bytes -= if after.is_none() { live_bytes } else { 0 };
+        self.share.tombstone_bytes += if before.is_none() { tombstone_bytes } else { 0 };
         let key_bytes = KEY_MEMORY_BYTES + 2 * key.len() as i64;
         match (before, after) {
             (None, _) => self.memory.add(key_bytes, key_bytes),

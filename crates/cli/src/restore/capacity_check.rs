@@ -1,4 +1,5 @@
-//! Checks that the cluster has room for the keys of a restore.
+//! Checks that the cluster has room for the keys of a restore. The members write them in their own
+//! name, so no user's share of the quota applies.
 
 use etcd_proto::KeyValue;
 

@@ -58,6 +58,11 @@ methods! {
     "Auth/RoleGet": AuthRoleGetRequest => AuthRoleGetResponse,
 }
 
+impl Unary for pb::share::ShareRequest {
+    const PATH: &'static str = pb::share::PATH;
+    type Response = ();
+}
+
 impl Unary for pb::times::TimesRequest {
     const PATH: &'static str = pb::times::PATH;
     type Response = pb::times::TimesResponse;

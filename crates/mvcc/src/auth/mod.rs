@@ -17,4 +17,4 @@ pub use change::{AuthChange, AuthCommand};
 pub use data::AuthData;
 pub use rights::{Principal, Rights};
 pub use rows::Slot;
-pub use state::{Auth, UserEntry};
+pub use state::{Auth, ROOT, UserEntry};

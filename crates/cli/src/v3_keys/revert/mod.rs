@@ -12,7 +12,7 @@ mod writing;
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use client::v3::{Pager, etcd_error};
+use client::v3::{Code, Pager, etcd_error};
 use etcd_proto::{Error, KeyValue};
 use os::terminal::warn;
 
@@ -27,6 +27,9 @@ use crate::v3_data::selection::Selection;
 use crate::v3_data::spool::explain;
 use crate::v3_data::times::describe_start;
 use crate::v3_data::when::When;
+
+const NO_SHARE: &str = "the keys do not fit into your share of the quota, whose rest is kept for \
+    other users. Run the command as the user root, raise the quota, or select fewer keys";
 
 pub struct Revert {
     /// The key to revert, if the command names a single key.
@@ -118,8 +121,9 @@ impl Revert {
     }
 
     /// Returns why the writes do not fit, if so. Running out of space halfway would stop all
-    /// clients' writes. They must also not push the target revision out of a size-limited history,
-    /// because the unselected keys could then no longer be reverted to it.
+    /// clients' writes, and the end of the user's share would stop the revert. The writes must also
+    /// not push the target revision out of a size-limited history, because the unselected keys
+    /// could then no longer be reverted to it.
     async fn find_shortage(
         &self,
         nodes: &mut Nodes,
@@ -137,6 +141,14 @@ impl Revert {
                  compaction ends undo for the history that it discards, which may have the only \
                  copy of these keys"
             ));
+        }
+        match nodes.attempt(async |client| client.call(counts.growth.share).await).await {
+            Err(status) if etcd_error(&status) == Error::NoSpace => return Some(NO_SHARE.into()),
+            // A server without the method, such as etcd, reports no share.
+            Err(status) if status.code() != Code::Unimplemented => {
+                warn(format!("note: your share was not checked: {}", nodes.describe(&status)));
+            }
+            _ => {}
         }
         if !source.needs_history() || !members.discard(counts.growth) {
             return None;

@@ -4,6 +4,9 @@
 //! through other members. Near the quota, the user who has added the most gives way to lighter
 //! ones, and each of those gets half of the room that is left. A sole user gets the whole quota.
 //!
+//! A user's *rivals* are the others whose writes this member has applied lately, and since its
+//! start. The user named root is the operator, who has no rivals and is nobody's rival.
+//!
 //! A user's amount is what it has written or tried to write, less what it has deleted itself. It
 //! decays, and a restart resets it. A member cannot see what the others have admitted, so each
 //! write in flight counts once for each member.
@@ -12,14 +15,17 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use health::capacity::ResourceAccount;
-use mvcc::{Growth, Written};
+use etcd_proto::share::ShareRequest;
+use health::capacity::{Resource, ResourceAccount};
+use mvcc::{Growth, ROOT, Written};
 use os::lock;
 
 use crate::clients::{DECAY_INTERVAL, decayed, is_modest};
 
 /// A user is forgotten after this many decay intervals without a put or a grant, which is an hour.
 const REMEMBERED_INTERVALS: u32 = 120;
+/// The sizes that a client announces are capped at this, so that their sums cannot overflow.
+const MAX_ANNOUNCED_BYTES: i64 = 1 << 56;
 
 /// The users who have lately written.
 #[derive(Default)]
@@ -72,8 +78,6 @@ impl Amount {
 #[derive(Clone, Copy)]
 pub struct Write<'a> {
     pub user: &'a str,
-    /// Whether the user has the role root, and so may be undoing another user's mistake.
-    pub is_root: bool,
     /// The bytes that it adds, without the history that the mode `fit` will discard.
     pub bytes: u64,
 }
@@ -100,26 +104,10 @@ impl Drop for InFlight {
 }
 
 impl QuotaUsers {
-    /// Assumes for ten minutes that these users have lately written, if half of the quota is used.
-    /// A member that has just started does not know, and a leak that it had stopped is still
-    /// trying.
-    pub fn presume(&mut self, account: &ResourceAccount, names: impl Iterator<Item = String>) {
-        let history_bytes = account.quota.history_bytes + account.tombstone_quota_bytes;
-        let used_bytes =
-            account.quota.live_bytes + if account.fits_history { 0 } else { history_bytes };
-        if account.quota.limit_bytes.is_none_or(|limit_bytes| used_bytes < limit_bytes / 2) {
-            return;
-        }
-        for name in names {
-            let user = User { intervals_left: REMEMBERED_INTERVALS / 6, ..User::default() };
-            self.users.entry(name).or_insert(user);
-        }
-    }
-
-    /// Records a user's applied commands. Deletes alone give no claim to a share, or else an
-    /// operator who frees some space would cut a sole user's quota.
+    /// Records a user's applied commands. Deletes alone give no claim to a share, or else a
+    /// user who frees some space would cut a sole writer's quota.
     pub fn note(&mut self, name: String, Written { growth, needs_room }: Written) {
-        if !needs_room && !self.users.contains_key(&name) {
+        if name == ROOT || !needs_room && !self.users.contains_key(&name) {
             return;
         }
         let user = self.users.entry(name).or_default();
@@ -151,9 +139,28 @@ impl QuotaUsers {
         }
     }
 
-    /// Whether anybody but this user has lately written.
-    pub fn has_others(&self, user: &str) -> bool {
-        self.users.keys().any(|name| name != user)
+    /// Whether the user has rivals. Only such a user is limited by a share.
+    pub fn has_rivals(&self, user: &str) -> bool {
+        user != ROOT && self.users.keys().any(|name| name != user)
+    }
+
+    /// Whether [`Self::admit`] would admit all of the announced writes, if nobody else wrote. The
+    /// puts come last and only use up the share, so it is enough to judge the state after them.
+    pub fn admits_all(&self, mut account: ResourceAccount, user: &str, all: ShareRequest) -> bool {
+        let [deleted, added, stored, tombstones] =
+            [all.deleted_bytes, all.added_bytes, all.stored_bytes, all.tombstone_bytes]
+                .map(|bytes| bytes.clamp(0, MAX_ANNOUNCED_BYTES));
+        let mut after = QuotaUsers { users: self.users.clone(), ..QuotaUsers::default() };
+        for (live_bytes, stored_bytes) in [(-deleted, 0), (added, stored)] {
+            let growth = Growth { live_bytes, stored_bytes };
+            after.note(user.into(), Written { growth, needs_room: true });
+        }
+        let quota = &mut account.quota;
+        quota.live_bytes = quota.live_bytes.saturating_add_signed(added - deleted);
+        quota.history_bytes = quota.history_bytes.saturating_add_signed(stored + deleted - added);
+        account.tombstone_quota_bytes += tombstones as u64;
+        account.fits_history && added == 0
+            || !after.must_yield(&account, 0, Write { user, bytes: 0 }, 0)
     }
 
     /// Decides on a write. The caller must create an [`InFlight`] for an admitted one.
@@ -208,11 +215,13 @@ impl QuotaUsers {
         let others = self.users.iter().filter(|(name, _)| *name != write.user);
         let others = others.map(|(_, user)| user.added.lasting_bytes(account));
         let Some(lightest_bytes) = others.clone().min() else { return false };
-        let is_heavy = !write.is_root
-            && own_bytes > lightest_bytes
+        let is_heavy = own_bytes > lightest_bytes
             && !is_modest(own_bytes, others.fold(own_bytes, u64::max), u64::MAX);
-        let taken_bytes = own.added_while_scarce.lasting_bytes(account) + in_flight_bytes;
-        is_heavy || taken_bytes + charge_bytes > room_bytes
+        // What lies below the target was not scarce, even if it was applied in the same batch.
+        let limit = account.present_limit(Resource::Quota).expect("the quota is scarce");
+        let gone_bytes = (limit.hard_bytes - limit.target_bytes).saturating_sub(room_bytes);
+        let taken_bytes = own.added_while_scarce.lasting_bytes(account).min(gone_bytes);
+        is_heavy || taken_bytes + in_flight_bytes + charge_bytes > room_bytes
     }
 }
 

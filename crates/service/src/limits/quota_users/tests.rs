@@ -17,7 +17,7 @@ impl Member {
     }
 
     fn admit(&mut self, user: &str, bytes: u64) -> Verdict {
-        self.users.admit(&self.account, 3, Write { user, is_root: user == "root", bytes })
+        self.users.admit(&self.account, 3, Write { user, bytes })
     }
 
     fn apply(&mut self, user: &str, live_bytes: i64, stored_bytes: i64) {
@@ -68,7 +68,7 @@ fn a_sole_writer_may_use_the_whole_quota() {
 
     let mut member = Member::new(true);
     assert!(member.put("kubernetes", 95 * MB));
-    member.apply("root", -(MB as i64), 100);
+    member.apply("cleaner", -(MB as i64), 100);
     assert_eq!(member.fill("kubernetes"), 6, "a user who only deletes does not count");
 
     let mut member = Member::new(false);
@@ -91,31 +91,17 @@ fn the_lighter_of_two_heavy_users_gets_half_of_the_rest() {
 fn what_a_user_added_earlier_does_not_use_up_its_part_of_the_rest() {
     let mut member = Member::new(true);
     assert!(member.put("shop", 12 * MB));
-    assert_eq!(["agent", "root"].map(|user| member.fill(user)), [73, 8]);
+    assert_eq!(["agent", "batch"].map(|user| member.fill(user)), [73, 8]);
     assert!(member.put("shop", 100));
 }
 
 #[test]
-fn a_restart_does_not_release_a_leak_for_ten_minutes() {
-    let mut member = Member::new(true);
-    member.account.quota.live_bytes = 85 * MB;
-    member.users.presume(&member.account, ["agent".into(), "shop".into()].into_iter());
-    member.pass(20);
-    assert_eq!(member.fill("agent"), 1);
-    member.pass(1);
-    assert_eq!(member.fill("agent"), 14);
-}
-
-#[test]
-fn a_restart_presumes_nobody_below_half_of_the_quota() {
-    for (fits_history, history_bytes, is_shared) in
-        [(true, MB, false), (false, 0, false), (false, MB, true)]
-    {
-        let mut member = Member::new(fits_history);
-        member.account.quota.live_bytes = 49 * MB;
-        member.account.quota.history_bytes = history_bytes;
-        member.users.presume(&member.account, ["agent".into(), "shop".into()].into_iter());
-        assert_eq!(member.users.has_others("agent"), is_shared);
+fn after_a_restart_only_users_who_have_written_are_rivals() {
+    for (has_rival, added) in [(false, 15), (true, 1)] {
+        let mut member = Member::new(true);
+        member.account.quota.live_bytes = 85 * MB;
+        assert!(!has_rival || member.put("shop", 100));
+        assert_eq!(member.fill("agent"), added);
     }
 }
 
@@ -164,12 +150,62 @@ fn history_counts_only_if_no_compaction_will_discard_it() {
 }
 
 #[test]
-fn root_may_undo_a_delete_although_nobody_else_adds_much() {
-    for (user, added) in [("root", 5), ("agent", 1)] {
-        let mut member = Member::new(true);
-        member.account.quota.live_bytes = 90 * MB;
-        member.apply("shop", 100, 100);
-        assert_eq!(member.fill(user), added);
+fn root_has_no_rivals_and_is_not_one() {
+    let mut member = Member::new(true);
+    member.apply("root", 100, 100);
+    assert_eq!(member.fill("agent"), 100);
+    assert!(!member.users.has_rivals("agent") && !member.users.has_rivals("root"));
+    assert!(member.users.has_rivals("admin"));
+}
+
+#[test]
+fn announced_writes_are_judged_like_the_writes_themselves() {
+    const KEY_BYTES: i64 = 10_000;
+    // The data of a heavy rival, and of nobody, and how many keys are deleted first.
+    for (rival_bytes, unowned_bytes, deleted) in
+        [(100, 50 * MB, 0), (80 * MB, 0, 0), (80 * MB, 8 * MB, 0), (100, 90 * MB, 1000)]
+    {
+        for fits_history in [false, true] {
+            let mut member = Member::new(fits_history);
+            member.account.quota.live_bytes = unowned_bytes;
+            member.apply("shop", rival_bytes as i64, rival_bytes as i64);
+            member.pass(1);
+            let before = QuotaUsers { users: member.users.users.clone(), ..QuotaUsers::default() };
+            let account = member.account;
+            let admits = |keys: i64| {
+                let writes = ShareRequest {
+                    deleted_bytes: deleted * KEY_BYTES,
+                    added_bytes: keys * KEY_BYTES,
+                    stored_bytes: keys * KEY_BYTES + deleted * 100,
+                    tombstone_bytes: keys * 100,
+                };
+                before.admits_all(account, "admin", writes)
+            };
+            member.apply("admin", -deleted * KEY_BYTES, deleted * 100);
+            let mut keys = 0;
+            while member.put("admin", KEY_BYTES as u64) {
+                member.account.tombstone_quota_bytes += 100;
+                keys += 1;
+            }
+            let case = format!("{rival_bytes} {unowned_bytes} {deleted} {fits_history}: {keys}");
+            assert!(keys == 0 || admits(keys - 1), "{case}");
+            assert!(!admits(keys + 1) && !admits(1 << 40), "{case}");
+        }
+    }
+}
+
+#[test]
+fn announced_sizes_may_be_nonsense() {
+    let mut member = Member::new(false);
+    member.apply("shop", 100, 100);
+    for (bytes, fits) in [(i64::MIN, true), (i64::MAX, false)] {
+        let writes = ShareRequest {
+            deleted_bytes: bytes,
+            added_bytes: bytes,
+            stored_bytes: bytes,
+            tombstone_bytes: bytes,
+        };
+        assert_eq!(member.users.admits_all(member.account, "agent", writes), fits);
     }
 }
 

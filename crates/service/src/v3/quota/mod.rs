@@ -42,7 +42,6 @@ impl V3 {
     /// alarm is not raised again until the next put, so that an operator can free space.
     pub async fn watch_quota(self) {
         let Some(quota_bytes) = self.quota_bytes() else { return };
-        self.presume_writers();
         let mut puts = self.status().puts;
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;

@@ -1,7 +1,7 @@
 //! Applies the verdicts of `limits/quota_users/mod.rs` to the writes of this member's clients.
 
 use etcd_proto::Error;
-use etcd_proto::permission::Type;
+use etcd_proto::share::ShareRequest;
 use mvcc::Proposal;
 use os::lock;
 use tokio::time::{Instant, sleep};
@@ -12,28 +12,27 @@ use crate::v3::V3;
 use crate::v3::compaction::fit::{INTERVAL, QUOTA_TIMEOUT};
 
 impl V3 {
-    /// Tells the ranking of a member that has just started which users may write.
-    pub(crate) fn presume_writers(&self) {
-        let auth = self.auth();
-        let may_write = |name: &String| {
-            let roles = auth.account(name).into_iter().flat_map(|account| &account.user.roles);
-            let mut permissions =
-                roles.flat_map(|it| auth.role(it)).flat_map(|it| &it.key_permission);
-            permissions.any(|permission| permission.perm_type() != Type::Read)
-        };
-        lock(&self.member.feed.quota_users)
-            .presume(&self.quota_account(), auth.user_names().into_iter().filter(may_write));
-    }
-
-    /// Whether the caller is a user who shares the quota with others, and the proposal needs some.
-    pub(crate) fn shares_quota(&self, proposal: &Proposal) -> bool {
+    /// Whether the caller is a user who shares the quota with others.
+    fn has_rivals(&self) -> bool {
         let principal = self.principal();
         self.quota_bytes().is_some()
-            && proposal.cost().quota_bytes > 0
             && !principal.is_member
             && self.auth().is_enabled()
-            && lock(&self.member.feed.quota_users).has_others(&principal.name)
+            && lock(&self.member.feed.quota_users).has_rivals(&principal.name)
+    }
+
+    /// Whether the proposal needs some of the caller's share of the quota.
+    pub(crate) fn shares_quota(&self, proposal: &Proposal) -> bool {
+        proposal.cost().quota_bytes > 0
+            && self.has_rivals()
             && !self.replica().unblocks_compaction(proposal)
+    }
+
+    /// Fails if the caller's share would end before the announced writes. It reserves nothing.
+    pub fn check_share(&self, writes: ShareRequest) -> Result<(), Error> {
+        let (users, user) = (&self.member.feed.quota_users, &self.principal().name);
+        let fits = !self.has_rivals() || lock(users).admits_all(self.quota_account(), user, writes);
+        fits.then_some(()).ok_or(Error::NoSpace)
     }
 
     /// Fails if the caller must leave the rest of the quota to other users. That raises no alarm,
@@ -42,8 +41,7 @@ impl V3 {
         let growth = self.replica().state().pin_v3().growth_of(&proposal.command()?);
         let bytes = if self.fits_history() { growth.live_bytes } else { growth.stored_bytes };
         let Ok(bytes @ 1..) = u64::try_from(bytes) else { return Ok(None) };
-        let is_root = self.rights(&self.auth()).is_ok_and(|rights| rights.is_root());
-        let write = Write { user: &self.principal().name, is_root, bytes };
+        let write = Write { user: &self.principal().name, bytes };
         let members = self.replica().state().members().membership.nodes().count() as u64;
         let (users, deadline) = (&self.member.feed.quota_users, Instant::now() + QUOTA_TIMEOUT);
         loop {
