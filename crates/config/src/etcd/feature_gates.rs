@@ -15,7 +15,7 @@ pub const COMPACT_HASH_CHECK: &str = "CompactHashCheck";
 const ALL_ALPHA: &str = "AllAlpha";
 const ALL_BETA: &str = "AllBeta";
 /// The gates that etcd turns on by default. The others are in the stage `ALPHA`.
-const BETA: [&str; 2] = ["FastLeaseKeepAlive", "TxnModeWriteWithSharedBuffer"];
+const BETA: [&str; 3] = ["FastLeaseKeepAlive", "NonBlockingDefrag", "TxnModeWriteWithSharedBuffer"];
 
 /// Returns all gates with their values. An unknown gate is an error, because a gate of a later etcd
 /// release might affect security or durability.

@@ -108,13 +108,14 @@ const PROTECTIONS: [Str; 14] = [
     "trusted-ca-file",
 ];
 
-/// The gates of etcd 3.6 and 3.7 that change nothing here, each with the reason.
-pub const NEEDLESS_GATES: [(Str, Str); 9] = [
+/// The gates of etcd 3.6 and later that change nothing here, each with the reason.
+pub const NEEDLESS_GATES: [(Str, Str); 10] = [
     ("AllBeta", INTERNALS),
     ("FastLeaseKeepAlive", INTERNALS),
     ("InitialCorruptCheck", CHECKSUMS),
     ("LeaseCheckpoint", CHECKPOINTS),
     ("LeaseCheckpointPersist", CHECKPOINTS),
+    ("NonBlockingDefrag", NO_FILES),
     ("PriorityRequest", INTERNALS),
     ("SetMemberLocalAddr", "the system chooses the source address of calls to peers"),
     ("StopGRPCServiceOnDefrag", NO_FILES),

@@ -102,6 +102,7 @@ fn a_gate_turns_on_the_check_after_compactions() {
         ("CompactHashCheck=false,AllAlpha=true", false),
         ("CompactHashCheck=true,CompactHashCheck=false", false),
         ("AllBeta=true", false),
+        ("NonBlockingDefrag=true", false),
         ("AllAlpha=false --compact-hash-check-enabled", true),
     ] {
         let plan = plan(&format!("--feature-gates={gates}"));
