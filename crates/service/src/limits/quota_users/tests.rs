@@ -169,6 +169,7 @@ fn announced_writes_are_judged_like_the_writes_themselves() {
             let mut member = Member::new(fits_history);
             member.account.quota.live_bytes = unowned_bytes;
             member.apply("shop", rival_bytes as i64, rival_bytes as i64);
+            assert!(member.put("admin", 100));
             member.pass(1);
             let before = QuotaUsers { users: member.users.users.clone(), ..QuotaUsers::default() };
             let account = member.account;
