@@ -56,7 +56,8 @@ func steady(cluster store) {
 	value := strings.Repeat("s", 100)
 	for turn, ticks := 0, time.Tick(interval); ; turn++ {
 		<-ticks
-		key := fmt.Sprint("app/steady/", turn/2%50)
+		// Each write adds a key, because a full quota may still let a value be replaced.
+		key := fmt.Sprint("app/steady/", turn/2)
 		go report(func(ctx context.Context) error {
 			if turn%2 == 0 {
 				return cluster.write(ctx, key, value)
