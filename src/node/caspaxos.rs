@@ -67,8 +67,8 @@ pub fn start_own_acceptor(
         let store = opened.map_err(unopened)?;
         if store.membership().is_torn() {
             log::warn!(
-                "acceptor {acceptor}: its store may lack its last writes, so it serves only once a \
-                 proposer with self-repair has rescanned all keys"
+                "acceptor {acceptor}: its store may lack its last writes after a power cut or a \
+                 kill, so it serves only once a proposer with self-repair has rescanned all keys"
             );
         }
         let is_member = store.membership().cluster.is_some();
@@ -191,6 +191,8 @@ pub fn start_proposer(
     }
     if deployment.self_repair {
         spawn_background(acceptors.clone().repair());
+    } else {
+        spawn_background(acceptors.clone().finish_resumption());
     }
     if let Some((id, _)) =
         links.own.filter(|_| deployment.self_repair && deployment.actors.raft.is_none())

@@ -5,7 +5,9 @@
 
 use std::time::{Duration, Instant};
 
-use caspaxos::repair::{Next, Repairer, Statuses, can_spare, leave, safety_copy};
+use caspaxos::repair::{
+    Next, Repairer, Statuses, can_spare, finish_without_self_repair, leave, safety_copy,
+};
 use caspaxos::{
     AcceptorId, Call, Configuration, ConfigurationStep, Epoch, Fence, MembershipRequest, Planted,
     Request,
@@ -34,8 +36,8 @@ const RESUMING: &str = "the acceptors have come back from copies of their data; 
     newest value of each key. Writes that are in no copy are lost. This needs all acceptors, each \
     with release 0.6.0 or later, and with free space for a safety copy to which you can go back \
     (docs/run/node-disasters.md)";
-const RESUMING_TORN: &str = "some stores may lack their last writes; taking the newest value of \
-    each key from all acceptors, which must stay up until that has finished";
+const RESUMING_TORN: &str = "some stores may lack their last writes after a power cut or a kill; \
+    taking the newest value of each key from all acceptors, which must stay up until that has finished";
 
 impl AcceptorAdmin {
     /// Repairs acceptors for as long as the node runs.
@@ -103,6 +105,27 @@ impl AcceptorAdmin {
             has_progressed = done.is_ok();
             if let Err(why) = done {
                 warning.say(&format_args!("self-repair: {why}"));
+            }
+        }
+    }
+
+    /// Ends a resumption after torn tails that the node finds when it starts without self-repair.
+    pub(crate) async fn finish_resumption(self) {
+        let mut warning = RepeatedWarning::default();
+        loop {
+            sleep(POLL.mul_f64(rand::random())).await;
+            let Some(cluster) = self.view.cluster().get() else { continue };
+            let now = self.configuration();
+            match finish_without_self_repair(cluster, &now, self.survey(&now).await) {
+                None => return,
+                Some(Next::Step(step)) => {
+                    warning
+                        .say(&"self-repair is off, so this node ends the wait for all acceptors");
+                    if let Err(why) = self.make_repair_step(&now, step, 0).await {
+                        log::debug!("the wait for all acceptors has not ended yet: {why}");
+                    }
+                }
+                Some(_) => {}
             }
         }
     }

@@ -1,8 +1,9 @@
 //! Acceptors whose store has discarded a *torn tail*: an incomplete last write.
 //!
-//! A write that a power cut interrupted was never acknowledged. But an acknowledged write whose
-//! sector the disk has lost looks the same, and a quorum that includes this acceptor may then miss
-//! a chosen value. So the acceptor is not confirmed until nothing depends on what it may have lost.
+//! A write that a power cut or a kill interrupted was never acknowledged. But an acknowledged write
+//! whose sector the disk has lost looks the same, and a quorum that includes this acceptor may then
+//! miss a chosen value. So the acceptor is not confirmed until nothing depends on what it may have
+//! lost.
 //!
 //! If the others are an intact quorum, they make two steps that leave the acceptor lists unchanged:
 //!
@@ -15,8 +16,8 @@
 //! help.
 //!
 //! An operator who cannot wait accepts the risk by starting the acceptor without self-repair. The
-//! acceptor keeps its store and its place in the lists throughout, so that works until
-//! a resumption has begun, which needs all acceptors.
+//! acceptor keeps its store and its place in the lists throughout, so it then serves at once. Its
+//! node also ends a resumption that has begun.
 
 use std::collections::BTreeMap;
 
@@ -130,11 +131,15 @@ pub(crate) fn next_step(
     })
 }
 
+/// The operator's step that ends the wait for all acceptors.
+pub(crate) const WITHOUT_SELF_REPAIR: &str = "If that cannot be mended, restart the waiting nodes \
+    with --self-repair=false, which loses those writes even if they were acknowledged \
+    (docs/run/disasters.md#after-a-power-cut)";
+
 /// Says why the `torn` acceptors do not serve, and how to continue without what they wait for.
 pub(crate) fn explain_wait(torn: &[AcceptorId], why: &str) -> String {
     format!(
-        "the stores of acceptors {torn:?} may lack their last writes, so they wait for all others: \
-         {why}. If that cannot be mended, restart their nodes with --self-repair=false, which \
-         loses those writes even if they were acknowledged (docs/run/disasters.md#after-a-power-cut)"
+        "the stores of acceptors {torn:?} may lack their last writes after a power cut or a kill, \
+         so they wait for all others: {why}. {WITHOUT_SELF_REPAIR}"
     )
 }

@@ -24,11 +24,12 @@ use std::collections::BTreeMap;
 
 use identity::{ClusterId, Nonce};
 use kv::{Command, Compare};
+pub use resumption::finish_without_self_repair;
 use resumption::newest_fence;
 use serde::{Deserialize, Serialize};
 
 use super::acceptor::torn_tail;
-use super::acceptor::torn_tail::explain_wait;
+use super::acceptor::torn_tail::{WITHOUT_SELF_REPAIR, explain_wait};
 use super::planted::{Planted, is_planted};
 use super::{
     AcceptorAddress, AcceptorId, AcceptorStatus, Call, Configuration, ConfigurationStep, Fence,
@@ -208,10 +209,14 @@ fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option
     let wait = |why: &str| {
         Next::Wait(if needs_torn && !is_half(now, stale) && in_flight.is_none() {
             explain_wait(&torn, why)
-        } else {
-            let event = if is_from_copies { "copies" } else { "a power cut" };
+        } else if !is_from_copies {
             format!(
-                "the acceptors have come back from {event}, but cannot resume: {why}. If that \
+                "some stores may lack their last writes after a power cut or a kill, and rewriting \
+                 the keys needs all acceptors: {why}. {WITHOUT_SELF_REPAIR}"
+            )
+        } else {
+            format!(
+                "the acceptors have come back from copies, but cannot resume: {why}. If that \
                  cannot be mended, use `gryadkactl recover`"
             )
         })

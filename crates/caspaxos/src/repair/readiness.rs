@@ -22,7 +22,7 @@ pub const OBJECTION_TIME: Duration = Duration::from_secs(35);
 /// Why a node is not ready.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NotReady {
-    #[error("the cluster is resuming from copies or after a power cut, and needs all acceptors")]
+    #[error("the cluster is resuming from copies or interrupted writes, and needs all acceptors")]
     Resuming,
     #[error("acceptor {0} is being repaired")]
     Repairing(AcceptorId),

@@ -159,3 +159,34 @@ fn a_halt_lasts_until_a_quorum_is_current() {
     assert!(halts(&[("a", 2, false), ("b", 2, false)]), "so may c");
     assert!(!halts(&[("a", 9, false), ("c", 9, true)]));
 }
+
+#[test]
+fn a_node_without_self_repair_waives_only_the_rescan_after_torn_tails() {
+    let statuses = |now: &Configuration, ids: &[&str]| {
+        let fence =
+            Fence { epoch: now.epoch, configuration: Some(now.clone()), ..Fence::default() };
+        let status = AcceptorStatus { cluster: OURS, fence, ..Default::default() };
+        Statuses::from_iter(ids.iter().map(|id| ((*id).into(), status.clone())))
+    };
+    let next = |now: &Configuration, ids: &[&str]| {
+        finish_without_self_repair(OURS.unwrap(), now, statuses(now, ids))
+    };
+    let [torn, copied] = [false, true].map(|is_from_copies| {
+        let fence = resumption::begin(&statuses(&three(2, 2), &["a", "b", "c"]), is_from_copies);
+        fence.unwrap().configuration.unwrap()
+    });
+    assert_eq!([&three(2, 2), &copied].map(|now| next(now, &["a", "b"])), [None, None]);
+    assert_eq!(next(&torn, &["a"]), Some(Next::Nothing));
+    assert!(matches!(next(&torn, &["a", "b", "c"]), Some(Next::Step(it)) if it.is_rescanned));
+
+    let Some(Next::Step(waiver)) = next(&torn, &["a", "b"]) else { panic!("no step follows") };
+    let make = |mut now: Configuration, mut step| {
+        now.heed_waiver(&mut step);
+        now.after(step)
+    };
+    let ended = make(torn.clone(), waiver.clone()).unwrap();
+    assert!(ended.resumption().is_none() && ended.is_settled() && ended.prepare.size == 2);
+    let by_hand = ConfigurationStep { addresses: BTreeMap::new(), ..waiver.clone() };
+    assert!(make(torn, by_hand).is_err());
+    assert!(make(copied.clone(), ConfigurationStep { from: copied.epoch, ..waiver }).is_err());
+}

@@ -101,6 +101,8 @@ fn complete_file(
             ("ETCD_CONFIG_FILE", _) => {}
             // Apply this variable even with a file, which would otherwise drop root's password.
             ("ETCD_ROOT_PASSWORD_FILE", _) => variable.apply(&mut file, true)?,
+            // The log advises this variable after a power cut, whatever holds the other settings.
+            ("ETCD_SELF_REPAIR", _) => variable.apply(&mut file, !flags.has("self-repair"))?,
             (Threads::VARIABLE, _) => variable.apply(&mut file, !flags.has("threads"))?,
             (name, Some(setting)) => {
                 file.note_ignored_protection(name, setting, &variable.value.to_string_lossy());

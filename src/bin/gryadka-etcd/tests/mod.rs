@@ -247,6 +247,20 @@ fn the_priority_flag_also_overrides_a_file() {
 }
 
 #[test]
+fn the_step_after_a_power_cut_works_beside_a_file() {
+    for (line, expected) in [
+        ("--config-file f", true),
+        ("--config-file f --self-repair=false", false),
+        ("ETCD_SELF_REPAIR=false --config-file f", false),
+    ] {
+        for file in ["name: default", "self-repair: true"] {
+            let plan = Plan::new(&given(line, file).unwrap()).unwrap();
+            assert_eq!(plan.member.self_repair, expected, "{line}");
+        }
+    }
+}
+
+#[test]
 fn a_file_does_not_replace_the_flag_that_awaits_a_restore() {
     for (line, expected) in [("--config-file f", false), ("--config-file f --await-restore", true)]
     {

@@ -72,3 +72,26 @@ fn a_majority_says_how_to_continue_without_a_host_that_never_returns(protocol: P
         write(&format!("{}/k", cluster.url(0)), b"kept");
     }
 }
+
+#[test]
+fn the_step_works_if_a_host_fails_while_the_acceptors_rewrite_all_keys() {
+    let mut cluster = start_with_a_key(Protocol::Caspaxos);
+    (0..2).for_each(|node| cut_power(&mut cluster, node));
+    // The third disk is slow, so that the rewrite lasts.
+    let _slow = cluster.inject_into_syncs(2, "delay_enter=700ms");
+    (0..2).for_each(|node| cluster.launch(node));
+    (0..2).for_each(|node| _ = cluster.wait_for_log(node, "prepare quorum 3 of"));
+    cluster.kill(2);
+    cluster.wait_for_log(0, "rewriting the keys needs all acceptors");
+    assert!(cluster.log(0).contains(STEP) && read(&cluster, 0).is_none());
+
+    for self_repair in [false, true] {
+        for node in 0..2 {
+            cluster.stop(node);
+            set_self_repair(&cluster, node, self_repair);
+            cluster.launch(node);
+        }
+        (0..2).for_each(|node| expect_key(&cluster, node));
+        write(&format!("{}/k", cluster.url(0)), b"kept");
+    }
+}

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use caspaxos::repair::readiness::{ReachRequest, Reachability};
-use caspaxos::repair::{Next, Repairer, Statuses, can_spare, leave, rewrite};
+use caspaxos::repair::{
+    Next, Repairer, Statuses, can_spare, finish_without_self_repair, leave, rewrite,
+};
 use caspaxos::{
     AcceptorId, Configuration, ConfigurationStep, Event, Lifetime, MembershipRequest, Planted,
     Reply, Request, Token, TombstoneFloor,
@@ -51,6 +53,8 @@ pub enum Purpose {
 
 pub struct Tasks {
     repairer: Repairer,
+    /// Whether a node without self-repair has found that it has no resumption to end.
+    has_finished: bool,
     surveys: BTreeMap<u64, Survey>,
     /// A step that waits for these commands of its rescan.
     rescan: Option<(ConfigurationStep, BTreeSet<u64>)>,
@@ -65,6 +69,7 @@ impl Tasks {
         repairer.planted = planted;
         Tasks {
             repairer,
+            has_finished: false,
             surveys: BTreeMap::new(),
             rescan: None,
             reach: Reachability::NotAsked,
@@ -181,7 +186,14 @@ impl World {
                 return self.make_step(node, leave(now, &name(node)));
             }
         }
-        let next = self.process(node).tasks.repairer.next(cluster, now, statuses);
+        let next = match self.volumes[node].accepts_torn_tail {
+            false => self.process(node).tasks.repairer.next(cluster, now, statuses),
+            true if self.process(node).tasks.has_finished => Next::Nothing,
+            true => finish_without_self_repair(cluster, now, statuses).unwrap_or_else(|| {
+                self.process(node).tasks.has_finished = true;
+                Next::Nothing
+            }),
+        };
         if next != Next::Nothing {
             self.trace(format_args!("* {} repairs: {next:?}", name(node)));
         }

@@ -29,11 +29,18 @@ impl World {
 
     /// Restarts the torn nodes without self-repair, as the log tells an operator to.
     fn accept_torn_tails(&mut self) {
-        for node in self.torn() {
-            self.stop(node);
-            self.volumes[node].accepts_torn_tail = true;
-            self.start(node);
-        }
+        self.torn().into_iter().for_each(|node| self.restart(node, false));
+    }
+
+    fn restart(&mut self, node: usize, self_repair: bool) {
+        self.stop(node);
+        self.volumes[node].accepts_torn_tail = !self_repair;
+        self.start(node);
+    }
+
+    fn is_resuming(&self, node: usize) -> bool {
+        let own = self.processes[node].as_ref().expect("the node runs").membership();
+        own.fence.configuration.as_ref().is_some_and(|it| it.resumption().is_some())
     }
 
     /// Waits until all acceptors serve with their original quorums.
@@ -145,9 +152,7 @@ fn a_majority_with_a_torn_store_waits_across_restarts_until_an_operator_accepts_
     world.accept_torn_tails();
     assert_eq!(read(&mut world).unwrap().after.value, Some("kept".into()));
     // The operator turns self-repair on again, and the third host is still away.
-    world.stop(1);
-    world.volumes[1].accepts_torn_tail = false;
-    world.start(1);
+    world.restart(1, true);
     assert!(read(&mut world).is_some());
 }
 
@@ -166,5 +171,50 @@ fn the_operators_step_works_if_a_host_dies_while_the_others_rescan() {
         let read = world.within(LIMIT, |world| world.ask(0, Command::Get));
         assert_eq!(read.and_then(|it| it.after.value), Some("kept".into()), "seed {seed}");
     }
+    assert!(stuck > 0 && stuck < SEEDS as usize, "the host dies too early or too late: {stuck}");
+}
+
+/// A host dies at any point of the resumption. Returns whether the others were waiting for it.
+fn lose_a_host_while_resuming(seed: u64) -> Result<bool, String> {
+    let size = if seed.is_multiple_of(3) { 5 } else { 3 };
+    let mut world = World::with_tasks(seed, None, size);
+    assert!(world.write(0, "old"));
+    (0..=size / 2).for_each(|node| world.interrupt(node));
+    world.wait_at_most(3 * SECOND);
+    let dead = world.random.random_range(0..size);
+    let others = Vec::from_iter(world.nodes().filter(|node| *node != dead));
+    world.stop(dead);
+    world.wait(3 * SECOND);
+    let is_stuck = others.iter().all(|node| world.is_resuming(*node));
+    if is_stuck && world.within(5 * SECOND, |it| it.ask(others[0], Command::Get)).is_some() {
+        // Only a final step that was decided before the host died may end the wait.
+        let still = others.iter().all(|node| world.is_resuming(*node));
+        assert!(!still, "seed {seed}: torn stores serve without an operator");
+    }
+    for node in &others {
+        world.restart(*node, false);
+        world.wait_at_most(SECOND);
+    }
+    let read = world.within(LIMIT, |world| world.ask(others[0], Command::Get));
+    if read.and_then(|it| it.after.value) != Some("old".into()) {
+        return Err("the step does not bring the key back".into());
+    }
+    // The result of the step lasts, and the host may still return.
+    others.iter().for_each(|node| world.restart(*node, true));
+    if world.within(LIMIT, |it| it.ask(others[0], Command::Set("new".into()))).is_none() {
+        return Err("the wait has returned with self-repair".into());
+    }
+    world.start(dead);
+    if !world.becomes_whole() {
+        return Err("the acceptors do not return".into());
+    }
+    world.stop(others[0]);
+    world.expect(Some("new")).map(|()| is_stuck)
+}
+
+#[test]
+fn the_operators_step_works_if_a_host_dies_while_all_resume() {
+    let run = |seed| lose_a_host_while_resuming(seed).unwrap_or_else(|why| panic!("{seed}: {why}"));
+    let stuck = (0..SEEDS).filter(|seed| run(*seed)).count();
     assert!(stuck > 0 && stuck < SEEDS as usize, "the host dies too early or too late: {stuck}");
 }

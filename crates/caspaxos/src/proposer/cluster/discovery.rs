@@ -72,7 +72,8 @@ impl StatusResponses {
     /// Determines the cluster, or explains why the statuses do not identify one.
     pub(crate) fn find(&self) -> Result<DiscoveryResult, Unidentified> {
         self.check_stores()?;
-        let configuration = self.newest();
+        // A torn store knows its cluster as well as any other.
+        let configuration = self.newest().trusting_torn_stores();
         let mut members: BTreeMap<ClusterId, Vec<AcceptorId>> = BTreeMap::new();
         for (id, status) in &self.by_acceptor {
             if let Some(held) = status.cluster {
@@ -158,10 +159,11 @@ impl StatusResponses {
 
     /// Checks that the acceptors and the proposer agree on the configuration of their epoch.
     fn check_configuration(&self, cluster: ClusterId) -> Result<(), Unidentified> {
-        let known = self.newest();
+        let (known, digest) =
+            (self.newest(), |it: &Configuration| it.trusting_torn_stores().digest());
         let seen = self.of(cluster).filter_map(|(id, status)| {
             let seen = status.fence.configuration.as_ref()?;
-            (seen.epoch == known.epoch && seen.digest() != known.digest()).then_some((id, seen))
+            (seen.epoch == known.epoch && digest(seen) != digest(known)).then_some((id, seen))
         });
         match seen.into_iter().next() {
             None => Ok(()),

@@ -217,10 +217,11 @@ impl Proposer {
     pub(super) fn reconfigure(
         &mut self,
         id: CommandId,
-        step: ConfigurationStep,
+        mut step: ConfigurationStep,
         deadline: Instant,
     ) {
         let context = &mut self.context;
+        context.configuration.heed_waiver(&mut step);
         let wanted = match context.is_planted(Bug::HidesValues) {
             true => context.configuration.unchecked_after(step),
             false => context.configuration.after(step),
