@@ -170,13 +170,19 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} keeps a safety copy, which may hold acknowledged writes; check the cluster's data, then delete the copy"
+      - alert: GryadkaCertificateFilesUnusable
+        expr: max without (cause) (gryadka_health_warning{job=~"gryadka.*",cause="certificates"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not restart with its certificate files; its log says why"
       - alert: GryadkaCertificateEnds
-        expr: gryadka_certificate_end_timestamp_seconds{job=~"gryadka.*"} - time() < 14 * 86400
+        expr: gryadka_certificate_end_timestamp_seconds{job=~"gryadka.*"} - time() < 14 * 86400 unless gryadka_certificate_renewal_timestamp_seconds > time()
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the certificate expires in less than two weeks"
       - alert: GryadkaClientCertificateEnds
-        expr: min by (job) (gryadka_client_certificate_end_timestamp_seconds{job=~"gryadka.*"}) - time() < 14 * 86400
+        expr: min by (job) (gryadka_client_certificate_end_timestamp_seconds{job=~"gryadka.*"} unless gryadka_client_certificate_renewal_timestamp_seconds > time()) - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: a connected client's certificate expires in less than two weeks; gryadkactl clients names it"

@@ -19,7 +19,7 @@ use super::monitors::health::HealthWatch;
 use super::monitors::memory::MemoryWatch;
 use super::monitors::voters::Voters;
 use super::replica::{farewell, start_replica};
-use super::security::{Security, reload_when_replaced};
+use super::security::Security;
 use super::store::disk::NodeDisk;
 use super::store::repair::Repair;
 use super::store::safety_copies;
@@ -52,8 +52,8 @@ impl<'a> NodeBuilder<'a> {
     pub fn prepare(context: &'a Arc<Context>) -> Result<Self, StartError> {
         let deployment = &context.config.deployment;
         let security = match context.config.has_endpoints() {
-            true => Security::none(&deployment.node),
-            false => Security::load(deployment)?,
+            true => Security::for_endpoints(context),
+            false => Security::load(context)?,
         };
         let disk = NodeDisk::new(context.clone());
         safety_copies::review(&deployment.data_dir);
@@ -255,7 +255,6 @@ impl<'a> NodeBuilder<'a> {
         let clients = Clients::new(self.deployment, &self.security, pool, state);
         let listeners =
             listen_as_etcd((self.peer_state.clone(), disk, replica), &clients, reserved)?;
-        spawn_background(reload_when_replaced(self.context.clone()));
         Ok(listeners)
     }
 

@@ -34,6 +34,8 @@ pub enum Cause {
     DiskLow,
     /// The data directory holds a safety copy: data that was saved before a repair overwrote it.
     SafetyCopy,
+    /// The member could not restart with its certificate files, and uses earlier ones if it has any.
+    Certificates,
 }
 
 impl Cause {
@@ -52,7 +54,8 @@ impl Cause {
         Self::Stalled,
     ];
     /// The causes that are only warnings.
-    pub const WARNINGS: [Cause; 3] = [Self::QuotaLow, Self::DiskLow, Self::SafetyCopy];
+    pub const WARNINGS: [Cause; 4] =
+        [Self::QuotaLow, Self::DiskLow, Self::SafetyCopy, Self::Certificates];
 
     /// The cause's name in JSON and in metric labels.
     pub fn name(self) -> &'static str {
@@ -71,6 +74,7 @@ impl Cause {
             Self::QuotaLow => "quota_low",
             Self::DiskLow => "disk_low",
             Self::SafetyCopy => "safety_copy",
+            Self::Certificates => "certificates",
         }
     }
 
@@ -89,7 +93,7 @@ impl Cause {
     pub(crate) fn message(self) -> &'static str {
         match self {
             Self::DataDirectory => {
-                "its data directory was deleted, moved or mounted over, so it takes no writes; put \
+                "its data directory was deleted, moved or mounted over, so it stores nothing; put \
                  the directory back, or save a backup before a restart loses its data; see \
                  docs/run/disasters.md#the-data-directory-is-gone"
             }
@@ -118,6 +122,10 @@ impl Cause {
             Self::SafetyCopy => {
                 "it keeps a safety copy, which may hold acknowledged writes; see \
                  docs/run/disasters.md#members-started-from-old-data"
+            }
+            Self::Certificates => {
+                "it could not restart with its certificate files; correct the file that its log \
+                 names after \"keeping the previous\""
             }
         }
     }

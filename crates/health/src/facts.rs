@@ -95,6 +95,8 @@ pub struct Facts {
     pub disk_endangers_undo: bool,
     /// Whether the data directory holds a safety copy.
     pub keeps_safety_copy: bool,
+    /// Whether the member could not restart with its certificate files.
+    pub has_unusable_certificates: bool,
 }
 
 impl Facts {
@@ -122,6 +124,7 @@ impl Facts {
             shortage.or(self.is_stalled.then_some(Cause::Stalled)),
             (is_disk_low && shortage != Some(Cause::Disk)).then_some(Cause::DiskLow),
             self.keeps_safety_copy.then_some(Cause::SafetyCopy),
+            self.has_unusable_certificates.then_some(Cause::Certificates),
         ];
         let explained = [
             (Cause::NoQuorum, self.read_error),

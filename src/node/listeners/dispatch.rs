@@ -206,9 +206,10 @@ impl ListenerSettings {
         if let Some(session) = &session
             && let Some(issuance) = Issuance::of(certificates(&stream))
         {
-            let Issuance { expires, subject, issuer, issuer_key } = issuance;
+            let Issuance { expires, renewal_deadline, subject, issuer, issuer_key } = issuance;
             session.certificate.get_or_init(|| Certificate {
                 expires,
+                renewal_deadline,
                 subject,
                 issuer,
                 issuer_key,

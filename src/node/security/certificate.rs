@@ -45,8 +45,8 @@ pub fn node_names(deployment: &Deployment) -> Vec<String> {
 /// Verifies the certificate for a node called `name`, now and on every reload.
 ///
 /// If the certificate lacks an advertised host that peers do not dial, that is only a warning:
-/// clients may use a name that the deployment does not know. A reloaded certificate must keep the
-/// advertised hosts that the current one has.
+/// clients may use a name that the deployment does not know. A node with peers rejects a renewal
+/// that drops one of the advertised hosts.
 pub fn require(tls: &Tls, deployment: &Deployment, name: &str) -> Result<Vec<String>, TlsError> {
     if !starts_alone(deployment) {
         return require_for(purpose(deployment), tls, deployment, name);
@@ -71,7 +71,7 @@ fn peer_requirement(deployment: &Deployment, name: &str) -> String {
     format!(
         "to have other members, this node needs a certificate from the trusted CA with \
          extendedKeyUsage=serverAuth,clientAuth and with {name}{host} in subjectAltName; it \
-         reloads its certificate on SIGHUP"
+         loads a new one without a restart"
     )
 }
 

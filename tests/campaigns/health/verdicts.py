@@ -8,7 +8,7 @@ from health.states import State
 
 # Operators must still reach a full cluster, to delete keys.
 GREEN_WHEN_FULL = (LIVE, READY, HEALTH_BUT_SPACE)
-WARNINGS = {"quota_low", "disk_low", "safety_copy"}
+WARNINGS = {"quota_low", "disk_low", "safety_copy", "certificates"}
 BLAME_THE_QUORUM = {"NoQuorum", "NoLeader", "UnknownOutcomes"}
 # These look back over minutes, so they outlast a state.
 LINGERING = {"MemoryExhausted", "HistoryShort", "SlowDisk"}

@@ -212,7 +212,9 @@ tests:
       - {series: 'gryadka_health_warning{job="gryadka",instance="a",cause="disk_low"}', values: 1+0x20}
       - {series: 'gryadka_disk_full{job="gryadka",instance="a"}', values: 0+0x20}
       - {series: 'gryadka_health_warning{job="gryadka",instance="b",cause="safety_copy"}', values: 1+0x20}
-      # No alerts for a short peak, a deleted copy, or another job.
+      - {series: 'gryadka_health_warning{job="gryadka",instance="b",cause="certificates"}', values: 1+0x20}
+      # No alerts for a short peak, a deleted copy, a renewal in progress, or another job.
+      - {series: 'gryadka_health_warning{job="gryadka",instance="a",cause="certificates"}', values: 0+0x8 1+0x11}
       - {series: 'gryadka_health_warning{job="gryadka",instance="b",cause="disk_low"}', values: 0+0x7 1+0x12}
       - {series: 'gryadka_health_warning{job="gryadka",instance="a",cause="safety_copy"}', values: 1+0x5 0+0x14}
       - {series: 'gryadka_health_warning{job="etcd",instance="e",cause="disk_low"}', values: 1+0x20}
@@ -223,13 +225,19 @@ tests:
           - {labels: '{alertname="GryadkaQuotaLow",severity="warning"}', value: 1}
           - {labels: '{alertname="GryadkaDiskLow",instance="a",severity="warning"}', value: 1}
           - {labels: '{alertname="GryadkaSafetyCopy",instance="b",severity="warning"}', value: 1}
+          - {labels: '{alertname="GryadkaCertificateFilesUnusable",instance="b",severity="warning"}', value: 1}
   # Client certificates. Time starts at 0, and two weeks are 1,209,600 s.
   - interval: 1m
     input_series:
       - {series: 'gryadka_client_certificate_end_timestamp_seconds{job="gryadka",instance="a",issuer="CN=old"}', values: 1200000+0x20}
       - {series: 'gryadka_client_certificate_end_timestamp_seconds{job="gryadka",instance="b",issuer="CN=old"}', values: 300+0x20}
       - {series: 'gryadka_client_certificate_end_timestamp_seconds{job="gryadka",instance="b",issuer="CN=new"}', values: 9000000+0x20}
-      # No alerts for a later expiry, a client that has left, or another job.
+      - {series: 'gryadka_client_certificate_renewal_timestamp_seconds{job="gryadka",instance="b",issuer="CN=old"}', values: 0+0x20}
+      # No alerts for short-lived certificates, a later expiry, a client that has left, or another job.
+      - {series: 'gryadka_client_certificate_end_timestamp_seconds{job="gryadka-dev",instance="d",issuer="CN=daily"}', values: 80000+0x20}
+      - {series: 'gryadka_client_certificate_renewal_timestamp_seconds{job="gryadka-dev",instance="d",issuer="CN=daily"}', values: 58400+0x20}
+      - {series: 'gryadka_certificate_end_timestamp_seconds{job="gryadka-dev",instance="d"}', values: 80000+0x20}
+      - {series: 'gryadka_certificate_renewal_timestamp_seconds{job="gryadka-dev",instance="d"}', values: 58400+0x20}
       - {series: 'gryadka_client_certificate_end_timestamp_seconds{job="gryadka-dev",instance="d",issuer="CN=new"}', values: 1220000+0x20}
       - {series: 'gryadka_client_certificate_end_timestamp_seconds{job="gryadka-dev",instance="d",issuer="CN=old"}', values: 300+0x5 stale}
       - {series: 'gryadka_client_certificate_end_timestamp_seconds{job="etcd",instance="e",issuer="CN=old"}', values: 300+0x20}

@@ -7,6 +7,7 @@ mod ipv6;
 mod lone_member;
 mod node_certificates;
 mod recovery;
+mod renewals;
 mod rotation;
 
 use std::io::{Read, Write};

@@ -25,7 +25,8 @@ pub fn require(program: impl AsRef<Path>) -> PathBuf {
 /// Requires the programs that a shell command mentions.
 pub fn require_for_script(script: &str) {
     for word in script.split([' ', '\n', '(']) {
-        if ["certutil", "curl", "etcdctl", "openssl", "pk12util", "redis-cli"].contains(&word) {
+        if ["certutil", "curl", "etcdctl", "openssl", "pk12util", "redis-cli", "ss"].contains(&word)
+        {
             require(word);
         } else if word == "-xJf" {
             require("xz");

@@ -322,9 +322,8 @@ async fn complete(
     // Show only these causes here. The others get more detailed lines elsewhere.
     let is_shown = |cause| match cause {
         Cause::DiskLow => !status.is_disk_full(),
-        _ => {
-            matches!(cause, Cause::Quota | Cause::OthersFull | Cause::QuotaLow | Cause::SafetyCopy)
-        }
+        Cause::Quota | Cause::OthersFull => true,
+        _ => Cause::WARNINGS.contains(&cause),
     };
     let findings = own_health.iter().flat_map(Health::findings);
     troubles.extend(findings.filter(|it| is_shown(it.cause)).map(|it| it.message.clone()));

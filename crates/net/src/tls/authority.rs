@@ -17,9 +17,10 @@ use super::certificate_fields::{AltNames, parse};
 use super::error::TlsError;
 use super::node_names::{LOOPBACK_NAMES, Names};
 use super::pem_file::certificates;
+use super::policy::Policy;
 use super::signer::Signer;
-use super::trust::{Trust, may_sign};
-use super::validation::{Chain, Purpose, check_period};
+use super::trust::{Trust, Usage, may_sign};
+use super::validation::{Chain, Expectation, Purpose, check_period};
 
 /// The common name of a new CA.
 const NAME: &str = "gryadka";
@@ -138,7 +139,10 @@ impl Authority {
             return Err("the CA's subject repeats an attribute; use the CA's own tool".into());
         }
         let trust = &Trust::new(vec![self.certificate.clone()])?;
-        Chain { leaf, intermediates: &[], trust }.validate(purpose, names, &Names::default())
+        let expected = Expectation { purpose, names: names.to_vec(), checks_callers: false };
+        let usage = if purpose == Purpose::Client { Usage::Client } else { Usage::Server };
+        let chain = Chain::new(std::slice::from_ref(leaf), trust);
+        chain.checks(usage, &expected, &Policy::default(), &Names::default()).into_iter().collect()
     }
 }
 

@@ -12,6 +12,20 @@ pub(crate) fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
     x509_parser::parse_x509_certificate(der).ok().map(|(_, certificate)| certificate)
 }
 
+pub(crate) fn expiry(certificate: &X509Certificate<'_>) -> SystemTime {
+    // RFC 3339 ends with the year 9999, which a time zone could carry a date beyond.
+    let end = certificate.validity().not_after.timestamp().clamp(0, 253_402_300_799);
+    SystemTime::UNIX_EPOCH + Duration::from_secs(end.cast_unsigned())
+}
+
+/// When a certificate should have been renewed: two weeks before its expiry, or with a quarter of
+/// its lifetime left if that is later. Tools renew short-lived certificates before then.
+pub(crate) fn renewal_deadline(certificate: &X509Certificate<'_>) -> SystemTime {
+    let validity = certificate.validity();
+    let lifetime = validity.not_after.timestamp() - validity.not_before.timestamp();
+    expiry(certificate) - Duration::from_secs((lifetime / 4).clamp(0, 14 * 86_400).cast_unsigned())
+}
+
 /// Who issued a certificate to whom, and until when.
 pub struct Issuance {
     /// The distinguished name of the holder.
@@ -22,6 +36,8 @@ pub struct Issuance {
     pub issuer_key: Option<String>,
     /// The expiry of the certificate, or of an intermediate that it depends on if that is earlier.
     pub expires: SystemTime,
+    /// When the certificate, or such an intermediate, should have been renewed.
+    pub renewal_deadline: SystemTime,
 }
 
 impl Issuance {
@@ -34,9 +50,7 @@ impl Issuance {
             let parents = others.iter().filter(|it| it.subject() == child.issuer());
             parents.max_by_key(|it| it.validity().not_after)
         });
-        let end = path.take(chain.len()).map(|it| it.validity().not_after.timestamp()).min()?;
-        // RFC 3339 ends with the year 9999, which a time zone could carry a date beyond.
-        let end = end.clamp(0, 253_402_300_799).cast_unsigned();
+        let path = Vec::from_iter(path.take(chain.len()));
         let key = leaf.extensions().iter().find_map(|it| match it.parsed_extension() {
             ParsedExtension::AuthorityKeyIdentifier(it) => it.key_identifier.as_ref(),
             _ => None,
@@ -45,7 +59,8 @@ impl Issuance {
             subject: leaf.subject().to_string(),
             issuer: leaf.issuer().to_string(),
             issuer_key: key.map(|key| format!("{key:x}").to_uppercase()),
-            expires: SystemTime::UNIX_EPOCH + Duration::from_secs(end),
+            expires: path.iter().map(|it| expiry(it)).min()?,
+            renewal_deadline: path.iter().map(|it| renewal_deadline(it)).min()?,
         })
     }
 }

@@ -12,7 +12,6 @@ use tokio::sync::watch;
 use super::algorithms::ALGORITHMS;
 use super::certificate_fields::AltNames;
 use super::diagnosis::hosts;
-use super::error::TlsError;
 use super::go_compatibility::SubstituteCertificate;
 use super::ipv6_alias::unalias;
 use super::loaded::{Files, Loaded};
@@ -20,7 +19,7 @@ use super::node_names::Names;
 use super::pem_file::Stamp;
 use super::policy::Policy;
 use super::trust::{Usage, to_rustls};
-use super::validation::Purpose;
+use super::validation::Expectation;
 use super::verifiers::verify_handshakes;
 
 pub(crate) const UNPOISONED: &str = "nothing panics while it is held";
@@ -33,25 +32,15 @@ pub(crate) struct Shared {
     pub stamps: Mutex<Vec<Option<Stamp>>>,
     pub loaded: RwLock<Arc<Loaded>>,
     pub names: RwLock<Arc<Names>>,
-    /// The purpose and names that a reloaded certificate must have.
-    pub required: RwLock<Option<(Purpose, Vec<String>)>>,
+    /// What peers expect of the certificates, if the process has peers.
+    pub expected: RwLock<Option<Expectation>>,
+    /// Why the last reload could not use all files.
+    pub problem: Mutex<Option<String>>,
     /// Counts changes of `loaded` and `names`.
     pub generation: watch::Sender<u64>,
 }
 
 impl Shared {
-    pub fn validate(
-        &self,
-        loaded: &Loaded,
-        purpose: Purpose,
-        names: &[String],
-    ) -> Result<(), TlsError> {
-        let (Some(chain), Some((path, _))) = (loaded.chain(), &self.files.own) else {
-            return Ok(());
-        };
-        chain.validate(purpose, names, &self.names()).map_err(|why| TlsError::new(path, why))
-    }
-
     pub fn names(&self) -> Arc<Names> {
         self.names.read().expect(UNPOISONED).clone()
     }
@@ -94,11 +83,11 @@ impl ServerCertVerifier for Shared {
 
 impl ResolvesClientCert for Shared {
     fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        let loaded = self.loaded();
-        loaded.outgoing.clone().or_else(|| loaded.own.clone())
+        let keys = &self.loaded().keys;
+        keys.outgoing.clone().or_else(|| keys.own.clone())
     }
 
     fn has_certs(&self) -> bool {
-        self.loaded().own.is_some()
+        self.loaded().keys.own.is_some()
     }
 }

@@ -1,8 +1,10 @@
 //! The parsed certificates, keys and CAs, in the form that new connections use.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rustls::pki_types::CertificateDer;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{Error, ServerConfig};
@@ -13,7 +15,6 @@ use super::pem_file::{certificates, private_key};
 use super::policy::{ClientCertificates, Policy};
 use super::provider::provider;
 use super::trust::Trust;
-use super::validation::Chain;
 use super::verifiers::ClientVerifier;
 
 const UNSUPPORTED_KEY: &str =
@@ -28,11 +29,34 @@ pub struct Files {
     pub own: Option<(PathBuf, PathBuf)>,
 }
 
-#[derive(Debug)]
-pub(crate) struct Loaded {
+/// A process's own certificates, each with its private key.
+#[derive(Clone, Debug)]
+pub(crate) struct Keys {
     pub own: Option<Arc<CertifiedKey>>,
     /// Replaces `own` on outgoing connections.
     pub outgoing: Option<Arc<CertifiedKey>>,
+}
+
+impl Keys {
+    pub fn read(files: &Files, policy: &Policy) -> Result<Keys, TlsError> {
+        let [outgoing, own] = [&policy.outgoing, &files.own]
+            .map(|pair| pair.as_ref().map(|(cert, key)| certified_key(cert, key)).transpose());
+        Ok(Keys { outgoing: outgoing?, own: own? })
+    }
+
+    /// The chain of each certificate.
+    pub fn chains(&self) -> impl Iterator<Item = &[CertificateDer<'static>]> {
+        self.own.iter().chain(&self.outgoing).map(|key| &key.cert[..])
+    }
+}
+
+pub(crate) fn read_trust(path: &Path) -> Result<Arc<Trust>, TlsError> {
+    Trust::new(certificates(path)?).map(Arc::new).map_err(|why| TlsError::new(path, why))
+}
+
+#[derive(Debug)]
+pub(crate) struct Loaded {
+    pub keys: Keys,
     pub trust: Arc<Trust>,
     pub client_verifier: Arc<ClientVerifier>,
     /// The configurations for incoming connections. `None` if the process has no certificate.
@@ -47,30 +71,30 @@ pub(crate) struct Servers {
 }
 
 impl Loaded {
-    pub fn chain(&self) -> Option<Chain<'_>> {
-        self.chain_of(self.own.as_ref()?)
-    }
-
-    pub fn chain_of<'a>(&'a self, own: &'a CertifiedKey) -> Option<Chain<'a>> {
-        let (leaf, intermediates) = own.cert.split_first()?;
-        Some(Chain { leaf, intermediates, trust: &self.trust })
+    pub fn leaf(&self) -> Option<&CertificateDer<'static>> {
+        self.keys.own.as_ref()?.cert.first()
     }
 
     pub fn read(files: &Files, policy: &Policy) -> Result<Loaded, TlsError> {
-        let path = &files.authorities;
-        let trust = Trust::new(certificates(path)?).map_err(|why| TlsError::new(path, why))?;
-        let (trust, revoked) = (Arc::new(trust), policy.revoked()?);
+        let (trust, revoked) = (read_trust(&files.authorities)?, policy.revoked()?);
+        let loaded = Loaded::new(Keys::read(files, policy)?, trust, &revoked, policy);
+        loaded.map_err(|error| TlsError::new(&files.authorities, error))
+    }
+
+    pub fn new(
+        keys: Keys,
+        trust: Arc<Trust>,
+        revoked: &BTreeSet<Vec<u8>>,
+        policy: &Policy,
+    ) -> Result<Loaded, Error> {
         let builder = ServerConfig::builder_with_provider(policy.provider())
-            .with_protocol_versions(&policy.versions())
-            .map_err(|error| TlsError::new(path, error))?;
+            .with_protocol_versions(&policy.versions())?;
         let clients = |is_mandatory| {
             let (trust, policy, revoked) = (trust.clone(), policy.clone(), revoked.clone());
             Arc::new(ClientVerifier { trust, policy, revoked, is_mandatory })
         };
-        let [outgoing, own] = [&policy.outgoing, &files.own]
-            .map(|pair| pair.as_ref().map(|(cert, key)| certified_key(cert, key)).transpose());
-        let (outgoing, own, client_verifier) = (outgoing?, own?, clients(true));
-        let servers = own.as_ref().map(|own| {
+        let client_verifier = clients(true);
+        let servers = keys.own.as_ref().map(|own| {
             let server = |verifier| {
                 let resolver = Arc::new(SingleCertAndKey::from(own.clone()));
                 let builder = builder.clone().with_client_cert_verifier(verifier);
@@ -90,7 +114,7 @@ impl Loaded {
             Arc::make_mut(&mut with_http2).alpn_protocols.insert(0, b"h2".to_vec());
             Servers { for_nodes: server(client_verifier.clone()), for_all, with_http2 }
         });
-        Ok(Loaded { own, outgoing, trust, client_verifier, servers })
+        Ok(Loaded { keys, trust, client_verifier, servers })
     }
 }
 

@@ -27,6 +27,9 @@ mod policy;
 #[cfg(test)]
 mod policy_tests;
 mod provider;
+mod reload;
+#[cfg(test)]
+mod reload_tests;
 mod signer;
 mod system_roots;
 #[cfg(test)]
@@ -57,16 +60,18 @@ pub use ipv6_alias::ipv6_alias;
 pub use loaded::Files;
 use loaded::Loaded;
 use node_names::Names;
-use pem_file::Stamp;
 #[doc(hidden)]
 pub use policy::{ClientCertificates, Policy, Versions};
 use rustls::client::Resumption;
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::client::danger::ServerCertVerifier;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{CertificateError, ClientConfig, Error, ServerConfig};
 #[doc(hidden)]
 pub use system_roots::system_bundle;
 pub use validation::Purpose;
+use validation::{Chain, Expectation};
+use x509_parser::certificate::X509Certificate;
 
 /// The certificates of a process. Clones share them.
 #[derive(Clone, Debug)]
@@ -95,43 +100,39 @@ impl Tls {
     /// Reads the certificates, the key and the trusted CAs, and applies `policy` to connections.
     #[doc(hidden)]
     pub fn load_with(files: Files, policy: Policy) -> Result<Tls, TlsError> {
-        let stamps = Mutex::new(stamps(&files, &policy));
+        let stamps = Mutex::new(reload::stamps(&files, &policy));
         let loaded = RwLock::new(Arc::new(Loaded::read(&files, &policy)?));
-        let (names, required, generation) = Default::default();
-        Ok(Tls(Arc::new(Shared { files, policy, stamps, loaded, names, required, generation })))
-    }
-
-    /// [Reloads](Tls::reload) if a file has changed since the last attempt.
-    #[doc(hidden)]
-    pub fn reload_if_changed(&self) -> Option<Result<(), TlsError>> {
-        let current = stamps(&self.0.files, &self.0.policy);
-        let last =
-            std::mem::replace(&mut *self.0.stamps.lock().expect(UNPOISONED), current.clone());
-        (current != last).then(|| self.reload())
-    }
-
-    /// Reads the files again. After an error, the previous certificates stay in use.
-    pub fn reload(&self) -> Result<(), TlsError> {
-        let loaded = Arc::new(Loaded::read(&self.0.files, &self.0.policy)?);
-        if let Some((purpose, names)) = &*self.0.required.read().expect(UNPOISONED) {
-            self.0.validate(&loaded, *purpose, names)?;
-        }
-        *self.0.loaded.write().expect(UNPOISONED) = loaded;
-        self.0.generation.send_modify(|generation| *generation += 1);
-        Ok(())
+        let (names, expected, problem, generation) = Default::default();
+        let shared = Shared { files, policy, stamps, loaded, names, expected, problem, generation };
+        Ok(Tls(Arc::new(shared)))
     }
 
     /// Verifies the chain, validity period, usages and `names` of this process's certificate, if
-    /// it has one. After a success, every [reload](Tls::reload) must pass the same check.
+    /// it has one. After a success for [`Purpose::Peer`], a [reload](Tls::reload) keeps the files in
+    /// use if new ones fail that check.
     pub fn require(&self, purpose: Purpose, names: Vec<String>) -> Result<(), TlsError> {
-        self.0.validate(&self.0.loaded(), purpose, &names)?;
-        *self.0.required.write().expect(UNPOISONED) = Some((purpose, names));
+        let (loaded, expected) =
+            (self.0.loaded(), Expectation { purpose, names, checks_callers: false });
+        let checks = self.0.checks(Some(&expected), (&loaded.keys, &loaded.trust));
+        checks.into_iter().collect::<Result<(), _>>()?;
+        if purpose == Purpose::Peer {
+            self.expect_peers(expected.names, false);
+        }
         Ok(())
+    }
+
+    /// Makes a [reload](Tls::reload) keep the files in use if they pass a peer's check that new ones
+    /// fail. Peers call this process at `names`. With `checks_callers`, they also look for one of
+    /// those in its certificate when it calls them.
+    #[doc(hidden)]
+    pub fn expect_peers(&self, names: Vec<String>, checks_callers: bool) {
+        let expected = Expectation { purpose: Purpose::Peer, names, checks_callers };
+        *self.0.expected.write().expect(UNPOISONED) = Some(expected);
     }
 
     /// Whether this process's certificate is valid for a name or IP address.
     pub fn has_name(&self, name: &str) -> bool {
-        self.0.loaded().chain().is_some_and(|chain| AltNames::of(chain.leaf).has(name))
+        self.0.loaded().leaf().is_some_and(|leaf| AltNames::of(leaf).has(name))
     }
 
     /// Sets the known users and nodes. A certificate that names a user and no node does not pass
@@ -139,7 +140,7 @@ impl Tls {
     /// names a node and no user.
     pub fn set_names(&self, users: Vec<String>, nodes: Vec<String>) {
         let loaded = self.0.loaded();
-        let has_one_name = loaded.chain().is_some_and(|it| AltNames::of(it.leaf).count() == 1);
+        let has_one_name = loaded.leaf().is_some_and(|leaf| AltNames::of(leaf).count() == 1);
         self.change_names(|names| Names { users, nodes, has_one_name, ..names });
     }
 
@@ -155,9 +156,17 @@ impl Tls {
         self.0.generation.send_modify(|generation| *generation += 1);
     }
 
-    /// A counter that rises whenever outgoing connections should be reopened and verified again.
+    /// A counter that rises whenever open connections should be verified again.
     pub fn generation(&self) -> u64 {
         *self.0.generation.borrow()
+    }
+
+    /// Whether the current CAs and names would have admitted a server that presented `chain` for
+    /// `name` at `time`.
+    #[doc(hidden)]
+    pub fn trusts(&self, chain: &[CertificateDer<'_>], name: &ServerName, time: UnixTime) -> bool {
+        let verify = |(leaf, others)| self.0.verify_server_cert(leaf, others, name, &[], time);
+        chain.split_first().is_some_and(|chain| verify(chain).is_ok())
     }
 
     /// Completes when an accepted connection that presented `chain` must be closed, because a
@@ -170,10 +179,12 @@ impl Tls {
             let Some((leaf, others)) = chain.split_first() else {
                 return std::future::pending().await;
             };
+            // A reload withdraws trust only by what it changes, so the time stays the same.
+            let time = UnixTime::now();
             // Verify before the first wait, in case a reload happened during the handshake.
             loop {
                 let verifier = shared.loaded().client_verifier.clone();
-                if let Err(error) = verifier.verify_client_cert(leaf, others, UnixTime::now()) {
+                if let Err(error) = verifier.verify_client_cert(leaf, others, time) {
                     return error;
                 }
                 if shared.names().is_node(leaf) != was_node {
@@ -218,13 +229,17 @@ impl Tls {
 
     /// The earliest expiry of this process's certificates and their issuers. `None` if it has none.
     pub fn expires(&self) -> Option<SystemTime> {
-        let loaded = self.0.loaded();
-        let keys = loaded.own.iter().chain(&loaded.outgoing);
-        keys.filter_map(|it| loaded.chain_of(it)?.expires()).min()
+        self.earliest(certificate_fields::expiry)
     }
-}
 
-fn stamps(files: &Files, policy: &Policy) -> Vec<Option<Stamp>> {
-    let pairs = files.own.iter().chain(&policy.outgoing).flat_map(|(cert, key)| [cert, key]);
-    pairs.chain([&files.authorities]).chain(&policy.revocations).map(|it| Stamp::of(it)).collect()
+    /// When the first of those certificates should have been renewed.
+    #[doc(hidden)]
+    pub fn renewal_deadline(&self) -> Option<SystemTime> {
+        self.earliest(certificate_fields::renewal_deadline)
+    }
+
+    fn earliest(&self, time: fn(&X509Certificate<'_>) -> SystemTime) -> Option<SystemTime> {
+        let loaded = self.0.loaded();
+        loaded.keys.chains().filter_map(|it| Chain::new(it, &loaded.trust).earliest(time)).min()
+    }
 }

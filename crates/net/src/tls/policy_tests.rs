@@ -12,7 +12,7 @@ use super::pem_file::certificates;
 use super::tests::{DAY, connect, directory, load};
 use super::*;
 
-fn with(directory: &Path, name: &str, change: impl FnOnce(&mut Policy)) -> Tls {
+pub(super) fn with(directory: &Path, name: &str, change: impl FnOnce(&mut Policy)) -> Tls {
     let mut policy = Policy::default();
     change(&mut policy);
     let own = (directory.join(format!("{name}.pem")), directory.join(format!("{name}.key")));

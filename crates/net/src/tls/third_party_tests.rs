@@ -15,10 +15,10 @@ use crate::tls::pem_file::certificates;
 use crate::tls::tests::{DAY, connect, directory, load};
 use crate::tls::{Authority, Callers, Holder, Purpose, Tls};
 
-type Edit = fn(&mut CertificateParams);
+pub(super) type Edit = fn(&mut CertificateParams);
 
 /// Writes a valid node certificate after `edit`, followed by its issuer. `ca` signs itself.
-fn issue(directory: &Path, name: &str, issuer: &str, edit: Edit) {
+pub(super) fn issue(directory: &Path, name: &str, issuer: &str, edit: Edit) {
     let mut params = CertificateParams::new([name.to_owned()]).unwrap();
     params.distinguished_name.push(DnType::CommonName, name);
     params.extended_key_usages = vec![ServerAuth, ClientAuth];
@@ -36,7 +36,7 @@ fn issue(directory: &Path, name: &str, issuer: &str, edit: Edit) {
     fs::write(directory.join(format!("{name}.key")), key.serialize_pem()).unwrap();
 }
 
-fn as_ca(params: &mut CertificateParams) {
+pub(super) fn as_ca(params: &mut CertificateParams) {
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
 }
 

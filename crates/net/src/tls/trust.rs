@@ -107,7 +107,7 @@ impl ExtendedKeyUsageValidator for DeferredUsageCheck {
 }
 
 /// Checks one certificate of a path, in which the leaf has `depth` 0.
-fn check(der: &[u8], depth: usize, usage: Usage, now: UnixTime) -> Result<(), Error> {
+pub(crate) fn check(der: &[u8], depth: usize, usage: Usage, now: UnixTime) -> Result<(), Error> {
     let certificate = parse(der).ok_or(Error::BadDer)?;
     let unix = |time: ASN1Time| {
         UnixTime::since_unix_epoch(Duration::from_secs(time.timestamp().max(0).cast_unsigned()))

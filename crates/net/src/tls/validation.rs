@@ -4,10 +4,20 @@ use std::time::{Duration, SystemTime};
 
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use webpki::Error;
+use x509_parser::certificate::X509Certificate;
 
 use super::certificate_fields::{AltNames, parse};
+use super::current::Shared;
+use super::error::TlsError;
+use super::loaded::Keys;
 use super::node_names::Names;
-use super::trust::{Trust, Usage};
+use super::policy::{ClientCertificates, Policy};
+use super::trust::{self, Trust, Usage};
+
+const NOT_A_NODE: &str = "not a node certificate; reissue it with gryadkactl certs, or with \
+                          extendedKeyUsage=serverAuth,clientAuth and the node's name in \
+                          subjectAltName";
+const NOT_ALLOWED: &str = "has none of the allowed common names or hosts; reissue the certificate";
 
 /// What a certificate is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,49 +31,100 @@ pub enum Purpose {
     Peer,
 }
 
-/// A certificate with its intermediates, and the CAs that it must lead to.
-pub(crate) struct Chain<'a> {
-    pub leaf: &'a CertificateDer<'a>,
-    pub intermediates: &'a [CertificateDer<'a>],
-    pub trust: &'a Trust,
+/// What the other end of a connection expects of a process's certificates.
+#[derive(Clone, Debug)]
+pub(crate) struct Expectation {
+    pub purpose: Purpose,
+    /// The names and addresses at which the process is called.
+    pub names: Vec<String>,
+    /// Whether the other end also looks for one of `names` in a caller's certificate.
+    pub checks_callers: bool,
 }
 
-impl Chain<'_> {
-    /// Checks signatures, validity periods, usages and that the leaf has all of `names`.
-    pub fn validate(
+impl Shared {
+    /// The results of the checks that the other end makes. They are independent, because one that
+    /// always fails, as when only the other end trusts the issuer, must not hide the others. Their
+    /// order is the same for any `keys` and `trust`.
+    pub fn checks(
         &self,
-        purpose: Purpose,
-        names: &[String],
-        known: &Names,
-    ) -> Result<(), String> {
-        let now = UnixTime::now();
-        if purpose == Purpose::Peer && !known.may_serve(self.leaf) {
-            return Err("not a node certificate; reissue it with gryadkactl certs, or with \
-                 extendedKeyUsage=serverAuth,clientAuth and the node's name in subjectAltName"
-                .into());
+        expected: Option<&Expectation>,
+        (keys, trust): (&Keys, &Trust),
+    ) -> Vec<Result<(), TlsError>> {
+        let (policy, known, now) = (&self.policy, self.names(), UnixTime::now());
+        let serving = keys.own.as_ref().zip(self.files.own.as_ref());
+        let calling = keys.outgoing.as_ref().zip(policy.outgoing.as_ref()).or(serving);
+        let mut checks = Vec::new();
+        for (usage, pair) in [(Usage::Server, serving), (Usage::Client, calling)] {
+            let Some((key, (path, _))) = pair else { continue };
+            let chain = Chain::new(&key.cert, trust);
+            let is_verified = |it: &&Expectation| match usage {
+                Usage::Server => it.purpose != Purpose::Client && !policy.trusts_any_server,
+                Usage::Client => {
+                    it.purpose != Purpose::Server
+                        && policy.client_certificates != ClientCertificates::Ignored
+                }
+            };
+            let more =
+                expected.filter(is_verified).map(|it| chain.checks(usage, it, policy, &known));
+            let all = [check_period(chain.leaf, now)].into_iter().chain(more.unwrap_or_default());
+            checks.extend(all.map(|it| it.map_err(|why| TlsError::new(path, why))));
         }
-        let server = (Usage::Server, "serverAuth");
-        let client = (Usage::Client, "clientAuth");
-        let usages = match purpose {
-            Purpose::Client => &[client][..],
-            Purpose::Server => &[server],
-            Purpose::Peer => &[server, client],
-        };
-        for (usage, label) in usages {
-            self.path(*usage, now).map_err(|error| self.explain(&error, label, now))?;
-        }
-        match names.iter().find(|name| !AltNames::of(self.leaf).has(name)) {
-            None => Ok(()),
-            Some(name) if ServerName::try_from(name.as_str()).is_err() => {
-                Err(format!("{name:?} is not a valid DNS name, which TLS requires; rename it"))
-            }
-            Some(name) => Err(format!("subjectAltName lacks {name:?}; reissue the certificate")),
-        }
+        checks
+    }
+}
+
+/// A certificate with its intermediates, and the CAs that it must lead to.
+pub(crate) struct Chain<'a> {
+    leaf: &'a CertificateDer<'a>,
+    intermediates: &'a [CertificateDer<'a>],
+    trust: &'a Trust,
+}
+
+impl<'a> Chain<'a> {
+    pub fn new(certificates: &'a [CertificateDer<'a>], trust: &'a Trust) -> Chain<'a> {
+        let (leaf, intermediates) = certificates.split_first().expect("a chain has a leaf");
+        Chain { leaf, intermediates, trust }
     }
 
-    /// The earliest expiry on the path to a CA, that CA included. Without such a path, as when only
-    /// the other end trusts the issuer, it is the leaf's expiry.
-    pub fn expires(&self) -> Option<SystemTime> {
+    /// Checks the kind of certificate, its usage, its path to a CA, and its names.
+    pub fn checks(
+        &self,
+        usage: Usage,
+        expected: &Expectation,
+        policy: &Policy,
+        known: &Names,
+    ) -> Vec<Result<(), String>> {
+        let (now, hosts) = (UnixTime::now(), AltNames::of(self.leaf));
+        let is_node =
+            expected.purpose != Purpose::Peer || known.is_empty() || known.may_serve(self.leaf);
+        let explain = |error| self.explain(&error, usage, now);
+        let mut checks = vec![
+            is_node.then_some(()).ok_or_else(|| NOT_A_NODE.into()),
+            trust::check(self.leaf, 0, usage, now).map_err(explain),
+            self.path(usage, now).map(drop).map_err(explain),
+            policy.check_names(self.leaf).map_err(|_| NOT_ALLOWED.into()),
+        ];
+        let names = expected.names.iter().map(|name| match hosts.has(name) {
+            true => Ok(()),
+            false if ServerName::try_from(name.as_str()).is_err() => {
+                Err(format!("{name:?} is not a valid DNS name, which TLS requires; rename it"))
+            }
+            false => Err(format!("subjectAltName lacks {name:?}; reissue the certificate")),
+        });
+        match usage {
+            Usage::Client if expected.purpose == Purpose::Peer => {
+                // A caller needs one of its hosts, unless its certificate names none.
+                let any = names.reduce(Result::or).filter(|_| hosts.count() > 0);
+                checks.push(any.filter(|_| expected.checks_callers).unwrap_or(Ok(())));
+            }
+            Usage::Server | Usage::Client => checks.extend(names),
+        }
+        checks
+    }
+
+    /// The earliest `time` among the certificates on the path to a CA, that CA included. Without
+    /// such a path, as when only the other end trusts the issuer, it is the leaf's.
+    pub fn earliest(&self, time: fn(&X509Certificate<'_>) -> SystemTime) -> Option<SystemTime> {
         // Look for a path that is valid now. Failing that, try each past expiry time, because an
         // expired path was last valid when one of its certificates expired.
         let all = [self.leaf].into_iter().chain(self.intermediates).chain(&self.trust.certificates);
@@ -74,15 +135,14 @@ impl Chain<'_> {
             self.path(Usage::Server, time).or_else(|_| self.path(Usage::Client, time)).ok()
         });
         let path = path.unwrap_or_else(|| vec![self.leaf.to_vec()]);
-        let earliest = path.iter().filter_map(|certificate| not_after(certificate)).min()?;
-        Some(SystemTime::UNIX_EPOCH + Duration::from_secs(earliest))
+        path.iter().filter_map(|der| Some(time(&parse(der)?))).min()
     }
 
     fn path(&self, usage: Usage, time: UnixTime) -> Result<Vec<Vec<u8>>, Error> {
         self.trust.verify(self.leaf, self.intermediates, usage, time)
     }
 
-    fn explain(&self, error: &Error, usage: &str, now: UnixTime) -> String {
+    fn explain(&self, error: &Error, usage: Usage, now: UnixTime) -> String {
         match error {
             Error::CertExpired { .. } | Error::CertNotValidYet { .. } => {
                 let own = [self.leaf].into_iter().chain(self.intermediates);
@@ -96,6 +156,7 @@ impl Chain<'_> {
                     .into()
             }
             Error::RequiredEkuNotFoundContext(_) => {
+                let usage = if usage == Usage::Server { "serverAuth" } else { "clientAuth" };
                 format!("extendedKeyUsage lacks {usage}; reissue the certificate")
             }
             Error::EndEntityUsedAsCa => {

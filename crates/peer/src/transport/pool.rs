@@ -1,5 +1,5 @@
-//! A pool of HTTP/1 connections to another node. It drops them when the certificates are reloaded,
-//! or when an unexpected server responds.
+//! A pool of HTTP/1 connections to another node. It drops them when their server is no longer
+//! trusted, or when an unexpected server responds.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 use awc::http::Uri;
 use bytes::Bytes;
-use client::tls_generation;
 use futures::future::LocalBoxFuture;
 use net::dns::Responder;
 use net::tcp::destination::Destination;
@@ -89,10 +88,9 @@ impl Connection {
     }
 }
 
-/// Reusable connections, all made with the same version (`generation`) of the certificates.
+/// Reusable connections.
 pub struct Pool {
     connect_timeout: Duration,
-    generation: Cell<Option<u64>>,
     /// Replacing the list also closes the connections that are in use, once they are done.
     idle: RefCell<Rc<Idle>>,
     destination: Destination,
@@ -106,8 +104,7 @@ impl Pool {
     /// Creates an empty pool.
     pub fn new(context: &Context) -> Pool {
         let (idle, destination, dropped, round_trip) = Default::default();
-        let (connect_timeout, generation) = (timeouts::connect(context), tls_generation().into());
-        Pool { connect_timeout, generation, idle, destination, dropped, round_trip }
+        Pool { connect_timeout: timeouts::connect(context), idle, destination, dropped, round_trip }
     }
 
     /// Takes an idle connection to this base URL, or opens a new one. Has no overall timeout.
@@ -121,17 +118,12 @@ impl Pool {
 
     /// Takes an idle connection to this base URL, and makes it report its traffic to `progress`.
     pub fn take_idle(&self, url: &str, progress: &Progress) -> Option<Box<Connection>> {
-        // Reconnect after a certificate reload, so both ends verify again. Open requests finish.
-        if self.generation.get().is_some() && self.generation.get() != tls_generation() {
-            self.generation.set(tls_generation());
-            self.disconnect();
-        }
         let idle = self.idle.borrow();
         let mut idle = idle.borrow_mut();
         loop {
             let position = idle.iter().position(|(_, connection)| connection.url == url)?;
             let (since, mut connection) = idle.remove(position)?;
-            if since.elapsed() < IDLE && connection.is_quiet() {
+            if since.elapsed() < IDLE && connection.is_quiet() && connection.stream.is_trusted() {
                 connection.stream.report_to(progress);
                 return Some(connection);
             }

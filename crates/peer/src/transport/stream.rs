@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use awc::error::ConnectError;
 use awc::http::Uri;
-use client::handshake_settings;
+use client::{Security, handshake_settings, tls_generation};
 use net::tcp::connect_timeout;
 use net::tcp::connect_timeout::lookup_limit;
 use net::tcp::destination::Destination;
@@ -13,7 +13,7 @@ use net::tcp::progress::{Progress, SocketHandle, WatchedSocket};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 /// A stream of bytes in both directions.
 pub trait Io: AsyncRead + AsyncWrite + Unpin {}
@@ -24,6 +24,16 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Io for T {}
 pub struct PeerStream {
     io: Box<dyn Io>,
     socket: SocketHandle,
+    server: Option<VerifiedServer>,
+}
+
+/// What the other end has presented in the TLS handshake.
+struct VerifiedServer {
+    chain: Vec<CertificateDer<'static>>,
+    name: ServerName<'static>,
+    time: UnixTime,
+    /// The version of this process's certificates under which it was last verified.
+    generation: Option<u64>,
 }
 
 impl PeerStream {
@@ -38,14 +48,14 @@ impl PeerStream {
         if matches!(uri.scheme_str(), Some("unix" | "unixs")) {
             let path = uri.authority().map_or("", |it| it.as_str());
             let io = Box::new(UnixStream::connect(path).await.map_err(ConnectError::Io)?);
-            return Ok(PeerStream { io, socket: SocketHandle::default() });
+            return Ok(PeerStream { io, socket: SocketHandle::default(), server: None });
         }
         let host = uri.host().unwrap_or_default();
         let port = uri.port_u16().unwrap_or(if PeerStream::needs_tls(uri) { 443 } else { 80 });
         let connecting = destination.connect(host, port, lookup_limit(nearby_limit));
         let socket = connect_timeout::connect_within(nearby_limit, host, port, connecting).await?;
         let socket = WatchedSocket::new(socket);
-        Ok(PeerStream { socket: socket.handle(), io: Box::new(socket) })
+        Ok(PeerStream { socket: socket.handle(), io: Box::new(socket), server: None })
     }
 
     /// Whether the scheme asks for [`Self::with_tls`].
@@ -58,9 +68,22 @@ impl PeerStream {
         let (config, host) = handshake_settings(uri).ok_or(ConnectError::SslIsNotSupported)?;
         let name = ServerName::try_from(host)
             .map_err(|error| ConnectError::Io(io::Error::other(error)))?;
-        let handshake = TlsConnector::from(config).connect(name, self.io);
+        let generation = tls_generation();
+        let handshake = TlsConnector::from(config).connect(name.clone(), self.io);
         let io = Box::new(handshake.await.map_err(ConnectError::Io)?);
-        Ok(PeerStream { io, socket: self.socket })
+        let chain = io.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+        let server = Some(VerifiedServer { chain, name, time: UnixTime::now(), generation });
+        Ok(PeerStream { io, socket: self.socket, server })
+    }
+
+    /// Whether no reload of the certificates has withdrawn trust from the other end.
+    pub fn is_trusted(&mut self) -> bool {
+        let Some(VerifiedServer { chain, name, time, generation }) = &mut self.server else {
+            return true;
+        };
+        let current = tls_generation();
+        std::mem::replace(generation, current) == current
+            || Security::tls_of_process().is_some_and(|tls| tls.trusts(chain, name, *time))
     }
 
     /// Makes `progress` track this connection.

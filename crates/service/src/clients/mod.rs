@@ -42,7 +42,7 @@ pub use eviction::{ConnectionAttributes, DominantGroup};
 pub(crate) use growth::{Allowance, DECAY_INTERVAL, MODEST_BYTES, decayed, is_modest};
 pub use limit::{Grant, Limit, Rejected};
 pub use registry::{Certificate, RedisState, Registry, Session};
-pub use report::{describe, earliest_expiries};
+pub use report::{describe, earliest_by_issuer};
 pub(crate) use scheduler::Claim;
 pub use scheduler::Holder;
 pub use slow_log::SlowLog;

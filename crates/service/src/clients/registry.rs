@@ -128,6 +128,8 @@ pub struct Session {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub struct Certificate {
     pub expires: SystemTime,
+    /// When it should have been renewed.
+    pub renewal_deadline: SystemTime,
     pub subject: String,
     pub issuer: String,
     /// The ID of the issuer's key, which tells two CAs of the same name apart.

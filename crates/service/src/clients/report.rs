@@ -39,20 +39,21 @@ pub fn describe(clients: &Registry, watchers: &Limit) -> Vec<Value> {
 }
 
 fn describe_certificate(
-    Certificate { expires, subject, issuer, issuer_key }: &Certificate,
+    Certificate { expires, subject, issuer, issuer_key, .. }: &Certificate,
 ) -> Value {
     let expires = humantime::format_rfc3339_seconds(*expires).to_string();
     json!({ "expires": expires, "subject": subject, "issuer": issuer, "issuerKey": issuer_key })
 }
 
-/// For each issuer, the earliest expiry among the certificates of the open connections.
-pub fn earliest_expiries(clients: &Registry) -> BTreeMap<String, SystemTime> {
+/// For each issuer, the earliest `time` among the certificates of the open connections.
+pub fn earliest_by_issuer(
+    clients: &Registry,
+    time: fn(&Certificate) -> SystemTime,
+) -> BTreeMap<String, SystemTime> {
     let (sessions, mut earliest) = (clients.sessions(), BTreeMap::<&str, SystemTime>::new());
-    for Certificate { issuer, expires, .. } in sessions.iter().flat_map(|it| it.certificate.get()) {
-        earliest
-            .entry(issuer)
-            .and_modify(|it| *it = SystemTime::min(*it, *expires))
-            .or_insert(*expires);
+    for certificate in sessions.iter().flat_map(|it| it.certificate.get()) {
+        let known = earliest.entry(&certificate.issuer).or_insert(time(certificate));
+        *known = time(certificate).min(*known);
     }
-    earliest.into_iter().map(|(issuer, expires)| (issuer.to_owned(), expires)).collect()
+    earliest.into_iter().map(|(issuer, time)| (issuer.to_owned(), time)).collect()
 }

@@ -55,6 +55,8 @@ pub struct Context {
     pub rescans: Limit,
     pub scrub: Mutex<health::status::Scrub>,
     pub keeps_safety_copy: AtomicBool,
+    /// Whether the node could not restart with the certificate files that it has now.
+    pub has_unusable_certificates: AtomicBool,
     /// Whether another replica has called this one since the process started.
     pub is_called: AtomicBool,
     /// Canceled when a stopping node gives up on its requests in flight, for lack of a quorum.
@@ -102,6 +104,7 @@ impl Context {
             rescans: Limit::new(1),
             scrub: Mutex::default(),
             keeps_safety_copy: AtomicBool::default(),
+            has_unusable_certificates: AtomicBool::default(),
             is_called: AtomicBool::default(),
             abandoned: CancellationToken::new(),
             survivor_advice: OnceLock::new(),

@@ -26,6 +26,7 @@ impl Context {
             disk_endangers_undo: account.endangers_undo(Resource::Disk),
             rejects_all_writers: self.accountant.rejects_all_writers(),
             keeps_safety_copy: self.keeps_safety_copy.load(Relaxed),
+            has_unusable_certificates: self.has_unusable_certificates.load(Relaxed),
             ..Facts::default()
         }
     }

@@ -281,7 +281,7 @@ async fn recover_replica(volume: &Volume<'_>, mut server: Command, own: Ordinal)
     child.wait().map(drop).map_err(|error| error.to_string())
 }
 
-/// Whether the server needs SIGHUP to reload certificates and users. gryadka-etcd does not.
+/// Whether the server needs SIGHUP to reload its users. gryadka-etcd has no users file.
 fn reloads(release: &Release) -> bool {
     !release.is_raft() && (release.kind().has_tls || release.kind().has_users)
 }

@@ -22,7 +22,7 @@ use crate::runtime;
     gryadkactl certs cluster.json
         issues a certificate for each node that has none
     gryadkactl certs cluster.json p2 --days 90
-        renews p2's certificate; p2 reloads it on SIGHUP
+        renews p2's certificate, which p2 loads without a restart
     gryadkactl certs cluster.json --client ann
         issues a client certificate: ann.pem and ann.key
 

@@ -128,6 +128,7 @@ const causeTexts = {
   no_quorum: "no quorum", closed: "closed to clients", corrupt_alarm: "alarm CORRUPT", nospace_alarm: "alarm NOSPACE",
   quota: "quota full", disk: "disk full", memory: "memory full", others_full: "other members full",
   stalled: "writes stalled", quota_low: "quota low", disk_low: "disk low", safety_copy: "keeps a safety copy",
+  certificates: "unusable certificate files",
 };
 const described = cause => ({ cause, message: causeTexts[cause] ?? cause });
 

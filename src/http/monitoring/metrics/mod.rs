@@ -68,12 +68,16 @@ async fn from_status(state: &ClientState) -> Samples {
 }
 
 fn add_client_certificates(out: &mut Samples, registry: &Registry) {
-    let name = "gryadka_client_certificate_end_timestamp_seconds";
+    let mut add = |name, help, time: fn(&clients::Certificate) -> _| {
+        for (issuer, time) in clients::earliest_by_issuer(registry, time) {
+            let seconds = time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+            out.gauge(name, &[("issuer", &issuer)], seconds, help);
+        }
+    };
     let help = "Earliest expiry among the connected clients' certificates from an issuer.";
-    for (issuer, end) in clients::earliest_expiries(registry) {
-        let seconds = end.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        out.gauge(name, &[("issuer", &issuer)], seconds, help);
-    }
+    add("gryadka_client_certificate_end_timestamp_seconds", help, |it| it.expires);
+    let help = "When the first of the connected clients' certificates should have been renewed.";
+    add("gryadka_client_certificate_renewal_timestamp_seconds", help, |it| it.renewal_deadline);
 }
 
 /// Pairs of a metric's name here and etcd's name for it. Some of etcd's names break Prometheus's
