@@ -75,6 +75,11 @@ impl StoreProblems {
         self.own.get().filter(|(_, disk)| Self::of_disk(disk).is_some()).map(|(id, _)| id.clone())
     }
 
+    /// Whether the embedded acceptor's data directory is gone.
+    pub fn is_own_displaced(&self) -> bool {
+        self.own.get().is_some_and(|(_, disk)| disk.is_displaced())
+    }
+
     /// Wraps an external store so that its failures are recorded here.
     pub fn observe(
         self: &Arc<Self>,

@@ -98,6 +98,17 @@ impl ClientState {
         caller?.common_name().filter(|_| self.api().client_cert_auth)
     }
 
+    /// Closes the current connection without a response if the member turns clients away. Most of
+    /// etcd's HTTP clients try another member only then, and not after an error response.
+    pub(crate) async fn hang_up_if_away(&self) {
+        if self.service.raft().is_some_and(|raft| raft.replica().turns_clients_away())
+            && let Some(session) = service::clients::current_session()
+        {
+            session.end();
+            std::future::pending().await
+        }
+    }
+
     /// Rejects TTLs, explicit directories and watches until the upgrade is finished.
     pub(crate) async fn require_keyspace(&self) -> Result<(), ApiError> {
         if !self.service.has_keyspace() {

@@ -1,5 +1,5 @@
-//! Ends long calls (streams, and waits for a lock or an election) when the node stops, loses its
-//! leader, falls behind, or no longer accepts their user.
+//! Ends long calls (streams, and waits for a lock or an election) when the node stops, turns
+//! clients away, loses its leader, falls behind, or no longer accepts their user.
 //!
 //! One task on the consensus loop checks these conditions on behalf of the calls of all threads, so
 //! an idle stream has no timer.
@@ -37,6 +37,8 @@ const BEHIND: &str = "this member has fallen behind the cluster; use another one
 struct Conditions {
     is_leaderless: bool,
     is_behind: bool,
+    /// Whether the member turns clients away, as if it were stopping.
+    is_away: bool,
     /// Whether etcd's Auth service is enabled, and its revision. A change makes calls check logins.
     auth: (bool, u64),
 }
@@ -64,6 +66,26 @@ impl Interrupts {
                 if known != *users.borrow() {
                     known = users.borrow().clone();
                     sender.send_modify(|_| ());
+                }
+            }
+        });
+    }
+
+    /// Cancels the token in `closing` while the member turns clients away, and then replaces it with
+    /// a new child of `stopping`.
+    pub fn close_while_away(
+        &self,
+        closing: Rc<RefCell<CancellationToken>>,
+        stopping: CancellationToken,
+    ) {
+        let mut conditions = self.0.subscribe();
+        conditions.mark_changed();
+        spawn_background(async move {
+            while conditions.changed().await.is_ok() {
+                if conditions.borrow().as_ref().is_none_or(|it| it.is_away) {
+                    closing.borrow().cancel();
+                } else if closing.borrow().is_cancelled() {
+                    closing.replace(stopping.child_token());
                 }
             }
         });
@@ -100,7 +122,7 @@ impl Interrupts {
         }
         let check = move |conditions: &Option<Conditions>| {
             let Conditions { is_leaderless, is_behind, .. } =
-                *conditions.as_ref().ok_or(Error::Stopped)?;
+                *conditions.as_ref().filter(|it| !it.is_away).ok_or(Error::Stopped)?;
             // A leader may have appeared since the last check.
             if requires_leader && is_leaderless && !call.v3().replica().hears_leader() {
                 return Err(Error::NoLeader);
@@ -153,7 +175,8 @@ async fn monitor(v3: &V3, quorum: &QuorumMonitor, sender: &watch::Sender<Option<
         v3.watches().set_stale(is_leaderless || is_behind);
         let auth = v3.auth();
         let auth = (auth.is_enabled(), auth.revision());
-        let conditions = Some(Conditions { is_leaderless, is_behind, auth });
+        let is_away = replica.turns_clients_away();
+        let conditions = Some(Conditions { is_leaderless, is_behind, is_away, auth });
         if is_leaderless || *sender.borrow() != conditions {
             sender.send_replace(conditions);
         }

@@ -60,12 +60,14 @@ impl Api {
     pub fn server(&self, users: Option<Rc<RefCell<Users>>>) -> Rc<Server> {
         // Each thread gets a child token, because connections poll it often and that takes a lock.
         let (mut endpoints, stopping) = (Vec::new(), self.stopping.child_token());
+        let closing = Rc::new(RefCell::new(stopping.child_token()));
         if let Some((raft, interrupts)) =
             self.state.service.raft().cloned().zip(self.interrupts.as_ref())
         {
             if let Some(users) = &users {
                 interrupts.follow_users(users.clone(), stopping.clone());
             }
+            interrupts.close_while_away(closing.clone(), stopping);
             let node = Rc::new(Node { state: self.state.clone(), raft, users });
             let endpoint = |method| Endpoint::new(method, node.clone(), interrupts.clone());
             endpoints.extend(methods::all().into_iter().map(endpoint));
@@ -82,7 +84,7 @@ impl Api {
             max_streams,
             gateway_calls,
             max_message_bytes,
-            stopping,
+            closing,
         })
     }
 
@@ -103,7 +105,8 @@ pub struct Server {
     pub(super) gateway_calls: Option<Limit>,
     /// The largest request message: as in etcd, the limit on a write plus 512 KiB.
     pub(super) max_message_bytes: usize,
-    pub(super) stopping: CancellationToken,
+    /// Canceled while the node stops or turns clients away.
+    pub(super) closing: Rc<RefCell<CancellationToken>>,
 }
 
 impl Server {
@@ -112,8 +115,9 @@ impl Server {
         !self.endpoints.is_empty()
     }
 
-    pub fn is_stopping(&self) -> bool {
-        self.stopping.is_cancelled()
+    /// Whether the node is stopping, or turns clients away.
+    pub fn is_closing(&self) -> bool {
+        self.closing.borrow().is_cancelled()
     }
 
     /// The endpoint with this gRPC or gateway path.
@@ -189,8 +193,7 @@ impl Endpoint {
     }
 
     /// Fails until a restarted member has caught up with a leader. Until then it listens only for
-    /// operators, and other clients should use another member. Keep the error text: it is the only
-    /// one after which etcd's client retries even a write.
+    /// operators, and other clients should use another member.
     async fn require_joined(&self) -> Result<(), Error> {
         let replica = self.node.raft.v3.replica();
         if !replica.has_caught_up() {
@@ -198,7 +201,7 @@ impl Endpoint {
         }
         self.awaits_joining.set(!replica.has_caught_up());
         match self.awaits_joining.get() {
-            true => Err(Error::new(Code::Unavailable, "there is no connection available")),
+            true => Err(service::try_another_member()),
             false => Ok(()),
         }
     }
@@ -275,6 +278,9 @@ impl Endpoint {
             *metadata;
         if self.awaits_joining.get() && matches!(format, Format::Protobuf) {
             Box::pin(self.require_joined()).await?;
+        }
+        if format != Format::Protobuf && matches!(self.method.access, Access::Keys(_)) {
+            self.node.state.hang_up_if_away().await;
         }
         let hears_leader = || self.node.raft.v3.replica().hears_leader();
         if requires_leader && !hears_leader() {

@@ -29,4 +29,4 @@ pub mod v3;
 pub use limits::permit::Permit;
 pub use node::warning::RepeatedWarning;
 pub use service::{Backend, MemberView, RaftBackend, Service};
-pub use v3::{V3, v3_error};
+pub use v3::{V3, try_another_member, v3_error};

@@ -3,11 +3,9 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Mutex, MutexGuard, OnceLock};
+use std::sync::{Mutex, MutexGuard};
 
 use health::capacity::{ResourceAccount, Stage};
-
-use crate::engine::Displacement;
 
 /// Listings of this size are served however full the memory is.
 const MIN_LISTING_BYTES: usize = 4 << 20;
@@ -19,7 +17,6 @@ pub struct SharedAccount {
     /// Copied from `account`, so that commits can size buffers without a lock. 0 means no limit.
     available_bytes: AtomicU64,
     is_low: AtomicBool,
-    displacement: OnceLock<Displacement>,
 }
 
 impl SharedAccount {
@@ -28,15 +25,6 @@ impl SharedAccount {
 
     fn lock(&self) -> MutexGuard<'_, ResourceAccount> {
         self.account.lock().expect("nothing panics while it holds the lock")
-    }
-
-    pub(super) fn follow(&self, displacement: Displacement) {
-        self.displacement.get_or_init(|| displacement);
-    }
-
-    /// Whether the node has a store that [is displaced](crate::Disk::is_displaced).
-    pub fn is_displaced(&self) -> bool {
-        self.displacement.get().is_some_and(Displacement::is_displaced)
     }
 
     /// The memory and disk usage as of the latest update.

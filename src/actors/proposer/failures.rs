@@ -20,6 +20,9 @@ impl Proposer {
             (Failure::Failed, Some((why, _))) => {
                 RequestError::Failed(self.explain_unidentified(why))
             }
+            (Failure::Full(_), _) if self.view.store_problems.is_own_displaced() => {
+                RequestError::displaced()
+            }
             (Failure::Full(full), _) => {
                 // Name both causes, as a reply does not say whether the disk or the memory is full.
                 let generic = |rest| format!("{}, or in memory", Failure::Full(rest));

@@ -86,13 +86,14 @@ pub async fn serve(
     });
     let (socket, should_close) = (Socket::new(stream), Cell::new(false));
     let mut serving = pin!(accept_calls(&client, socket.clone(), &should_close));
-    // Serve until the node stops, or the connection is evicted, stalls or is over the limit.
+    let closing = client.server.closing.borrow().clone();
+    // Serve until the node closes, or the connection is evicted, stalls or is over the limit.
     tokio::select! {
         biased;
         result = socket.drive(&mut serving) => {
             return result.unwrap_or_else(|error| log::debug!("a gRPC connection failed: {error}"));
         }
-        () = client.server.stopping.cancelled() => {}
+        () = closing.cancelled() => {}
         () = client.connection.dismissed() => {}
         () = client.stalled() => {}
         () = sleep(REJECT_TIME), if client.connection.check().is_err() => {}

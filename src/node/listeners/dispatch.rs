@@ -158,11 +158,10 @@ impl ListenerSettings {
     }
 
     /// Whether to prefer HTTP/1 for a new connection. CASPaxos does, because it has no gRPC and
-    /// tracks watch positions by connection. So does a member that is joining or stopping: it
+    /// tracks watch positions by connection. So does a member that is joining or closing: it
     /// serves no HTTP/2, but must respond to probes.
     fn prefers_http1(&self, grpc: &grpc::Server) -> bool {
-        let is_away =
-            self.has_joined.as_ref().is_some_and(|it| !*it.borrow() || grpc.is_stopping());
+        let is_away = grpc.is_closing() || self.has_joined.as_ref().is_some_and(|it| !*it.borrow());
         !grpc.has_methods() || is_away && !self.rules.is_grpc_only
     }
 
@@ -301,11 +300,11 @@ impl ListenerSettings {
                         () = connection.dismissed() => return,
                         () = sleep(JOIN_TIMEOUT) => return,
                     }
-                    // A stopping member closes the connection, because etcd's client abandons a
-                    // watch if it reconnects here and cannot log in.
-                    if server.is_stopping() {
-                        return;
-                    }
+                }
+                // Close the connection, so that the client uses another member. etcd's client
+                // abandons a watch if it reconnects here and cannot log in.
+                if server.is_closing() {
+                    return;
                 }
                 keep_alive(tcp(&stream));
                 let caller = self.caller(&stream);

@@ -231,7 +231,7 @@ impl Checks {
                 accounting.end(response);
             }
             response.iter_mut().for_each(dashboard::prevent_login_prompt);
-            let is_stopping = self.apis.as_ref().is_some_and(|apis| apis.grpc.is_stopping());
+            let is_stopping = self.apis.as_ref().is_some_and(|apis| apis.grpc.is_closing());
             let is_last = response.as_mut().ok().is_none_or(|response| {
                 persistence.apply(response.response_mut(), is_stopping || activity.leaves_body())
             });

@@ -38,7 +38,7 @@ fn gryadkactl(cluster: &Cluster, node: usize, words: &[&str]) -> Output {
     command.output().unwrap()
 }
 
-/// Waits until a node has noticed, and checks that it says so everywhere and takes no write.
+/// Waits until a node has noticed, and checks that it says so everywhere.
 fn expect_fault(cluster: &Cluster, node: usize) {
     let url = cluster.url(node);
     cluster.wait_for_log(node, "put the directory back");
@@ -46,8 +46,12 @@ fn expect_fault(cluster: &Cluster, node: usize) {
     assert!(health.status == 503 && health.text().contains(GONE), "{health:?}");
     assert_eq!(get(&format!("{url}/readyz")).status, 503);
     assert_eq!(get(&format!("{url}/livez")).status, 200);
-    let rejected = put(&format!("{url}/late"), b"v");
-    assert!(rejected.status == 503 && rejected.text().contains(GONE), "{rejected:?}");
+    let late = || put(&format!("{url}/late"), b"v");
+    match cluster.size() {
+        1 => assert!(late().status == 503 && late().text().contains(GONE), "{:?}", late()),
+        // The others store its clients' writes.
+        _ => wait_for_value(204, || late().status),
+    }
     let status = gryadkactl(cluster, node, &["status"]);
     assert_eq!(status.status.code(), Some(1), "{status:?}");
     assert!(String::from_utf8_lossy(&status.stdout).contains(GONE), "{status:?}");
@@ -121,6 +125,20 @@ fn the_others_go_on_without_a_member_whose_directory_has_moved(protocol: Protoco
     wait_until("another member leads", || leader.is_none() || cluster.leader() != leader);
     write(&key, b"2");
     wait_for_value(200, || get(&format!("{}/health", cluster.url(other))).status);
+    assert_eq!(get(&format!("{}/late", cluster.url(other))).text(), "v");
+    let (url, v2) = (cluster.url(moved), "v2/keys/k");
+    match protocol {
+        Protocol::Caspaxos => {
+            assert_eq!(get(&format!("{url}/k")).text(), "2");
+            assert_eq!(request("DELETE", &format!("{url}/{v2}"), None).unwrap().status, 200);
+        }
+        Protocol::Raft => {
+            let read = get(&format!("{url}/k?consistency=linearizable"));
+            assert!(read.status == 503 && read.text().contains(GONE), "{read:?}");
+            // etcd's clients try another member only if the connection fails.
+            assert!(request("GET", &format!("{url}/{v2}"), None).is_err());
+        }
+    }
 
     cluster.kill(third);
     assert_ne!(put(&key, b"3").status, 204, "the member has counted towards a quorum");
@@ -128,6 +146,7 @@ fn the_others_go_on_without_a_member_whose_directory_has_moved(protocol: Protoco
     fs::rename(aside, data(&cluster, moved)).unwrap();
     wait_until("writes resume", || put(&key, b"4").status == 204);
     cluster.wait_ready(moved);
+    assert_eq!(get(&format!("{url}/{v2}")).status, 200);
     assert_eq!(get(&format!("{}/k", cluster.url(moved))).text(), "4");
 }
 
@@ -228,4 +247,36 @@ fn a_disk_that_is_mounted_while_a_new_member_waits_is_left_alone() {
     assert!(!wait_for_end(&mut first).success());
     assert!(first.log().contains("is no longer the directory"), "{}", first.log());
     assert_eq!(fs::read_dir(site.path("m1")).unwrap().count(), 0);
+}
+
+#[test]
+fn etcds_clients_use_the_other_members_until_no_others_have_the_data() {
+    let site = Site::new();
+    let all = "--initial-cluster=m1=http://HOST:11380,m2=http://HOST:12380,m3=http://HOST:13380";
+    let members = [1, 2, 3].map(|member| site.start(member, all));
+    let key = json!({ "key": "aw==" });
+    (1..=3).for_each(|member| drop(site.call(member, "kv/put", &key)));
+    let etcdctl = |ports: &str, words: &str| {
+        let endpoints = Vec::from_iter(ports.chars().map(|it| format!("HOST:1{it}379"))).join(",");
+        site.shell(&format!("etcdctl --command-timeout 60s --endpoints {endpoints} {words}"))
+    };
+    let is_served = |member| !site.try_call(member, "kv/range", &key).is_null();
+
+    fs::rename(site.path("m1"), site.path("aside")).unwrap();
+    wait_until("it turns clients away", || !is_served(1));
+    for count in 0..15 {
+        etcdctl("123", &format!("put k {count}")).unwrap();
+        assert_eq!(etcdctl("123", "get --print-value-only k").unwrap().trim(), count.to_string());
+    }
+    assert!(get(&format!("{}/health", site.url(1))).text().contains(GONE));
+
+    // Without a quorum of others, each member lets its data be saved.
+    for (member, name) in members.iter().zip(["m1", "m2", "m3"]).skip(1) {
+        fs::remove_dir_all(site.path(name).join("member")).unwrap();
+        wait_for_log(member, GONE);
+    }
+    for member in 1..=3 {
+        wait_until("it admits clients", || is_served(member));
+        etcdctl(&member.to_string(), &format!("snapshot save {member}.db")).unwrap();
+    }
 }

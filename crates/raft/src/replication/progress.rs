@@ -17,7 +17,7 @@ const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(3);
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Extra time for each row in the state, because one entry may delete them all.
 const TIME_PER_ROW: Duration = Duration::from_micros(10);
-/// The timeout while the disk is full, when the replica is more likely stuck than busy.
+/// The timeout while the disk is full or gone, when the replica is more likely stuck than busy.
 const FULL_DISK_TIMEOUT: Duration = Duration::from_secs(3);
 /// The longest that reaching the read index may take, even if entries are applied steadily.
 const MAX_LAG: Duration = Duration::from_secs(30);
@@ -51,7 +51,7 @@ impl Replica {
                 Err(rejection) => return Err(Lag::Unconfirmed(rejection)),
             };
             let rows = self.state.row_count().try_into().unwrap_or(u32::MAX);
-            let timeout = match self.rejects_entries() {
+            let timeout = match self.rejects_entries() || self.is_displaced() {
                 true => FULL_DISK_TIMEOUT,
                 false => STALL_TIMEOUT + TIME_PER_ROW * rows,
             };

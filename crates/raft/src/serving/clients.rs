@@ -139,14 +139,15 @@ impl Replica {
         Box::pin(async move {
             self.wait_until_confirmed(deadline).await?;
             let position = self.read_index(deadline).await?;
-            timeout_at(deadline, self.apply_read_index(position)).await.map_err(|_| {
+            let applied = self.unless_left_behind(position.index, self.apply_read_index(position));
+            timeout_at(deadline, applied).await.map_err(|_| {
                 let behind = self.state.summary().applied.index().unwrap_or(0);
                 RequestError::Failed(format!(
                     "this replica is behind: it has applied entry {behind} and needs {}; use \
                      another one",
                     position.index
                 ))
-            })?;
+            })??;
             self.participation.set_caught_up(true);
             Ok(())
         })

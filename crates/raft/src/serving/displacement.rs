@@ -3,16 +3,24 @@
 //! The next start would not find what it stores now. So it appends no command as the leader, and
 //! counts towards no command's quorum as a follower. It still votes and takes heartbeats, so that
 //! it can hand over its leadership, and so that reads and backups work if it has the only copy.
+//!
+//! While the others serve without it, it falls behind, as a follower with a full or hung disk
+//! does. None of them lets a client wait for entries that it rejects.
+
+use std::pin::pin;
 
 use kv::RequestError;
 use mvcc::{AuthChange, AuthCommand};
 use storage::DISPLACED;
+use tokio::time::{Instant, timeout};
 
 use crate::message::{Call, NotLeader};
 use crate::replica::Replica;
 use crate::state_machine::command::LogCommand;
+use crate::transport::reachability::is_quorum;
 use crate::types::Payload;
 use crate::write::entries::Written;
+use crate::write::leader::PAUSE;
 
 /// Whether a displaced replica serves a peer's call. It takes the blank entry with which a new
 /// leader begins, because that leader serves no reads until the entry is committed.
@@ -37,6 +45,38 @@ pub(crate) fn is_token_key(command: &LogCommand) -> bool {
 impl Replica {
     pub(crate) fn is_displaced(&self) -> bool {
         self.state.disk().is_displaced()
+    }
+
+    /// Whether this replica takes no entries, while a quorum of the others has recently said that
+    /// it can serve.
+    pub fn is_left_behind(&self) -> bool {
+        (self.is_displaced() || self.rejects_entries() || self.disk_hangs()) && {
+            let eligible = self.quorum.reachability.eligible(Instant::now());
+            self.consensus.with_membership(|membership| is_quorum(&eligible, membership))
+        }
+    }
+
+    /// Whether this replica should turn all clients away. A full one does not, because operators
+    /// free its space through it.
+    pub fn turns_clients_away(&self) -> bool {
+        self.is_displaced() && self.is_left_behind()
+    }
+
+    /// Waits for `applied`, unless this replica is left behind without the entry at `index`.
+    pub(crate) async fn unless_left_behind(
+        &self,
+        index: u64,
+        applied: impl Future<Output = ()>,
+    ) -> Result<(), RequestError> {
+        let mut applied = pin!(applied);
+        while timeout(PAUSE, &mut applied).await.is_err() {
+            if self.appended.get() < Some(index) && self.is_left_behind() {
+                let why = self.why_unwritable().unwrap_or("it is full, or its disk hangs");
+                let why = format!("this replica is behind, because {why}; use another one");
+                return Err(RequestError::Blocked(why));
+            }
+        }
+        Ok(())
     }
 
     /// Whether this replica must reject these commands because it is displaced.

@@ -93,9 +93,9 @@ impl Replica {
         is_withdrawn: &'a dyn Fn(usize) -> bool,
     ) -> LocalBoxFuture<'a, Vec<Executed>> {
         Box::pin(async move {
-            // A displaced replica would never apply the commands, which renewals do not wait for.
+            // A displaced replica passes commands on only if the others can commit them.
             let are_renewals = commands.iter().all(LogCommand::is_renewal);
-            if self.is_displaced_for(&commands) && !are_renewals {
+            if self.is_displaced_for(&commands) && !are_renewals && !self.is_left_behind() {
                 return vec![Err(RequestError::displaced()); commands.len()];
             }
             let results = self.commit_all(&commands, deadline, is_withdrawn).await;
@@ -199,7 +199,8 @@ impl Replica {
             && (!self.rejects_entries()
                 || Box::pin(self.takes_entry(commands, index, deadline)).await)
         {
-            let _ = timeout_at(deadline, self.state.applied(index)).await;
+            let _ = timeout_at(deadline, self.unless_left_behind(index, self.state.applied(index)))
+                .await;
         }
     }
 

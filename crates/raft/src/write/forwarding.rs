@@ -215,7 +215,8 @@ impl Replica {
     async fn await_own_write(&self, position: LogPosition, deadline: Instant) {
         if !self.rejects_entries() {
             let deadline = deadline.min(Instant::now() + APPLY_TIMEOUT);
-            let _ = timeout_at(deadline, self.apply_committed(position)).await;
+            let applied = self.unless_left_behind(position.index, self.apply_committed(position));
+            let _ = timeout_at(deadline, applied).await;
         }
     }
 }

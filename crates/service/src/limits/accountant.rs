@@ -79,9 +79,6 @@ impl Accountant {
         if cost.live_bytes + cost.history_bytes == 0 && !cost.adds_data() {
             return Ok(());
         }
-        if self.shared_account.is_displaced() {
-            return Err(RequestError::displaced());
-        }
         let account = self.account();
         let bytes = account.lasting_bytes(cost);
         let is_heavy = bytes > 0
@@ -113,9 +110,7 @@ impl Accountant {
     ) -> Result<Cost, RequestError> {
         let account = self.account();
         let is_delete = estimate.history_bytes > 0;
-        let may_reject = self.shared_account.is_displaced()
-            || account.holds_back_deletes()
-            || account.limits_clients() && !is_delete;
+        let may_reject = account.holds_back_deletes() || account.limits_clients() && !is_delete;
         // Boxed to keep the futures of ordinary requests small.
         let cost = if may_reject { Box::pin(exact()).await? } else { estimate };
         self.admit(cost).map(|()| cost)

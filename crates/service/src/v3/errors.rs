@@ -16,8 +16,15 @@ pub(super) fn explain(replica: &Replica, rejection: RequestError) -> Error {
         {
             Error::NoLeader
         }
+        RequestError::Blocked(_) if replica.is_left_behind() => try_another_member(),
         rejection => v3_error(rejection),
     }
+}
+
+/// The error for a call that had no effect, and that another member can serve. Keep its text: it is
+/// the only one after which etcd's client retries even a transaction.
+pub fn try_another_member() -> Error {
+    Error::new(Code::Unavailable, "there is no connection available")
 }
 
 /// The etcd error for a request that Raft did not complete. An unknown outcome is a timeout.

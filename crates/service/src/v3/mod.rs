@@ -33,7 +33,7 @@ use tokio::time::timeout;
 pub use self::auth::login::{Login, Requirement};
 use self::auth::passwords::Passwords;
 use self::errors::explain;
-pub use self::errors::v3_error;
+pub use self::errors::{try_another_member, v3_error};
 pub use self::feed::{FeedSettings, V3Feed};
 use self::leases::Leases;
 pub use self::metrics::COUNTERS;

@@ -44,7 +44,7 @@ const MAX_UNWRITTEN_BYTES: usize = 16 << 20;
 
 /// Why a member whose store [is displaced](Disk::is_displaced) rejects a write.
 pub const DISPLACED: &str =
-    "its data directory was deleted, moved or mounted over, so it takes no writes";
+    "its data directory was deleted, moved or mounted over, so it stores nothing";
 
 /// A log-structured store for an acceptor's registers, or for a replica's Raft log and state.
 /// Clones share the same store.
@@ -70,7 +70,8 @@ impl Disk {
         let (log, torn) = opened.map_err(|error| not_opened(path, error))?;
         if let Some(torn) = torn {
             log::warn!(
-                "{}: cut off at byte {}: discarded {} bytes of an incomplete final frame (frame {})",
+                "{}: cut off at byte {}: discarded {} bytes of an incomplete final frame (frame {}), \
+                 which a power cut or a kill during a large write leaves",
                 torn.path.display(),
                 torn.offset,
                 torn.bytes,
@@ -189,7 +190,6 @@ impl Disk {
 
     /// Attaches the node's shared record of memory and disk usage, which sizes the buffers.
     pub fn with_shared_account(self, shared_account: Arc<SharedAccount>) -> Disk {
-        shared_account.follow(self.0.displacement().clone());
         Disk(self.0, shared_account)
     }
 

@@ -86,7 +86,6 @@ mod recovery;
 
 pub use append::{Durability, Pair, Work};
 pub use error::{Corruption, Error};
-pub use file_system::displacement::Displacement;
 pub use file_system::nonblocking::without_waiting;
 pub use file_system::real::RealDirectory;
 pub use file_system::simulated::{RandomSource, SimulatedDirectory};

@@ -107,3 +107,20 @@ fn a_pool_beyond_the_cap_of_http_stays_open() {
     let expected = format!("connected_clients:{}\r", pool.len() + 1);
     assert!(ask(&mut connect(&cluster, 0), "INFO clients").contains(&expected));
 }
+
+#[test]
+fn a_node_whose_directory_is_gone_serves_through_the_others() {
+    let cluster = prepare(3, &[], |_, _| {}).started();
+    assert_eq!(ask(&mut connect(&cluster, 0), "INCR n"), "1");
+    std::fs::rename(cluster.dir.path().join("data/p1"), cluster.dir.path().join("aside")).unwrap();
+    cluster.wait_for_log(0, "put the directory back");
+    let own = Some((cluster.address.clone(), FIRST_PORT));
+    wait_until("it names itself", || query(&mut connect(&cluster, 0), MASTER) == Ok(own.clone()));
+    let mut connection = connect(&cluster, 0);
+    for count in 2..20 {
+        assert_eq!(ask(&mut connection, "INCR n"), count.to_string());
+        assert_eq!(ask(&mut connection, "SET lock 1 NX PX 600000"), "OK");
+        assert_eq!(ask(&mut connection, "DEL lock"), "1");
+    }
+    assert_eq!(ask(&mut connect(&cluster, 1), "GET n"), "19");
+}

@@ -91,6 +91,14 @@ async fn streams_end<Fault>(
         ended = tokio::time::timeout(TIMEOUT, end) => ended.expect("the calls end"),
     }
     v2.read_to_end(&mut Vec::new()).expect("the v2 watch ends");
+    // A read gets the error after which etcd's clients try another member, and not a timeout.
+    let elsewhere = service::try_another_member().to_string();
+    let is_sent_on = async || {
+        let read = plain.call(pb::RangeRequest { key: "k".into(), ..Default::default() }).await;
+        read.unwrap_err().message() == elsewhere
+    };
+    let sent_on = tokio::time::timeout(TIMEOUT, async { while !is_sent_on().await {} });
+    sent_on.await.expect("the member sends readers to the others");
     (follower, fault)
 }
 

@@ -186,8 +186,7 @@ impl Registers {
         let account = accountant.account();
         let is_short = account.limits_clients()
             || account.holds_back_deletes()
-            || account.shortage().is_some()
-            || accountant.shared_account.is_displaced();
+            || account.shortage().is_some();
         if let Some(proposers) = &self.proposers
             && !is_short
             && self.admitter.check_open().is_ok()

@@ -6,13 +6,13 @@
 //! serves reads, completes the writes in flight, and pauses its maintenance. It is in place again
 //! once the directory is back.
 //!
-//! A node whose directory is gone rejects writes, but still passes `/livez`, so that nothing
+//! A node whose directory is gone stores no writes, but still passes `/livez`, so that nothing
 //! restarts it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Shows whether a log is displaced. It does not keep the log open.
+/// Shows whether a log is displaced.
 #[derive(Clone, Debug, Default)]
 pub struct Displacement(Arc<AtomicBool>);
 
