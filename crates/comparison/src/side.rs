@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 
 use bytes::Bytes;
-use client::v3::{PAGE_BYTES, Pager, etcd_error, pair_bytes, read_page};
+use client::v3::{PAGE_BYTES, Pager, etcd_error, pair_bytes, read_sized_page};
 use etcd_proto::KeyValue;
 use mvcc::AuthData;
 
@@ -72,8 +72,10 @@ impl<'a> Side<'a> {
             && let Some(mut request) = pager.request(self.revision)
         {
             request.limit = other.keys_that_fit(request.limit)?;
-            let response =
-                server.read(async |client| read_page(client, request.clone()).await).await;
+            let is_sized =
+                !other.is_live() && other.revision == self.revision && !other.page.is_empty();
+            let read = async |client: &_| read_sized_page(client, request.clone(), is_sized).await;
+            let response = server.read(read).await;
             let response = response.map_err(|status| match etcd_error(&status) {
                 etcd_proto::Error::Compacted => {
                     Error::Compacted { side: server.url.clone(), revision: self.revision }

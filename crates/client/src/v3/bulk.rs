@@ -21,7 +21,16 @@ const MAX_PAGE_BYTES: usize = 4 * PAGE_BYTES;
 ///
 /// A read of several values at a given revision is also bounded in bytes, so it may return fewer
 /// keys than its limit, and no header.
-pub async fn read_page(client: &Client, mut range: RangeRequest) -> Result<RangeResponse, Status> {
+pub async fn read_page(client: &Client, range: RangeRequest) -> Result<RangeResponse, Status> {
+    read_sized_page(client, range, false).await
+}
+
+/// Like [`read_page`]. `is_sized` says that `range.limit` comes from the sizes of the same values.
+pub async fn read_sized_page(
+    client: &Client,
+    mut range: RangeRequest,
+    is_sized: bool,
+) -> Result<RangeResponse, Status> {
     let is_too_large = |status: &Status| {
         matches!(status.code(), Code::ResourceExhausted | Code::OutOfRange)
             && !matches!(
@@ -31,7 +40,12 @@ pub async fn read_page(client: &Client, mut range: RangeRequest) -> Result<Range
     };
     loop {
         let result = if range.limit > 1 && range.revision > 0 && !range.keys_only {
-            read_bounded(&client.clone().with_max_response(MAX_PAGE_BYTES), &mut range).await
+            let client = client.clone().with_max_response(MAX_PAGE_BYTES);
+            if is_sized {
+                client.call(range.clone()).await
+            } else {
+                read_bounded(&client, &mut range).await
+            }
         } else {
             client.call(range.clone()).await
         };

@@ -12,7 +12,7 @@ mod pager;
 mod transport;
 
 #[doc(hidden)]
-pub use bulk::{CONCURRENT_READS, read_page, read_snapshot};
+pub use bulk::{CONCURRENT_READS, read_page, read_sized_page, read_snapshot};
 #[doc(hidden)]
 pub use calls::etcd_error;
 pub use calls::{Client, Duplex};

@@ -22,6 +22,9 @@ const MANY_PAGES: i64 = 16;
 /// After a sparse block, the next block's common prefix is this many bits shorter, which widens it.
 /// The step doubles for every 8 empty blocks in a row.
 const GROWTH_BITS: usize = 4;
+/// A crowded block shrinks to this many bits fewer than its last page shares, so that it holds
+/// several pages and does not grow again immediately.
+const SLACK_BITS: usize = 3;
 /// As the end of a range, this key means that there is no upper bound.
 const OPEN: &[u8] = b"\0";
 
@@ -65,7 +68,8 @@ impl Pager {
             self.limit =
                 ((count * PAGE_BYTES / bytes.max(PAGE_BYTES / 2)) as i64).clamp(1, MAX_PAGE_KEYS);
             if page.count > MANY_PAGES * self.page_keys {
-                (self.bits, self.block_keys) = (common_bits(&first.key, &last.key), 0);
+                let bits = common_bits(&first.key, &last.key).saturating_sub(SLACK_BITS);
+                (self.bits, self.block_keys) = (bits.max(self.bits), 0);
             }
             self.start = Some([&last.key[..], b"\0"].concat().into());
             return;
