@@ -81,7 +81,8 @@ async fn deletes_wait_for_a_compaction_at_the_last_stage_but_a_lock_is_released(
     for key in ["lock", "second lock"] {
         client.call(PutRequest { lease, ..put_of(key) }).await.unwrap();
     }
-    for _ in 0..100 {
+    // The history must outweigh the memory that the process cannot account for.
+    for _ in 0..1000 {
         transact(&client, (0..BATCH_KEYS).map(|it| Request::RequestPut(put_of(job(it)))))
             .await
             .unwrap();
