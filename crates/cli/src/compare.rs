@@ -36,11 +36,8 @@ impl Operand {
 
     /// Chooses a member that has responded to [`ClusterHandle::check`].
     pub fn member_of(cluster: &ClusterHandle, security: Security) -> Operand {
-        Operand::Member(
-            cluster.urls()[cluster.current()].into(),
-            security,
-            cluster.timeouts().request,
-        )
+        let url = cluster.urls()[cluster.current()].into();
+        Operand::Member(url, security, cluster.timeouts().request)
     }
 }
 

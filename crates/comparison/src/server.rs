@@ -26,13 +26,14 @@ impl Server {
     /// The default timeout of a request, as in etcdctl.
     pub const TIMEOUT: Duration = Duration::from_secs(5);
 
-    /// Connects. `timeout` applies to that, and to each request.
+    /// Connects. `timeout` applies to each request.
     pub async fn connect(
         url: &str,
         security: &Security,
         timeout: Duration,
     ) -> Result<Server, Error> {
-        let connected = Client::connect_within(url, security, timeout).await;
+        let connected =
+            Client::connect_with(url, security).await.map(|it| it.with_timeout(timeout));
         let given = connected.map_err(|status| Error::Call { url: url.into(), status })?;
         Ok(Server { url: url.into(), current: given.clone(), given })
     }

@@ -148,17 +148,14 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     // The member learns its ID and its cluster under these preliminary settings.
     let context = Arc::new(config.clone().into());
 
-    let (mut forces_new_cluster, mut uses_flag) =
-        (plan.forces_new_cluster, plan.forces_new_cluster);
-    if forces_new_cluster
-        && let Some(why) = data_directory::forced_recovery::why_ignored(&context, member)?
+    let mut forces_new_cluster = plan.forces_new_cluster;
+    let mut uses_flag = forces_new_cluster;
+    if uses_flag && let Some(why) = data_directory::forced_recovery::why_ignored(&context, member)?
     {
         (forces_new_cluster, uses_flag) = (false, why.uses_flag(layout.database().is_file()));
-        let risk = "; remove it, or it will act at the first start at which they do not respond";
-        log::warn!(
-            "ignoring --force-new-cluster, because {why}{}",
-            if uses_flag { "" } else { risk }
-        );
+        let risk =
+            if uses_flag { "" } else { "; remove it, or it will act at a start without them" };
+        log::warn!("ignoring --force-new-cluster, because {why}{risk}");
     }
     config.member.advice_without_quorum =
         uses_flag.then(|| data_directory::forced_recovery::advice(layout));

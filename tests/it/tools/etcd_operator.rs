@@ -57,11 +57,6 @@ fn status_shows_a_ready_node_with_figures_from_after_its_probe() {
 }
 
 #[test]
-fn a_report_waits_for_a_new_member_to_list_itself() {
-    run(include_str!("etcd_operator/unpublished.sh"));
-}
-
-#[test]
 fn status_fails_if_it_may_not_list_the_members() {
     run(include_str!("etcd_operator/unlisted.sh"));
 }

@@ -8,11 +8,8 @@ use serde_json::Value;
 
 use super::identity::members_over_grpc;
 use super::login_errors::explain;
-use super::{ClusterHandle, Node, RETRY_AFTER};
+use super::{ClusterHandle, Node};
 use crate::ControlError;
-
-/// How many times a node's list of the members is read again while it lacks that node.
-const PUBLICATION_POLLS: usize = 10;
 
 /// The members that a report leaves out: each one's name, and the reason.
 #[derive(Default)]
@@ -56,10 +53,10 @@ impl ClusterHandle {
         let mut live =
             self.nodes.iter().zip(&given).filter_map(|it| Some((it.0, it.1.as_ref().ok()?)));
         // If no node responds, the command fails with their own errors.
-        let Some((source, (name, cluster))) = live.next() else {
+        let Some((source, (_, cluster))) = live.next() else {
             return (self.clone(), Skipped::default());
         };
-        let mut listed = match list_with_itself(source, name, timeout).await {
+        let mut listed = match list(source, timeout).await {
             Ok(listed) => listed,
             Err(error) => {
                 let why = format!("they cannot be listed: {}", explain(error));
@@ -145,23 +142,6 @@ async fn identify(
     let header = list.header.unwrap_or_default();
     let own = list.members.into_iter().find(|member| member.id == header.member_id);
     Ok((own.unwrap_or_default().name, header.cluster_id.into()))
-}
-
-/// Lists the members. A new member serves shortly before the list has its `name` and its URL.
-async fn list_with_itself(
-    node: &Operator,
-    name: &str,
-    timeout: Duration,
-) -> Result<MemberList, OperatorError> {
-    for _ in 0..PUBLICATION_POLLS {
-        let listed = list(node, timeout).await?;
-        let mut members = listed.members.iter();
-        if members.clone().any(|it| it.name == name) || members.all(|it| it.url.is_some()) {
-            return Ok(listed);
-        }
-        tokio::time::sleep(RETRY_AFTER).await;
-    }
-    list(node, timeout).await
 }
 
 /// Lists the members. Only HTTP works on CASPaxos, and only gRPC on etcd or without etcd's login.

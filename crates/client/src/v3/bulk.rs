@@ -5,11 +5,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use etcd_proto::{
     Error, RangeRequest, RangeResponse, RangeStreamResponse, SnapshotRequest, SnapshotResponse,
 };
-use futures::{Stream, stream};
+use futures::{Stream, TryFutureExt, stream};
 use tokio::time::timeout;
-use tonic::{Code, Status};
+use tonic::{Code, Response, Status};
 
-use super::calls::{Client, etcd_error, within};
+use super::calls::{Client, etcd_error};
 use super::pager::{PAGE_BYTES, UNBOUNDED_PAGE_KEYS, pair_bytes};
 
 /// How many calls are in flight when many small items, such as leases, are read one by one.
@@ -17,20 +17,18 @@ pub const CONCURRENT_READS: usize = 32;
 /// The largest response that is accepted for a page of several keys.
 const MAX_PAGE_BYTES: usize = 4 * PAGE_BYTES;
 
+type Page = Result<RangeResponse, Status>;
+
 /// Reads a range. While it is too large, retries with a lower `range.limit`.
 ///
 /// A read of several values at a given revision is also bounded in bytes, so it may return fewer
 /// keys than its limit, and no header.
-pub async fn read_page(client: &Client, range: RangeRequest) -> Result<RangeResponse, Status> {
+pub async fn read_page(client: &Client, range: RangeRequest) -> Page {
     read_sized_page(client, range, false).await
 }
 
 /// Like [`read_page`]. `is_sized` says that `range.limit` comes from the sizes of the same values.
-pub async fn read_sized_page(
-    client: &Client,
-    mut range: RangeRequest,
-    is_sized: bool,
-) -> Result<RangeResponse, Status> {
+pub async fn read_sized_page(client: &Client, mut range: RangeRequest, is_sized: bool) -> Page {
     let is_too_large = |status: &Status| {
         matches!(status.code(), Code::ResourceExhausted | Code::OutOfRange)
             && !matches!(
@@ -40,12 +38,9 @@ pub async fn read_sized_page(
     };
     loop {
         let result = if range.limit > 1 && range.revision > 0 && !range.keys_only {
+            let most_keys = if is_sized { range.limit } else { UNBOUNDED_PAGE_KEYS };
             let client = client.clone().with_max_response(MAX_PAGE_BYTES);
-            if is_sized {
-                client.call(range.clone()).await
-            } else {
-                read_bounded(&client, &mut range).await
-            }
+            read_bounded(&client, &mut range, most_keys).await
         } else {
             client.call(range.clone()).await
         };
@@ -59,22 +54,22 @@ pub async fn read_sized_page(
 }
 
 /// Reads about [`PAGE_BYTES`] of a range. A server without RangeStream builds its whole response
-/// before the client can reject it, so for such a server, this lowers `range.limit`.
-async fn read_bounded(client: &Client, range: &mut RangeRequest) -> Result<RangeResponse, Status> {
+/// before the client can reject it, so for such a server, this lowers `range.limit` to `most`.
+async fn read_bounded(client: &Client, range: &mut RangeRequest, most: i64) -> Page {
     if !client.lacks_range_stream.load(Relaxed) {
-        match within(client.timeout, read_parts(client, range.clone())).await {
+        match client.in_time(read_parts(client, range.clone()).map_ok(Response::new)).await {
             Err(status) if status.code() == Code::Unimplemented => {
                 client.lacks_range_stream.store(true, Relaxed);
             }
             result => return result,
         }
     }
-    range.limit = range.limit.min(UNBOUNDED_PAGE_KEYS);
+    range.limit = range.limit.min(most);
     client.call(range.clone()).await
 }
 
 /// Joins the parts of a streamed range, and cancels the stream when they fill a page.
-async fn read_parts(client: &Client, range: RangeRequest) -> Result<RangeResponse, Status> {
+async fn read_parts(client: &Client, range: RangeRequest) -> Page {
     let mut parts = client.stream_at("/etcdserverpb.KV/RangeStream", range).await?;
     let (mut page, mut bytes) = (RangeResponse::default(), 0);
     while let Some(RangeStreamResponse { range_response }) = parts.message().await? {

@@ -51,16 +51,6 @@ impl Client {
         Self::dial(url, Credentials::own(credentials)).await
     }
 
-    /// Like [`Client::connect_with`], but `timeout` limits the connection attempt and each call.
-    #[doc(hidden)]
-    pub async fn connect_within(
-        url: &str,
-        credentials: &Security,
-        timeout: Duration,
-    ) -> Result<Client, Status> {
-        Ok(within(timeout, Self::connect_with(url, credentials)).await?.with_timeout(timeout))
-    }
-
     async fn dial(url: &str, credentials: Credentials) -> Result<Client, Status> {
         let origin: Uri =
             url.parse().map_err(|error| Status::invalid_argument(format!("{url}: {error}")))?;
@@ -220,22 +210,16 @@ impl Client {
         Request::from_parts(self.metadata.clone(), Extensions::new(), message)
     }
 
-    async fn in_time<T>(
+    pub(super) async fn in_time<T>(
         &self,
         call: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, Status> {
-        within(self.timeout, call).await.map(Response::into_inner)
+        let Ok(response) = tokio::time::timeout(self.timeout, call).await else {
+            let timeout = humantime::format_duration(self.timeout);
+            return Err(Status::deadline_exceeded(format!("no response within {timeout}")));
+        };
+        response.map(Response::into_inner)
     }
-}
-
-pub(super) async fn within<T>(
-    timeout: Duration,
-    call: impl Future<Output = Result<T, Status>>,
-) -> Result<T, Status> {
-    tokio::time::timeout(timeout, call).await.map_err(|_| {
-        let timeout = humantime::format_duration(timeout);
-        Status::deadline_exceeded(format!("no response within {timeout}"))
-    })?
 }
 
 /// The error of etcd that a status stands for.
