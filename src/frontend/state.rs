@@ -98,15 +98,13 @@ impl ClientState {
         caller?.common_name().filter(|_| self.api().client_cert_auth)
     }
 
-    /// Closes the current connection without a response if the member turns clients away. Most of
-    /// etcd's HTTP clients try another member only then, and not after an error response.
-    pub(crate) async fn hang_up_if_away(&self) {
-        if self.service.raft().is_some_and(|raft| raft.replica().turns_clients_away())
-            && let Some(session) = service::clients::current_session()
-        {
-            session.end();
-            std::future::pending().await
-        }
+    /// Whether this Raft member leaves a request to the others, which serve without it. One that is
+    /// only full still passes on the writes whose response does not need its own state.
+    pub(crate) fn leaves_to_others(&self, needs_state: bool) -> bool {
+        self.service.raft().is_some_and(|raft| match needs_state {
+            true => raft.replica().is_left_behind(),
+            false => raft.replica().turns_clients_away(),
+        })
     }
 
     /// Rejects TTLs, explicit directories and watches until the upgrade is finished.

@@ -37,6 +37,8 @@ const BEHIND: &str = "this member has fallen behind the cluster; use another one
 struct Conditions {
     is_leaderless: bool,
     is_behind: bool,
+    /// Whether it takes no entries while the others serve.
+    is_left_behind: bool,
     /// Whether the member turns clients away, as if it were stopping.
     is_away: bool,
     /// Whether etcd's Auth service is enabled, and its revision. A change makes calls check logins.
@@ -121,16 +123,16 @@ impl Interrupts {
             return Err(Error::TooManyRequests);
         }
         let check = move |conditions: &Option<Conditions>| {
-            let Conditions { is_leaderless, is_behind, .. } =
+            let Conditions { is_leaderless, is_behind, is_left_behind, .. } =
                 *conditions.as_ref().filter(|it| !it.is_away).ok_or(Error::Stopped)?;
             // A leader may have appeared since the last check.
             if requires_leader && is_leaderless && !call.v3().replica().hears_leader() {
                 return Err(Error::NoLeader);
             }
-            if awaits_events && is_behind {
+            if awaits_events && (is_behind || is_left_behind) {
                 // etcd's Go client reports `NoLeader` to its caller, but reconnects after a plain
                 // `Unavailable`.
-                return Err(match requires_leader {
+                return Err(match requires_leader && !is_left_behind {
                     true => Error::NoLeader,
                     false => Error::new(Code::Unavailable, BEHIND),
                 });
@@ -151,9 +153,9 @@ impl Interrupts {
     }
 }
 
-/// Whether a long call waits for entries that this member applies, as a watch, a lock or an
+/// Whether a call needs entries that this member applies, as a read, a watch, a lock or an
 /// election does. A lease renewal does not, because the leader applies it.
-fn awaits_events(method: &Method) -> bool {
+pub(super) fn awaits_events(method: &Method) -> bool {
     method.shape == Shape::Waiting || method.access == Access::Keys(Role::Read)
 }
 
@@ -175,8 +177,9 @@ async fn monitor(v3: &V3, quorum: &QuorumMonitor, sender: &watch::Sender<Option<
         v3.watches().set_stale(is_leaderless || is_behind);
         let auth = v3.auth();
         let auth = (auth.is_enabled(), auth.revision());
-        let is_away = replica.turns_clients_away();
-        let conditions = Some(Conditions { is_leaderless, is_behind, is_away, auth });
+        let (is_left_behind, is_away) = (replica.is_left_behind(), replica.turns_clients_away());
+        let conditions =
+            Some(Conditions { is_leaderless, is_behind, is_left_behind, is_away, auth });
         if is_leaderless || *sender.borrow() != conditions {
             sender.send_replace(conditions);
         }

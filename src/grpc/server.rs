@@ -27,7 +27,7 @@ use super::call::{Call, Messages, Node, Requests};
 use super::codec::{Format, Output, Response};
 use super::error::api_error;
 use super::identity::{Grant, IdentityCache};
-use super::interrupts::Interrupts;
+use super::interrupts::{Interrupts, awaits_events};
 use super::method::{Access, Method, Responses, Shape};
 use super::methods;
 use super::metrics::{Measurement, MethodMetrics, SENT_BYTES};
@@ -271,7 +271,7 @@ impl Endpoint {
         })
     }
 
-    /// Checks, in order: that the member has caught up, that it has a leader if the call needs one,
+    /// Checks, in order: that the member has caught up and keeps up, that it has a leader if the call needs one,
     /// who the caller is, its role, and for key methods that no restore is blocking clients.
     async fn admit(&self, metadata: &Metadata<'_>) -> Result<Call, Error> {
         let Metadata { format, credentials, certificate, identities, requires_leader, .. } =
@@ -279,8 +279,15 @@ impl Endpoint {
         if self.awaits_joining.get() && matches!(format, Format::Protobuf) {
             Box::pin(self.require_joined()).await?;
         }
-        if format != Format::Protobuf && matches!(self.method.access, Access::Keys(_)) {
-            self.node.state.hang_up_if_away().await;
+        let needs_state =
+            awaits_events(&self.method) || self.method.path.ends_with("/Authenticate");
+        if (needs_state || matches!(self.method.access, Access::Keys(_)))
+            && self.node.state.leaves_to_others(needs_state)
+        {
+            if format != Format::Protobuf {
+                clients::hang_up().await;
+            }
+            return Err(service::try_another_member());
         }
         let hears_leader = || self.node.raft.v3.replica().hears_leader();
         if requires_leader && !hears_leader() {

@@ -52,8 +52,9 @@ pub(crate) async fn require_root(
     routes: Next<BoxBody>,
 ) -> actix_web::Result<ServiceResponse> {
     let Some(Gate { state, v3 }) = gate.as_deref() else { return routes.call(request).await };
-    if request.path().starts_with("/v2/keys") {
-        state.hang_up_if_away().await;
+    if request.path().starts_with("/v2/keys") && state.leaves_to_others(is_read(request.request()))
+    {
+        service::clients::hang_up().await;
     }
     let (has_users, is_enabled) = (!v3.auth().is_empty(), v3.requires_login());
     let is_confirmed = !is_read(request.request()) && needs_quorum(request.request(), has_users);

@@ -130,6 +130,7 @@ impl<'a> NodeBuilder<'a> {
         self.security
             .guard_members(deployment, &running.replica, &mut running.clients.service)
             .await?;
+        self.security.replica = Some(running.replica.clone());
         self.peer_state.replica = Some(running.address);
         self.repair = running.repair;
         self.add_service(Serving::Raft, running.clients);

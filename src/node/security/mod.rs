@@ -39,6 +39,8 @@ pub fn tls_files(deployment: &Deployment) -> Option<Files> {
 #[derive(Clone)]
 pub struct Security {
     context: Arc<Context>,
+    /// The node's replica, whose member list says where peers call it.
+    pub replica: Option<Replica>,
     /// The names of the known nodes, including this one.
     nodes: Vec<String>,
     /// The node's certificates, if its listeners use TLS.
@@ -78,11 +80,13 @@ fn unusable(error: impl ToString) -> StartError {
 impl Security {
     /// For `gryadka-etcd`, which has no users file, and whose settings hold its certificates.
     pub fn for_endpoints(context: &Arc<Context>) -> Security {
-        let config = &context.config;
-        if let Some((tls, url)) = config.peer_tls.as_ref().zip(config.deployment.peer_url()) {
-            tls.expect_peers(vec![url.host().to_owned()], config.listeners.checks_peer_hosts);
+        Security {
+            context: context.clone(),
+            replica: None,
+            nodes: Vec::new(),
+            tls: None,
+            users: None,
         }
-        Security { context: context.clone(), nodes: Vec::new(), tls: None, users: None }
     }
 
     /// Loads the certificates and users. The process's connections use them from then on.
@@ -91,7 +95,8 @@ impl Security {
         let tls = secure_connections(deployment)?;
         let (node, users) = (&deployment.node, read_users(deployment)?);
         let users = deployment.users.clone().map(|path| (path, SharedUsers::new(users)));
-        let mut security = Security { context: context.clone(), nodes: Vec::new(), tls, users };
+        let mut security =
+            Security { context: context.clone(), replica: None, nodes: Vec::new(), tls, users };
         security.add_nodes(certificate::node_names(deployment));
         if let Some(tls) = &security.tls {
             match certificate::require(tls, deployment, node) {
@@ -142,7 +147,8 @@ impl Security {
 
     /// Reloads the certificates when their files change, and the users too on every SIGHUP.
     pub async fn reload_at(self, mut hangup: Signal) {
-        let mut renewals = Renewals::new(self.context.clone(), self.tls.clone());
+        let mut renewals =
+            Renewals::new(self.context.clone(), self.tls.clone(), self.replica.clone());
         loop {
             let is_forced = tokio::select! {
                 Some(()) = hangup.recv() => true,

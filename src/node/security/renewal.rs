@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use net::tls::Tls;
 use prometheus::{IntGauge, register_int_gauge};
+use raft::Replica;
 use service::node::context::Context;
 use tokio::task::spawn_blocking;
 
@@ -34,17 +35,20 @@ pub struct Renewals {
     context: Arc<Context>,
     /// Each with the word by which the log calls it.
     all: Vec<(&'static str, Tls)>,
+    replica: Option<Replica>,
+    /// The host at which peers call a member of `gryadka-etcd`, as its certificates were last told.
+    peer_host: Option<String>,
     /// When the expiry is next reported.
     due: Option<SystemTime>,
 }
 
 impl Renewals {
     /// `own` is the deployment's certificate. `gryadka-etcd` has the context's two instead.
-    pub fn new(context: Arc<Context>, own: Option<Tls>) -> Renewals {
+    pub fn new(context: Arc<Context>, own: Option<Tls>, replica: Option<Replica>) -> Renewals {
         let (client, peer) = (context.config.client_tls.clone(), context.config.peer_tls.clone());
         let all = [("", own), ("client ", client), ("peer ", peer)];
         let all = all.into_iter().filter_map(|(name, tls)| Some((name, tls?))).collect();
-        let mut renewals = Renewals { context, all, due: None };
+        let mut renewals = Renewals { context, all, replica, peer_host: None, due: None };
         renewals.report_expiry();
         renewals
     }
@@ -59,6 +63,7 @@ impl Renewals {
 
     /// Reloads the files that have changed or were rejected, or else all if `is_forced`.
     pub async fn reload(&mut self, is_forced: bool) {
+        self.follow_peer_url();
         let node = &self.context.config.deployment.node;
         for (name, tls) in self.all.clone() {
             let reload =
@@ -82,6 +87,20 @@ impl Renewals {
         if self.due.is_some_and(|due| due <= SystemTime::now()) {
             self.report_expiry();
         }
+    }
+
+    /// Tells the peer certificates of `gryadka-etcd` which host they need. The member list decides,
+    /// because etcd's flag counts only at the first start.
+    fn follow_peer_url(&mut self) -> Option<()> {
+        let config = &self.context.config;
+        let (tls, id) = (config.peer_tls.as_ref()?, config.deployment.actors.raft.as_ref()?.id);
+        let listed =
+            self.replica.as_ref()?.state().members().url(id).and_then(|it| it.parse().ok());
+        let host = listed.or_else(|| config.deployment.peer_url())?.host().to_owned();
+        if self.peer_host.replace(host.clone()).as_ref() != Some(&host) {
+            tls.expect_peers(vec![host], config.listeners.checks_peer_hosts);
+        }
+        Some(())
     }
 
     /// Returns the certificates that expire first, and when.

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::support::site::Site;
 use crate::support::{
-    Process, get, own_address, program, wait_for_log, wait_for_metric, wait_until,
+    Process, get, own_address, program, wait_for_end, wait_for_log, wait_for_metric, wait_until,
 };
 
 const FLAGS: &str = "--name=m# --data-dir=m# --heartbeat-interval=200 --election-timeout=2000 \
@@ -35,18 +35,23 @@ fn no_renewal_stops_the_cluster_and_a_bad_one_is_shown_until_it_is_corrected() {
     };
     run("trust ca P-256 $CA; issue other other P-256 $CA");
     renew("ca", GOOD, "key pem");
-    let members = [1, 2, 3].map(|member| site.start(member, ""));
+    let mut members = [1, 2, 3].map(|member| site.start(member, ""));
     let serve = || (1..=3).for_each(|it| drop(site.call(it, "kv/put", &json!({ "key": "aw==" }))));
     let warn = |value: u8| {
         let line = format!(r#"gryadka_health_warning{{cause="certificates"}} {value}"#);
         (1..=3).for_each(|member| wait_for_metric(&site.url(member), &line));
     };
     serve();
+    // The member list names its host, whatever this flag says at a later start.
+    members[0].signal("TERM");
+    wait_for_end(&mut members[0]);
+    members[0] = site.start(1, "--initial-advertise-peer-urls=https://127.0.0.1:11380");
+    serve();
     let before = links(&site);
 
     for (issuer, extensions, files, why) in [
         ("ca", GOOD.replace(",clientAuth", ""), "key pem", "extendedKeyUsage lacks clientAuth"),
-        ("ca", GOOD.replace("IP:HOST,IP:127.0.0.1", "DNS:x"), "key pem", "subjectAltName lacks"),
+        ("ca", GOOD.replace("IP:HOST,", ""), "key pem", "subjectAltName lacks"),
         ("other", GOOD.into(), "key pem", "not signed by a trusted CA"),
         ("ca", GOOD.into(), "pem", "is not the key of"),
     ] {

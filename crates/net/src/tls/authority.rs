@@ -139,7 +139,12 @@ impl Authority {
             return Err("the CA's subject repeats an attribute; use the CA's own tool".into());
         }
         let trust = &Trust::new(vec![self.certificate.clone()])?;
-        let expected = Expectation { purpose, names: names.to_vec(), checks_callers: false };
+        let expected = Expectation {
+            purpose,
+            names: names.to_vec(),
+            checks_callers: false,
+            passed: Vec::new(),
+        };
         let usage = if purpose == Purpose::Client { Usage::Client } else { Usage::Server };
         let chain = Chain::new(std::slice::from_ref(leaf), trust);
         chain.checks(usage, &expected, &Policy::default(), &Names::default()).into_iter().collect()

@@ -111,8 +111,10 @@ impl Tls {
     /// it has one. After a success for [`Purpose::Peer`], a [reload](Tls::reload) keeps the files in
     /// use if new ones fail that check.
     pub fn require(&self, purpose: Purpose, names: Vec<String>) -> Result<(), TlsError> {
-        let (loaded, expected) =
-            (self.0.loaded(), Expectation { purpose, names, checks_callers: false });
+        let (loaded, expected) = (
+            self.0.loaded(),
+            Expectation { purpose, names, checks_callers: false, passed: Vec::new() },
+        );
         let checks = self.0.checks(Some(&expected), (&loaded.keys, &loaded.trust));
         checks.into_iter().collect::<Result<(), _>>()?;
         if purpose == Purpose::Peer {
@@ -126,7 +128,10 @@ impl Tls {
     /// those in its certificate when it calls them.
     #[doc(hidden)]
     pub fn expect_peers(&self, names: Vec<String>, checks_callers: bool) {
-        let expected = Expectation { purpose: Purpose::Peer, names, checks_callers };
+        let (purpose, loaded) = (Purpose::Peer, self.0.loaded());
+        let mut expected = Expectation { purpose, names, checks_callers, passed: Vec::new() };
+        let checks = self.0.checks(Some(&expected), (&loaded.keys, &loaded.trust));
+        expected.passed = checks.iter().map(Result::is_ok).collect();
         *self.0.expected.write().expect(UNPOISONED) = Some(expected);
     }
 

@@ -68,6 +68,10 @@ impl Shared {
             regression.map(|error| errors.push(error)).is_none()
         });
         let (keys, trust) = chosen.unwrap_or((&old.keys, &old.trust));
+        // Files in use that have expired stop no successor, but its flaws are still reported.
+        let mut passed = expected.iter().flat_map(|it| &it.passed);
+        let checks = self.checks(expected.as_ref(), (keys, trust)).into_iter();
+        errors.extend(checks.filter(|_| passed.next() == Some(&true)).filter_map(Result::err));
         errors.extend(self.checks(None, (keys, trust)).into_iter().filter_map(Result::err));
 
         if !keys.chains().eq(old.keys.chains())

@@ -118,6 +118,22 @@ fn a_rejected_certificate_is_tried_again_although_no_file_has_changed() {
 }
 
 #[test]
+fn a_bad_renewal_stays_a_problem_after_its_predecessor_has_expired() {
+    let directory = directory();
+    let node = load(directory.path(), Some("p1"));
+    node.expect_peers(vec!["p1".into()], false);
+    issue(directory.path(), "p1", "ca", EXPIRED);
+    let expired = Loaded::read(&node.0.files, &node.0.policy).unwrap();
+    *node.0.loaded.write().unwrap() = Arc::new(expired);
+    assert!(node.reload().unwrap_err().why.contains("expired"));
+    issue(directory.path(), "p1", "ca", SERVER_ONLY);
+    assert!(node.reload().unwrap_err().why.contains("lacks clientAuth"));
+    assert!(node.reload_if_changed().is_none() && node.problem().is_some());
+    issue(directory.path(), "p1", "ca", |_| {});
+    node.reload().unwrap();
+}
+
+#[test]
 fn a_short_lived_certificate_is_due_only_in_its_last_quarter() {
     let directory = directory();
     let cases: [(Edit, _); 2] = [

@@ -39,6 +39,8 @@ pub(crate) struct Expectation {
     pub names: Vec<String>,
     /// Whether the other end also looks for one of `names` in a caller's certificate.
     pub checks_callers: bool,
+    /// Which checks the files passed when this was set.
+    pub passed: Vec<bool>,
 }
 
 impl Shared {

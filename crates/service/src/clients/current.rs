@@ -78,6 +78,14 @@ pub fn fork<F: Future>(work: F) -> impl Future<Output = F::Output> {
     Requester::current().scope(work)
 }
 
+/// Closes the current connection without a response. Most of etcd's HTTP clients try another member
+/// only then, and not after an error response.
+pub async fn hang_up() {
+    if with(|it| it.session.end()).is_some() {
+        std::future::pending().await
+    }
+}
+
 pub fn current_session() -> Option<Arc<Session>> {
     with(|it| it.session.clone())
 }

@@ -34,8 +34,9 @@ mod warnings;
 
 pub use current::{
     LogSuffix, RequestSummary, Requester, amend_audit, begin_request, current_session,
-    current_traits, end_request, fork, holder, identify, note_bytes, note_dashboard, note_key,
-    note_leases, note_login_attempt, note_rejection, note_stream_bytes, scope, update_audit,
+    current_traits, end_request, fork, hang_up, holder, identify, note_bytes, note_dashboard,
+    note_key, note_leases, note_login_attempt, note_rejection, note_stream_bytes, scope,
+    update_audit,
 };
 pub(crate) use current::{forget_growth, may_grow, note_growth};
 pub use eviction::{ConnectionAttributes, DominantGroup};

@@ -53,6 +53,7 @@ impl V3 {
             let memory = self.context().memory().write_responses.nothing();
             return Ok(Reserved { value, memory });
         }
+        self.check_renders(put.prev_kv)?;
         let mut response = self.write(put, Command::Put, Reader::put_response).await?;
         response.value.header = self.complete(response.value.header);
         Ok(response)
@@ -62,6 +63,7 @@ impl V3 {
         &self,
         delete: DeleteRangeRequest,
     ) -> Result<Reserved<DeleteRangeResponse>, Error> {
+        self.check_renders(delete.prev_kv)?;
         let mut response =
             self.write(delete, Command::DeleteRange, Reader::delete_response).await?;
         response.value.header = self.complete(response.value.header);
@@ -130,6 +132,12 @@ impl V3 {
         let order = raft::feature_levels::hash_order(self.replica().state().feature_level());
         let response = self.read_blocking(turn, move |it| it.hash_kv(revision, order)).await?;
         Ok(HashKvResponse { header: self.complete(response.header), ..response })
+    }
+
+    /// Fails if the response needs previous values, which a member that is left behind cannot read.
+    fn check_renders(&self, has_values: bool) -> Result<(), Error> {
+        let lacks_values = has_values && self.replica().is_left_behind();
+        if lacks_values { Err(super::try_another_member()) } else { Ok(()) }
     }
 
     /// Runs a request as a command, then renders its response from this replica's history.

@@ -13,7 +13,7 @@ use crate::support::{Cluster, Protocol, TIMEOUT, wait_until};
 #[tokio::test]
 async fn a_follower_with_a_full_disk_ends_its_streams_until_it_has_caught_up() {
     let mut cluster = on_small_disks(Protocol::Raft, 3, "64m");
-    let (follower, ()) = streams_end(&mut cluster, fill).await;
+    let (follower, ()) = streams_end(&mut cluster, false, fill).await;
     std::fs::remove_file(ballast(&mut cluster, follower)).unwrap();
     let client = Client::connect(&cluster.url(follower)).await.unwrap();
     let resume = async || {
@@ -29,12 +29,13 @@ async fn a_follower_with_a_full_disk_ends_its_streams_until_it_has_caught_up() {
 #[tokio::test]
 async fn a_follower_with_a_hung_disk_ends_its_streams() {
     let hang = |cluster: &mut Cluster, node| cluster.inject_into_syncs(node, "delay_enter=600s");
-    streams_end(&mut Cluster::start(Protocol::Raft, 3), hang).await;
+    streams_end(&mut Cluster::start(Protocol::Raft, 3), true, hang).await;
 }
 
 /// Returns the follower that was given the fault, and the fault.
 async fn streams_end<Fault>(
     cluster: &mut Cluster,
+    is_hung: bool,
     inject: impl FnOnce(&mut Cluster, usize) -> Fault,
 ) -> (usize, Fault) {
     let mut leader = None;
@@ -79,8 +80,13 @@ async fn streams_end<Fault>(
         }
     };
     let end = async {
-        assert_eq!(watches[0].next().await.unwrap_err().message(), Error::NoLeader.to_string());
-        assert_eq!(observer.message().await.unwrap_err().message(), Error::NoLeader.to_string());
+        // After "no leader", etcd's client gives up a watch instead of using another member. A hung
+        // disk may be noticed only after the member has found itself behind.
+        for strict in [watches[0].next().await.err(), observer.message().await.err()] {
+            let why = strict.expect("the stream fails").message().to_owned();
+            let is_early = is_hung && why == Error::NoLeader.to_string();
+            assert!(is_early || why.contains("fallen behind"), "{why}");
+        }
         let behind = watches[1].next().await.unwrap_err();
         assert!(behind.message().contains("fallen behind"), "{behind}");
         assert_eq!(behind.code(), Code::Unavailable);
@@ -99,6 +105,12 @@ async fn streams_end<Fault>(
     };
     let sent_on = tokio::time::timeout(TIMEOUT, async { while !is_sent_on().await {} });
     sent_on.await.expect("the member sends readers to the others");
+    let swap = pb::PutRequest { key: "swapped".into(), prev_kv: true, ..Default::default() };
+    assert_eq!(plain.call(swap).await.unwrap_err().message(), elsewhere);
+    let swapped = pb::RangeRequest { key: "swapped".into(), ..Default::default() };
+    assert_eq!(retry(|| writer.call(swapped.clone())).await.count, 0);
+    // An operator still reaches it.
+    plain.call(pb::StatusRequest {}).await.unwrap();
     (follower, fault)
 }
 

@@ -186,7 +186,8 @@ impl World {
                 return self.make_step(node, leave(now, &name(node)));
             }
         }
-        let next = match self.volumes[node].accepts_torn_tail {
+        let lacks_self_repair = self.volumes[node].accepts_torn_tail;
+        let next = match lacks_self_repair {
             false => self.process(node).tasks.repairer.next(cluster, now, statuses),
             true if self.process(node).tasks.has_finished => Next::Nothing,
             true => finish_without_self_repair(cluster, now, statuses).unwrap_or_else(|| {
