@@ -341,6 +341,7 @@ fn browse(page: &Browser, node: &Node, count: usize) {
 
     node.v3("", "kv/put", pair([b"odd/\xff\n", MARKUP.as_bytes()].concat(), b"\0\xfe<b>"));
     page.fill("#prefix", r"odd/\xFF");
+    click(page, "#encoded-prefix");
     click(page, "#search button");
     shows(page, "#list tbody", &format!(r"odd/\xFF\x0A{MARKUP} \x00\xFE<b>"));
     click(page, "#list tbody a");

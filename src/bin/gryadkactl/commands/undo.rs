@@ -83,6 +83,9 @@ pub struct Revert {
     /// Only bring back deleted keys, and leave all existing keys alone
     #[structopt(long)]
     deleted_only: bool,
+    /// Leave existing keys alone if they were written after this revision
+    #[structopt(long, value_name = "REVISION", conflicts_with = "deleted-only")]
+    keep_after: Option<i64>,
     /// Write even if the keys seem not to fit the quota, the memory or the disk
     #[structopt(long)]
     ignore_limits: bool,
@@ -117,6 +120,7 @@ pub fn revert(arguments: Revert) -> ! {
         to,
         from,
         deleted_only,
+        keep_after,
         ignore_limits,
         allow_open,
         yes,
@@ -129,7 +133,7 @@ pub fn revert(arguments: Revert) -> ! {
         allows_open: allow_open,
         to,
         from,
-        is_deleted_only: deleted_only,
+        keeps_after: deleted_only.then_some(0).or(keep_after),
         is_confirmed: yes,
     };
     let (options, run) = (Options { target, write: None }, |keys| boxed::v3_revert(keys, revert));

@@ -3,7 +3,8 @@
 
 const NOTICE_MS = 6000;
 
-const keyTitle = (space, key) => element("h3", { class: "key" }, badge(space), " ", brief(key, 4096));
+const keyTitle = (space, key) => element("h3", { class: "key" }, badge(space), " ", brief(key, 4096),
+  !isPlain(key) && element("span", { class: "remark" }, " (with escapes)"));
 
 // Resolves to whether the user chose the action. Without one, the dialog only informs.
 function showDialog(title, content, action = "", style = "primary") {

@@ -44,7 +44,8 @@ function openDraft(title, { space, key, value }, seen) {
   $("editor-title").textContent = title;
   $("target").replaceChildren(...(seen ? [space] : writableSpaces()).map(each => new Option(each, each, false, each === space)));
   setSaving(false);
-  [$("name").value, $("ttl").value] = [escaped(key), ""];
+  [$("name").value, $("ttl").value] = [asText(key), ""];
+  $("encoded-name").checked = !isPlain(key);
   showDraft(value);
   baseDraftOn(seen);
   $("editor").showModal();
@@ -83,7 +84,8 @@ async function confirmFormat({ seen, value }) {
 }
 
 async function saveDraft() {
-  const [space, name] = [$("target").value, strictlyUnescaped($("name").value)];
+  const read = $("encoded-name").checked ? strictlyUnescaped : fromText;
+  const [space, name] = [$("target").value, read($("name").value)];
   const key = space === "v2" ? rooted(name) : name;
   if (name === "" && !draft.seen) throw new Error("Enter a key.");
   if (!keyspaces[space].canAddress(key)) throw new Error(`This is not a valid ${space} key.`);
@@ -114,7 +116,7 @@ async function closeEditor(event) {
 // The response must find the draft as it was sent, or a conflict would base it on another key.
 function setSaving(isSaving) {
   draft.isSaving = $("value").readOnly = $("ttl").readOnly = $("key").ariaBusy = isSaving;
-  $("target").disabled = $("name").readOnly = isSaving || !draft.isNew;
+  $("target").disabled = $("encoded-name").disabled = $("name").readOnly = isSaving || !draft.isNew;
 }
 
 $("key").onsubmit = async event => {
@@ -136,7 +138,7 @@ $("encoded").onchange = ({ target: { checked } }) => {
   }
 };
 
-$("name").oninput = $("target").onchange = () => baseDraftOn(null);
+$("name").oninput = $("encoded-name").onchange = $("target").onchange = () => baseDraftOn(null);
 // The second click of a double click could otherwise land on "Overwrite".
 $("save").onclick = event => event.detail < 2;
 $("cancel").onclick = $("editor").oncancel = closeEditor;

@@ -22,13 +22,14 @@ function showTab() {
     $(`${name}-tab`).hidden = name !== tab;
   }
   $("search").hidden = !hasSearch(tab);
-  $("prefix").value = escaped(prefix);
+  [$("prefix").value, $("encoded-prefix").checked] = [asText(prefix), !isPlain(prefix)];
   $("space").value = isRedis(space) ? "redis" : space ?? "";
   $("space").hidden = tab === "changes" || spacesOf({}).length < 2 && !space;
   [$("redis-space").hidden, $("v3-space").hidden] = [!viewer.redis, !viewer.v3];
   $("search").onsubmit = $("space").onchange = event => {
     if (event.type === "submit") event.preventDefault();
-    location.hash = fragment(tab, { space: $("space").value, by, prefix: unescaped($("prefix").value) });
+    const read = $("encoded-prefix").checked ? unescaped : fromText;
+    location.hash = fragment(tab, { space: $("space").value, by, prefix: read($("prefix").value) });
   };
   if (tab === "cluster") resizeCharts();
   views[tab]?.forEach(each => follow(each, parameters, leaving.signal));
@@ -39,9 +40,9 @@ async function showViewer() {
   if (JSON.stringify(found) === JSON.stringify(viewer)) return;
   viewer = found;
   const name = viewerName();
-  const limit = viewer.keys ? `, only ${escaped(fromText(viewer.keys))}` : readsWholly("") ? "" : ", only the keys of its roles";
+  const limit = viewer.keys ? `, only ${asText(fromText(viewer.keys))}` : readsWholly("") ? "" : ", only the keys of its roles";
   $("viewer").textContent = `served by ${own.name}`
-    + (name ? ` to ${escaped(fromText(name))}${viewer.role ? ` (${viewer.role})` : ""}${limit}` : "");
+    + (name ? ` to ${asText(fromText(name))}${viewer.role ? ` (${viewer.role})` : ""}${limit}` : "");
   $("navigation").hidden = false;
   showLogOut();
   showTab();

@@ -29,6 +29,7 @@ function whyNotRestored(past, current) {
 }
 
 // Makes a v3 key what it was at a revision. `undone` is the entry of the change that is taken back, if any.
+// An undo never overwrites a later write. Only a version that the user picks from the history may do that.
 async function restoreKey(key, revision, undone) {
   const past = await v3.get(key, undefined, revision);
   for (let isRetry = false; ; isRetry = true) {
@@ -37,8 +38,12 @@ async function restoreKey(key, revision, undone) {
     const obstacle = whyNotRestored(past, seen);
     if (obstacle) return showDialog("Nothing to restore", [title, warning(obstacle), difference]);
     const hasLater = undone && (seen ? seen.modified !== undone.modified : undone.version > 0);
+    if (hasLater) {
+      const why = warning("The key has changed since, so it is left alone. To replace its current state, open the key and restore a version from its history.");
+      return showDialog("A later write is kept", [title, why, difference]);
+    }
     const content = [
-      title, isRetry && warning(CHANGED_MEANWHILE), hasLater && warning("This also undoes the key's later changes."),
+      title, isRetry && warning(CHANGED_MEANWHILE),
       !past && warning("The key did not exist then, so it will be deleted."), difference,
     ];
     if (!await showDialog("Put this key back?", content, ...past ? ["Restore"] : ["Delete", "danger"])) return;

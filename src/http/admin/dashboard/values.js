@@ -121,7 +121,7 @@ function kubernetesName(value, json) {
 function oneLine(value, most) {
   const start = cut(value, most);
   if (toText(start) === null || start.includes("\0")) return brief(value, most);
-  return start.replaceAll("\t", " ").split(/\r?\n/).map(escaped).join("↵") + (value.length > most ? "…" : "");
+  return start.replaceAll("\t", " ").split(/\r?\n/).map(asText).join("↵") + (value.length > most ? "…" : "");
 }
 
 const preview = value => kubernetesName(value, parsedJson(value)) ?? oneLine(value, 80);

@@ -129,10 +129,19 @@ function escaped(data) {
 const unescaped = text => fromText(text)
   .replace(/\\(?:\\|x([0-9a-f]{2}))/gi, (all, digits) => digits ? unhex(all, digits) : "\\");
 
-// At most `most` bytes, without the start of a cut UTF-8 sequence.
-const cut = (data, most) =>
-  data.length <= most ? data : data.slice(0, most).replace(/[\xc2-\xf4][\x80-\xbf]{0,2}$/, "");
-const brief = (data, most = 200) => escaped(cut(data, most)) + (data.length > most ? "…" : "");
+// Whether bytes are one line of text that hides nothing. Joiners and tags are ordinary parts of emoji
+// and of words in other scripts.
+const isPlain = data => toText(data) !== null
+  && !/[\p{C}\p{Zl}\p{Zp}]/u.test(toText(data).replace(/(?<=[^\0-\x7f])[\u200c\u200d\u{e0020}-\u{e007f}]/gu, ""));
+
+// Plain text is shown as it is typed. Only other bytes need escapes.
+const asText = data => isPlain(data) ? toText(data) : escaped(data);
+
+// Drops the start of a UTF-8 sequence that was cut.
+const wholeCharacters = data => data.replace(/(?:[\xc2-\xdf]|[\xe0-\xef][\x80-\xbf]?|[\xf0-\xf4][\x80-\xbf]{0,2})$/, "");
+
+const cut = (data, most) => data.length <= most ? data : wholeCharacters(data.slice(0, most));
+const brief = (data, most = 200) => asText(cut(data, most)) + (data.length > most ? "…" : "");
 
 // ---- Links ----
 

@@ -32,7 +32,12 @@ fn restore_a_deleted_key_by_keyboard(page: &Browser, node: &Node) {
     node.put(&key, "recreated");
     activate(page, "#accept");
     shows(page, "#question del", "recreated");
-    shows(page, "#question", "This also undoes the key's later changes.");
+    shows(page, "#question", "A later write is kept");
+    assert_eq!(text(page, "#question footer"), "Close");
+    click(page, "#decline");
+    assert_eq!(node.value(&key).unwrap(), b"recreated");
+    node.delete_prefix(&key);
+    activate(page, &restore);
     activate(page, "#accept");
     notifies(page, "Restored");
     assert_eq!(node.value(&key).unwrap(), b"precious");

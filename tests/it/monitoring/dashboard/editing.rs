@@ -4,6 +4,7 @@ use super::*;
 
 pub fn check(page: &Browser, node: &Node) {
     create_and_delete_by_keyboard(page, node);
+    take_names_as_typed(page, node);
     keep_untouched_bytes(page, node);
     keep_the_text_after_a_conflict(page, node);
     ask_before_breaking_json(page, node);
@@ -44,6 +45,29 @@ fn create_and_delete_by_keyboard(page: &Browser, node: &Node) {
     activate(page, "#accept");
     notifies(page, "Deleted");
     assert_eq!(node.value(&key), None);
+}
+
+fn take_names_as_typed(page: &Browser, node: &Node) {
+    for name in [r"/build/bin\x64", r"/unc/\\srv\share"] {
+        click(page, "#create");
+        page.fill("#name", name);
+        page.fill("#value", "typed");
+        commit(page, "#save", &format!("Saved {name}."));
+        assert_eq!(node.value(name).unwrap(), b"typed");
+        page.fill("#prefix", name);
+        click(page, "#search button");
+        shows(page, "#list tbody", &format!("{name} typed"));
+        assert_eq!(page.run("return $('prefix').value"), name);
+    }
+    click(page, "#create");
+    page.fill("#name", r"/raw/\xFF\\");
+    page.fill("#value", "raw");
+    click(page, "#encoded-name");
+    commit(page, "#save", "Saved");
+    edit(page, "v3", "/raw/%FF%5C");
+    page.press("still ");
+    commit(page, "#save", "Saved");
+    assert_eq!(node.value(b"/raw/\xff\\").unwrap(), b"still raw");
 }
 
 fn keep_untouched_bytes(page: &Browser, node: &Node) {

@@ -67,7 +67,7 @@ fn preview_line_breaks(page: &Browser, node: &Node) {
     node.put("/lines/text", "one\n\ttwo\r\n\\x0A");
     visit(page, "keys?prefix=/lines/");
     shows(page, "#list tbody", r"/lines/binary \xFF\x0A");
-    shows(page, "#list tbody", r"/lines/text one↵ two↵\\x0A");
+    shows(page, "#list tbody", r"/lines/text one↵ two↵\x0A");
 }
 
 #[test]

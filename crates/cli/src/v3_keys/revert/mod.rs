@@ -40,8 +40,8 @@ pub struct Revert {
     pub to: Option<When>,
     /// The source of the past keys, instead of the cluster's history.
     pub from: Option<PathBuf>,
-    /// Whether keys that exist now are left alone.
-    pub is_deleted_only: bool,
+    /// Existing keys that were last written after this revision are left alone. With 0, all are.
+    pub keeps_after: Option<i64>,
     pub ignores_limits: bool,
     /// Whether the keys of a store that requires logins may go into a cluster that does not.
     pub allows_open: bool,
@@ -55,7 +55,7 @@ impl Revert {
         let header = nodes.header(&self.ranges()[0].0).await?;
         let (mut source, keys) = self.read_past(nodes, header).await?;
         let (past, present) = (source.revision, header.revision);
-        let mut plan = Plan::new(keys, self.is_deleted_only);
+        let mut plan = Plan::new(keys, self.keeps_after);
         let again = "; run the command again";
         self.read(nodes, present, again, &mut |pair| plan.compare(pair)).await?;
         let (steps, counts) = plan.finish().map_err(unspooled)?;

@@ -39,12 +39,18 @@ enum Decision {
 
 /// Decides how to revert one key. A leased key is a lock or a registration, so it is left alone:
 /// only its owner may create or remove it.
-fn decide(past: Option<&KeyValue>, present: Option<&KeyValue>, is_deleted_only: bool) -> Decision {
+fn decide(
+    past: Option<&KeyValue>,
+    present: Option<&KeyValue>,
+    keeps_after: Option<i64>,
+) -> Decision {
     match (past, present) {
         (Some(past), Some(now)) if (&past.value, past.lease) == (&now.value, now.lease) => {
             Decision::Keep
         }
-        (_, Some(_)) if is_deleted_only => Decision::Keep,
+        (_, Some(now)) if keeps_after.is_some_and(|revision| now.mod_revision > revision) => {
+            Decision::Keep
+        }
         _ if past.iter().chain(&present).any(|pair| pair.lease != 0) => Decision::Leased,
         (Some(_), None) => Decision::Create,
         (Some(_), Some(_)) => Decision::Change,
@@ -56,7 +62,7 @@ fn decide(past: Option<&KeyValue>, present: Option<&KeyValue>, is_deleted_only: 
 /// exist, and with the `mod_revision` that the key must still have.
 pub struct Plan {
     past: Peekable<Keys>,
-    is_deleted_only: bool,
+    keeps_after: Option<i64>,
     /// The planned writes. To sort them, each key is prefixed with its past create revision, or
     /// with 0 for a deletion.
     steps: Sorter,
@@ -64,9 +70,9 @@ pub struct Plan {
 }
 
 impl Plan {
-    pub fn new(past: Keys, is_deleted_only: bool) -> Plan {
+    pub fn new(past: Keys, keeps_after: Option<i64>) -> Plan {
         let (past, steps) = (past.peekable(), Sorter::default());
-        Plan { past, is_deleted_only, steps, counts: Counts::default() }
+        Plan { past, keeps_after, steps, counts: Counts::default() }
     }
 
     /// Plans the writes up to and including the key `present`. Call it in key order.
@@ -97,7 +103,7 @@ impl Plan {
 
     fn add(&mut self, past: Option<KeyValue>, present: Option<KeyValue>) -> io::Result<()> {
         self.counts.matches += 1;
-        let (verb, count) = match decide(past.as_ref(), present.as_ref(), self.is_deleted_only) {
+        let (verb, count) = match decide(past.as_ref(), present.as_ref(), self.keeps_after) {
             Decision::Keep => return Ok(()),
             Decision::Leased => {
                 self.counts.leased += 1;
@@ -124,8 +130,12 @@ mod tests {
 
     #[test]
     fn keys_with_leases_are_never_written() {
-        let key =
-            |value: &'static str, lease| KeyValue { value: value.into(), lease, ..<_>::default() };
+        let key = |value: &'static str, lease| KeyValue {
+            value: value.into(),
+            lease,
+            mod_revision: 5,
+            ..<_>::default()
+        };
         let (old, new, lock) = (&key("old", 0), &key("new", 0), &key("old", 7));
         for (past, present, expected) in [
             (Some(old), Some(old), [Keep, Keep]),
@@ -138,11 +148,10 @@ mod tests {
             (Some(old), Some(lock), [Leased, Keep]),
             (None, Some(lock), [Leased, Keep]),
         ] {
-            assert_eq!(
-                [false, true].map(|it| decide(past, present, it)),
-                expected,
-                "{past:?} {present:?}"
-            );
+            for limits in [[None, Some(0)], [Some(5), Some(4)]] {
+                let found = limits.map(|it| decide(past, present, it));
+                assert_eq!(found, expected, "{past:?} {present:?} {limits:?}");
+            }
         }
     }
 }
