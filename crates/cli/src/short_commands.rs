@@ -7,11 +7,24 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::{ClusterHandle, Node, RETRY_AFTER, may_pass};
 use crate::v2_keys::needs_v3;
-use crate::v2_keys::watch::{show_changes, show_leaders};
+use crate::v2_keys::watch::show_changes;
 use crate::{KeyCommand, KeyError, KeyFormat, Keys, V3Keys};
 
-/// Whether the nodes serve v2 keys. They must agree, or else the same lock could have two holders.
+/// Whether the nodes serve v2 keys. They must agree, or else the node would decide the keyspace.
 pub async fn serves_v2(cluster: &ClusterHandle) -> Result<bool, KeyError> {
+    let states = v2_states(cluster).await?;
+    let node = |is_on| states.iter().position(|it| *it == Some(is_on));
+    match [true, false].map(|is_on| Some(cluster.nodes()[node(is_on)?].url())) {
+        [Some(on), Some(off)] => Err(KeyError::Failed(format!(
+            "{on} serves v2 keys, but {off} does not; use `gryadkactl v3`, or name only nodes that \
+             serve v2"
+        ))),
+        [on, _] => Ok(on.is_some()),
+    }
+}
+
+/// Whether each node serves v2 keys, if it responds. Fails if none does.
+pub(crate) async fn v2_states(cluster: &ClusterHandle) -> Result<Vec<Option<bool>>, KeyError> {
     let (began, timeout) = (Instant::now(), cluster.timeouts().request);
     cluster.check().await.map_err(KeyError::Failed)?;
     // Every user may read this path.
@@ -24,29 +37,16 @@ pub async fn serves_v2(cluster: &ClusterHandle) -> Result<bool, KeyError> {
     };
     loop {
         let responses = cluster.ask_all(ask).await;
-        let may_retry = responses.iter().any(|it| it.as_ref().is_err_and(may_pass));
-        let node = |is_on| responses.iter().position(|it| *it == Ok(is_on));
-        match [true, false].map(|is_on| Some(cluster.nodes()[node(is_on)?].url())) {
-            [Some(on), Some(off)] => {
-                return Err(KeyError::Failed(format!(
-                    "{on} serves v2 keys, but {off} does not; use `gryadkactl v3`, or name only \
-                     nodes that serve v2"
-                )));
-            }
-            [None, None] if may_retry && began.elapsed() + RETRY_AFTER < timeout => {
-                sleep(RETRY_AFTER).await
-            }
-            [None, None] => {
-                let errors = responses.iter().filter_map(|it| Some(it.as_ref().err()?.to_string()));
-                let why = Vec::from_iter(errors).join("; ");
-                return Err(if may_retry {
-                    KeyError::Failed(why)
-                } else {
-                    KeyError::Arguments(why)
-                });
-            }
-            [on, _] => return Ok(on.is_some()),
+        if responses.iter().any(Result::is_ok) {
+            return Ok(responses.into_iter().map(Result::ok).collect());
         }
+        let may_retry = responses.iter().any(|it| it.as_ref().is_err_and(may_pass));
+        if !may_retry || began.elapsed() + RETRY_AFTER >= timeout {
+            let errors = responses.iter().filter_map(|it| Some(it.as_ref().err()?.to_string()));
+            let why = Vec::from_iter(errors).join("; ");
+            return Err(if may_retry { KeyError::Failed(why) } else { KeyError::Arguments(why) });
+        }
+        sleep(RETRY_AFTER).await;
     }
 }
 
@@ -114,12 +114,4 @@ pub async fn watch(cluster: &ClusterHandle, command: WatchCommand) -> Result<(),
         true => Keys::of(cluster, format).watch(&key).await?,
     };
     show_changes(watcher, has_initial, count, format).await
-}
-
-/// Prints each leader of an election. With `is_v3`, it uses v3 keys even where v2 is on.
-pub async fn observe(cluster: &ClusterHandle, name: String, is_v3: bool) -> Result<(), KeyError> {
-    if !is_v3 && serves_v2(cluster).await? {
-        return show_leaders(Keys::of(cluster, KeyFormat::Simple).watch(&name).await?).await;
-    }
-    V3Keys::new(cluster, KeyFormat::Simple).await?.observe(name).await
 }

@@ -132,6 +132,11 @@ async fn serve(
     loop {
         let message = read_message(&mut stream).await?;
         let request = summary(&message);
+        // Like any server that speaks only HTTP/1, it rejects the start of HTTP/2.
+        if request.starts_with("PRI * ") {
+            stream.write_all(b"HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n").await?;
+            return stream.flush().await;
+        }
         if !request.starts_with("GET ") {
             seen.writes.lock().unwrap().push(request.clone());
         }

@@ -4,6 +4,7 @@ mod bench;
 mod command_line;
 mod etcd_operator;
 mod laboratory;
+mod locks;
 mod perseus;
 mod reference;
 mod suite;

@@ -25,6 +25,11 @@ pub fn is_denied_call(status: &Status) -> bool {
     lacks_login(status) || status.code() == Code::PermissionDenied
 }
 
+/// Whether a v2 request failed because the credentials are missing or insufficient.
+pub fn is_denied_v2(error: &ClientError) -> bool {
+    matches!(error.kind, ErrorKind::Status { status: 401 | 403, .. })
+}
+
 fn lacks_login(status: &Status) -> bool {
     let error = Error::new(i32::from(status.code()).into(), status.message());
     status.code() == Code::Unauthenticated || matches!(error, Error::UserEmpty | Error::AuthFailed)

@@ -1,11 +1,13 @@
 //! `gryadkactl lock` and `elect`: holds a lock while a command runs, or until a signal. Start at
 //! `hold_lock`. Three helper processes supervise the command. The *guard* stops it when the lease
 //! ends, the *launcher* `exec`s it, and the *witness* shows whether a signal went to the whole
-//! process group, so that it need not be forwarded.
+//! process group, so that it need not be forwarded. `named` makes one lock of a name's v3 and v2
+//! keys, and `keyspaces` finds which of them the nodes serve.
 
-pub(crate) mod contender;
 mod guard;
+mod keyspaces;
 mod launcher;
+mod named;
 mod processes;
 mod signals;
 mod witness;
@@ -15,12 +17,13 @@ use std::pin::pin;
 use std::time::Duration;
 use std::{io, process};
 
-use client::{Lease, LeaseKeeper, Lock, LockLost};
-use contender::Contender;
-pub use contender::LockCommand;
-use futures::future::{Either, LocalBoxFuture};
+use client::{Lease, LeaseKeeper, LockLost};
+use futures::future::LocalBoxFuture;
 use futures::{StreamExt, stream};
 use guard::{EXIT_LOST, Guard};
+pub(crate) use keyspaces::keyspaces;
+pub use named::LockCommand;
+use named::NamedLock;
 use nix::sys::signal::Signal;
 use os::terminal::warn;
 use processes::{Exit, is_in_foreground};
@@ -30,9 +33,7 @@ use tokio::time::{sleep, timeout};
 use witness::Witness;
 
 use super::output::say;
-use super::short_commands::serves_v2;
-use super::v3_keys::V3Lock;
-use super::{ClusterHandle, KeyError, KeyFormat, Keys};
+use super::{ClusterHandle, KeyError};
 
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a sender such as systemd may take to signal the processes one by one.
@@ -58,16 +59,6 @@ pub fn run_if_lock_guard() {
     }))
 }
 
-impl LockCommand {
-    async fn open(&self, cluster: &ClusterHandle) -> Result<Either<Lock, V3Lock<'_>>, KeyError> {
-        if self.is_v3 || !serves_v2(cluster).await? {
-            return Ok(Either::Right(V3Lock::new(cluster, self).await?));
-        }
-        let connection = Keys::of(cluster, KeyFormat::Simple).into_connection().await?;
-        Ok(Either::Left(connection.lock(&self.name, &self.value, self.ttl)))
-    }
-}
-
 /// Acquires the lock, and runs `command`.
 /// Without a command it prints the fencing token and waits for a signal. Returns the exit code.
 ///
@@ -88,15 +79,12 @@ pub fn hold_lock(
     let exit = system.block_on(async {
         actix::spawn(crate::reload_certificates());
         let lock = tokio::select! {
-            lock = async { lock.open(&cluster.await).await } => lock?,
+            lock = async { NamedLock::new(&cluster.await, lock).await } => lock?,
             signal = signals.next() => {
                 return signal.map(Exit::Signal).map_err(|error| failure(key, error));
             }
         };
-        match lock {
-            Either::Left(lock) => contend(lock, key, wait, command, &mut signals).await,
-            Either::Right(lock) => contend(lock, key, wait, command, &mut signals).await,
-        }
+        contend(lock, key, wait, command, &mut signals).await
     })?;
     match exit {
         Exit::Signal(signal) if signals.was_received(signal) => die_of(signal),
@@ -104,9 +92,9 @@ pub fn hold_lock(
     }
 }
 
-/// Acquires a v2 or v3 lock, runs `command` and releases the lock.
+/// Acquires the lock, runs `command` and releases the lock.
 async fn contend(
-    mut lock: impl Contender,
+    mut lock: NamedLock<'_>,
     key: &str,
     wait: Option<Duration>,
     command: &[OsString],
@@ -130,7 +118,7 @@ fn failure(key: &str, error: io::Error) -> KeyError {
 }
 
 async fn hold(
-    lock: &mut impl Contender,
+    lock: &mut NamedLock<'_>,
     key: &str,
     wait: Option<Duration>,
     command: &[OsString],
@@ -145,7 +133,7 @@ async fn hold(
     if command.is_empty() {
         say(&lease.token.to_string());
         return tokio::select! {
-            _ = lock.lease_keeper().lost() => Ok(EXIT_LOST),
+            _ = lock.lease_keeper.lost() => Ok(EXIT_LOST),
             signal = signals.next() => Ok(match signal.map_err(failed)? {
                 Signal::SIGINT if is_in_foreground() => Exit::Signal(Signal::SIGINT),
                 _ => Exit::Code(0),
@@ -157,21 +145,22 @@ async fn hold(
     // The witness process detects signals that were sent to the whole process group. Start it last,
     // so that any signal that it sees has also reached the guard or the command.
     let mut witness = Witness::spawn();
-    let exit = supervise(lock.lease_keeper(), guard, signals, &mut witness).await;
+    let exit = supervise(&mut lock.lease_keeper, guard, signals, &mut witness).await;
     witness.stop().await;
     exit.map_err(failed)
 }
 
 async fn acquire(
-    lock: &mut impl Contender,
+    lock: &mut NamedLock<'_>,
     key: &str,
     wait: Option<Duration>,
 ) -> Result<Lease, KeyError> {
-    if let Some(lease) = lock.try_acquire().await? {
+    if let Some(lease) = lock.acquire(false).await? {
         return Ok(lease);
     }
-    let held = |_| KeyError::Unexpected(format!("{key:?} is held by another client"));
-    timeout(wait.unwrap_or(Duration::MAX), lock.acquire()).await.map_err(held)?
+    let waited = timeout(wait.unwrap_or(Duration::MAX), lock.acquire(true)).await;
+    let held = || KeyError::Unexpected(format!("{key:?} is held by another client"));
+    waited.unwrap_or(Ok(None))?.ok_or_else(held)
 }
 
 async fn supervise(
@@ -212,13 +201,11 @@ async fn supervise(
 }
 
 /// Releases the lock, and fails if it was lost earlier. Returns any signal that interrupted this.
-async fn release(
-    mut lock: impl Contender,
-    signals: &mut Signals,
-) -> Result<Option<Signal>, LockLost> {
-    let lease = lock.lease_keeper().lease();
+async fn release(lock: NamedLock<'_>, signals: &mut Signals) -> Result<Option<Signal>, LockLost> {
+    let lease = lock.lease_keeper.lease();
+    // If only one of the lock's two keys was revoked, the other must not block the next holder.
     if let Err(lost) = &lease
-        && *lost != LockLost::NotAcquired
+        && !matches!(lost, LockLost::NotAcquired | LockLost::Revoked)
     {
         return Err(lost.clone());
     }

@@ -29,26 +29,13 @@ pub async fn show_changes(
     Ok(())
 }
 
-/// Prints the token and value of the current leader and of each later one, or `none`.
-pub async fn show_leaders(mut watcher: Watcher) -> Result<(), KeyError> {
-    let mut shown = String::new();
-    loop {
-        let line = match watcher.entries().next().map(Leader::from) {
-            Some(leader) => format!("{}\t{}", leader.token, escaped(&leader.value)),
-            None => "none".to_owned(),
-        };
-        if line != shown {
-            say(&line);
-            shown = line;
-        }
-        if is_output_closed() {
-            return Ok(());
-        }
-        next(&mut watcher).await?;
-    }
+/// The token and value of the holder of the watched lock.
+pub(crate) fn leader(watcher: &Watcher) -> Option<String> {
+    let leader = Leader::from(watcher.entries().next()?);
+    Some(format!("{}\t{}", leader.token, escaped(&leader.value)))
 }
 
-async fn next(watcher: &mut Watcher) -> Result<Change, KeyError> {
+pub(crate) async fn next(watcher: &mut Watcher) -> Result<Change, KeyError> {
     loop {
         match watcher.next().await {
             Ok(change) => return Ok(change),

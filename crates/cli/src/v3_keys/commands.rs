@@ -55,11 +55,6 @@ impl V3Keys {
         revert.run(&mut self.nodes).await
     }
 
-    /// Prints each leader of an election.
-    pub(crate) async fn observe(mut self, name: String) -> Result<(), KeyError> {
-        super::lock::observe(&mut self.nodes, &name).await
-    }
-
     async fn find(&mut self, key: Bytes, revision: i64) -> Result<KeyValue, KeyError> {
         let range = RangeRequest { key, revision, ..Default::default() };
         self.nodes.read(&range).await?.kvs.pop().ok_or_else(|| KeyError::Absent(text(&range.key)))

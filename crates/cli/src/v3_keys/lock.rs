@@ -5,6 +5,7 @@
 //! every request is safe to repeat at another node.
 
 use std::cell::Cell;
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,22 +14,40 @@ use client::{BootInstant, Lease, LeaseKeeper, LockLost};
 use etcd_proto::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_proto::range_request::{SortOrder, SortTarget};
 use etcd_proto::{
-    Compare, Error, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, PutRequest,
-    RangeRequest, RangeResponse, RequestOp, TxnRequest, WatchCreateRequest, request_op,
+    Compare, Error, KeyValue, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest,
+    PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest, WatchCreateRequest, request_op,
 };
+use futures::future::OptionFuture;
 use os::terminal::warn;
 use tokio::time::{sleep, sleep_until, timeout};
 
 use super::format::text;
-use crate::KeyError;
 use crate::cluster::ClusterHandle;
-use crate::lock::contender::{Contender, LockCommand};
+use crate::cluster::login_errors::{is_denied_call, is_denied_v2};
+use crate::lock::{LockCommand, keyspaces};
 use crate::output::{is_output_closed, say};
+use crate::v2_keys::watch;
 use crate::v3_data::nodes::Nodes;
+use crate::{KeyError, KeyFormat, Keys};
 
 /// An observer reads again after this long, in case its node has hung.
 const OBSERVER_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY_AFTER: Duration = Duration::from_millis(100);
+/// The lease IDs of contenders that also take the v2 lock. An observer shows that lock instead,
+/// because it has the token.
+const ALSO_V2: Range<i64> = 0x7632_6c00_0000_0000..0x7632_6d00_0000_0000;
+/// How many keys one request reads while it looks for a contender among other keys.
+const PAGE_KEYS: i64 = 200;
+
+/// Which keys under `NAME/` stand in a lock's queue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Queue {
+    /// All of them, as in etcd's recipes.
+    AllKeys,
+    /// Only `NAME/LEASE`, for a contender that also takes the v2 lock. As in v2, neither v3 data
+    /// nor the v3 lock `NAME/OTHER` blocks it.
+    Contenders,
+}
 
 /// A contender's lease and key, which are its place in the queue for the lock.
 #[derive(Clone)]
@@ -41,8 +60,9 @@ struct Claim {
 }
 
 impl Claim {
-    fn new(LockCommand { name, ttl, .. }: &LockCommand) -> Claim {
-        let lease_id = rand::random_range(1..i64::MAX);
+    fn new(LockCommand { name, ttl, .. }: &LockCommand, queue: Queue) -> Claim {
+        let ids = if queue == Queue::Contenders { ALSO_V2 } else { 1..ALSO_V2.start };
+        let lease_id = rand::random_range(ids);
         Claim { lease_id, key: format!("{name}/{lease_id:x}"), ttl: *ttl, token: None }
     }
 
@@ -108,22 +128,25 @@ pub(crate) struct V3Lock<'a> {
     contender: &'a LockCommand,
     nodes: Nodes,
     claim: Claim,
-    lease_keeper: LeaseKeeper,
+    pub(crate) lease_keeper: LeaseKeeper,
+    /// A change applies once the contender has left the queue.
+    pub(crate) queue: Queue,
+    /// Whether an attempt has failed because the user may not use the lock's keys.
+    pub(crate) is_denied: bool,
 }
 
 impl<'a> V3Lock<'a> {
     pub(crate) async fn new(
         cluster: &ClusterHandle,
         contender: &'a LockCommand,
+        queue: Queue,
     ) -> Result<Self, KeyError> {
         // Limit a request and all its retries to half of the TTL, so that a renewal is in time.
         let nodes = Nodes::new(cluster, cluster.timeouts().request.min(contender.ttl / 2)).await?;
-        let (claim, lease_keeper) = (Claim::new(contender), LeaseKeeper::default());
-        Ok(V3Lock { contender, nodes, claim, lease_keeper })
+        let (claim, lease_keeper) = (Claim::new(contender, queue), LeaseKeeper::default());
+        Ok(V3Lock { contender, nodes, claim, lease_keeper, queue, is_denied: false })
     }
-}
 
-impl V3Lock<'_> {
     /// Joins the queue if necessary, renews the lease, and returns the position in the queue.
     async fn advance(&mut self) -> Result<QueueState, Status> {
         loop {
@@ -134,15 +157,16 @@ impl V3Lock<'_> {
             if let Some(token) = claim.token {
                 // Look for older keys before renewing. The lock is held only if this contender's
                 // key still exists after all older ones are gone.
-                let older = self.nodes.try_read(&first_key(name, Some(token))).await?;
+                let (older, revision) =
+                    first_key(&mut self.nodes, name, Some(token), self.queue).await?;
                 if let Some(lease) = self.nodes.attempt(async |it| claim.renew(it).await).await? {
-                    return Ok(match older.kvs.first() {
-                        Some(before) => QueueState::Waits(before.key.clone(), revision_of(&older)),
+                    return Ok(match older {
+                        Some(before) => QueueState::Waits(before.key, revision),
                         None => QueueState::Holds(self.start_renewal(lease)),
                     });
                 }
             }
-            self.claim = Claim::new(self.contender);
+            self.claim = Claim::new(self.contender, self.queue);
             sleep(RETRY_AFTER).await;
         }
     }
@@ -153,17 +177,36 @@ impl V3Lock<'_> {
             LeaseKeeper::start(lease, async move |it| claim.next_lease(&mut nodes, it).await);
         lease
     }
-}
 
-impl Contender for V3Lock<'_> {
-    async fn try_acquire(&mut self) -> Result<Option<Lease>, KeyError> {
-        match self.advance().await.map_err(|status| self.nodes.failure(&status))? {
+    /// Leaves the queue, which the contender may join again. Returns whether its key still existed,
+    /// or `None` if that is unconfirmed.
+    pub(crate) async fn leave(&mut self) -> Option<bool> {
+        self.lease_keeper = LeaseKeeper::default();
+        let (claim, had_key) = (&self.claim, Cell::new(false));
+        let revoke = async |client: &Client| {
+            had_key.set(had_key.get() || claim.read_token(client).await?.is_some());
+            match client.call(LeaseRevokeRequest { id: claim.lease_id }).await {
+                Err(status) if status.code() != Code::NotFound => Err(status),
+                Ok(_) | Err(_) => Ok(()),
+            }
+        };
+        let released = self.nodes.attempt(revoke).await.ok().map(|()| had_key.get());
+        self.claim = Claim::new(self.contender, self.queue);
+        released
+    }
+
+    /// Returns `None` if another client holds the lock. The contender then stays in the queue.
+    pub(crate) async fn try_acquire(&mut self) -> Result<Option<Lease>, KeyError> {
+        let state = self.advance().await;
+        self.is_denied = state.as_ref().is_err_and(is_denied_call);
+        match state.map_err(|status| self.nodes.failure(&status))? {
             QueueState::Holds(lease) => Ok(Some(lease)),
             QueueState::Waits(..) => Ok(None),
         }
     }
 
-    async fn acquire(&mut self) -> Result<Lease, KeyError> {
+    /// Waits until the lock is acquired, through any outage.
+    pub(crate) async fn acquire(&mut self) -> Result<Lease, KeyError> {
         loop {
             match self.advance().await {
                 Ok(QueueState::Holds(lease)) => return Ok(lease),
@@ -176,60 +219,69 @@ impl Contender for V3Lock<'_> {
         }
     }
 
-    fn lease_keeper(&mut self) -> &mut LeaseKeeper {
-        &mut self.lease_keeper
-    }
-
-    fn variables(&self) -> Vec<(&'static str, String)> {
+    /// Additional environment variables for the command.
+    pub(crate) fn variables(&self) -> Vec<(&'static str, String)> {
         let revision = self.claim.token.unwrap_or_default().to_string();
         vec![("ETCD_LOCK_KEY", self.claim.key.clone()), ("ETCD_LOCK_REV", revision)]
     }
-
-    async fn release(mut self) -> Option<bool> {
-        self.lease_keeper = LeaseKeeper::default();
-        let (claim, had_key) = (&self.claim, Cell::new(false));
-        let revoke = async |client: &Client| {
-            had_key.set(had_key.get() || claim.read_token(client).await?.is_some());
-            match client.call(LeaseRevokeRequest { id: claim.lease_id }).await {
-                Err(status) if status.code() != Code::NotFound => Err(status),
-                Ok(_) | Err(_) => Ok(()),
-            }
-        };
-        self.nodes.attempt(revoke).await.ok().map(|()| had_key.get())
-    }
 }
 
-/// Prints the token and value of the current leader and of each later one, or `none`.
-pub(super) async fn observe(nodes: &mut Nodes, name: &str) -> Result<(), KeyError> {
-    let (request, mut shown) = (first_key(name, None), String::new());
-    while !is_output_closed() {
-        let found = match nodes.try_read(&request).await {
-            Ok(found) => found,
-            Err(status) if shown.is_empty() => return Err(nodes.failure(&status)),
-            Err(status) => {
-                tolerate_outage(nodes, &status).await?;
-                continue;
-            }
-        };
-        let line = match found.kvs.first() {
-            Some(leader) => format!("{}\t{}", leader.create_revision, text(&leader.value)),
-            None => "none".to_owned(),
-        };
-        if line != shown {
-            say(&line);
-            shown = line;
+/// Prints the token and value of the current leader and of each later one, or `none`. The holder of
+/// the v2 lock comes first. With `is_v3`, it uses only v3 keys, even where v2 is on.
+pub async fn observe(cluster: &ClusterHandle, name: String, is_v3: bool) -> Result<(), KeyError> {
+    let ((mut v3, v2), mut watcher) = (keyspaces(cluster, is_v3).await?, None);
+    if let Some(nodes) = &v2 {
+        let keys = || Keys::of(nodes, KeyFormat::Simple);
+        match keys().into_connection().await?.entry(&name).await {
+            Err(error) if v3.is_some() && is_denied_v2(&error) => v3 = Some(Queue::AllKeys),
+            Err(error) => return Err(error.into()),
+            Ok(_) => watcher = Some(keys().watch(&name).await?),
         }
-        let range = (request.key.clone(), request.range_end.clone());
-        await_change(nodes, range, revision_of(&found), OBSERVER_INTERVAL).await;
     }
-    Ok(())
+    let (mut nodes, mut shown) = (Nodes::new(cluster, cluster.timeouts().request).await?, None);
+    loop {
+        let (mut leader, mut revision) = (watcher.as_ref().and_then(watch::leader), None);
+        if let Some(queue) = v3.filter(|_| leader.is_none()) {
+            match first_key(&mut nodes, &name, None, queue).await {
+                Ok((key, read_at)) => {
+                    let is_all = queue == Queue::AllKeys;
+                    let key = key.filter(|it| is_all || !ALSO_V2.contains(&it.lease));
+                    leader = key.map(|it| format!("{}\t{}", it.create_revision, text(&it.value)));
+                    revision = Some(read_at);
+                }
+                Err(status) if watcher.is_some() && is_denied_call(&status) => v3 = None,
+                Err(status) if shown.is_none() => return Err(nodes.failure(&status)),
+                Err(status) => {
+                    tolerate_outage(&mut nodes, &status).await?;
+                    continue;
+                }
+            }
+        }
+        if shown.replace(leader.clone()).as_ref() != Some(&leader) {
+            say(leader.as_deref().unwrap_or("none"));
+        }
+        if is_output_closed() {
+            return Ok(());
+        }
+        let range = prefix_range(format!("{name}/"));
+        let in_v3 = revision.map(|it| await_change(&mut nodes, range, it, OBSERVER_INTERVAL));
+        tokio::select! {
+            Some(change) = OptionFuture::from(watcher.as_mut().map(watch::next)) => drop(change?),
+            Some(()) = OptionFuture::from(in_v3) => {}
+        }
+    }
 }
 
-/// Builds the read of the lock's oldest key, or of the newest key created before `before`.
-fn first_key(name: &str, before: Option<i64>) -> RangeRequest {
+/// Reads the queue's oldest key, or the newest key created before `before`, and the revision.
+async fn first_key(
+    nodes: &mut Nodes,
+    name: &str,
+    before: Option<i64>,
+    queue: Queue,
+) -> Result<(Option<KeyValue>, i64), Status> {
     let (key, range_end) = prefix_range(format!("{name}/"));
     let order = if before.is_some() { SortOrder::Descend } else { SortOrder::Ascend };
-    RangeRequest {
+    let mut request = RangeRequest {
         key,
         range_end,
         limit: 1,
@@ -237,6 +289,20 @@ fn first_key(name: &str, before: Option<i64>) -> RangeRequest {
         sort_order: order.into(),
         max_create_revision: before.map_or(0, |token| token - 1),
         ..Default::default()
+    };
+    let is_queued =
+        |it: &&KeyValue| queue == Queue::AllKeys || it.key == format!("{name}/{:x}", it.lease);
+    loop {
+        let page = nodes.try_read(&request).await?;
+        match (page.kvs.iter().find(is_queued), page.kvs.last()) {
+            // A contender's key is the only one that its revision creates, so none is skipped.
+            (None, Some(last)) if before.is_some() => {
+                request.max_create_revision = last.create_revision - 1;
+            }
+            (None, Some(last)) => request.min_create_revision = last.create_revision + 1,
+            (found, _) => return Ok((found.cloned(), revision_of(&page))),
+        }
+        request.limit = PAGE_KEYS;
     }
 }
 

@@ -5,12 +5,11 @@ mod commands;
 mod compact;
 mod format;
 mod history;
-mod lock;
+pub(crate) mod lock;
 mod revert;
 pub(crate) mod usage;
 mod watch;
 
 pub use commands::V3Keys;
 pub use history::HistoryQuery;
-pub(crate) use lock::V3Lock;
 pub use revert::Revert;

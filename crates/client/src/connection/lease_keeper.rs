@@ -35,6 +35,24 @@ impl LeaseKeeper {
         LeaseKeeper(Some(receiver))
     }
 
+    /// Combines two locks of the same TTL into one that has this one's token, and is lost with either.
+    pub fn and(mut self, mut other: LeaseKeeper) -> LeaseKeeper {
+        let shorter = |one: &LeaseKeeper, other: &LeaseKeeper| {
+            let (one, other) = (one.lease()?, other.lease()?);
+            Ok(if one.stop_at <= other.stop_at { one } else { Lease { token: one.token, ..other } })
+        };
+        match shorter(&self, &other) {
+            Ok(lease) => LeaseKeeper::start(lease, async move |_| {
+                tokio::select! {
+                    renewed = self.renewed() => renewed?,
+                    renewed = other.renewed() => renewed?,
+                };
+                shorter(&self, &other)
+            }),
+            Err(lost) => LeaseKeeper(Some(watch::channel(Err(lost)).1)),
+        }
+    }
+
     /// The current lease, unless work under the lock must stop.
     pub fn lease(&self) -> Result<Lease, LockLost> {
         let lease = self.0.as_ref().ok_or(LockLost::NotAcquired)?.borrow().clone()?;

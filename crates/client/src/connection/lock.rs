@@ -97,12 +97,19 @@ impl Lock {
             if let Some(lease) = self.try_acquire().await? {
                 return Ok(lease);
             }
-            let mut watcher = self.reader.watch(&self.key).await?;
-            while watcher.entries().any(|entry| entry.value != self.claim) {
-                watcher.next().await?;
-            }
-            self.reader.follow(&watcher.connection);
+            self.wait_until_free().await?;
         }
+    }
+
+    /// Waits until no other contender holds the lock, without acquiring it.
+    #[doc(hidden)]
+    pub async fn wait_until_free(&mut self) -> Result<(), ClientError> {
+        let mut watcher = self.reader.watch(&self.key).await?;
+        while watcher.entries().any(|entry| entry.value != self.claim) {
+            watcher.next().await?;
+        }
+        self.reader.follow(&watcher.connection);
+        Ok(())
     }
 
     /// Like [`Lock::acquire`], but returns `None` if another contender holds the lock.

@@ -60,8 +60,9 @@ pub struct Watch {
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl lock locks/report -- make report
+        on Raft, also excludes `gryadkactl v3 lock` and `etcdctl lock` of that name
     gryadkactl v3 lock report -- make report
-        takes the same lock as `etcdctl lock report`, as `lock` does where v2 is off
+        uses only v3 keys, so its token is a revision even where v2 is on
     gryadkactl lock locks/report --wait 0s -- make report
         gives up if the lock is held
 
@@ -171,7 +172,7 @@ pub fn watch(Watch { target, key, prefix, recursive, initial, count, write }: Wa
 /// Which keys a lock or an election uses.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Keyspace {
-    /// v2 keys, unless the v2 API is off.
+    /// Those of every API that the nodes serve.
     Served,
     V3,
 }

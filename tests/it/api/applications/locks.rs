@@ -5,15 +5,17 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use config::Token;
 use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
 use tokio::time::timeout;
 
 use super::proxies::impatient;
 use super::{command, output, run, spawn};
 use crate::support::fake::Fake;
 use crate::support::{
-    Cluster, Process, Protocol, TIMEOUT, freeze, get, put, require, start, wait_for_end,
-    wait_for_log, wait_until,
+    Cluster, Process, Protocol, TIMEOUT, file_at, freeze, get, own_address, put, request_with,
+    require, start, wait_for_end, wait_for_log, wait_until,
 };
 
 on_all_servers! {
@@ -95,6 +97,48 @@ fn lost_responses_are_settled(cluster: Cluster) {
     assert_eq!(run(&cluster, &line), "ran\n");
     assert!(proxy.lost() >= 2);
     assert_eq!(output(&cluster, "get l").status.code(), Some(3));
+}
+
+#[test]
+fn only_a_raft_endpoint_without_grpc_warns_that_it_takes_one_lock() {
+    for protocol in [Protocol::Raft, Protocol::Caspaxos] {
+        let cluster = Cluster::start(protocol, 1);
+        let proxy = Fake::before(cluster.host(0), |_| true);
+        let (proxied, direct) = (proxy.url().to_owned(), cluster.url(0));
+        for endpoints in [&proxied, &direct, &format!("{proxied},{direct}")] {
+            let ran = output(&cluster, &format!("lock l --ttl 300 --endpoints {endpoints} -- env"));
+            assert!(ran.status.success(), "{ran:?}");
+            let has_v3 = String::from_utf8_lossy(&ran.stdout).contains("ETCD_LOCK_KEY=l/");
+            let warns = String::from_utf8_lossy(&ran.stderr).contains("only the v2 lock");
+            let (is_raft, has_grpc) = (protocol == Protocol::Raft, *endpoints != proxied);
+            assert_eq!((has_v3, warns), (is_raft && has_grpc, is_raft && !has_grpc), "{ran:?}");
+        }
+    }
+}
+
+/// The limit to `shop` allows any spelling of a v2 key, but only two of a v3 key.
+#[test]
+fn a_user_who_may_write_only_the_v2_key_takes_the_v2_lock() {
+    let address = own_address();
+    let mut file = file_at(&address, Protocol::Raft, 1);
+    file["users"] = "users.json".into();
+    let mut cluster = Cluster::prepare(Protocol::Raft, &file, address);
+    let users = json!({ "ann": { "role": "write", "keys": "shop", "token": Token::of("tulip") } });
+    fs::write(cluster.dir.path().join("users.json"), users.to_string()).unwrap();
+    cluster.launch(0);
+    wait_until("it is ready", || {
+        request_with("GET", &format!("{}/readyz", cluster.url(0)), &[], None)
+            .is_ok_and(|it| it.status == 200)
+    });
+    let ann = format!("--user ann:tulip --endpoints {}", cluster.url(0));
+    let observer = spawn(&cluster, &format!("elect ./shop/l --observe {ann}"));
+    let leader = spawn(&cluster, &format!("elect ./shop/l me --ttl 300 {ann}"));
+    wait_for_log(&leader, "only the v2 lock");
+    wait_for_log(&observer, "\tme\n");
+    for (name, code) in [("shop/l", 4), ("other", 2)] {
+        let rival = output(&cluster, &format!("lock {name} --wait 0s {ann} -- true"));
+        assert_eq!(rival.status.code(), Some(code), "{rival:?}");
+    }
 }
 
 fn a_standby_succeeds_the_leader(cluster: Cluster) {

@@ -76,7 +76,7 @@ fn merge_under_locks(cluster: &Cluster, locks: &[&str], mut write: impl FnMut(&s
 fn raft_is_restored_by_time_and_no_lock_gets_two_holders() {
     let cluster = Cluster::start(Protocol::Raft, 3);
     let mut lease = None;
-    let restore = merge_under_locks(&cluster, &["lock job", "v3 lock job"], |client| {
+    let restore = merge_under_locks(&cluster, &["lock job", "v3 lock task"], |client| {
         if let Some(id) = lease {
             call(&cluster, LeaseRevokeRequest { id });
         }

@@ -5,8 +5,8 @@ member 2 "${flags[@]}"
 both=127.0.0.1:2379,127.0.0.2:2379
 gryadkactl status --wait 100s --endpoints $both
 eventually exits 1 '^m2: its advertised address .* leads to another node' gryadkactl status
-# A lock would have two holders if the member decided the keyspace.
-eventually exits 1 'serves v2 keys, but' gryadkactl lock job --endpoints $both -- true
+# The member must not decide the keyspace.
+eventually exits 1 'serves v2 keys, but' gryadkactl put job 1 --endpoints $both
 
 # Another program at an advertised address never sees the login.
 python3 -c '

@@ -1,0 +1,130 @@
+//! The lock of one name, which has a key in each keyspace that the contender can use.
+//!
+//! The v3 lock comes first. Every Raft member serves it, so it excludes the contenders that find v2
+//! off, and etcd's clients. The v2 lock excludes the clients that know only v2, and supplies the
+//! fencing token. A contender never waits for one lock while it holds the other, so it cannot
+//! deadlock with a script that nests them in either order.
+
+use std::mem::take;
+use std::time::Duration;
+
+use client::{Lease, LeaseKeeper, Lock};
+use os::terminal::warn;
+
+use super::keyspaces;
+use crate::cluster::login_errors::is_denied_v2;
+use crate::v2_keys::watch::tolerate_outage;
+use crate::v3_keys::lock::{Queue, V3Lock};
+use crate::{ClusterHandle, KeyError, KeyFormat, Keys};
+
+/// The arguments of `gryadkactl lock` and `elect`.
+pub struct LockCommand {
+    /// The name of the lock.
+    pub name: String,
+    /// The value that others see while this contender holds the lock.
+    pub value: String,
+    /// How long others wait if this contender dies.
+    pub ttl: Duration,
+    /// How long to wait for the current holder; `None` means forever.
+    pub wait: Option<Duration>,
+    /// Whether the lock has only v3 keys, even where v2 is on.
+    pub is_v3: bool,
+}
+
+/// One contender. It has at least one of the two locks, and drops one that its user is denied.
+pub(super) struct NamedLock<'a> {
+    v3: Option<V3Lock<'a>>,
+    v2: Option<Lock>,
+    pub(super) lease_keeper: LeaseKeeper,
+}
+
+impl<'a> NamedLock<'a> {
+    pub(super) async fn new(
+        cluster: &ClusterHandle,
+        command: &'a LockCommand,
+    ) -> Result<Self, KeyError> {
+        let (v3, v2) = keyspaces(cluster, command.is_v3).await?;
+        let mut lock = NamedLock { v3: None, v2: None, lease_keeper: LeaseKeeper::default() };
+        if let Some(queue) = v3 {
+            lock.v3 = Some(V3Lock::new(cluster, command, queue).await?);
+        }
+        if let Some(nodes) = &v2 {
+            let connection = Keys::of(nodes, KeyFormat::Simple).into_connection().await?;
+            lock.v2 = Some(connection.lock(&command.name, &command.value, command.ttl));
+        }
+        Ok(lock)
+    }
+
+    /// Acquires the lock. With `waits`, it waits for other holders and through any outage. Without,
+    /// it returns `None` if another client holds the lock.
+    pub(super) async fn acquire(&mut self, waits: bool) -> Result<Option<Lease>, KeyError> {
+        while self.take_both(waits).await? {
+            let v3 = self.v3.as_mut().map(|it| take(&mut it.lease_keeper));
+            let v2 = self.v2.as_mut().map(|it| take(it.lease_keeper()));
+            let keeper = v2.into_iter().chain(v3).reduce(LeaseKeeper::and).expect("one is left");
+            // An outage between the two steps may have outlasted the v3 lock.
+            if let Ok(lease) = keeper.lease() {
+                self.lease_keeper = keeper;
+                return Ok(Some(lease));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Takes the v3 lock and then the v2 lock. Returns false if another client holds either.
+    async fn take_both(&mut self, waits: bool) -> Result<bool, KeyError> {
+        while self.take_v3(waits).await? {
+            let Some(v2) = &mut self.v2 else { return Ok(true) };
+            let failure = match v2.try_acquire().await {
+                Ok(Some(_)) => return Ok(true),
+                other => other.err(),
+            };
+            if let Some(v3) = &mut self.v3 {
+                if failure.as_ref().is_some_and(is_denied_v2) {
+                    (self.v2, v3.queue) = (None, Queue::AllKeys);
+                    v3.leave().await;
+                    continue;
+                }
+                v3.leave().await;
+            }
+            match failure {
+                None if waits => v2.wait_until_free().await.or_else(tolerate_outage)?,
+                None => break,
+                Some(error) if waits => tolerate_outage(error)?,
+                Some(error) => return Err(error.into()),
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns false if another client holds the v3 lock.
+    async fn take_v3(&mut self, waits: bool) -> Result<bool, KeyError> {
+        let Some(v3) = &mut self.v3 else { return Ok(true) };
+        if waits {
+            return v3.acquire().await.map(|_| true);
+        }
+        match v3.try_acquire().await {
+            Err(_) if v3.is_denied && self.v2.is_some() => {
+                warn("warning: this user is denied the v3 lock, so only the v2 lock is taken");
+                v3.leave().await;
+                self.v3 = None;
+                Ok(true)
+            }
+            result => Ok(result?.is_some()),
+        }
+    }
+
+    /// Additional environment variables for the command.
+    pub(super) fn variables(&self) -> Vec<(&'static str, String)> {
+        self.v3.as_ref().map(V3Lock::variables).unwrap_or_default()
+    }
+
+    /// Releases the lock. Returns whether it was still held, or `None` if that is unconfirmed.
+    pub(super) async fn release(self) -> Option<bool> {
+        drop(self.lease_keeper);
+        // The v2 lock goes first, so that the next contender in the v3 queue finds it free.
+        let v2 = if let Some(v2) = self.v2 { v2.release().await.ok() } else { Some(true) };
+        let v3 = if let Some(mut v3) = self.v3 { v3.leave().await } else { Some(true) };
+        if v2 == Some(false) || v3 == Some(false) { Some(false) } else { v2.and(v3) }
+    }
+}
