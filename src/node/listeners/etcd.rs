@@ -181,7 +181,7 @@ fn listener_settings(config: &NodeConfig, endpoint: &Endpoint, cap: Cap) -> List
 /// Returns a site with the endpoint's rule for `Host`, and without the v3 API.
 fn bare_site(config: &NodeConfig, endpoint: &Endpoint, routes: Routes) -> HttpSettings {
     let serves_keys = !matches!(endpoint.serves, Serves::Peers | Serves::Metrics);
-    let hosts = HostRule::new(&config.listeners.hosts, endpoint.is_plain_loopback(), serves_keys);
+    let hosts = HostRule::new(&config.listeners.hosts, serves_keys);
     HttpSettings::new(endpoint.address, endpoint.is_tls, hosts, routes)
 }
 

@@ -12,16 +12,22 @@ use config::HostNames;
 use crate::frontend::cross_site::{host, is_an_address};
 use crate::http::ApiError;
 
-/// The whitelist's entry that applies the rule of loopback listeners to every listener. A container
+/// The whitelist's entry that applies the rule for loopback to every connection. A container
 /// needs it, because it cannot see that its ports are published only on loopback.
 const LOCAL: &str = "local";
+/// Nobody can register a name below these, so no web page has one.
+const PRIVATE_DOMAINS: [&str; 5] = [".internal", ".local", ".localdomain", ".consul", ".svc"];
 
 /// The values of `Host` that one listener accepts.
 #[derive(Debug)]
 pub enum HostRule {
     Any,
     /// These names, and all that no web page can have. Health checks and logins may use any name.
-    Local(Vec<String>),
+    /// Unless `is_everywhere`, it applies only to connections that arrive on a loopback address.
+    Local {
+        names: Vec<String>,
+        is_everywhere: bool,
+    },
     /// Only these names, for every request, as in etcd.
     Only(Vec<String>),
 }
@@ -29,17 +35,17 @@ pub enum HostRule {
 impl HostRule {
     /// The rule for a listener. As in etcd, a whitelist restricts only those that serve keys. On
     /// the others it adds names, so that a list of the clients' names locks out no peer or probe.
-    pub fn new(names: &HostNames, is_loopback: bool, serves_keys: bool) -> HostRule {
+    pub fn new(names: &HostNames, serves_keys: bool) -> HostRule {
         let HostNames { whitelist, own } = names;
         let lists = |entry: &str| whitelist.iter().any(|it| it == entry);
         if lists("*") {
             HostRule::Any
         } else if serves_keys && !whitelist.is_empty() && !lists(LOCAL) {
             HostRule::Only(whitelist.clone())
-        } else if is_loopback || lists(LOCAL) {
-            HostRule::Local([&whitelist[..], own, &["localhost".into()]].concat())
         } else {
-            HostRule::Any
+            let mut names = [&whitelist[..], own, &["localhost".into()]].concat();
+            names.extend(own.iter().flat_map(|host| service_names(host)));
+            HostRule::Local { names, is_everywhere: lists(LOCAL) }
         }
     }
 
@@ -47,13 +53,15 @@ impl HostRule {
     pub fn check(
         &self,
         head: &RequestHead,
+        is_on_loopback: bool,
         is_exempt: impl FnOnce() -> bool,
     ) -> Result<(), ApiError> {
         let is_accepted = match self {
             HostRule::Any => true,
+            HostRule::Local { is_everywhere: false, .. } if !is_on_loopback => true,
             // HTTP/1.0 requests may lack a Host, but browsers do not use HTTP/1.0.
-            HostRule::Local(names) => {
-                host(head).is_none_or(|host| is_an_address(host) || is_listed(host, names))
+            HostRule::Local { names, .. } => {
+                host(head).is_none_or(|host| is_private(host) || is_listed(host, names))
                     || is_exempt()
             }
             HostRule::Only(names) => host(head).is_some_and(|host| is_listed(host, names)),
@@ -63,6 +71,21 @@ impl HostRule {
             false => Err(ApiError::Misdirected(name(host(head).unwrap_or_default()))),
         }
     }
+}
+
+/// The short names under which Kubernetes resolves the pod `POD.SERVICE.NAMESPACE.svc`, its Service,
+/// and the chart's Service for clients. A sidecar forwards their requests on loopback.
+fn service_names(host: &str) -> Vec<String> {
+    let labels = Vec::from_iter(host.split('.'));
+    let [_, service, namespace, "svc", ..] = labels[..] else { return Vec::new() };
+    let names = [&labels[..2], &labels[..3], &labels[1..3]].map(|it| it.join("."));
+    [&names[..], &[format!("{service}-client.{namespace}")]].concat()
+}
+
+/// Whether no web page can have this name.
+fn is_private(host: &str) -> bool {
+    let name = name(host).to_ascii_lowercase();
+    is_an_address(host) || PRIVATE_DOMAINS.iter().any(|domain| bare(&name).ends_with(domain))
 }
 
 fn is_listed(host: &str, names: &[String]) -> bool {
@@ -86,13 +109,27 @@ mod tests {
 
     use super::*;
 
-    fn rule(whitelist: &str, is_loopback: bool, serves_keys: bool) -> HostRule {
+    fn rule(whitelist: &str, serves_keys: bool) -> HostRule {
         let whitelist = whitelist.split_whitespace().map(str::to_owned).collect();
-        HostRule::new(
-            &HostNames { whitelist, own: vec!["own.example".into()] },
-            is_loopback,
-            serves_keys,
-        )
+        let own = vec!["own.example".into(), "kv-0.kv.shop.svc".into()];
+        HostRule::new(&HostNames { whitelist, own }, serves_keys)
+    }
+
+    #[test]
+    fn private_domains_and_the_own_services_pass_but_similar_names_do_not() {
+        let passes = |whitelist, host| {
+            let request = TestRequest::default().insert_header(("host", host)).to_http_request();
+            rule(whitelist, true).check(request.head(), true, || false).is_ok()
+        };
+        let private = "host.docker.internal:1 A.LOCAL a.local.:1 localhost.localdomain a.service.consul \
+                       a.b.svc a.b.svc.cluster.local kv.shop kv-client.shop:1 kv-0.kv kv-0.kv.shop";
+        for host in private.split(' ') {
+            assert!(passes("", host) && passes("local", host), "{host}");
+            assert!(!passes("proxy.example", host), "{host}");
+        }
+        let public = "a.local.example a.notlocal a.svc.example page.shop kv-client.example \
+                      kv-client.shop.example kv-client.shop.svc.example a.kv.shop";
+        public.split(' ').for_each(|host| assert!(!passes("", host), "{host}"));
     }
 
     #[test]
@@ -112,11 +149,12 @@ mod tests {
             ("proxy.example", true, false, "yyyyny"),
             ("proxy.example", false, false, "yyyyyy"),
         ] {
-            let rule = rule(whitelist, is_loopback, serves_keys);
+            let rule = rule(whitelist, serves_keys);
             let cases = hosts.map(|host| (host, false)).into_iter().chain([(hosts[4], true)]);
             let found = String::from_iter(cases.map(|(host, is_exempt)| {
                 let request = TestRequest::default().insert_header(("host", host));
-                let checked = rule.check(request.to_http_request().head(), || is_exempt);
+                let checked =
+                    rule.check(request.to_http_request().head(), is_loopback, || is_exempt);
                 if checked.is_ok() { 'y' } else { 'n' }
             }));
             assert_eq!(found, expected, "{whitelist:?} {is_loopback} {serves_keys}");
@@ -126,9 +164,9 @@ mod tests {
     #[test]
     fn the_target_counts_before_the_header_and_only_a_whitelist_needs_either() {
         let bare = TestRequest::default().to_http_request();
-        assert!(rule("", true, true).check(bare.head(), || false).is_ok());
-        assert!(rule("localhost", true, true).check(bare.head(), || false).is_err());
+        assert!(rule("", true).check(bare.head(), true, || false).is_ok());
+        assert!(rule("localhost", true).check(bare.head(), true, || false).is_err());
         let both = TestRequest::with_uri("http://page.example/k").insert_header(("host", "[::1]"));
-        assert!(rule("", true, true).check(both.to_http_request().head(), || false).is_err());
+        assert!(rule("", true).check(both.to_http_request().head(), true, || false).is_err());
     }
 }

@@ -17,7 +17,7 @@ use actix_web::http::header::{AUTHORIZATION, ORIGIN};
 use actix_web::http::{Method, Uri};
 use actix_web::middleware::from_fn;
 use actix_web::{App, Error, HttpMessage, web};
-use config::Users;
+use config::{Users, is_loopback};
 use futures::FutureExt;
 use futures::future::{Either, LocalBoxFuture};
 use kv::RequestError;
@@ -79,6 +79,9 @@ pub struct HttpSettings {
 }
 
 struct WithTls;
+
+/// Marks a connection that arrived on a loopback address, whichever address its listener has.
+struct OnLoopback;
 
 impl HttpSettings {
     /// A site without request metrics and without the v3 API.
@@ -143,7 +146,10 @@ impl Checks {
         Connections::check(request.request())?;
         let is_tls = request.conn_data::<WithTls>().is_some();
         if !is_tls {
-            self.site.hosts.check(request.head(), || self.may_use_any_name(request, is_v3))?;
+            let is_on_loopback = request.conn_data::<OnLoopback>().is_some();
+            self.site
+                .hosts
+                .check(request.head(), is_on_loopback, || self.may_use_any_name(request, is_v3))?;
         }
         // A dashboard loaded from a DNS name may read, but writes only under TLS: a browser then
         // checks the name against the certificate, which rules out DNS rebinding.
@@ -284,6 +290,8 @@ pub fn build(
             extensions.insert(chaos.note_client(stream.tcp()));
             if stream.is_tls() {
                 extensions.insert(WithTls);
+            } else if stream.tcp().local_addr().is_ok_and(is_loopback) {
+                extensions.insert(OnLoopback);
             }
             extensions.insert(stream.activity());
             extensions.insert(crate::http::CallingReplica::default());

@@ -29,7 +29,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::web;
-use config::is_loopback;
 use config::{Deployment, Listen};
 use host_rule::HostRule;
 use net::tls::{Callers, Tls};
@@ -78,7 +77,7 @@ pub fn listen_for_peers(
         }
     }));
     let tls = security.tls.clone().map(|tls| (tls, Callers::Certified));
-    let hosts = HostRule::new(&context.config.listeners.hosts, is_loopback(address), false);
+    let hosts = HostRule::new(&context.config.listeners.hosts, false);
     let site = HttpSettings::new(address, tls.is_some(), hosts, routes);
     let listener_settings =
         ListenerSettings::new("peer", tls, Descriptors::available(context, pool.size()).cap());
@@ -126,11 +125,7 @@ impl<'a> Clients<'a> {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         let site = |address, routes| {
             let routes = Routes::Clients(self.apis.clone(), routes);
-            let hosts = HostRule::new(
-                &self.state.context().config.listeners.hosts,
-                is_loopback(address),
-                true,
-            );
+            let hosts = HostRule::new(&self.state.context().config.listeners.hosts, true);
             HttpSettings {
                 has_gateway: true,
                 ..HttpSettings::new(address, self.tls.is_some(), hosts, routes)

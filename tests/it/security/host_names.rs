@@ -173,3 +173,9 @@ fn the_variables_of_compose_protect_listeners_on_all_addresses() {
         include_str!("host_names/the_variables_of_compose_protect_listeners_on_all_addresses.sh");
     run_on_own_host(SCRIPT);
 }
+
+/// `kubectl port-forward` and sidecars connect to a pod's wildcard listener on loopback.
+#[test]
+fn a_wildcard_listener_checks_the_connections_that_arrive_on_loopback() {
+    run_on_own_host(include_str!("host_names/wildcard_listeners.sh"));
+}

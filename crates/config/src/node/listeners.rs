@@ -42,9 +42,10 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// Whether this machine's browsers reach it without TLS, and no other machine does.
+    /// Whether it accepts connections without TLS on a loopback address.
     pub fn is_plain_loopback(&self) -> bool {
-        (!self.is_tls || self.is_also_plain) && self.path.is_none() && is_loopback(self.address)
+        let has_loopback = is_loopback(self.address) || self.address.ip().is_unspecified();
+        (!self.is_tls || self.is_also_plain) && self.path.is_none() && has_loopback
     }
 }
 

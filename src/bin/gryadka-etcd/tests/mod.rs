@@ -456,7 +456,10 @@ fn odd_values_that_etcd_accepts_do_not_stop_the_start() {
 fn the_check_names_the_whitelist_if_a_listener_would_reject_a_foreign_host() {
     let tls = "--listen-client-urls=https://localhost:0 --advertise-client-urls=https://h:1 \
                --listen-peer-urls=https://localhost:0 --auto-tls --peer-auto-tls";
-    for (line, expected) in [("", true), ("--host-whitelist=*", false), (tls, false)] {
+    let wildcard = tls.replace("client-urls=https://localhost", "client-urls=http://0.0.0.0");
+    for (line, expected) in
+        [("", true), (&wildcard, true), ("--host-whitelist=*", false), (tls, false)]
+    {
         let (report, _) = crate::check::check(given(line, "").unwrap(), false);
         assert_eq!(report.contains("--host-whitelist"), expected, "{line}: {report}");
     }
