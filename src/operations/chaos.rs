@@ -97,6 +97,15 @@ impl ChaosControl {
         self.newest_in(&self.open().await?).await
     }
 
+    /// The names of the nodes that simulate a crash.
+    pub async fn killed(&self) -> Vec<&str> {
+        let each = self.admins.iter().zip(&self.nodes).map(async |(admin, node)| {
+            let shown = admin.get("/chaos", Self::TIMEOUT).await.ok()?;
+            (shown["killed"] == true).then_some(node.name.as_str())
+        });
+        join_all(each).await.into_iter().flatten().collect()
+    }
+
     /// Finds the nodes that respond. Fails if they belong to different clusters.
     async fn open(&self) -> Result<Admins, ControlError> {
         let pin = ClusterPin::default();

@@ -152,11 +152,16 @@ fn control(request: &HttpRequest, state: &ClientState) -> ApiResult<ChaosControl
     }
 }
 
-/// `GET /chaos/cluster`: the newest matrix on any node. If the caller may not inject faults, the
-/// response has an empty list of nodes and the reason.
+/// `GET /chaos/cluster`: the newest matrix on any node, and the nodes that simulate a crash. If the
+/// caller may not inject faults, the response has an empty list of nodes and the reason.
 pub async fn of_cluster(request: HttpRequest, state: State) -> ApiResult {
     Ok(HttpResponse::Ok().json(match control(&request, &state) {
-        Ok(control) => json!(control.newest().await?),
+        Ok(control) => {
+            let (matrix, killed) = futures::join!(control.newest(), control.killed());
+            let mut shown = json!(matrix?);
+            shown["killed"] = json!(killed);
+            shown
+        }
         Err(why) => json!({ "nodes": [], "why": why.to_string() }),
     }))
 }

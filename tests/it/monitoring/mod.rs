@@ -144,6 +144,11 @@ fn the_page_shows_and_changes_a_cluster(protocol: Protocol) {
     };
     shows("from p1 to p3: ok");
     page.click("[aria-label^='from p1 to p3']");
+    page.fill("#drop", "50%");
+    page.fill("#delay", "5 ms");
+    page.click("[value=apply]");
+    shows("from p1 to p3: 50 %, 5 ms");
+    page.click("[aria-label^='from p1 to p3']");
     page.fill("#drop", "0.25");
     page.fill("#delay", "40~10");
     page.click("[value=apply]");
@@ -170,7 +175,28 @@ fn the_page_shows_and_changes_a_cluster(protocol: Protocol) {
     page.click("#matrix tr:last-child td:last-child button");
     shows("2 of 3 nodes up, 1 running but not serving");
     page.screenshot("isolated");
+    shows("p3 is isolated from the other nodes.");
+    page.click("#matrix tr:last-child td:last-child button:last-of-type");
+    shows("but its messages are still dropped");
+    assert_eq!(page.console(), [""; 0]);
+    let isolated = Browser::open(&format!("{}/#keys", cluster.admin_url(2)));
+    let source = "return document.querySelector('#list .source').textContent";
+    wait_until("the Keys tab names the lost quorum", || {
+        isolated.run(source).as_str().is_some_and(|it| it.contains("p3 has no quorum"))
+    });
+    // Its rejected reads are on the console, which the other page shares.
+    isolated.go("about:blank");
+    isolated.console();
+    drop(isolated);
     page.click("#heal");
+    shows("All nodes are connected again");
+    shows("3 of 3 nodes up");
+    page.click("#matrix tr:last-child td:last-child button:nth-of-type(2)");
+    shows("p3 simulates a crash until you revive it.");
+    page.reload();
+    shows("The crash of p3 is simulated.");
+    page.click("#heal");
+    wait_until("the banner goes", || !page.content().contains("is simulated"));
     shows("3 of 3 nodes up");
     cluster.kill(2);
     wait_until("it shows who is away", || {

@@ -1,29 +1,68 @@
 "use strict";
 // Fault injection, on the Cluster tab.
 
-async function order(what) {
-  const { message } = await call("chaos/cluster", post(undefined, what), response => response.json()).catch(error => error);
-  $("ordered").textContent = message;
-  await showMatrix();
+// The nodes whose metrics report fault injection, and those that simulate a crash, which serve no metrics.
+const injected = { active: [], killed: [] };
+
+function drawChaosBanner() {
+  const { active, killed } = injected;
+  const nodes = [...new Set([...active, ...killed])].sort();
+  $("chaos").hidden = nodes.length === 0;
+  $("chaos").textContent = nodes.length === 0 ? "" : `Fault injection is active on ${nodes.join(", ")}.`
+    + (killed.length > 0 ? ` The crash of ${killed.join(", ")} is simulated.` : "")
+    + " To stop it, click \"Heal all\" or run gryadkactl chaos heal.";
 }
+
+function describeRevival(node, { nodes, drop }) {
+  const at = nodes.findIndex(({ name }) => name === node);
+  const losesMessages = drop[at].some(Boolean) || drop.some(row => row[at]);
+  return `${node} does not simulate a crash now`
+    + (losesMessages ? ", but its messages are still dropped. Click \"Heal all\" to reconnect it." : ".");
+}
+
+// The node's own message is meant for the command line, and names only the version of the matrix.
+function describeOrder({ edit, partition, isolate, kill, revive }, matrix) {
+  if (edit) return "The loss and the delay are set as the table shows.";
+  if (partition) return `The network is partitioned into ${partition}.`;
+  if (isolate) return `${isolate} is isolated from the other nodes.`;
+  if (kill) return `${kill} simulates a crash until you revive it.`;
+  return revive ? describeRevival(revive, matrix) : "All nodes are connected again, and none simulates a crash.";
+}
+
+async function order(what) {
+  const failure = await call("chaos/cluster", post(undefined, what), () => null).catch(error => error);
+  $("ordered").textContent = failure?.message ?? "";
+  const matrix = await showMatrix();
+  if (!failure) $("ordered").textContent = describeOrder(what, matrix);
+}
+
+// The fields also take what the cells show, such as "50 %" and "40 ms".
+const typedDrop = () => $("drop").value.trim().replace(/^(\d*\.?\d+)\s*%$/, (_, percent) => Number(`${percent}e-2`));
+const typedDelay = () => $("delay").value.trim().replace(/\s*ms$/, "");
 
 // Asks what is to become of the messages between these pairs of nodes, and does it.
 function upset(title, pairs, lost, late) {
   $("between").textContent = title;
-  [$("drop").value, $("delay").value] = [lost, late];
+  [$("drop").value, $("delay").value] = [`${Number((lost * 100).toPrecision(12))}%`, late];
   $("cell").returnValue = "";
   $("cell").onclose = async () => {
     if ($("cell").returnValue !== "apply") return;
-    const [drop, delay] = [$("drop").value, $("delay").value];
+    const [drop, delay] = [typedDrop(), typedDelay()];
     for (const [from, to] of pairs) await order({ edit: { from, to, drop, delay } });
   };
   $("cell").showModal();
 }
 
 async function showMatrix() {
-  const { nodes, drop, delay } = await ask("chaos/cluster");
-  $("chaos-part").hidden = !nodes?.length;
-  if (!nodes?.length) return;
+  const matrix = await ask("chaos/cluster");
+  injected.killed = matrix.killed ?? [];
+  drawChaosBanner();
+  $("chaos-part").hidden = !matrix.nodes?.length;
+  if (matrix.nodes?.length) drawMatrix(matrix);
+  return matrix;
+}
+
+function drawMatrix({ nodes, drop, delay }) {
   matrixSource.updated(`The newest settings that ${own.name} can find.`);
   const said = JSON.stringify([nodes, drop, delay]);
   if ($("matrix").dataset.said === said) return;

@@ -50,16 +50,35 @@ function showLogOut() {
   $("log-out").hidden = !hasPassword && !viewerName();
   // A page cannot make the browser withhold its certificate.
   $("log-out").textContent = hasPassword ? "Log out" : "Switch user";
-  $("log-out").onclick = () => {
-    // The fragment may name the user's keys.
-    history.replaceState(null, "", here(""));
-    leave(hasPassword ? "You have logged out." : "To go on with your certificate instead, reload the page.");
-  };
+  $("log-out").onclick = () => logOut(hasPassword ? "You have logged out." : "To go on with your certificate instead, reload the page.");
 }
+
+// The fragment may name the user's keys.
+const clearFragment = () => history.replaceState(null, "", here(""));
+
+function logOut(words) {
+  clearFragment();
+  leave(words);
+}
+
+// A page cannot delete entries of the browser's history. So each one records its user, and loses
+// its fragment when anybody else returns to it.
+const claimHistoryEntry = () => history.replaceState({ user: viewerName() }, "");
+
+function clearForeignEntry() {
+  if (history.state?.user && history.state.user !== (viewer && viewerName())) clearFragment();
+}
+
+const isLoadedFromHistory = performance.getEntriesByType("navigation")[0]?.type === "back_forward";
+
+addEventListener("popstate", clearForeignEntry);
+// A page that the browser has kept in memory does not know whether its user has logged out since.
+addEventListener("pageshow", ({ persisted }) => persisted && credentials && logOut("Your login has ended."));
 
 // Resolves once the node has accepted a name and a password.
 function askForLogin(words) {
   credentials = null;
+  if (isLoadedFromHistory) clearForeignEntry();
   sessionStorage.removeItem("farewell");
   [$("summary").textContent, $("login-said").textContent] = ["", words];
   $("silent").hidden = true;

@@ -208,14 +208,16 @@ function role(figures) {
   return one(figures, "etcd_server_has_leader") ? "follower" : "no leader known";
 }
 
-// A node without metrics runs if it has responded with a rejection or a certificate, or if a peer
-// says that it serves.
+// A rejection or a certificate is a response too.
+const hasResponded = ({ figures, error }) => Boolean(figures) || /^40[13] |peer certificate|fatal alert/.test(error);
+
+// A node that has not responded probably runs if a peer says that it serves.
 function isRunning({ name, figures, error }, nodes) {
   const isVouchedFor = ({ figures = {} }) => {
     const id = all(figures, "gryadka_member_info").find(({ labels }) => labels.name === name)?.labels.member;
     return all(figures, "gryadka_member_serving").some(({ labels, value }) => value && labels.member === id);
   };
-  return Boolean(figures) || /^40[13] |peer certificate|fatal alert/.test(error) || nodes.some(isVouchedFor);
+  return hasResponded({ figures, error }) || nodes.some(isVouchedFor);
 }
 
 function drawNodes(nodes) {
@@ -313,17 +315,16 @@ function takeIn(answers) {
   drawV3(nodes);
   note(time, points);
   const idle = nodes.filter(({ health }) => health && !health.servesReads).length;
-  const up = nodes.filter(node => isRunning(node, nodes)).length - idle;
+  const up = nodes.filter(hasResponded).length - idle;
+  // Peers notice a stopped member only after a few seconds, so their word does not make it count as up.
+  const unconfirmed = nodes.filter(node => !hasResponded(node) && isRunning(node, nodes)).length;
   const rate = Object.values(points).reduce((total, { done }) => total + done, 0);
   $("summary").textContent = `${up} of ${nodes.length} nodes up, ${idle ? `${idle} running but not serving, ` : ""}`
-    + `${number(Math.round(rate))} requests/s`;
-  const allServe = up === nodes.length && nodes.every(({ health }) => !health || serves(health));
-  $("summary").className = !drawAlarms(nodes) && allServe ? "good" : "bad";
-  const upset = nodes.filter(({ figures }) => figures
-    && one(figures, "gryadka_chaos_in_force"));
-  $("chaos").hidden = upset.length === 0;
-  $("chaos").textContent = upset.length === 0 ? "" : `Fault injection is active on ${upset.map(({ name }) => name).join(", ")}.`
-    + " To stop it, click \"Heal all\" or run gryadkactl chaos heal.";
+    + `${unconfirmed ? `${unconfirmed} without metrics, ` : ""}${number(Math.round(rate))} requests/s`;
+  const allServe = up + unconfirmed === nodes.length && nodes.every(({ health }) => !health || serves(health));
+  $("summary").className = drawAlarms(nodes) || !allServe ? "bad" : unconfirmed ? "warning" : "good";
+  injected.active = nodes.filter(({ figures }) => figures && one(figures, "gryadka_chaos_in_force")).map(({ name }) => name);
+  drawChaosBanner();
 }
 
 let stall;

@@ -6,6 +6,7 @@ let leaving = new AbortController();
 function showTab() {
   leaving.abort();
   leaving = new AbortController();
+  claimHistoryEntry();
   const { tab: wanted, parameters } = place();
   const { space, by, prefix = "" } = parameters;
   const offered = { cluster: mayGet("/nodes"), keys: true, changes: viewer.v3, locks: true, leases: viewer.v3, usage: true,
@@ -39,6 +40,7 @@ async function showViewer() {
   const found = await readViewer();
   if (JSON.stringify(found) === JSON.stringify(viewer)) return;
   viewer = found;
+  if (isLoadedFromHistory) clearForeignEntry();
   const name = viewerName();
   const limit = viewer.keys ? `, only ${asText(fromText(viewer.keys))}` : readsWholly("") ? "" : ", only the keys of its roles";
   $("viewer").textContent = `served by ${own.name}`

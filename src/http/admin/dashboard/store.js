@@ -14,6 +14,10 @@ const END = "\u0100";
 // A page that was opened with a password in its URL may not fetch relative URLs.
 const here = path => new URL(path, location.origin + location.pathname);
 
+// The v2 API has this code and one message for all requests that the cluster could not complete.
+const V2_UNAVAILABLE = 300;
+const whyUnavailable = ({ cause }) => own.lacksQuorum ? `${own.name} has no quorum` : cause;
+
 // Runs `use` on a successful response. Errors have the `status` and the body, `told`, of any other.
 async function call(path, options, use) {
   const done = new AbortController();
@@ -25,7 +29,7 @@ async function call(path, options, use) {
     const told = await response.json().catch(() => ({}));
     const { status } = response;
     if (viewer && path !== "viewer" && [400, 401, 403].includes(status)) await ask("viewer").catch(checkLogin);
-    const message = told.message ?? told.error?.message ?? `HTTP status ${status}`;
+    const message = told.errorCode === V2_UNAVAILABLE ? whyUnavailable(told) : told.message ?? told.error?.message ?? `HTTP status ${status}`;
     throw Object.assign(new Error(message), { status, told, isDenied: status === 401 || status === 403 });
   } catch (error) {
     throw error.status ? error : new Error(`${own.name} is not responding`);

@@ -10,18 +10,23 @@ const SHOWN_PREFIXES = 15;
 const SHOWN_SUBPREFIXES = 6;
 const SHOWN_LARGEST = 10;
 
-const newTally = () => ({ keys: 0, size: 0, common: null, below: new Map() });
+// `below` has the next level. `loose` has the keys that end before it, by their stems. A stem is a
+// name up to the first word or digit of its level, such as "session" for "session_17".
+const newTally = stem => ({ keys: 0, size: 0, common: null, stem, below: new Map(), loose: new Map() });
+const STEM = /^[^A-Za-z\d\x80-\xff]*(?:[A-Za-z\x80-\xff]+|\d)?/;
 
 // Adds a key to a prefix, and to `depth` levels below it. A level ends at a slash or a colon.
 function tally(group, key, size, start, depth) {
   group.keys += 1;
   group.size += size;
   group.common = commonPrefix(group.common ?? key, key);
-  const [part] = key.slice(start).match(/^[/:]*[^/:]+[/:]/) ?? [];
-  if (!part || depth === 0) return;
-  const name = key.slice(0, start + part.length);
-  if (!group.below.has(name)) group.below.set(name, newTally());
-  tally(group.below.get(name), key, size, name.length, depth - 1);
+  if (depth === 0) return;
+  const rest = key.slice(start);
+  const [part] = rest.match(/^[/:]*[^/:]+[/:]/) ?? [];
+  const stem = key.slice(0, start) + rest.match(STEM)[0];
+  const [level, name] = part ? [group.below, key.slice(0, start + part.length)] : [group.loose, stem];
+  if (!level.has(name)) level.set(name, newTally(stem));
+  tally(level.get(name), key, size, name.length, part ? depth - 1 : 0);
 }
 
 class UsageScan {
@@ -53,11 +58,30 @@ class UsageScan {
 
 const bySize = items => items.sort((one, other) => other.size - one.size);
 
+// One group for several that have the same stem. Its prefix does not end within a number.
+function mergeTallies(groups) {
+  const [{ stem }] = groups;
+  const total = field => groups.reduce((count, group) => count + group[field], 0);
+  const common = wholeCharacters(groups.map(group => group.common).reduce(commonPrefix));
+  return { ...newTally(stem), keys: total("keys"), size: total("size"), prefix: max(stem, common.replace(/\d+$/, "")) };
+}
+
 // The largest groups below one. A level that holds everything, such as /registry/, is skipped.
+// Groups with the same stem become one if they are too many to list.
 function largestBelow(group, most) {
   const [only] = group.below.values();
-  return only?.keys === group.keys && only.below.size > 0 ? largestBelow(only, most)
-    : bySize([...group.below.values()]).slice(0, most);
+  if (only?.keys === group.keys && only.below.size > 0) return largestBelow(only, most);
+  const loose = new Map(group.loose);
+  const isLarge = ({ size }) => size * most >= group.size;
+  const levels = [...group.below.values()];
+  const small = [...Map.groupBy(levels.filter(each => !isLarge(each)), ({ stem }) => stem)].flatMap(([stem, family]) => {
+    if (family.length <= most) return family;
+    if (loose.has(stem)) family.push(loose.get(stem));
+    loose.delete(stem);
+    return mergeTallies(family);
+  });
+  const stems = [...loose.values()].filter(({ keys }) => keys > 1).map(each => mergeTallies([each]));
+  return bySize([...levels.filter(isLarge), ...small, ...stems]).slice(0, most);
 }
 
 function drawUsage(scan) {
@@ -65,7 +89,7 @@ function drawUsage(scan) {
   const row = (name, { keys, size }) => [name, number(keys), bytes(size),
     [element("meter", { value: String(size / total.size) }), ` ${(100 * size / total.size).toFixed(1)} %`]];
   const named = (group, style) => {
-    const prefix = group.common.replace(/[^/:]*$/, "");
+    const prefix = group.prefix ?? group.common.replace(/[^/:]*$/, "");
     return row(element("span", { class: style }, link(brief(prefix), "usage", { space, prefix })), group);
   };
   const groups = largestBelow(total, SHOWN_PREFIXES);

@@ -27,9 +27,9 @@ function button(words, onclick, attributes = {}) {
 // `columns` maps each heading to the class of its cells. A row is its cells, or { cells, id, style }.
 function table(columns, rows, drawHeading = words => words) {
   const styles = Object.values(columns);
-  const row = (tag, { cells, id, style }) => element("tr", { "data-id": id, class: style },
-    cells.map((cell, at) => element(tag, { class: styles[at] }, cell)));
   const headings = Object.keys(columns);
+  const row = (tag, { cells, id, style }) => element("tr", { "data-id": id, class: style },
+    cells.map((cell, at) => element(tag, { class: styles[at], "data-label": headings[at] }, cell)));
   return element("table", { class: "data", "data-id": headings.join() },
     element("thead", {}, row("th", { cells: headings.map(drawHeading) })),
     element("tbody", {}, rows.map(each => row("td", each.cells ? each : { cells: each }))));

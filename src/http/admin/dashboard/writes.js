@@ -54,7 +54,7 @@ async function write(change) {
   try {
     return await (change.space === "v3" ? writeV3 : writeV2)(change);
   } catch ({ status, told, message }) {
-    const reasons = [message, told?.cause].filter(Boolean);
+    const reasons = [...new Set([message, told?.cause])].filter(Boolean);
     const why = status === 403 && reasons.some(each => each.startsWith('Origin "')) ? REFUSED_ORIGIN : reasons.join(": ");
     const hint = status === 403 && why !== REFUSED_ORIGIN && isRedis(change.space) ? ` ${REDIS_THROUGH_V2}` : "";
     if (status < 500 && status !== 408 || told?.outcome === "failed") throw new Error(`Nothing was written: ${why}.${hint}`);

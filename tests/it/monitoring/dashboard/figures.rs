@@ -13,6 +13,7 @@ fn leases_deletions_and_clients_are_shown_as_they_are() {
     list_clients(&page, &node, directory.path());
     find_the_largest_deletion(&page, &node);
     show_leases(&page, &node);
+    group_names_without_separators(&page, &node);
     assert_eq!(complaints(&page), [""; 0]);
 }
 
@@ -53,6 +54,16 @@ fn find_the_largest_deletion(page: &Browser, node: &Node) {
     shows(page, "#activity button", "Most deletions: 5 at");
     click(page, "#activity button");
     shows(page, "#changes tbody tr", &format!("{deleted} 5 keys deleted"));
+}
+
+fn group_names_without_separators(page: &Browser, node: &Node) {
+    node.put_many(300, |at| format!("session_{at}"));
+    node.put_many(100, |at| format!("job{at:04}/state"));
+    visit(page, "usage?space=v3");
+    shows(page, "#usage tbody tr", "session_ 300");
+    shows(page, "#usage tbody tr:nth-child(2)", "job 100");
+    click(page, "#usage tbody a");
+    shows(page, "#usage h3", "300 keys");
 }
 
 fn show_leases(page: &Browser, node: &Node) {

@@ -46,6 +46,7 @@ pub fn switch_users(page: &Browser, node: &Node) {
     assert_eq!(page.run("return location.hash"), "");
     log_in(page, "root", "secret");
     shows(page, "#viewer", "to root");
+    leave_no_names_in_the_history(page);
 
     // Other clients still get the challenge, which some wait for before they send a password.
     let challenges = |headers: &[&str]| {
@@ -57,6 +58,27 @@ pub fn switch_users(page: &Browser, node: &Node) {
         response.contains("Basic realm")
     };
     assert!(challenges(&[]) && !challenges(&["-H", "x-requested-with: gryadka-dashboard"]));
+}
+
+/// Goes back once at the login form, and once as the next user. It begins and ends as root.
+fn leave_no_names_in_the_history(page: &Browser) {
+    let go_back = || {
+        let entry = page.run("return navigation.currentEntry.index");
+        page.run("history.back()");
+        wait_until("it has gone back", || {
+            page.run("return navigation.currentEntry.index") != entry
+        });
+        wait_until("the fragment is gone", || page.run("return location.hash") == "");
+    };
+    ["a", "b", "c"].iter().for_each(|key| visit(page, &format!("keys?prefix=shopping/{key}")));
+    log_out(page);
+    go_back();
+    log_in(page, "ann", "first");
+    shows(page, "#viewer", "to ann");
+    go_back();
+    log_out(page);
+    log_in(page, "root", "secret");
+    shows(page, "#viewer", "to root");
 }
 
 /// `end` ends bob's login, while he has unsaved text.

@@ -65,6 +65,13 @@ fn a_member_that_only_withholds_its_metrics_is_not_dead(page: &Browser) {
         ));
         assert_eq!(status, expected, "{serving} {error}");
     }
+    let summary = page.run(
+        r#"const metrics = ['gryadka_serves_reads 1', 'gryadka_serves_writes 1',
+             'gryadka_member_info{member="2",name="z"} 1', 'gryadka_member_serving{member="2"} 1'].join('\n');
+           takeIn([{ node: own.name, url: '', metrics }, { node: 'z', url: '', error: 'refused' }]);
+           return [$('summary').textContent, $('summary').className]"#,
+    );
+    assert_eq!(summary, json!(["1 of 2 nodes up, 1 without metrics, 0 requests/s", "warning"]));
 }
 
 fn health_is_shown_as_text(page: &Browser) {

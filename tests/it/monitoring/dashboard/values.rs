@@ -84,6 +84,20 @@ fn headings_stay_whole_on_a_phone() {
                  return words.getClientRects().length";
     assert_eq!(page.run(lines), 1);
     assert_eq!(page.run("return document.documentElement.scrollWidth <= 320"), true);
+
+    node.put_leased("/locks/a-rather-long-name-of-a-job/7", 7);
+    for (tab, label) in [("locks", "expires"), ("leases", "expires"), ("clients", "requests/s")] {
+        // The page's own requests make it a client.
+        visit(&page, tab);
+        let cell = format!("#{tab} td[data-label='{label}']");
+        wait_until(&format!("{cell} is shown"), || !text(&page, &cell).is_empty());
+        page.screenshot(&format!("phone-{tab}"));
+        let fits = format!(
+            "return [...document.querySelectorAll('#{tab} td')]
+               .every(it => it.getBoundingClientRect().right <= 320)"
+        );
+        assert_eq!(page.run(&fits), true, "{tab}");
+    }
 }
 
 fn bound_comparisons(page: &Browser) {
