@@ -15,8 +15,7 @@ use caspaxos::{AcceptorAddress, Configuration};
 use config::{AcceptorActor, Deployment};
 use identity::start::REPAIR_RECORD;
 use identity::{ClusterId, Nonce, Raise};
-use kv::DEFAULT_INDEX_BUMP;
-use kv::floor::{Counter, floor, revision_floor};
+use kv::floor::{Bump, Counter, MAX_BUMP, floor, revision_floor, width_warning};
 use storage::{
     Disk, OpenError, Owner, ReplicaIdentity, Space, StoppedStore, claim, decode, sync_directory,
 };
@@ -42,10 +41,11 @@ pub fn describe_loss(deployment: &Deployment) -> Option<String> {
 
 /// Makes a stopped node the only member of a new cluster. Returns the new cluster ID, and the
 /// previous members that are left out. The cluster's indices continue above any that were issued
-/// before, and `bump` is the value of `--bump-index`.
+/// before, as far as `bump` allows. `warn` gets any warning before the first change.
 pub fn recover(
     deployment: &Deployment,
-    bump: u64,
+    bump: Bump,
+    warn: impl Fn(&str),
 ) -> Result<(ClusterId, Vec<String>), Box<dyn Error>> {
     let directory = deployment.data_dir.join("store");
     verify(deployment, &directory)?;
@@ -53,7 +53,7 @@ pub fn recover(
     let (disk, mut left_behind) = (Disk::open(&directory)?, Vec::new());
     let (name, now) = (&deployment.cluster, SystemTime::now());
     // On a node with both roles, neither changes until both have passed their checks.
-    let mut acceptor = None;
+    let (mut acceptor, mut warning) = (None, None);
     if let Some(AcceptorActor { id, .. }) = &deployment.actors.acceptor {
         let identity = AcceptorIdentity { cluster: name.clone(), acceptor: id.clone() };
         let mut store = EmbeddedStore::new(disk.clone(), &directory, identity, rand::random())?;
@@ -66,6 +66,7 @@ pub fn recover(
         }
         let floor = floor(Counter::Key, store.highest_index()?, bump, now)?;
         Raise::IndexFloor(floor).check(Configuration::MAX_INDEX_FLOOR)?;
+        warning = width_warning(store.highest_index()?, floor);
         let others = known.iter().flat_map(|known| known.acceptors()).filter(|other| *other != id);
         left_behind.extend(others.map(|other| format!("acceptor {other}")));
         acceptor = Some((id, store, floor));
@@ -76,14 +77,25 @@ pub fn recover(
         let mut store = raft::Store::open(disk, Nonce(rand::random()), None)?;
         let floor = floor(Counter::Cluster, store.highest_index()?, bump, now)?;
         Raise::IndexFloor(floor).check(raft::MAX_INDEX_FLOOR)?;
-        let revision = revision_floor(store.state().v3_status().revision, bump, now)?;
-        let (url, revision) = (actor.peer_url().to_string(), (bump > 0).then_some(revision));
-        let others = store.recover(id, Some(url), cluster, floor, revision)?;
+        let highest = store.state().v3_status().revision;
+        let revision = revision_floor(highest, bump, now)?;
+        let of_v3 = width_warning(highest as u64, revision as u64);
+        let of_v2 = width_warning(store.highest_index()?, floor);
+        warning.take().or(of_v2).or(of_v3).into_iter().for_each(&warn);
+        let (revision, skip) = match bump {
+            _ if bump.count() == 0 => (None, 0),
+            // Only a relative skip counts the writes of the log that are not applied yet.
+            Bump::Exactly(count) => (Some(highest), count as i64),
+            Bump::AtLeast(_) => (Some(revision), 1),
+        };
+        let url = Some(actor.peer_url().to_string());
+        let others = store.recover(id, url, cluster, floor, revision, skip)?;
         let others =
             others.ok_or_else(|| format!("replica {id} is not a member of its cluster"))?;
         left_behind.extend(others.iter().map(|other| format!("member {other}")));
     }
     if let Some((id, store, floor)) = acceptor {
+        warning.into_iter().for_each(&warn);
         let address = deployment.peer_url().map(|url| url.to_string()).unwrap_or_default();
         let address = AcceptorAddress(address.as_str().into());
         // The node's proposer starts from this file. Remove the old one first, so that a crash
@@ -166,10 +178,8 @@ fn owners(store: &StoppedStore) -> Result<Vec<Owner>, OpenError> {
     Ok(owners)
 }
 
-/// Parses the value of `--bump-index`.
+/// Parses the value of `--bump-index` or `--exact-bump`.
 pub fn parse_index_bump(text: &str) -> Result<u64, String> {
-    // Indices cannot be lowered again, so a typo must not use up their range.
-    const MAX_BUMP: u64 = 100 * DEFAULT_INDEX_BUMP;
     let bump = text.parse().ok().filter(|bump| *bump <= MAX_BUMP);
     bump.ok_or_else(|| format!("expected a whole number from 0 to {MAX_BUMP}"))
 }
@@ -178,6 +188,7 @@ pub fn parse_index_bump(text: &str) -> Result<u64, String> {
 mod tests {
     use std::time::{Duration, UNIX_EPOCH};
 
+    use kv::DEFAULT_INDEX_BUMP;
     use kv::floor::{EPOCH, LOW_FLOORS};
 
     use super::*;
@@ -185,7 +196,8 @@ mod tests {
     const YEAR: u64 = 31_557_600;
 
     fn at(counter: Counter, highest: u64, bump: u64, seconds: u64) -> u64 {
-        floor(counter, highest, bump, UNIX_EPOCH + EPOCH + Duration::from_secs(seconds)).unwrap()
+        let now = UNIX_EPOCH + EPOCH + Duration::from_secs(seconds);
+        floor(counter, highest, Bump::AtLeast(bump), now).unwrap()
     }
 
     #[test]

@@ -171,7 +171,11 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     identity.members.insert(id, member.peer_url.clone());
     config.deployment = member.deployment(identity);
     if forces_new_cluster && has_data {
-        data_directory::forced_recovery::recover(&mut config.deployment, &member.peer_url)?;
+        data_directory::forced_recovery::recover(
+            &mut config.deployment,
+            &member.peer_url,
+            plan.bump,
+        )?;
     }
     data_directory::forced_recovery::record(layout, uses_flag)?;
     node::run(config, early, stop).map_err(|error| with_etcds_remedy(error, id, member.self_repair))

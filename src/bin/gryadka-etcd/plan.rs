@@ -11,6 +11,8 @@ use config::{
     Actors, Deployment, Listen, Listeners, NodeConfig, PeerConfig, PeerSchemes, RaftActor,
     RaftSettings, Serves, Threads, parse_flag,
 };
+use gryadka::recovery::parse_index_bump;
+use kv::floor::Bump;
 use log::Level;
 use os::address::HttpUrl;
 use raft::bootstrap::etcd::directory;
@@ -35,6 +37,8 @@ pub struct Plan {
     /// How to bootstrap or join. An error here is fatal only for a member without data.
     pub bootstrap: Result<Bootstrap, String>,
     pub forces_new_cluster: bool,
+    /// How many revisions a forced recovery skips.
+    pub bump: Bump,
     /// Whether a conversion may leave out etcd's v2 keys.
     pub skips_v2_keys: bool,
     /// Whether a cluster that awaits a restore is bootstrapped only by all its initial members.
@@ -120,7 +124,14 @@ impl Plan {
         let mut node = node_config(given, member.without_replica(), listeners, peers, &mut notes)?;
         node.member.lists_others = Some(bootstrap.as_ref().is_ok_and(Bootstrap::lists_others));
         let is_on = |name| given.variables.get(name).and_then(|it| parse_flag(it)) == Some(true);
+        let bump = match given.text("exact-bump") {
+            "" => Bump::DEFAULT,
+            text => {
+                Bump::Exactly(parse_index_bump(text).map_err(|why| invalid("exact-bump", why))?)
+            }
+        };
         Ok(Plan {
+            bump,
             bootstrap,
             skips_v2_keys: is_on(SKIP_V2),
             restore_needs_all: is_on(RESTORE_NEEDS_ALL),

@@ -15,6 +15,7 @@ use config::{
 };
 use gryadka::node::preflight;
 use gryadka::process;
+use kv::floor::Bump;
 use os::address::{BadUrl, HttpUrl};
 use structopt::StructOpt;
 
@@ -93,6 +94,16 @@ struct Arguments {
     /// skipped and fencing tokens may be reused
     #[structopt(long, value_name = "N", requires = "force-new-cluster", parse(try_from_str = gryadka::recovery::parse_index_bump))]
     bump_index: Option<u64>,
+    /// Skip exactly N, so that they can stay within 32 bits; fencing tokens are reused unless N
+    /// exceeds the number of later writes
+    #[structopt(
+        long,
+        value_name = "N",
+        requires = "force-new-cluster",
+        conflicts_with = "bump-index"
+    )]
+    #[structopt(parse(try_from_str = gryadka::recovery::parse_index_bump))]
+    exact_bump: Option<u64>,
     /// Reject clients until `gryadkactl restore` has finished. Give it to every node of a new
     /// cluster; remove it once the cluster is restored
     #[structopt(long, conflicts_with = "force-new-cluster")]
@@ -248,10 +259,11 @@ fn main() {
         deployment = tuned(rebuilt.unwrap_or_else(|error| process::fail(1, error)));
     }
     if arguments.force_new_cluster && arguments.yes_i_lose {
-        let bump = arguments.bump_index.unwrap_or(kv::DEFAULT_INDEX_BUMP);
+        let bump = arguments.bump_index.map_or(Bump::DEFAULT, Bump::AtLeast);
+        let bump = arguments.exact_bump.map_or(bump, Bump::Exactly);
         let found = actix::System::new().block_on(async {
             preflight(&deployment)?;
-            gryadka::recovery::recover(&deployment, bump)
+            gryadka::recovery::recover(&deployment, bump, |it| log::warn!("{it}"))
         });
         let (cluster, others) = found.unwrap_or_else(|error| process::fail(1, error));
         let others = if others.is_empty() { "none".into() } else { others.join(", ") };

@@ -62,6 +62,13 @@ fn no_raft_token_repeats_whichever_file_is_restored_or_recovered() {
 }
 
 #[test]
+fn revisions_pass_32_bits_only_after_a_warning_and_an_exact_bump_avoids_it() {
+    run(include_str!(
+        "safe_defaults/revisions_pass_32_bits_only_after_a_warning_and_an_exact_bump_avoids_it.sh"
+    ));
+}
+
+#[test]
 fn an_archive_gives_the_users_of_a_time_or_an_error() {
     for server in ["gryadka-etcd", "etcd"] {
         run(&format!(

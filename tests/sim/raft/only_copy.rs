@@ -155,7 +155,7 @@ async fn recovers_changes(world: &Rc<World>, id: ReplicaId, files: SimulatedDire
     let index_floor = store.highest_index().expect("it can be read") + kv::DEFAULT_INDEX_BUMP;
     let revision_floor = store.state().v3_status().revision + kv::DEFAULT_INDEX_BUMP as i64;
     if store
-        .recover(id, None, cluster, index_floor, Some(revision_floor))
+        .recover(id, None, cluster, index_floor, Some(revision_floor), 1)
         .expect("there is space")
         .is_none()
     {

@@ -4,6 +4,7 @@
 pub(crate) mod access;
 mod batched;
 mod capacity_check;
+mod clock_check;
 mod comparison;
 mod current_keys;
 mod deleted_keys;

@@ -7,8 +7,7 @@
 use std::path::Path;
 use std::time::SystemTime;
 
-use kv::DEFAULT_INDEX_BUMP;
-use kv::floor::{Counter, floor, revision_floor};
+use kv::floor::{Bump, Counter, floor, revision_floor, width_warning};
 use os::terminal::warn;
 
 use super::batched::Loader;
@@ -22,7 +21,7 @@ use super::preview::Preview;
 use super::run::Preserve;
 use super::users::Authentication;
 use super::writes::{Merge, Progress, connect, unread_id};
-use super::{access, directories, lineage, one_by_one};
+use super::{access, clock_check, directories, lineage, one_by_one};
 use crate::ControlError;
 use crate::archive::Archive;
 use crate::backup::input::{HighWaterMark, Input};
@@ -34,7 +33,7 @@ use crate::v3_data::when::When;
 #[derive(Default)]
 pub struct RestoreOptions {
     pub merge: Option<Merge>,
-    pub bump: Option<u64>,
+    pub bump: Option<Bump>,
     /// A merge takes only the keys that start with one of these prefixes. Empty selects all keys.
     pub prefixes: Vec<String>,
     /// Whether a merge also replaces existing keys that have a TTL or a lease.
@@ -93,10 +92,9 @@ pub async fn restore_input(
     if let Err(Some(why)) = &status {
         warn(format!("warning: clients are not held off during this restore: {why}"));
     }
-    let status = status.ok();
+    let (status, bump) = (status.ok(), options.bump.map(Bump::count));
     let (method, history) =
-        Method::choose(target, status.as_ref(), &mut input, &plan, options.merge, options.bump)
-            .await?;
+        Method::choose(target, status.as_ref(), &mut input, &plan, options.merge, bump).await?;
     let mut restore = Restore { target, status, method, history, plan, options };
     restore.fit_plan().await?;
     restore.check_access().await?;
@@ -132,9 +130,11 @@ impl Restore<'_> {
             return;
         }
         if self.history == History::Goes {
-            let seen = lineage::highest_seen(&self.plan, self.options.bump);
+            let seen = lineage::highest_seen(&self.plan, self.options.bump.map(Bump::count));
             let why = if (self.plan.revision..seen).contains(&history.revision) {
-                format!("--bump-index says that clients may have seen revisions up to {seen}")
+                let is_exact = matches!(self.options.bump, Some(Bump::Exactly(_)));
+                let flag = if is_exact { "--exact-bump" } else { "--bump-index" };
+                format!("{flag} says that clients may have seen revisions up to {seen}")
             } else {
                 "the backup is not known to come from that history".into()
             };
@@ -282,6 +282,7 @@ impl Restore<'_> {
         if let Some(merges) = self.status.as_ref().and_then(|it| it.merges).filter(|_| merges_v3) {
             self.plan.revision = merge_floor(self.plan.revision, merges, is_same, bump)?;
         }
+        let (index_floor, revision) = self.choose_floors(bump.unwrap_or(Bump::DEFAULT)).await?;
         let deleted = self.save_deleted(extent).await?;
         if self.options.is_dry_run {
             let lookup = match self.method.holds_clients() {
@@ -291,7 +292,10 @@ impl Restore<'_> {
             Preview::new(lookup, merge, self.keeps_expiring()).print(input, &self.plan).await?;
             return Ok(0);
         }
-        self.raise_floors(bump.unwrap_or(DEFAULT_INDEX_BUMP), is_same).await?;
+        self.plan.revision = revision;
+        if let Some(floor) = index_floor {
+            raise_index_floor(self.target, floor, is_same).await?;
+        }
         let written = self.write(input, deleted).await?.finish()?;
         match self.plan.keys.saturating_sub(written) {
             0 => {}
@@ -307,29 +311,41 @@ impl Restore<'_> {
         Ok(written)
     }
 
-    /// Raises the v2 index, and puts the revision from which v3 continues into the plan.
-    async fn raise_floors(&mut self, bump: u64, is_same: bool) -> Result<(), ControlError> {
-        let (origin, now) = (&self.plan.origin, SystemTime::now());
-        if bump == 0 {
-            return Ok(());
-        }
+    /// Returns the floor for the v2 index, if it must rise, and the revision from which v3
+    /// continues. It writes nothing, so its warning comes before any change.
+    async fn choose_floors(&self, bump: Bump) -> Result<(Option<u64>, i64), ControlError> {
+        let (origin, mut revision, now) =
+            (&self.plan.origin, self.plan.revision, SystemTime::now());
         // Raise the index even in the backup's own cluster: its disks may have been rolled back.
-        if origin.cluster_id.is_some() || origin.highest_index > 0 {
-            let is_raft = self.target.ask("/version", None).await?["protocol"] == "raft";
-            let counter = if is_raft { Counter::Cluster } else { Counter::Key };
-            let floor = floor(counter, origin.highest_index, bump, now)?;
-            raise_index_floor(self.target, floor, is_same).await?;
+        let has_index = origin.cluster_id.is_some() || origin.highest_index > 0;
+        if bump.count() == 0 || !has_index && revision == 0 {
+            return Ok((None, revision));
         }
+        // etcd names no protocol, and has no floors.
+        let protocol = self.target.ask("/version", None).await?["protocol"].take();
+        if bump.uses_clock() && protocol.is_string() {
+            clock_check::check(self.target).await?;
+        }
+        let counter = if protocol == "raft" { Counter::Cluster } else { Counter::Key };
+        let index = floor(counter, origin.highest_index, bump, now)?;
+        let shows_index = has_index && (self.options.merge.is_none() || self.plan.v2_keys > 0);
+        let mut warning = width_warning(origin.highest_index, index).filter(|_| shows_index);
         // A backup may lack v3 data, although an earlier restore of it has led to v3 tokens.
         let is_new = |it: &Status| it.merges.is_some() && it.history().is_none();
         let starts_v3 = origin.cluster_id.is_some()
             && self.method.holds_clients()
             && self.history == History::Goes
             && self.status.as_ref().is_some_and(is_new);
-        if self.plan.revision > 0 || starts_v3 {
-            self.plan.revision = revision_floor(self.plan.revision, bump, now)?;
+        if revision > 0 || starts_v3 {
+            let merges = self.status.as_ref().and_then(|it| it.merges);
+            let highest = revision.max(merges.map_or(0, |it| it.revision));
+            revision = revision_floor(revision, bump, now)?;
+            warning = warning.or(width_warning(highest as u64, revision as u64));
         }
-        Ok(())
+        if let Some(warning) = warning.filter(|_| protocol.is_string()) {
+            warn(format!("warning: {warning}"));
+        }
+        Ok((has_index.then_some(index), revision))
     }
 
     async fn write(
@@ -369,14 +385,14 @@ fn merge_floor(
     revision: i64,
     target: Merges,
     is_same_cluster: bool,
-    bump: Option<u64>,
+    bump: Option<Bump>,
 ) -> Result<i64, ControlError> {
-    let floor = revision.saturating_add_unsigned(bump.unwrap_or(DEFAULT_INDEX_BUMP));
+    let floor = revision.saturating_add_unsigned(bump.unwrap_or(Bump::DEFAULT).count());
     let is_own_past = is_same_cluster && revision <= target.revision && bump.is_none();
     if is_own_past || floor <= target.revision {
         return Ok(0);
     }
-    if !target.can_skip && bump != Some(0) {
+    if !target.can_skip && bump.map(Bump::count) != Some(0) {
         return Err(ControlError::Refused(
             "revisions cannot continue above those of the backup below feature level 6. No key was \
              written. Run `gryadkactl upgrade finish`, or add --bump-index 0 to let them be reused"
@@ -394,7 +410,7 @@ mod tests {
     fn a_merge_fails_only_if_it_must_raise_the_revision_and_cannot() {
         let old = Merges { revision: 50, compacted: 0, can_skip: false };
         assert!(merge_floor(90, old, false, None).is_err());
-        assert_eq!(merge_floor(90, old, false, Some(0)).unwrap(), 90);
+        assert_eq!(merge_floor(90, old, false, Some(Bump::AtLeast(0))).unwrap(), 90);
         assert_eq!(merge_floor(40, old, true, None).unwrap(), 0);
     }
 }

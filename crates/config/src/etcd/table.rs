@@ -144,6 +144,7 @@ pub const SETTINGS: &[Setting] = &[
     honoured("snapshot-count", Count, "100000", "Raft log entries between snapshots"),
     honoured("snapshot-catchup-entries", Count, "5000", "Entries kept for slow followers"),
     honoured("force-new-cluster", Bool, "false", "Make this the only member of a new cluster. It acts once, and not while the others are a quorum"),
+    added("exact-bump", Text, "", "Revisions that --force-new-cluster skips; by default it skips to a number from the clock, which needs more than 32 bits"),
     added("leader-priority", Count, "1", "The healthy member with the highest priority leads; one with 0 only if no other can"),
     // Addresses
     honoured("listen-client-urls", Text, "http://localhost:2379", "Where to serve clients"),

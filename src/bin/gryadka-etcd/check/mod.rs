@@ -8,11 +8,13 @@ pub mod report;
 
 use std::io::ErrorKind;
 use std::path::Path;
+use std::time::SystemTime;
 
 use config::etcd::certificates::{Authorities, Certificates};
 use config::etcd::raw_settings::RawSettings;
 use config::{Endpoint, Listeners};
 use gryadka::node::{self, StartError};
+use kv::floor::{revision_floor, width_warning};
 use net::tls::Tls;
 use raft::bootstrap::etcd::directory::{Owner, check_empty};
 use rustix::fs::{Access, access};
@@ -189,6 +191,11 @@ impl Report {
             }
         };
         let contents = source.read_database(inspect, discard)?;
+        if plan.forces_new_cluster {
+            let floor = revision_floor(contents.revision, plan.bump, SystemTime::now());
+            let floor = floor.map_err(|error| error.to_string())? as u64;
+            self.notes.extend(width_warning(contents.revision as u64, floor).map(String::from));
+        }
         if too_large > MAX_LISTED_KEYS {
             self.problems.push(format!("{} more are too large", too_large - MAX_LISTED_KEYS));
         }

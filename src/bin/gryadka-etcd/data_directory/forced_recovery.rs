@@ -12,6 +12,7 @@ use actix_web::http::StatusCode;
 use config::Deployment;
 use futures::future::join_all;
 use identity::{Nonce, ReplicaId};
+use kv::floor::Bump;
 use os::address::HttpUrl;
 use peer::{DiscoveryClient, FOUNDING_PATH};
 use raft::Store;
@@ -75,10 +76,14 @@ pub fn advice(layout: &Layout) -> String {
 }
 
 /// Makes this stopped member the only member of a new cluster.
-pub fn recover(deployment: &mut Deployment, url: &HttpUrl) -> Result<(), Box<dyn Error>> {
+pub fn recover(
+    deployment: &mut Deployment,
+    url: &HttpUrl,
+    bump: Bump,
+) -> Result<(), Box<dyn Error>> {
     let raft = deployment.actors.raft.as_mut().expect("it runs a replica");
     (raft.members, raft.join) = ([(raft.id, url.clone())].into(), false);
-    let recover = async { gryadka::recovery::recover(deployment, kv::DEFAULT_INDEX_BUMP) };
+    let recover = async { gryadka::recovery::recover(deployment, bump, |it| log::warn!("{it}")) };
     let (cluster, removed) = actix::System::new().block_on(recover)?;
     log::warn!(
         "this is now the only member of the new cluster {cluster}; {} members were removed",

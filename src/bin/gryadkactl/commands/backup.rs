@@ -9,6 +9,7 @@ use cli::{
 use os::terminal::warn;
 use structopt::StructOpt;
 
+use super::bump::BumpOptions;
 use super::follow;
 use crate::connection::address::Address;
 use crate::connection::nodes::Nodes;
@@ -106,7 +107,8 @@ EXIT CODES:
     3  the cluster is not empty (see --merge), its indices cannot be raised
        (see --bump-index), it cannot store or serve the keys, they do not fit,
        it requires no logins although the source did (see --allow-open),
-       another restore is unfinished, or the nodes belong to different clusters")]
+       this host's clock differs from the members', another restore is
+       unfinished, or the nodes belong to different clusters")]
 pub struct Restore {
     #[structopt(flatten)]
     nodes: Nodes,
@@ -137,10 +139,8 @@ pub struct Restore {
     /// key, {"key": "color", "value": "green"}
     #[structopt(long)]
     lines: bool,
-    /// Skip at least N indices and revisions, even if the clock requires fewer; with 0, nothing is
-    /// skipped and fencing tokens may be reused
-    #[structopt(long, value_name = "N", parse(try_from_str = gryadka::recovery::parse_index_bump))]
-    bump_index: Option<u64>,
+    #[structopt(flatten)]
+    bump: BumpOptions,
     /// Restore an archive as of this revision or time (default: its end)
     #[structopt(long, value_name = "WHEN", conflicts_with = "lines")]
     at: Option<When>,
@@ -232,7 +232,7 @@ pub fn run_restore(restore: Restore) -> ! {
     let Restore { nodes, etcd, merge, lines, at, file, dry_run, .. } = restore;
     let options = RestoreOptions {
         merge,
-        bump: restore.bump_index,
+        bump: restore.bump.given(),
         prefixes: restore.prefix,
         replaces_expiring: restore.replace_expiring,
         ignores_limits: restore.ignore_limits,

@@ -6,9 +6,10 @@ use std::slice;
 
 use cli::{ControlError, EtcdSource, FileKind, Merge, RestoreOptions, Timeouts, boxed, say};
 use client::Security;
-use kv::DEFAULT_INDEX_BUMP;
+use kv::floor::Bump;
 use structopt::StructOpt;
 
+use super::bump::BumpOptions;
 use crate::connection::address::{Address, needs_tls};
 use crate::connection::credentials::{Certificates, ask_for_password, variable};
 use crate::connection::nodes::{Nodes, may_be_etcdctls};
@@ -41,15 +42,14 @@ pub struct Arguments {
     into: Option<Address>,
     /// Save a backup file instead of importing; - is standard output
     #[structopt(long, value_name = "FILE", parse(from_os_str))]
-    #[structopt(conflicts_with_all = &["into", "endpoints", "merge", "bump-index", "allow-open"])]
+    #[structopt(conflicts_with_all = &["into", "endpoints", "merge", "allow-open"])]
+    #[structopt(conflicts_with_all = &["bump-index", "exact-bump"])]
     output: Option<PathBuf>,
     /// Allow a non-empty cluster, and keep or replace the keys that already exist
     #[structopt(long, value_name = "keep|replace")]
     merge: Option<Merge>,
-    /// Skip at least N revisions, even if the clock requires fewer; with 0, they continue from
-    /// etcd's
-    #[structopt(long, value_name = "N", parse(try_from_str = gryadka::recovery::parse_index_bump))]
-    bump_index: Option<u64>,
+    #[structopt(flatten)]
+    bump: BumpOptions,
     /// Write keys from a store that requires logins into a cluster that does not
     #[structopt(long)]
     allow_open: bool,
@@ -135,9 +135,7 @@ fn login(user: String, is_etcdctls: bool) -> Result<(String, String), ControlErr
 }
 
 /// Imports, and exits.
-pub fn run(
-    Arguments { nodes, into, output, merge, bump_index, allow_open, source }: Arguments,
-) -> ! {
+pub fn run(Arguments { nodes, into, output, merge, bump, allow_open, source }: Arguments) -> ! {
     let done = async {
         if let Some(path) = output {
             let save =
@@ -148,7 +146,7 @@ pub fn run(
         }
         let nodes = nodes.or_only("--into", into).ignoring_etcdctl();
         let target = nodes.settings(Effect::Destroys).open_destructive().await?;
-        let bump = bump_index.or(Some(DEFAULT_INDEX_BUMP));
+        let bump = bump.given().or(Some(Bump::DEFAULT));
         let options = RestoreOptions { merge, bump, allows_open: allow_open, ..<_>::default() };
         let written = boxed::import_etcd(&source.connect().await?, &target, options).await?;
         say(&format!("{written} keys written"));

@@ -2,6 +2,7 @@
 
 pub(crate) mod acceptors;
 pub(crate) mod backup;
+mod bump;
 pub(crate) mod certificates;
 pub(crate) mod chaos;
 pub(crate) mod check;

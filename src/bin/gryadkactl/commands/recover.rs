@@ -1,15 +1,18 @@
 //! `gryadkactl recover`: forces a new cluster from one node's data.
 
 use std::path::PathBuf;
+use std::time::SystemTime;
 
 use cli::say;
 use config::{Deployment, EXIT_BAD_CONFIG};
 use gryadka::node::preflight;
 use gryadka::process::{fail, input_path};
 use gryadka::recovery::{WHAT_MAY_BE_LOST, describe_loss, recover};
-use kv::DEFAULT_INDEX_BUMP;
+use kv::floor::{Bump, Counter, floor, width_warning};
+use os::terminal::warn;
 use structopt::StructOpt;
 
+use super::bump::BumpOptions;
 use crate::runtime;
 
 /// Force a new cluster from one node after permanent quorum loss
@@ -34,23 +37,24 @@ pub struct Arguments {
     /// Confirm that writes stored only on other nodes may be lost
     #[structopt(long)]
     yes_i_lose: bool,
-    /// Skip at least N indices and revisions, even if the clock requires fewer; with 0, nothing is
-    /// skipped and fencing tokens may be reused
-    #[structopt(long, value_name = "N", parse(try_from_str = gryadka::recovery::parse_index_bump))]
-    bump_index: Option<u64>,
+    #[structopt(flatten)]
+    bump: BumpOptions,
 }
 
 /// Runs the recovery and exits.
-pub fn run(Arguments { deployment: file, yes_i_lose, bump_index }: Arguments) -> ! {
+pub fn run(Arguments { deployment: file, yes_i_lose, bump }: Arguments) -> ! {
     let deployment = Deployment::load(&file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
-    let loss = describe_loss(&deployment);
+    let (loss, bump) = (describe_loss(&deployment), bump.given().unwrap_or(Bump::DEFAULT));
     if !yes_i_lose {
-        let loss = loss.map(|loss| format!("Note: {loss}.\n")).unwrap_or_default();
-        fail(EXIT_BAD_CONFIG, format!("{WHAT_MAY_BE_LOST}.\n{loss}To do it, add --yes-i-lose"));
+        // The store stays closed, so this is the least floor that any data leads to.
+        let least = floor(Counter::Key, 0, bump, SystemTime::now()).unwrap_or_default();
+        let notes = loss.as_deref().into_iter().chain(width_warning(0, least));
+        let notes = String::from_iter(notes.map(|note| format!("Note: {note}.\n")));
+        fail(EXIT_BAD_CONFIG, format!("{WHAT_MAY_BE_LOST}.\n{notes}To do it, add --yes-i-lose"));
     }
     let found = || {
         preflight(&deployment)?;
-        recover(&deployment, bump_index.unwrap_or(DEFAULT_INDEX_BUMP))
+        recover(&deployment, bump, |it| warn(format!("warning: {it}")))
     };
     let system = actix::System::new();
     match system.block_on(async { found() }) {

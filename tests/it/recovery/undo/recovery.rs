@@ -69,6 +69,28 @@ fn steps_of_the_clock_neither_stop_full_backups_nor_delete_them() {
 }
 
 #[test]
+fn a_restore_rejects_a_clock_that_differs_from_the_members() {
+    for protocol in [Protocol::Raft, Protocol::Caspaxos] {
+        let cluster = Cluster::start(protocol, 1);
+        let run = |line: &str, offset: &str, code: i32| {
+            let mut line = command(&cluster, line.trim_end());
+            let output = with_fake_wall_clock(&mut line).env("FAKETIME", offset).output().unwrap();
+            assert_eq!(output.status.code(), Some(code), "{offset}: {output:?}");
+            String::from_utf8_lossy(&output.stderr).into_owned()
+        };
+        run("put k 1", "+0", 0);
+        run("backup saved", "+0", 0);
+        for (more, offset) in [("", "-2h"), ("", "+10m"), ("--dry-run --bump-index 5", "-10m")] {
+            let said = run(&format!("restore saved --merge keep {more}"), offset, 3);
+            assert!(said.contains("clock differs from the members'"), "{said}");
+        }
+        for (more, offset) in [("--exact-bump 5", "-2h"), ("--bump-index 0", "+2h"), ("", "-30")] {
+            run(&format!("restore saved --merge keep {more}"), offset, 0);
+        }
+    }
+}
+
+#[test]
 fn a_follower_that_starts_under_a_wrong_clock_uses_the_clusters() {
     let cluster = Cluster::start(Protocol::Raft, 1);
     let mut known = Vec::new();

@@ -20,7 +20,8 @@ impl Store {
     ///
     /// The member moves to `peer_url` if one is given. Later v2 changes get indices above
     /// `index_floor`, which must not exceed [`MAX_INDEX_FLOOR`](crate::MAX_INDEX_FLOOR). With a
-    /// `revision_floor`, the v3 revision continues above it, and the history is compacted.
+    /// `revision_floor`, the v3 revision continues `skip` above both it and the whole log's writes,
+    /// and the history is compacted.
     pub fn recover(
         &mut self,
         id: ReplicaId,
@@ -28,6 +29,7 @@ impl Store {
         cluster: ClusterId,
         index_floor: u64,
         revision_floor: Option<i64>,
+        skip: i64,
     ) -> Result<Option<BTreeSet<ReplicaId>>, StoreError> {
         let (written, vote) = {
             let log = lock(&self.log);
@@ -48,7 +50,7 @@ impl Store {
         // A skip alone is relative, so it would add to an earlier recovery's that is not applied
         // yet.
         let skip = revision_floor.map(|floor| {
-            let commands = [mvcc::Command::Floor(floor), mvcc::Command::Skip(1)];
+            let commands = [mvcc::Command::Floor(floor), mvcc::Command::Skip(skip)];
             let proposals = commands.iter().filter_map(|it| mvcc::Proposal::new(it).ok());
             Payload::Normal(Request::Execute(proposals.map(LogCommand::V3).collect()))
         });

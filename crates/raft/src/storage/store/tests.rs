@@ -38,7 +38,7 @@ fn a_new_cluster_goes_on_after_a_snapshot_that_is_newer_than_the_log() {
     disk.commit(writes, Durability::Now).unwrap();
     let mut store = Store::open(disk.clone(), Nonce(1), None).unwrap();
     let cluster = ClusterId::new(7).unwrap();
-    let others = store.recover(1, None, cluster, 5 + kv::DEFAULT_INDEX_BUMP, Some(1000));
+    let others = store.recover(1, None, cluster, 5 + kv::DEFAULT_INDEX_BUMP, Some(1000), 1);
     assert_eq!(others.unwrap(), Some(BTreeSet::new()));
     let store = Store::open(disk, Nonce(2), None).unwrap();
     let log = lock(store.log());
