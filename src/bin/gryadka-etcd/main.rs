@@ -153,12 +153,15 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     if uses_flag && let Some(why) = data_directory::forced_recovery::why_ignored(&context, member)?
     {
         (forces_new_cluster, uses_flag) = (false, why.uses_flag(layout.database().is_file()));
-        let risk =
-            if uses_flag { "" } else { "; remove it, or it will act at a start without them" };
+        let risk = if uses_flag {
+            ""
+        } else {
+            "; it acts if you start again without them within ten minutes"
+        };
         log::warn!("ignoring --force-new-cluster, because {why}{risk}");
     }
     config.member.advice_without_quorum =
-        uses_flag.then(|| data_directory::forced_recovery::advice(layout));
+        plan.forces_new_cluster.then(|| data_directory::forced_recovery::advice(layout));
     let (mut identity, has_data) =
         data_directory::prepare::prepare(plan, &context, forces_new_cluster, &mut early)?;
     let (id, bootstrap_record) = (identity.id, data_directory::prepare::bootstrap_record(layout));
@@ -177,7 +180,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
             plan.bump,
         )?;
     }
-    data_directory::forced_recovery::record(layout, uses_flag)?;
+    data_directory::forced_recovery::record(layout, plan.forces_new_cluster, uses_flag)?;
     node::run(config, early, stop).map_err(|error| with_etcds_remedy(error, id, member.self_repair))
 }
 

@@ -4,8 +4,10 @@
 
 use std::collections::BTreeSet;
 use std::error::Error;
+use std::fs::Metadata;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 use std::{fs, io};
 
 use actix_web::http::StatusCode;
@@ -33,14 +35,23 @@ use crate::plan::Member;
 /// The path at which etcd's peer listener lists the members.
 const ETCD_MEMBERS_PATH: &str = "/members";
 
-/// An empty file, which exists from the start that uses the flag up until one without the flag.
+/// How long the flag stays usable after a start that ignored it beside a quorum. That is enough to
+/// stop the others and start again. A flag that is left over must not act after a later power cut.
+const SECOND_TRY: Duration = Duration::from_mins(10);
+
+/// A file that exists from the first start with the flag until one without it. It is empty once the
+/// flag is used up.
 fn marker(layout: &Layout) -> PathBuf {
     layout.own().join("force-new-cluster")
 }
 
 /// Returns why the flag must be ignored at this start, if it must.
 pub fn why_ignored(context: &Arc<Context>, member: &Member) -> Result<Option<Ignored>, String> {
-    if marker(&member.layout).exists() {
+    let may_try_again = |it: &Metadata| {
+        let age = it.modified().ok().and_then(|time| time.elapsed().ok());
+        it.len() > 0 && age.is_some_and(|age| age < SECOND_TRY)
+    };
+    if marker(&member.layout).metadata().is_ok_and(|it| !may_try_again(&it)) {
         return Ok(check(&Facts::WasGiven).err());
     }
     let facts = match stored_members(member)? {
@@ -53,11 +64,14 @@ pub fn why_ignored(context: &Arc<Context>, member: &Member) -> Result<Option<Ign
     Ok(check(&facts).err())
 }
 
-/// Durably records whether the flag is used up. Call it after the recovery, if there is one.
-pub fn record(layout: &Layout, is_used: bool) -> Result<(), String> {
+/// Durably records whether this start has the flag, and uses it up. Call it after the recovery, if
+/// there is one.
+pub fn record(layout: &Layout, is_given: bool, is_used: bool) -> Result<(), String> {
     let path = marker(layout);
-    let recorded: io::Result<()> = match (is_used, path.exists()) {
-        (true, false) => os::files::replace(&path, b"", 0o600),
+    let recorded: io::Result<()> = match (is_given, path.exists()) {
+        (true, _) if is_used && path.metadata().is_ok_and(|it| it.len() == 0) => Ok(()),
+        (true, _) if is_used => os::files::replace(&path, b"", 0o600),
+        (true, false) => os::files::replace(&path, b"ignored\n", 0o600),
         (false, true) => {
             fs::remove_file(&path).and_then(|()| storage::sync_directory(&layout.own()))
         }

@@ -89,10 +89,25 @@ fn a_first_use_is_ignored_beside_a_quorum_unless_it_starts_a_copy_elsewhere() {
     assert_eq!(site.member_count(1), 3);
 
     // That start has not used the flag up.
-    wait_for_log(&first, "remove it, or it will act");
+    wait_for_log(&first, "within ten minutes");
     drop((first, second, third));
     let _first = site.serve(GRYADKA, 1, FORCE);
     assert_eq!((site.member_count(1), site.ctl(1, "get a")), (1, "a\nfirst\n".into()));
+}
+
+#[test]
+fn a_flag_that_was_ignored_long_ago_does_not_act_after_a_power_cut() {
+    let site = Site::of(3);
+    let [first, second, third] = site.start_all(GRYADKA);
+    drop(first);
+    let first = site.serve(GRYADKA, 1, FORCE);
+    wait_for_log(&first, "within ten minutes");
+    drop((first, second, third));
+    site.shell("touch -d '11 minutes ago' $(find 1 -name force-new-cluster)").unwrap();
+    let first = site.start_as(GRYADKA, 1, FORCE);
+    wait_for_log(&first, "the previous start had it too");
+    let _second = site.serve(GRYADKA, 2, "");
+    assert_eq!(site.member_count(1), 3);
 }
 
 #[test]
