@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use backup::{Entry, Format, Writer};
-use client::v3::{CONCURRENT_READS, Client, Pager, Status, Unary, prefix_range};
+use client::v3::{CONCURRENT_READS, Client, Pager, Status, Unary, prefix_range, read_page};
 use client::{Endpoint, Security};
 use etcd_proto::event::EventType;
 use etcd_proto::{KeyValue, LeaseLeasesRequest, LeaseTimeToLiveRequest, ResponseHeader};
@@ -175,7 +175,7 @@ impl EtcdSource {
         let (directory, mut pager) = (std::env::temp_dir(), Pager::new(prefix_range("")));
         let mut sorter = Sorter::default();
         while let Some(request) = pager.request(revision) {
-            let page = self.call(request).await?;
+            let page = read_page(&self.client, request).await.map_err(failed(&self.name))?;
             pager.advance(&page);
             for pair in page.kvs {
                 sorter.push(pair).map_err(unwritten(&directory))?;
