@@ -21,11 +21,12 @@ const EXPIRED: Edit = |it| it.not_after = date_time_ymd(2001, 1, 1);
 #[test]
 fn a_renewal_is_rejected_only_for_a_check_that_peers_make_and_the_old_files_pass() {
     type Settings = fn(&mut Policy);
+    type Issued = (&'static str, Edit);
     let mutual: Settings = |it| it.client_certificates = ClientCertificates::Required;
     let one_way: Settings = |it| it.client_certificates = ClientCertificates::Ignored;
     let only_p1: Settings = |it| it.common_names = vec!["p1".into()];
     let good: Edit = |_| {};
-    let cases: [(Settings, (&str, Edit), (&str, Edit), Option<&str>); 13] = [
+    let cases: [(Settings, Issued, Issued, Option<&str>); 13] = [
         (mutual, ("ca", good), ("ca", good), None),
         (mutual, ("ca", good), ("ca", |it| it.extended_key_usages.clear()), None),
         (mutual, ("ca", good), ("ca", SERVER_ONLY), Some("lacks clientAuth")),
