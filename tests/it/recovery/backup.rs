@@ -11,6 +11,7 @@ use backup::{Entry, Format, Reader, Writer};
 use bytes::Bytes;
 use kv::{Key, Record};
 
+use super::width_warning;
 use crate::support::campaign::rounds;
 use crate::support::load::Load;
 use crate::support::{Cluster, Protocol, get, program, put, request, wait_until, write};
@@ -46,7 +47,8 @@ fn a_backup_goes_to_a_real_etcd_and_back() {
     let warning = "warning: etcd does not list hidden keys (_name) or v3 keys; they are not saved";
     assert_eq!(said(&with_etcd("backup", &theirs)), format!("3 keys\n{warning}\n"));
     let other = Cluster::start(Protocol::Caspaxos, 1);
-    assert_eq!(said(&gryadkactl("restore", &other, &theirs, &[])), "3 keys written\n");
+    let (restored, wide) = (gryadkactl("restore", &other, &theirs, &[]), width_warning());
+    assert_eq!(said(&restored), format!("3 keys written\n{wide}"));
     for (key, value) in keys {
         let found = get(&format!("{}/{}", other.url(0), key.replace(' ', "%20")));
         assert_eq!(found.text(), value, "{key}");
@@ -62,7 +64,7 @@ fn a_backup_goes_to_a_real_etcd_and_back() {
     assert_eq!(said(&backup.output().unwrap()), format!("4 keys\nwarning: {kept}.kept-1\n"));
     assert!(link.is_symlink());
     let merged = gryadkactl("restore", &other, &theirs, &["--merge", "keep"]);
-    assert_eq!(said(&merged), "1 keys written\nnote: 3 existing keys were kept\n");
+    assert_eq!(said(&merged), format!("1 keys written\n{wide}note: 3 existing keys were kept\n"));
     assert_eq!(get(&format!("{}/photo", other.url(0))).body, photo);
 }
 
@@ -94,13 +96,13 @@ fn a_backup_is_restored_on_the_other_protocol() {
     }
 
     let files = tempfile::tempdir().unwrap();
-    let mut from = &raft;
+    let (mut from, wide) = (&raft, width_warning());
     for (turn, to) in [&caspaxos, &Cluster::start(Protocol::Raft, 1)].into_iter().enumerate() {
         let file = files.path().join(format!("{turn}.backup"));
         let saved = gryadkactl("backup", from, &file, &[]);
         assert_eq!(said(&saved), "305 keys\n");
         let restored = gryadkactl("restore", to, &file, &[]);
-        assert_eq!(said(&restored), "305 keys written\n");
+        assert_eq!(said(&restored), format!("305 keys written\n{wide}"));
         for (key, value) in keys {
             assert_eq!(get(&format!("{}/{key}", to.url(0))).body, value, "{key}");
         }
@@ -118,11 +120,11 @@ fn a_backup_is_restored_on_the_other_protocol() {
     assert!(said(&refused).contains("--merge keep or --merge replace"), "{refused:?}");
     assert_eq!(
         said(&gryadkactl("restore", &caspaxos, &file, &["--merge", "keep"])),
-        "0 keys written\nnote: 305 existing keys were kept\n"
+        format!("0 keys written\n{wide}note: 305 existing keys were kept\n")
     );
     assert_eq!(color(), b"red");
     let replaced = gryadkactl("restore", &caspaxos, &file, &["--merge", "replace"]);
-    assert_eq!(said(&replaced), "305 keys written\n");
+    assert_eq!(said(&replaced), format!("305 keys written\n{wide}"));
     assert_eq!(color(), b"green\n\"\\");
 
     // A part of it, by its lines.
@@ -132,7 +134,7 @@ fn a_backup_is_restored_on_the_other_protocol() {
     fs::write(&part, lines.collect::<String>()).unwrap();
     put(&format!("{}/color", caspaxos.url(0)), b"red");
     let replaced = gryadkactl("restore", &caspaxos, &part, &["--lines", "--merge", "replace"]);
-    assert_eq!(said(&replaced), "1 keys written\n");
+    assert_eq!(said(&replaced), format!("1 keys written\n{wide}"));
     assert_eq!(color(), b"green\n\"\\");
 
     // A damaged one changes nothing.

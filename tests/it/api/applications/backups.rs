@@ -6,6 +6,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::{command, output, run};
+use crate::recovery::width_warning;
 use crate::support::fake::{Behaviour, Fake};
 use crate::support::{Cluster, Protocol, form_request, program};
 
@@ -55,7 +56,7 @@ fn ttls_and_directories_move_between_all_servers() {
     assert_eq!(run(&etcd, &format!("backup --etcd {} saved", etcd.host(0))), "3 keys\n");
     assert!(saved(&etcd).starts_with("{\"backup\":2,"));
 
-    assert_eq!(restore(&raft, "", &file(&etcd)), "");
+    assert_eq!(restore(&raft, "", &file(&etcd)), width_warning());
     assert_eq!(contents(&raft), TREE);
     assert_eq!(run(&raft, "backup saved"), "3 keys\n");
     for cluster in [&etcd, &raft] {
@@ -84,7 +85,7 @@ fn ttls_and_directories_move_between_all_servers() {
 fn a_backup_of_release_0_2_0_restores_without_expiring_other_keys() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/releases/0.2.0/ttl.backup");
     let raft = Cluster::start(Protocol::Raft, 1);
-    assert_eq!(restore(&raft, "", &file), "");
+    assert_eq!(restore(&raft, "", &file), width_warning());
     assert_eq!(contents(&raft), TREE);
     assert_eq!(run(&raft, "get d/lease"), "2\n");
     run(&raft, "del session --recursive --yes");

@@ -55,7 +55,8 @@ fn keys_leases_and_revisions_survive_import_backup_and_snapshot() {
     run(&imported, "put large v2");
     assert_eq!(run(&imported, "backup saved"), "43 keys\n");
     let mut floors = vec![clock_floor()];
-    assert_eq!(restore(&restored, &imported.dir.path().join("saved"), 0), "43 keys written\n");
+    let said = restore(&restored, &imported.dir.path().join("saved"), 0);
+    assert_eq!(said, format!("43 keys written\n{}", crate::recovery::width_warning()));
     etcdctl(&restored, "snapshot save saved", b"");
     let snapshot = restored.dir.path().join("saved");
     floors.push(clock_floor());

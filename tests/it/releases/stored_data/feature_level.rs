@@ -6,6 +6,7 @@ use redis::Commands;
 use storage::{Space, StoppedStore};
 
 use super::fixture::{Fixture, OLDEST, escape, index, isolated, releases};
+use crate::recovery::width_warning;
 use crate::support::{Answer, get, put, request, wait_until};
 
 const RESTORE: &str = "gryadkactl restore --cluster cluster.json --merge keep --lines lines";
@@ -77,7 +78,7 @@ fn is_raised_only_by_finish(kind: &str) {
         for _ in 0..2 {
             fixture.run("gryadkactl upgrade finish --cluster cluster.json", 0);
         }
-        assert_eq!(fixture.run(RESTORE, 0), "1 keys written\n");
+        assert_eq!(fixture.run(RESTORE, 0), format!("1 keys written\n{}", width_warning()));
         assert!(is_stamped(&mut fixture, kind), "{release}");
         assert_eq!(index("GET", &url, "before", ""), before);
         assert!(index("PUT", &url, "after", "?value=1") > 1_000_000_007);
