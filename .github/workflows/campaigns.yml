@@ -25,7 +25,7 @@ jobs:
       fail-fast: false
       matrix:
         # tests/campaigns/lib/test_nightly.py requires a campaign here for each ignored test.
-        name: [cgroup-v2, fairness, feature-costs, health, instructions, leader-loss, names, ordinary-events, repeat, robustness, simulation, training, undo, upgrade]
+        name: [cgroup-v2, fairness, feature-costs, health, instructions, leader-loss, names, ordinary-events, repeat, robustness, simulation, training, undo, upgrade, way-back]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     container:
@@ -37,8 +37,8 @@ jobs:
       # Run N starts at seed N * 100,000, so each run has new seeds, and a rerun has the same ones.
       SIM_FIRST_SEED: ${{ github.run_number }}00000
       SIM_DIVISOR: 4
-      # For `health`. Its job has no Go to build etcd 3.7.
-      ETCD_RELEASES: "3.5"
+      # The job of `health` has no Go to build etcd 3.7.
+      ETCD_RELEASES: ${{ matrix.name == 'way-back' && '3.5 3.7' || '3.5' }}
     steps:
       - uses: actions/checkout@v5
         with:
@@ -55,7 +55,7 @@ jobs:
       - uses: Swatinem/rust-cache@v2
         with:
           key: ${{ matrix.name }}
-      - if: matrix.name == 'robustness' || matrix.name == 'feature-costs' || matrix.name == 'ordinary-events'
+      - if: matrix.name == 'robustness' || matrix.name == 'feature-costs' || matrix.name == 'ordinary-events' || matrix.name == 'way-back'
         uses: actions/setup-go@v6
         with:
           go-version-file: tests/campaigns/robustness/go.mod

@@ -508,6 +508,17 @@ campaign_v3-differential() {
   run_isolated etcd_api/v3_differential.py "${etcds[@]}" "$@"
 }
 
+# the verdicts of `gryadka-etcd --check-return` hold on real etcd 3.5 and 3.7
+#
+#   bin/campaign way-back
+#
+# For each case of tests/campaigns/way_back/cases.txt, it runs the check, and then starts etcd with the
+# same settings on the restored directory. Takes about two minutes. Needs Go 1.27, and root or sudo.
+campaign_way-back() {
+  provide_etcds 3.5 3.7
+  run_isolated way_back/main.py "${etcds[@]}"
+}
+
 # a year of unattended operation on real hosts, and a quarter of Redis locks
 #
 #   bin/campaign year [locks] [etcd] [--weeks N] [--daily N] [--batch N] [--day-seconds S]

@@ -3,15 +3,21 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use config::etcd::releases;
+
 #[derive(Debug, PartialEq, Eq)]
 pub enum Action {
     Serve,
     Check,
-    CheckReturn,
+    /// Holds the minor version of etcd, if the operator has named a release.
+    CheckReturn(Option<u8>),
     Rehearse,
     UndoConversion,
     Save(PathBuf),
-    Restore { file: PathBuf, drops_later_writes: bool },
+    Restore {
+        file: PathBuf,
+        drops_later_writes: bool,
+    },
 }
 
 impl Action {
@@ -22,11 +28,15 @@ impl Action {
             return Ok(Action::UndoConversion);
         }
         if words.first().is_none_or(|word| word != "snapshot") {
-            return match ["check", "rehearse", "check-return"].map(|name| take_flag(words, name)) {
+            let mut named = releases::ALL.iter().copied();
+            let release = named.find(|it| take_flag(words, &format!("check-return=3.{it}")));
+            let [checks, rehearses, returns] =
+                ["check", "rehearse", "check-return"].map(|name| take_flag(words, name));
+            return match [checks, rehearses, returns || release.is_some()] {
                 [false, false, false] => Ok(Action::Serve),
                 [true, false, false] => Ok(Action::Check),
                 [_, true, false] => Ok(Action::Rehearse),
-                [false, false, true] => Ok(Action::CheckReturn),
+                [false, false, true] => Ok(Action::CheckReturn(release)),
                 _ => Err("--check-return cannot be combined with --check or --rehearse".into()),
             };
         }

@@ -57,7 +57,7 @@ fn main() {
         Action::Serve => return run(plan()),
         Action::Check => unless_failed(check::check(given, false)),
         Action::Rehearse => unless_failed(check::check(given, true)),
-        Action::CheckReturn => unless_failed(snapshots::check::check(&given, &plan())),
+        Action::CheckReturn(release) => unless_failed(snapshots::check::check(given, release)),
         Action::UndoConversion => data_directory::undo::undo_conversion(&plan().member),
         Action::Save(file) => snapshots::save(&plan().member, Quota::of(&given), &file),
         Action::Restore { file, drops_later_writes } => {

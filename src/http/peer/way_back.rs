@@ -21,6 +21,9 @@ pub struct WayBack {
     pub has_v2_keys: bool,
     /// The number of learners.
     pub learners: usize,
+    /// Whether authentication is on.
+    #[serde(default)]
+    pub has_logins: bool,
 }
 
 impl WayBack {
@@ -33,18 +36,19 @@ impl WayBack {
         config.service(readable(&format!("{}/{{max_bytes}}", WayBack::PATH), handler));
     }
 
-    fn measure(local: &Local, max_bytes: u64) -> io::Result<WayBack> {
+    fn measure(local: &Local, max_bytes: u64, has_logins: bool) -> io::Result<WayBack> {
         let (reader, provenance, has_v2_keys) = local.for_etcd()?;
         let members = provenance.iter().flat_map(|it| &it.members);
         let learners = members.filter(|it| it.is_learner).count();
         let fit = Snapshot::new(&reader, provenance)?.fit(max_bytes)?;
-        Ok(WayBack { fit, has_v2_keys, learners })
+        Ok(WayBack { fit, has_v2_keys, learners, has_logins })
     }
 }
 
 async fn respond(state: ClientState, max_bytes: u64) -> ApiResult {
     let (local, context) = (Local::of(&state, true).await?, state.context());
-    let measure = move || WayBack::measure(&local, max_bytes);
+    let has_logins = state.service.v3().is_some_and(|v3| v3.auth().is_enabled());
+    let measure = move || WayBack::measure(&local, max_bytes, has_logins);
     let measured = context.blocking(take_turn(context)?, measure).await?;
     Ok(HttpResponse::Ok().json(measured.map_err(|it| RequestError::Failed(it.to_string()))?))
 }

@@ -34,7 +34,10 @@ fn the_documented_commands_replace_etcd_and_bring_it_back() {
     fs::write(dir.path().join("logrotate.d/gryadka-etcd"), rotation).unwrap();
     let there = commands_of(include_str!("../../../docs/run/from-etcd.md"));
     let back = commands_of(include_str!("../../../docs/run/back-to-etcd.md"));
-    let script = format!("{SYSTEM}{there}write b\n{back}write c\nsystemctl stop etcd")
+    // The verification of the way back must fail while gryadka serves, although the data is equal.
+    let verify = back.lines().last().unwrap();
+    let early = format!("cp before.db leader.db\nif {verify}; then exit 1; fi");
+    let script = format!("{SYSTEM}{there}{early}\nwrite b\n{back}write c\nsystemctl stop etcd")
         .replace("/etc/", &format!("{root}/"))
         .replace("/usr/local/", &format!("{root}/"))
         .replace("/var/log/", &format!("{root}/var/"))

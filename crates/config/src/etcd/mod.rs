@@ -9,6 +9,7 @@ pub mod certificates;
 mod feature_gates;
 pub mod help;
 pub mod raw_settings;
+pub mod releases;
 pub mod sources;
 pub mod table;
 pub mod translation;

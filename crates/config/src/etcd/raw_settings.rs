@@ -15,6 +15,10 @@ pub struct RawSettings {
     values: BTreeMap<&'static str, String>,
     /// The flag, variable or file key that set each value, for messages.
     sources: BTreeMap<&'static str, String>,
+    /// Each flag, variable and file key that has set a value, with the name of its setting.
+    pub(super) all_sources: BTreeMap<String, &'static str>,
+    /// The file keys whose values only this server can read, each with what etcd expects.
+    pub(super) mistyped: BTreeMap<String, &'static str>,
     /// The names of the flags on the command line, as they were spelled.
     pub flags: BTreeSet<String>,
     /// The settings that have no flag, keyed by their `GRYADKA_` variable names.
@@ -46,6 +50,7 @@ impl RawSettings {
         let value = kind.normalize(text).map_err(|why| format!("{source}: {why}"))?;
         self.values.insert(setting.name, value);
         self.sources.insert(setting.name, source.to_owned());
+        self.all_sources.insert(source.to_owned(), setting.name);
         Ok(())
     }
 

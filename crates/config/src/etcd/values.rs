@@ -38,7 +38,7 @@ impl Kind {
 }
 
 /// Parses an integer as Go's `strconv.ParseInt` does with base 0, where a prefix selects the base.
-fn integer(text: &str) -> Option<i128> {
+pub(super) fn integer(text: &str) -> Option<i128> {
     let (sign, digits) = signed(text);
     let digits = digits.to_ascii_lowercase().replace('_', "");
     let (radix, digits) = [("0x", 16), ("0b", 2), ("0o", 8)]

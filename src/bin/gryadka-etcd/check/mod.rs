@@ -37,9 +37,7 @@ const ATTEMPTS: usize = 3;
 /// Returns the text to print, and whether the switch will work.
 pub fn check(mut given: RawSettings, rehearses: bool) -> (String, bool) {
     let mut report = Report::default();
-    if let Some(plan) = report.plan(&mut given) {
-        report.listeners(&plan);
-        let peer_tls = report.certificates(&plan);
+    if let Some((plan, peer_tls)) = report.settings(&mut given) {
         report.directory(&plan, peer_tls);
         if rehearses && report.problems.is_empty() {
             rehearsal::rehearse(&mut report, &plan, &given);
@@ -49,6 +47,15 @@ pub fn check(mut given: RawSettings, rehearses: bool) -> (String, bool) {
 }
 
 impl Report {
+    /// The pass over the settings that both directions share. Returns the plan, and the TLS
+    /// settings for peers.
+    pub fn settings(&mut self, given: &mut RawSettings) -> Option<(Plan, Option<Tls>)> {
+        let plan = self.plan(given)?;
+        self.listeners(&plan);
+        let peer_tls = self.certificates(&plan);
+        Some((plan, peer_tls))
+    }
+
     /// Builds the plan. Each rejected setting is reported and dropped, to find further problems.
     fn plan(&mut self, given: &mut RawSettings) -> Option<Plan> {
         self.problems.append(&mut given.hazards);

@@ -4,13 +4,15 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use config::etcd::certificates::Certificates;
 use config::etcd::raw_settings::RawSettings;
-use config::etcd::way_back::{Quota, ignored_settings, rejected_settings};
+use config::etcd::releases;
+use config::etcd::way_back::{Etcd, Finding, Quota};
 use gryadka::http::WayBack;
 use peer::{DiscoveryClient, FOUNDING_PATH};
 
@@ -24,19 +26,21 @@ const WAL_BYTES: u64 = 64_000_000;
 /// The member visits every version of every key, perhaps several times.
 const MEASURE_TIMEOUT: Duration = Duration::from_mins(10);
 
-/// A note, or a problem.
-type Finding = Result<String, String>;
-
-/// Returns the text to print, and whether the way back will work.
-pub fn check(given: &RawSettings, plan: &Plan) -> (String, bool) {
-    let mut findings = Vec::from_iter(ignored_settings(given).into_iter().map(Ok));
-    findings.extend(rejected_settings(given).into_iter().map(Err));
-    let quota = Quota::of(given);
-    match ask_member(plan, quota) {
-        Ok(found) => findings.extend(judge(&found, quota, &plan.member.layout)),
-        Err(why) => findings.push(Err(why)),
-    }
+/// Returns the text to print, and whether the way back will work. `release` is etcd's minor version.
+pub fn check(mut given: RawSettings, release: Option<u8>) -> (String, bool) {
     let mut report = Report::default();
+    let plan = report.settings(&mut given);
+    // Those notes describe this server. The rest of the check describes etcd.
+    report.notes.clear();
+    let (quota, mut findings, mut found) = (Quota::of(&given), Vec::new(), None);
+    if let Some((plan, _)) = plan {
+        match ask_member(&plan, quota) {
+            Ok(it) => findings.extend(judge(found.insert(it), quota, &plan.member.layout)),
+            Err(why) => findings.push(Err(why)),
+        }
+    }
+    let releases = release.or_else(installed_release).map_or(vec![5, 6, 7], |it| vec![it]);
+    findings.extend(judge_settings(&given, &releases, found.as_ref()));
     for finding in findings {
         match finding {
             Ok(note) => report.notes.push(note),
@@ -44,6 +48,43 @@ pub fn check(given: &RawSettings, plan: &Plan) -> (String, bool) {
         }
     }
     report.render("ready to go back to etcd")
+}
+
+/// The minor version of the etcd in `PATH`, which prints it before it reads any setting.
+fn installed_release() -> Option<u8> {
+    let output = Command::new("etcd").arg("--version").output().ok()?;
+    let version = str::from_utf8(&output.stdout).ok()?.strip_prefix("etcd Version: 3.")?;
+    version.split('.').next()?.parse().ok().filter(|it| releases::ALL.contains(it))
+}
+
+/// Judges the settings for each release. A finding that applies to only some releases names them.
+fn judge_settings(given: &RawSettings, releases: &[u8], found: Option<&WayBack>) -> Vec<Finding> {
+    let mut all = BTreeMap::<Finding, Vec<String>>::new();
+    for &release in releases {
+        let etcd = Etcd::new(given, release);
+        let mut findings = etcd.findings();
+        if let Some(&WayBack { learners, has_logins, .. }) = found {
+            let is_over =
+                release >= 6 && learners > etcd.value("max-learners").parse().unwrap_or(1);
+            findings.extend(learners_setting(learners).filter(|_| is_over).map(Err));
+            if has_logins && etcd.value("enable-v2") == "true" {
+                let line =
+                    "--enable-v2: etcd's v2 API would admit clients without a login; remove it";
+                findings.push(Err(line.into()));
+            }
+        }
+        findings.into_iter().for_each(|it| all.entry(it).or_default().push(format!("3.{release}")));
+    }
+    let names = Vec::from_iter(releases.iter().map(|it| format!("3.{it}"))).join(", ");
+    let scope = format!("checked for etcd {names}; --check-return=RELEASE names another release");
+    let findings = all.into_iter().map(|(finding, names)| match names.len() < releases.len() {
+        true => {
+            let name = |line| format!("{line} (etcd {})", names.join(", "));
+            finding.map(name).map_err(name)
+        }
+        false => finding,
+    });
+    findings.chain([Ok(scope)]).collect()
 }
 
 fn ask_member(plan: &Plan, quota: Quota) -> Result<WayBack, String> {
@@ -82,7 +123,6 @@ fn judge(found: &WayBack, quota: Quota, layout: &Layout) -> Vec<Finding> {
         Some(history) => format!("the snapshot will lack {history}"),
         None => "etcd will get the whole history".into(),
     })];
-    findings.extend(learners_setting(found.learners).map(Ok));
     if found.has_v2_keys {
         let line =
             "etcd will not get the v2 keys; copy them with `gryadkactl backup`, and delete them";

@@ -1,6 +1,6 @@
 //! What etcd makes of the settings on the way back.
 
-use config::etcd::way_back::{Quota, ignored_settings, rejected_settings};
+use config::etcd::way_back::{Etcd, Quota};
 
 use super::given;
 
@@ -26,7 +26,26 @@ fn etcd_rejects_our_flags_and_values_but_ignores_our_variables_and_keys() {
         ("--config-file=f --listen-dashboard-urls=http://localhost:1", "name: a", 1, 0),
     ] {
         let given = given(line, file).unwrap();
-        let found = (rejected_settings(&given), ignored_settings(&given));
+        let found: (Vec<_>, Vec<_>) =
+            Etcd::new(&given, 7).findings().into_iter().partition(Result::is_err);
         assert_eq!((found.0.len(), found.1.len()), (rejected, ignored), "{line}: {found:?}");
+    }
+}
+
+#[test]
+fn each_release_gets_the_verdict_that_real_etcd_confirms() {
+    let cases = include_str!("../../../../tests/campaigns/way_back/cases.txt");
+    for case in cases.lines().filter(|it| !it.is_empty() && !it.starts_with('#')) {
+        let (verdicts, settings) = case.split_once(' ').unwrap();
+        let given = match settings.strip_prefix("file ") {
+            Some(file) => given("--config-file=f", &file.replace("\\n", "\n")),
+            None => given(settings, ""),
+        };
+        let given = given.unwrap_or_else(|why| panic!("{case}: {why}"));
+        for (release, verdict) in [5, 7].into_iter().zip(verdicts.chars()) {
+            let findings = Etcd::new(&given, release).findings();
+            let is_ready = findings.iter().all(Result::is_ok);
+            assert_eq!(is_ready, verdict == '+', "3.{release}: {case}: {findings:?}");
+        }
     }
 }

@@ -3,7 +3,7 @@
 PATH=$GRYADKA_BIN:/usr/local/bin:$PATH
 systemctl() {
   case $1 in
-  show) cat /etc/systemd/system/etcd.service.d/*.conf ;;
+  show) if [[ $3 == MainPID ]]; then cat /etc/pid; else cat /etc/systemd/system/etcd.service.d/*.conf; fi ;;
   kill) kill -s "$3" "$(</etc/pid)" ;;
   restart) systemctl stop && systemctl start ;;
   start)

@@ -96,9 +96,14 @@ fn the_check_names_each_obstacle_and_needs_no_login() {
         request("DELETE", &format!("{}/v2/keys/old", site.url(1)), None).unwrap().status,
         200
     );
+    check("--check-return=3.5", 0);
+    assert!(check("--check-return=3.7", 1).contains("--enable-v2: etcd lacks"));
     for line in ["user add root:secret", "user grant-role root root", "auth enable"] {
         site.ctl(1, line);
     }
+    assert!(check("--check-return=3.5", 1).contains("would admit clients without a login"));
+    let tls = tls.replace(" --enable-v2", "");
+    let check = |more, code| site.offline(1, "--check-return", &format!("{tls} {more}"), code);
     check("", 0);
     let report = check("--auto-compaction-mode=fit --audit-log=audit", 1);
     for text in ["etcd lacks the mode fit", "--audit-log: etcd lacks", "2 problems"] {
@@ -106,6 +111,29 @@ fn the_check_names_each_obstacle_and_needs_no_login() {
     }
     site.stop(&mut member);
     assert!(check("", 1).contains("it must be running"));
+}
+
+#[test]
+fn without_an_installed_etcd_the_settings_must_suit_every_current_release() {
+    let site = Site::of(1);
+    let _member = site.serve(GRYADKA, 1, "");
+    for (more, problem) in [
+        ("", None),
+        ("--force-new-cluster=false", None),
+        ("--force-new-cluster", Some("removes all other members")),
+        ("--experimental-initial-corrupt-check", Some("spelling (etcd 3.7)")),
+        ("--experimental-initial-corrupt-check --check-return=3.6", None),
+        ("--log-format=json", Some("spelling (etcd 3.5)")),
+        // These two come from the pass that `--check` shares.
+        ("--heartbeat-interval=0", Some("must be greater than 0")),
+        ("--listen-metrics-urls=https://HOST:1 --cert-file=lost --key-file=lost", Some("lost")),
+    ] {
+        let mut command = site.command(&program(GRYADKA), 1, &format!("--check-return {more}"));
+        let output = command.env("PATH", site.path("empty")).output().unwrap();
+        let report = String::from_utf8_lossy(&output.stdout);
+        assert_eq!(output.status.code(), Some(problem.is_some().into()), "{more}: {output:?}");
+        assert!(report.contains(problem.unwrap_or("is ready")), "{more}: {report}");
+    }
 }
 
 #[test]

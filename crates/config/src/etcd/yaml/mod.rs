@@ -6,12 +6,12 @@ mod tree;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use self::tree::Node;
+use self::tree::{Node, Type};
 use crate::etcd::raw_settings::RawSettings;
 use crate::etcd::table::Setting;
 use crate::etcd::values::Kind;
 
-const SECTIONS: [&str; 2] = ["client-transport-security", "peer-transport-security"];
+pub(super) const SECTIONS: [&str; 2] = ["client-transport-security", "peer-transport-security"];
 
 /// The settings that decide who may connect. etcd reads them only in the file's two TLS sections.
 const ADMISSION: [&str; 13] = [
@@ -36,7 +36,7 @@ pub fn read(text: &str) -> Result<RawSettings, String> {
     let entries = match document {
         Node::Null => return Ok(RawSettings::default()),
         Node::Map(entries) => entries,
-        Node::Scalar(_) | Node::List(_) => return Err("expected lines of KEY: VALUE".into()),
+        Node::Scalar(..) | Node::List(_) => return Err("expected lines of KEY: VALUE".into()),
     };
     let entries = entries.iter().map(|(key, node)| (key.to_ascii_lowercase(), node));
     let (sections, top): (Vec<_>, Vec<_>) =
@@ -86,7 +86,9 @@ fn read_entries<'a>(
                 }
             }
             ("discovery-config", Node::Map(section)) => read_discovery(&mut given, section)?,
-            (key, Node::Null) if SECTIONS.contains(&key) => {}
+            (key, Node::Null) if SECTIONS.contains(&key) => {
+                given.mistyped.insert(key.to_owned(), "indented lines of KEY: VALUE");
+            }
             (key, _) if SECTIONS.contains(&key) => {
                 return Err(format!("{key}: expected indented lines of KEY: VALUE"));
             }
@@ -135,7 +137,7 @@ fn read_security(
     };
     let is_off = match node {
         Node::Null => true,
-        Node::Scalar(text) => {
+        Node::Scalar(text, _) => {
             ["", "false"].contains(&&*as_flag(Kind::Bool, text.to_ascii_lowercase()))
         }
         Node::List(_) | Node::Map(_) => false,
@@ -150,7 +152,7 @@ fn read_security(
 fn set(given: &mut RawSettings, name: &str, source: &str, node: &Node) -> Result<(), String> {
     let setting = Setting::find(name).filter(|setting| setting.name != "config-file");
     let scalar = |node: &Node| match node {
-        Node::Scalar(text) => Ok(text.to_string()),
+        Node::Scalar(text, _) => Ok(text.to_string()),
         _ => Err(format!("{source}: expected a value or a list of values")),
     };
     let (setting, text) = match (setting, node) {
@@ -165,7 +167,29 @@ fn set(given: &mut RawSettings, name: &str, source: &str, node: &Node) -> Result
         }
         (Some(setting), node) => (setting, scalar(node)?),
     };
+    given.mistyped.extend(expected(setting, node).map(|it| (source.to_owned(), it)));
     given.set(setting, source, &as_flag(setting.kind, text))
+}
+
+/// Describes what etcd expects in place of `node`, unless etcd reads that as this server does.
+fn expected(setting: &Setting, node: &Node) -> Option<&'static str> {
+    let is = |node: &Node, wanted| matches!(node, Node::Scalar(_, found) if *found == wanted);
+    let lists = ["cipher-suites", "log-outputs", "-allowed-cn", "-allowed-hostname", "-endpoints"];
+    // etcd trims the items of these lists.
+    let is_trimmed = setting.name.ends_with("-urls") || setting.name == "initial-cluster";
+    let (fits, expected) = match setting.kind {
+        Kind::Bool => (is(node, Type::Bool), "true or false, without quotes"),
+        Kind::Count | Kind::Signed => (is(node, Type::Number), "a number without quotes"),
+        Kind::Time => (is(node, Type::Number), "a number of nanoseconds"),
+        Kind::Text if lists.iter().any(|it| setting.name.ends_with(it)) => (
+            matches!(node, Node::List(items) if items.iter().all(|it| is(it, Type::Text))),
+            "a list, such as [a, b]",
+        ),
+        Kind::Text => {
+            (is(node, Type::Text) || is_trimmed && is(node, Type::Padded), "one line in quotes")
+        }
+    };
+    (!fits).then_some(expected)
 }
 
 /// Rewrites a YAML value in flag syntax. etcd reads YAML 1.1, in which `yes` is a boolean, `8e+09`

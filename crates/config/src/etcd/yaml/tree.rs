@@ -5,6 +5,8 @@ use std::rc::Rc;
 
 use libyaml_safer::{Error, Event, EventData, Parser, ScalarStyle};
 
+use crate::etcd::values::integer;
+
 /// The limit on nesting. etcd's own keys go only three levels deep.
 const MAX_DEPTH: usize = 16;
 /// The size limit with aliases expanded. It is four times the limit on a file.
@@ -16,9 +18,33 @@ const NODE_BYTES: usize = 32;
 #[derive(Clone)]
 pub enum Node {
     Null,
-    Scalar(Rc<str>),
+    Scalar(Rc<str>, Type),
     List(Rc<[Node]>),
     Map(Rc<BTreeMap<Rc<str>, Node>>),
+}
+
+/// The type that etcd's parser gives a scalar.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Type {
+    Bool,
+    Number,
+    Text,
+    /// Text that ends in white space, which only etcd keeps.
+    Padded,
+}
+
+impl Type {
+    fn of(text: &str, is_plain: bool) -> Type {
+        let booleans =
+            "y Y yes Yes YES true True TRUE on On ON n N no No NO false False FALSE off Off OFF";
+        let is_float = text.parse::<f64>().is_ok_and(f64::is_finite);
+        match is_plain {
+            true if booleans.split(' ').any(|it| it == text) => Type::Bool,
+            true if is_float || integer(text).is_some() => Type::Number,
+            _ if text.ends_with(char::is_whitespace) => Type::Padded,
+            _ => Type::Text,
+        }
+    }
 }
 
 /// A list or map whose end has not been read.
@@ -58,12 +84,15 @@ pub fn parse(text: &str) -> Result<(Node, bool), String> {
                     _ => (closed.anchor, to_map(&closed.items).map_err(at)?),
                 }
             }
-            EventData::Scalar { anchor, value, style, .. } => {
+            EventData::Scalar { anchor, value, style, tag, .. } => {
+                let is_plain = tag.map_or(style == ScalarStyle::Plain, |it| !it.ends_with(":str"));
                 bytes += value.len();
                 let is_null = ["", "~", "null", "Null", "NULL"].contains(&value.as_str());
                 match is_null && style == ScalarStyle::Plain {
                     true => (anchor, Node::Null),
-                    false => (anchor, Node::Scalar(value.trim_end().into())),
+                    false => {
+                        (anchor, Node::Scalar(value.trim_end().into(), Type::of(&value, is_plain)))
+                    }
                 }
             }
             EventData::Alias { anchor } => {
@@ -98,7 +127,7 @@ fn has_content(event: Result<Event, Error>) -> bool {
 fn to_map(items: &[Node]) -> Result<Node, &'static str> {
     let mut map = BTreeMap::new();
     for pair in items.chunks(2) {
-        let [Node::Scalar(key), value] = pair else { return Err("a key must be text") };
+        let [Node::Scalar(key, _), value] = pair else { return Err("a key must be text") };
         let merged = match value {
             _ if &**key != "<<" => {
                 map.insert(key.clone(), value.clone());
