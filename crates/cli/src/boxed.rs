@@ -94,7 +94,7 @@ boxed! {
     watch(cluster: &'a ClusterHandle, command: crate::WatchCommand)
         -> KeyDone = crate::short_commands::watch;
     observe(cluster: &'a ClusterHandle, name: String, is_v3: bool)
-        -> KeyDone = crate::v3_keys::lock::observe;
+        -> KeyDone = crate::lock::v3::observe;
     show_usage(cluster: &'a ClusterHandle, prefix: Bytes, format: Format)
         -> KeyDone = crate::v3_keys::usage::show;
     hint_at_v2(cluster: &'a ClusterHandle, key: &'a str) -> Option<String> = crate::other_keyspace::hint_at_v2;

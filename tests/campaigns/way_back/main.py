@@ -64,7 +64,9 @@ def wrong_verdicts(etcd: Path, cases: list[list[str]], work: Path) -> Iterator[s
             # The check finds the release through PATH.
             variables["PATH"] = str(etcd)
             line = [GRYADKA, "--check-return", *flags]
-            check = subprocess.run(line, cwd=member, env=variables, capture_output=True, text=True)
+            check = subprocess.run(
+                line, check=False, cwd=member, env=variables, capture_output=True, text=True
+            )
             if check.returncode != int(verdicts[COLUMNS[release]] != "+"):
                 yield f"the check for {release}: {verdicts} {settings}\n{check.stdout}{check.stderr}"
     for verb in "save", "restore":

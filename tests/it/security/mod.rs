@@ -253,16 +253,20 @@ fn nodes_and_users_are_known_by_certificates_and_tokens(protocol: Protocol) {
 
     // A node with the certificate of another authority gets no answer from the others.
     cluster.stop(2);
-    std::fs::rename(directory.join("certs"), directory.join("former")).unwrap();
-    std::fs::create_dir(directory.join("certs")).unwrap();
-    operate(directory, "certs cluster.json", &[]);
+    // It gets files of its own, because the running nodes would load new ones.
+    let (foreign, settings) = (directory.join("foreign"), directory.join("deployment/p3.json"));
+    std::fs::create_dir(&foreign).unwrap();
+    std::fs::copy(directory.join("cluster.json"), foreign.join("cluster.json")).unwrap();
+    operate(&foreign, "certs cluster.json", &[]);
+    let moved = std::fs::read_to_string(&settings).unwrap().replace("certs/", "foreign/certs/");
+    std::fs::write(settings, moved).unwrap();
     cluster.launch(2);
     cluster.wait_for_log(2, "invalid peer certificate");
     let health = format!("{}/health", cluster.url(2));
-    assert_eq!(curl(directory, TRUST, &health).0, "503");
+    assert_eq!(curl(&foreign, TRUST, &health).0, "503");
     let written = curl(
         directory,
-        &format!("--cacert former/ca.pem {ann_asks} {put}"),
+        &format!("{TRUST} {ann_asks} {put}"),
         &format!("{}/v2/keys/k", cluster.url(0)),
     );
     assert_eq!(written.0, "200", "{written:?}");

@@ -24,7 +24,6 @@ use std::collections::BTreeMap;
 
 use identity::{ClusterId, Nonce};
 use kv::{Command, Compare};
-pub use resumption::finish_without_self_repair;
 use resumption::newest_fence;
 use serde::{Deserialize, Serialize};
 
@@ -241,6 +240,24 @@ fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option
         _ => resumption::begin(&copies, is_from_copies)
             .map_or_else(wait, |fence| Next::Resume(fence, first_to_resume(&copies))),
     })
+}
+
+/// The next action of a node that has started without self-repair, which is the operator's step
+/// after a power cut. It ends a resumption after torn tails that it finds at its start, with the
+/// rescan if all acceptors respond. `None` means that it never has to act again.
+pub fn finish_without_self_repair(
+    ours: ClusterId,
+    now: &Configuration,
+    mut statuses: Statuses,
+) -> Option<Next> {
+    statuses.retain(|id, it| it.cluster == Some(ours) && now.has(id));
+    let members = Vec::from_iter(statuses.keys().cloned());
+    if !now.accept.is_met_by(&members) || newest_fence(&statuses).epoch > now.epoch {
+        return Some(Next::Nothing);
+    }
+    let waiver = now.waiver()?;
+    let is_complete = now.acceptors().all(|id| members.contains(id));
+    Some(Next::Step(if is_complete { now.resumption()?.last_step(now) } else { waiver }))
 }
 
 /// The acceptors in `statuses` that are stale, going by the records of one of `witnesses`.

@@ -25,15 +25,14 @@
 //! A cluster also resumes if too many stores have a torn tail (`torn_tail.rs`). Unless a store is
 //! stale as well, no acknowledged write is lost then. So no safety copy is saved, no index is
 //! skipped and no value is ignored. If an acceptor fails during that rescan, an operator may end it
-//! early ([`finish_without_self_repair`]), which loses only what the torn stores have lost.
+//! early (`finish_without_self_repair`), which loses only what the torn stores have lost.
 
 use std::collections::BTreeMap;
 
-use identity::{ClusterId, Raise};
+use identity::Raise;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Next, Statuses};
 use crate::{
     AcceptorAddress, AcceptorId, AcceptorStatus, Age, CollectedKeys, Configuration,
     ConfigurationStep, Epoch, Fence, Quorum,
@@ -77,7 +76,7 @@ impl Configuration {
     }
 
     /// The step that ends a resumption after torn tails without its rescan.
-    fn waiver(&self) -> Option<ConfigurationStep> {
+    pub(crate) fn waiver(&self) -> Option<ConfigurationStep> {
         let step = self.resumption().filter(|it| it.is_only_torn)?.last_step(self);
         let addresses = [(ENTRY.into(), AcceptorAddress("waived".into()))].into();
         Some(ConfigurationStep { addresses, is_rescanned: false, ..step })
@@ -128,24 +127,6 @@ impl Resumption {
         let (accept, addresses) = (now.accept.clone(), BTreeMap::new());
         ConfigurationStep { from: now.epoch, prepare, accept, addresses, is_rescanned: true }
     }
-}
-
-/// The next action of a node that has started without self-repair, which is the operator's step
-/// after a power cut. It ends a resumption after torn tails that it finds at its start, with the
-/// rescan if all acceptors respond. `None` means that it never has to act again.
-pub fn finish_without_self_repair(
-    ours: ClusterId,
-    now: &Configuration,
-    mut statuses: Statuses,
-) -> Option<Next> {
-    statuses.retain(|id, it| it.cluster == Some(ours) && now.has(id));
-    let members = Vec::from_iter(statuses.keys().cloned());
-    if !now.accept.is_met_by(&members) || newest_fence(&statuses).epoch > now.epoch {
-        return Some(Next::Nothing);
-    }
-    let waiver = now.waiver()?;
-    let is_complete = now.acceptors().all(|id| members.contains(id));
-    Some(Next::Step(if is_complete { now.resumption()?.last_step(now) } else { waiver }))
 }
 
 /// Merges these acceptors' fences into the newest one.

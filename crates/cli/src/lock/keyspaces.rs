@@ -7,7 +7,6 @@ use os::terminal::warn;
 
 use crate::cluster::{Node, may_pass};
 use crate::short_commands::v2_states;
-use crate::v3_keys::lock::Queue;
 use crate::{ClusterHandle, KeyError};
 
 /// How often in a row gRPC must fail at a ready address to prove that it has none. One failure may
@@ -15,6 +14,16 @@ use crate::{ClusterHandle, KeyError};
 const GRPC_PROBES: usize = 20;
 /// How a call fails at a server or proxy without gRPC. A timeout proves nothing.
 const NO_GRPC: [Code; 4] = [Code::Unavailable, Code::Unimplemented, Code::Internal, Code::Unknown];
+
+/// Which keys under `NAME/` stand in a lock's queue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Queue {
+    /// All of them, as in etcd's recipes.
+    AllKeys,
+    /// Only `NAME/LEASE`, for a contender that also takes the v2 lock. As in v2, neither v3 data
+    /// nor the v3 lock `NAME/OTHER` blocks it.
+    Contenders,
+}
 
 /// Returns the kind of v3 lock, and the nodes for the v2 lock. At least one of them is set.
 pub(crate) async fn keyspaces(

@@ -4,12 +4,14 @@
 //! process group, so that it need not be forwarded. `named` makes one lock of a name's v3 and v2
 //! keys, and `keyspaces` finds which of them the nodes serve.
 
+mod command;
 mod guard;
 mod keyspaces;
 mod launcher;
 mod named;
 mod processes;
 mod signals;
+pub(crate) mod v3;
 mod witness;
 
 use std::ffi::OsString;
@@ -18,11 +20,10 @@ use std::time::Duration;
 use std::{io, process};
 
 use client::{Lease, LeaseKeeper, LockLost};
+pub use command::LockCommand;
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt, stream};
 use guard::{EXIT_LOST, Guard};
-pub(crate) use keyspaces::keyspaces;
-pub use named::LockCommand;
 use named::NamedLock;
 use nix::sys::signal::Signal;
 use os::terminal::warn;

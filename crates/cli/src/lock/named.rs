@@ -6,30 +6,16 @@
 //! deadlock with a script that nests them in either order.
 
 use std::mem::take;
-use std::time::Duration;
 
 use client::{Lease, LeaseKeeper, Lock};
 use os::terminal::warn;
 
-use super::keyspaces;
+use super::command::LockCommand;
+use super::keyspaces::{Queue, keyspaces};
+use super::v3::V3Lock;
 use crate::cluster::login_errors::is_denied_v2;
 use crate::v2_keys::watch::tolerate_outage;
-use crate::v3_keys::lock::{Queue, V3Lock};
 use crate::{ClusterHandle, KeyError, KeyFormat, Keys};
-
-/// The arguments of `gryadkactl lock` and `elect`.
-pub struct LockCommand {
-    /// The name of the lock.
-    pub name: String,
-    /// The value that others see while this contender holds the lock.
-    pub value: String,
-    /// How long others wait if this contender dies.
-    pub ttl: Duration,
-    /// How long to wait for the current holder; `None` means forever.
-    pub wait: Option<Duration>,
-    /// Whether the lock has only v3 keys, even where v2 is on.
-    pub is_v3: bool,
-}
 
 /// One contender. It has at least one of the two locks, and drops one that its user is denied.
 pub(super) struct NamedLock<'a> {

@@ -42,7 +42,7 @@ pub(super) fn show_json(message: &impl Serialize) {
 }
 
 /// One unambiguous line: backslashes, control characters and invalid UTF-8 are escaped.
-pub(super) fn text(bytes: &[u8]) -> String {
+pub(crate) fn text(bytes: &[u8]) -> String {
     let mut line = String::new();
     for chunk in bytes.utf8_chunks() {
         line += &escaped(&chunk.valid().replace('\\', r"\\"));

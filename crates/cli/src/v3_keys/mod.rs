@@ -1,11 +1,10 @@
-//! `gryadkactl v3`: reads, writes, watches, locks and reverts the etcd v3 keyspace. Start with
+//! `gryadkactl v3`: reads, writes, watches and reverts the etcd v3 keyspace. Start with
 //! `V3Keys` in `commands`.
 
 mod commands;
 mod compact;
-mod format;
+pub(crate) mod format;
 mod history;
-pub(crate) mod lock;
 mod revert;
 pub(crate) mod usage;
 mod watch;

@@ -12,14 +12,15 @@ use tokio::sync::watch;
 use super::algorithms::ALGORITHMS;
 use super::certificate_fields::AltNames;
 use super::diagnosis::hosts;
+use super::error::TlsError;
 use super::go_compatibility::SubstituteCertificate;
 use super::ipv6_alias::unalias;
-use super::loaded::{Files, Loaded};
+use super::loaded::{Files, Keys, Loaded};
 use super::node_names::Names;
 use super::pem_file::Stamp;
-use super::policy::Policy;
-use super::trust::{Usage, to_rustls};
-use super::validation::Expectation;
+use super::policy::{ClientCertificates, Policy};
+use super::trust::{Trust, Usage, to_rustls};
+use super::validation::{Chain, Expectation, Purpose, check_period};
 use super::verifiers::verify_handshakes;
 
 pub(crate) const UNPOISONED: &str = "nothing panics while it is held";
@@ -41,6 +42,36 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
+    /// The results of the checks that the other end makes. They are independent, because one that
+    /// always fails, as when only the other end trusts the issuer, must not hide the others. Their
+    /// order is the same for any `keys` and `trust`.
+    pub fn checks(
+        &self,
+        expected: Option<&Expectation>,
+        (keys, trust): (&Keys, &Trust),
+    ) -> Vec<Result<(), TlsError>> {
+        let (policy, known, now) = (&self.policy, self.names(), UnixTime::now());
+        let serving = keys.own.as_ref().zip(self.files.own.as_ref());
+        let calling = keys.outgoing.as_ref().zip(policy.outgoing.as_ref()).or(serving);
+        let mut checks = Vec::new();
+        for (usage, pair) in [(Usage::Server, serving), (Usage::Client, calling)] {
+            let Some((key, (path, _))) = pair else { continue };
+            let chain = Chain::new(&key.cert, trust);
+            let is_verified = |it: &&Expectation| match usage {
+                Usage::Server => it.purpose != Purpose::Client && !policy.trusts_any_server,
+                Usage::Client => {
+                    it.purpose != Purpose::Server
+                        && policy.client_certificates != ClientCertificates::Ignored
+                }
+            };
+            let more =
+                expected.filter(is_verified).map(|it| chain.checks(usage, it, policy, &known));
+            let all = [check_period(&key.cert[0], now)].into_iter().chain(more.unwrap_or_default());
+            checks.extend(all.map(|it| it.map_err(|why| TlsError::new(path, why))));
+        }
+        checks
+    }
+
     pub fn names(&self) -> Arc<Names> {
         self.names.read().expect(UNPOISONED).clone()
     }

@@ -7,11 +7,8 @@ use webpki::Error;
 use x509_parser::certificate::X509Certificate;
 
 use super::certificate_fields::{AltNames, parse};
-use super::current::Shared;
-use super::error::TlsError;
-use super::loaded::Keys;
 use super::node_names::Names;
-use super::policy::{ClientCertificates, Policy};
+use super::policy::Policy;
 use super::trust::{self, Trust, Usage};
 
 const NOT_A_NODE: &str = "not a node certificate; reissue it with gryadkactl certs, or with \
@@ -41,38 +38,6 @@ pub(crate) struct Expectation {
     pub checks_callers: bool,
     /// Which checks the files passed when this was set.
     pub passed: Vec<bool>,
-}
-
-impl Shared {
-    /// The results of the checks that the other end makes. They are independent, because one that
-    /// always fails, as when only the other end trusts the issuer, must not hide the others. Their
-    /// order is the same for any `keys` and `trust`.
-    pub fn checks(
-        &self,
-        expected: Option<&Expectation>,
-        (keys, trust): (&Keys, &Trust),
-    ) -> Vec<Result<(), TlsError>> {
-        let (policy, known, now) = (&self.policy, self.names(), UnixTime::now());
-        let serving = keys.own.as_ref().zip(self.files.own.as_ref());
-        let calling = keys.outgoing.as_ref().zip(policy.outgoing.as_ref()).or(serving);
-        let mut checks = Vec::new();
-        for (usage, pair) in [(Usage::Server, serving), (Usage::Client, calling)] {
-            let Some((key, (path, _))) = pair else { continue };
-            let chain = Chain::new(&key.cert, trust);
-            let is_verified = |it: &&Expectation| match usage {
-                Usage::Server => it.purpose != Purpose::Client && !policy.trusts_any_server,
-                Usage::Client => {
-                    it.purpose != Purpose::Server
-                        && policy.client_certificates != ClientCertificates::Ignored
-                }
-            };
-            let more =
-                expected.filter(is_verified).map(|it| chain.checks(usage, it, policy, &known));
-            let all = [check_period(chain.leaf, now)].into_iter().chain(more.unwrap_or_default());
-            checks.extend(all.map(|it| it.map_err(|why| TlsError::new(path, why))));
-        }
-        checks
-    }
 }
 
 /// A certificate with its intermediates, and the CAs that it must lead to.

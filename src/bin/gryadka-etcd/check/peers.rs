@@ -13,25 +13,15 @@ use peer::DiscoveryClient;
 use peer::transport::error::CallError;
 use raft::bootstrap::etcd::origin::Origin;
 use serde_json::Value;
-use service::node::context::Context;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::{TlsAcceptor, TlsConnector, rustls};
 
-use super::report::Report;
+use super::report::{Peers, Report};
 use crate::data_directory::conversion::Source;
 use crate::plan::Plan;
 
 /// The path at which etcd's peer listener returns a hash of its keys up to a revision.
 const HASH_PATH: &str = "/members/hashkv";
-
-/// What a comparison of the members' data needs.
-pub struct Peers {
-    context: Arc<Context>,
-    own: u64,
-    /// The members that have responded, each with a peer URL that works.
-    urls: BTreeMap<u64, HttpUrl>,
-    revision: i64,
-}
 
 pub fn check(
     report: &mut Report,

@@ -1,6 +1,10 @@
 //! The findings of `--check`, `--rehearse` and `--check-return`.
 
-use super::peers::Peers;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use os::address::HttpUrl;
+use service::node::context::Context;
 
 /// The most keys that are listed for one kind of problem.
 pub const MAX_LISTED_KEYS: usize = 20;
@@ -16,6 +20,15 @@ pub struct Report {
     pub data: Option<LiveData>,
     /// `None` unless the other members were asked.
     pub peers: Option<Peers>,
+}
+
+/// What a comparison of the members' data needs.
+pub struct Peers {
+    pub context: Arc<Context>,
+    pub own: u64,
+    /// The members that have responded, each with a peer URL that works.
+    pub urls: BTreeMap<u64, HttpUrl>,
+    pub revision: i64,
 }
 
 impl Report {

@@ -182,7 +182,8 @@ fn a_source_that_loses_causes_a_warning() {
         ("self-repair", "GRYADKA_*=true --self-repair=false", None, "false"),
         ("self-repair", "GRYADKA_*=true", Some("false"), "false"),
         ("self-repair", "--self-repair=false", Some("true"), "false"),
-        ("self-repair", "ETCD_*=false", Some(""), "true"),
+        ("self-repair", "ETCD_*=false", Some("true"), "false"),
+        ("leader-priority", "ETCD_*=2", Some("3"), "3"),
         ("await-restore", "--await-restore=false", Some("true"), "true"),
         ("listen-dashboard-urls", "--listen-dashboard-urls=a", Some("b"), "b"),
     ] {

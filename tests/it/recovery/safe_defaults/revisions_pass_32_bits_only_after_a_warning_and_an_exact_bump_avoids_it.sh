@@ -1,5 +1,6 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2086 # Some variables hold several arguments.
+# shellcheck disable=SC2154 # The test defines some variables before it runs this script.
 revision() { etcdctl get k -w fields | sed -n 's/^"Revision" : //p'; }
 index() { curl -fsS -XPUT 127.0.0.1:2379/v2/keys/k -d value=x | grep -oP 'modifiedIndex":\K\d+' | head -1; }
 warnings() { "${@:2}" >out 2>&1; cat out; [[ $(grep -c '32 bits.*--exact-bump' out) == "$1" ]]; }

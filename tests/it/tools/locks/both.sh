@@ -1,4 +1,5 @@
 # shellcheck shell=bash
+# shellcheck disable=SC2034,SC2154 # The prelude sets `v2`, and uses `holder`.
 member 1 --enable-v2
 gryadkactl status --wait 100s
 for n in 1 2 3 4 5; do etcdctl put other $n; done

@@ -21,13 +21,14 @@ use futures::future::OptionFuture;
 use os::terminal::warn;
 use tokio::time::{sleep, sleep_until, timeout};
 
-use super::format::text;
+use super::command::LockCommand;
+use super::keyspaces::{Queue, keyspaces};
 use crate::cluster::ClusterHandle;
 use crate::cluster::login_errors::{is_denied_call, is_denied_v2};
-use crate::lock::{LockCommand, keyspaces};
 use crate::output::{is_output_closed, say};
 use crate::v2_keys::watch;
 use crate::v3_data::nodes::Nodes;
+use crate::v3_keys::format::text;
 use crate::{KeyError, KeyFormat, Keys};
 
 /// An observer reads again after this long, in case its node has hung.
@@ -38,16 +39,6 @@ const RETRY_AFTER: Duration = Duration::from_millis(100);
 const ALSO_V2: Range<i64> = 0x7632_6c00_0000_0000..0x7632_6d00_0000_0000;
 /// How many keys one request reads while it looks for a contender among other keys.
 const PAGE_KEYS: i64 = 200;
-
-/// Which keys under `NAME/` stand in a lock's queue.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Queue {
-    /// All of them, as in etcd's recipes.
-    AllKeys,
-    /// Only `NAME/LEASE`, for a contender that also takes the v2 lock. As in v2, neither v3 data
-    /// nor the v3 lock `NAME/OTHER` blocks it.
-    Contenders,
-}
 
 /// A contender's lease and key, which are its place in the queue for the lock.
 #[derive(Clone)]
