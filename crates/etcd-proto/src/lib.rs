@@ -9,7 +9,6 @@
 #[doc(hidden)]
 pub mod encoding;
 mod error;
-#[doc(hidden)]
 pub mod share;
 #[doc(hidden)]
 pub mod times;

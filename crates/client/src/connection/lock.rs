@@ -102,7 +102,6 @@ impl Lock {
     }
 
     /// Waits until no other contender holds the lock, without acquiring it.
-    #[doc(hidden)]
     pub async fn wait_until_free(&mut self) -> Result<(), ClientError> {
         let mut watcher = self.reader.watch(&self.key).await?;
         while watcher.entries().any(|entry| entry.value != self.claim) {

@@ -126,7 +126,6 @@ impl Tls {
     /// Makes a [reload](Tls::reload) keep the files in use if they pass a peer's check that new ones
     /// fail. Peers call this process at `names`. With `checks_callers`, they also look for one of
     /// those in its certificate when it calls them.
-    #[doc(hidden)]
     pub fn expect_peers(&self, names: Vec<String>, checks_callers: bool) {
         let (purpose, loaded) = (Purpose::Peer, self.0.loaded());
         let mut expected = Expectation { purpose, names, checks_callers, passed: Vec::new() };
@@ -168,7 +167,6 @@ impl Tls {
 
     /// Whether the current CAs and names would have admitted a server that presented `chain` for
     /// `name` at `time`.
-    #[doc(hidden)]
     pub fn trusts(&self, chain: &[CertificateDer<'_>], name: &ServerName, time: UnixTime) -> bool {
         let verify = |(leaf, others)| self.0.verify_server_cert(leaf, others, name, &[], time);
         chain.split_first().is_some_and(|chain| verify(chain).is_ok())
@@ -238,7 +236,6 @@ impl Tls {
     }
 
     /// When the first of those certificates should have been renewed.
-    #[doc(hidden)]
     pub fn renewal_deadline(&self) -> Option<SystemTime> {
         self.earliest(certificate_fields::renewal_deadline)
     }

@@ -19,7 +19,6 @@ use super::validation::check_period;
 impl Tls {
     /// [Reloads](Tls::reload) if a file has changed, was rejected, or has expired. Returns `None`
     /// if there is no news.
-    #[doc(hidden)]
     pub fn reload_if_changed(&self) -> Option<Result<(), TlsError>> {
         let current = stamps(&self.0.files, &self.0.policy);
         let has_changed = current != *self.0.stamps.lock().expect(UNPOISONED);
@@ -42,7 +41,6 @@ impl Tls {
     }
 
     /// The error of the last reload. The process could not restart with such files.
-    #[doc(hidden)]
     pub fn problem(&self) -> Option<String> {
         self.0.problem.lock().expect(UNPOISONED).clone()
     }
