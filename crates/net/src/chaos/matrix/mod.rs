@@ -122,7 +122,7 @@ impl<T: Copy + FromStr<Err = &'static str>> Square<T> {
                 rows.into_iter().map(|row| row.into_iter().map(word).collect()).collect()
             }
             false => {
-                let lines = text.lines().map(str::trim);
+                let lines = text.split(['\r', '\n']).map(str::trim);
                 let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
                 let is_gap = |c: char| c.is_whitespace() || c == ',';
                 let words = |line: &str| {

@@ -18,6 +18,15 @@ fn lines_and_json_are_read() {
 }
 
 #[test]
+fn every_kind_of_line_end_gives_the_same_matrix() {
+    for end in ["\n", "\r\n", "\r"] {
+        let text = ["# to p1, to p2", "0 0.5", "1 0", ""].join(end);
+        let square: Square<Probability> = Square::read(&text, 2).unwrap();
+        assert_eq!(square.to_string(), "0.00 0.50\n1.00 0.00\n", "{text:?}");
+    }
+}
+
+#[test]
 fn what_is_wrong_is_named_with_its_place() {
     for (text, expected) in [
         ("0 0", "1 rows, not 2: one for each node"),
