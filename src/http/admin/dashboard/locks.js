@@ -123,15 +123,30 @@ async function singleKey(space, name, signal) {
   return entry && mayBeLock(entry) ? { entries: [entry], count: 1 } : { count: 0 };
 }
 
-function drawLock({ space, name, entries, count, hasValues, isKnown }, times) {
+// gryadkactl queues in v3 with such a lease ID if it also takes the v2 lock, which has the fencing token.
+const alsoTakesV2 = ({ lease }) => /^76326c[0-9a-f]{10}$/.test(lease);
+
+// Makes one lock of a v2 lock and the v3 queue in front of it.
+function joinKeyspaces(locks) {
+  const v2Name = ({ name }) => `/${name.split("/").filter(Boolean).join("/")}`;
+  const queues = locks.filter(({ isKnown, entries }) => isKnown && alsoTakesV2(entries[0]));
+  const queueOf = ({ space, name, isKnown }) => space === "v2" && isKnown && queues.find(queue => v2Name(queue) === name);
+  const joined = locks.map(queueOf);
+  return locks.map((lock, at) => {
+    const queue = joined[at];
+    return queue ? { ...lock, hasQueue: true, count: queue.count, entries: queue.entries.with(0, lock.entries[0]) } : lock;
+  }).filter(lock => !joined.includes(lock));
+}
+
+function drawLock({ space, name, entries, count, hasValues, isKnown, hasQueue }, times) {
   const kind = !isKnown ? `key with a ${space === "v3" ? "lease" : "TTL"}: a lock, or else a value that expires`
-    : space === "v2" ? "gryadkactl lock or election; waiters are not recorded"
+    : space === "v2" ? `gryadkactl lock or election${hasQueue ? `, ${number(count - 1)} waiting` : "; waiters are not recorded"}`
     : hasValues ? `election or service registration, ${counted(count, "key")}` : `lock, ${number(count - 1)} waiting`;
   const rows = entries.map((entry, at) => [
     at === 0 ? element("b", { class: "good" }, hasValues ? "oldest (leader)" : "holder")
       : `${hasValues ? "next" : "waiter"} ${at}`,
-    keyLink(space, entry.key, oneLine((space === "v2" ? claimant(entry) ?? entry.value : entry.value) || entry.key, 200)),
-    entry.lease ? leaseLink(entry.lease) : "", isRedis(space) ? "" : String(entry.created), expiry(entry, times),
+    keyLink(entry.space, entry.key, oneLine((entry.space === "v2" ? claimant(entry) ?? entry.value : entry.value) || entry.key, 200)),
+    entry.lease ? leaseLink(entry.lease) : "", isRedis(space) || alsoTakesV2(entry) ? "" : String(entry.created), expiry(entry, times),
   ]);
   const columns = { place: "wide words", "value or key": "name", lease: "lease", "fencing token": "wide", expires: "medium" };
   return element("article", { "data-id": `${space} ${name}` },
@@ -168,7 +183,7 @@ view("locks", "locks", (parameters, signal) => {
         && warning(`Partial: the search ended after ${number(SEARCHED_KEYS)} keys. Enter a longer prefix.`),
       Date.now() - covered > STALE_MS
         && warning(`Locks taken since ${clock(covered)} may be missing. A longer prefix makes the search faster.`),
-      locks.map(lock => drawLock(lock, times)),
+      joinKeyspaces(locks).map(lock => drawLock(lock, times)),
       searches.some(({ isCrowded }) => isCrowded) ? warning("Many more keys expire, and may be locks. Enter a longer prefix.")
         : hidden > 0 && warning(`Up to ${number(hidden)} more locks are not shown. Enter a longer prefix.`),
       locks.length + hidden === 0 && !isSearching() && remark("No locks or elections found."),

@@ -49,3 +49,23 @@ fn every_key_that_expires_may_be_a_lock() {
         assert_eq!(warnings(&page, space, key), [expires; 2], "{key}");
     }
 }
+
+#[test]
+fn a_lock_in_both_keyspaces_is_listed_once_with_its_token_and_its_waiters() {
+    let directory = crate::support::directory();
+    let node = Node::raftkvd(directory.path(), "");
+    node.v2("", "color", "value=green");
+    let contend = |name: &str| {
+        let line = format!("elect --ttl 600s report {name}");
+        node.client(program("gryadkactl"), &line, &directory.path().join(name))
+    };
+    let _holder = contend("host-a");
+    let page = Browser::open(&format!("http://{}:18200/#locks", node.host));
+    shows(&page, "#locks", "v2 /report gryadkactl lock or election, 0 waiting");
+    let _waiter = contend("host-b");
+    shows(&page, "#locks", "v2 /report gryadkactl lock or election, 1 waiting");
+    let (_, lock) = node.send("", "GET", "12379/v2/keys/report", "");
+    shows(&page, "#locks", &format!("holder host-a {} ", lock["node"]["createdIndex"]));
+    shows(&page, "#locks", "waiter 1 host-b");
+    assert_eq!(count(&page, "#locks article"), 1);
+}
