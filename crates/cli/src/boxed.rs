@@ -59,7 +59,7 @@ boxed! {
         options: RestoreOptions) -> Counted = crate::restore::restorer::restore;
     follow(cluster: &'a ClusterHandle, path: &'a Path, retention: Retention, health: &'a ArchiveHealth)
         -> Done = crate::archive::recorder::follow;
-    compare(operands: [crate::Operand; 2], prefix: Bytes, revision: Option<i64>)
+    compare(operands: [crate::Operand; 2], prefix: Bytes, revision: Option<i64>, is_v3_only: bool)
         -> Result<bool, String> = crate::compare::compare;
     abort_restore(cluster: &'a ClusterHandle) -> Done = crate::restore::hold::abort_restore;
     import(import: Import, cluster: &'a ClusterHandle, timeout: Duration) -> Done = Import::perform;
@@ -95,7 +95,7 @@ boxed! {
         -> KeyDone = crate::short_commands::watch;
     observe(cluster: &'a ClusterHandle, name: String, is_v3: bool)
         -> KeyDone = crate::lock::v3::observe;
-    show_usage(cluster: &'a ClusterHandle, prefix: Bytes, format: Format)
+    show_usage(cluster: &'a ClusterHandle, prefix: Bytes, is_v3_only: bool, format: Format)
         -> KeyDone = crate::v3_keys::usage::show;
     hint_at_v2(cluster: &'a ClusterHandle, key: &'a str) -> Option<String> = crate::other_keyspace::hint_at_v2;
     hint_at_v3(cluster: &'a ClusterHandle, key: &'a str) -> Option<String> = crate::other_keyspace::hint_at_v3;

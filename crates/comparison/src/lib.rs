@@ -1,4 +1,5 @@
-//! Compares two v3 keyspaces, each in a running cluster or saved. Start at [`compare`].
+//! Compares two stores, each in a running cluster or saved. Start at [`compare`], which covers the
+//! v3 keyspace. [`compare_v2`] covers the v2 and Redis keys.
 //!
 //! The keys of each [`Side`] are read in order at one revision, so only a page of them is in
 //! memory. Leases, users and roles have no history, and can be read only as they are now. A finding
@@ -10,6 +11,7 @@ mod server;
 mod side;
 #[cfg(test)]
 mod tests;
+mod v2;
 mod wording;
 
 use std::collections::BTreeSet;
@@ -17,6 +19,7 @@ use std::collections::BTreeSet;
 pub use self::error::Error;
 pub use self::server::Server;
 pub use self::side::{Saved, Side};
+pub use self::v2::compare_v2;
 use self::wording::{key_difference, quoted};
 
 /// What a comparison has found, apart from the differences that it has reported.

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use etcd_proto::{KeyValue, Permission, Role, User};
 use mvcc::AuthData;
 
-use crate::{Saved, Side, compare};
+use crate::{Saved, Side, compare, compare_v2};
 
 #[derive(Clone)]
 struct Data {
@@ -106,6 +106,23 @@ fn only_what_a_later_change_can_explain_is_reported_apart() {
 fn a_part_of_the_keys_has_only_their_leases() {
     let found = findings(true, |it| (it.leases, it.auth) = Default::default());
     assert_eq!(found, [vec!["lease 0000000000000001: only in A"], vec![]]);
+}
+
+#[test]
+fn a_v2_directory_differs_only_if_it_is_empty_or_expires() {
+    let findings = |sides: [&[(&'static str, i64)]; 2]| {
+        let pair = |&(name, lease): &(&'static str, i64)| {
+            Ok(KeyValue { key: name.into(), lease, ..KeyValue::default() })
+        };
+        let mut lines = Vec::new();
+        compare_v2(sides.map(|keys| keys.iter().map(pair)), &mut |it| lines.push(it)).unwrap();
+        lines.join("; ")
+    };
+    let key = ("/d/k", 0);
+    assert_eq!(findings([&[("/d/", 0), key], &[key]]), "");
+    assert_eq!(findings([&[("/d/", 0)], &[key]]), r#"v2 key "/d/k": only in B"#);
+    assert_eq!(findings([&[key], &[("/d/", 1), key]]), r#"v2 directory "/d/": only in B"#);
+    assert_eq!(findings([&[("/c/", 0), key], &[key]]), r#"v2 directory "/c/": only in A"#);
 }
 
 #[test]

@@ -55,4 +55,8 @@ pub struct UsageResponse {
     /// The sum of all children, including those.
     #[prost(message, required, tag = "4")]
     pub total: Usage,
+    /// Whether the member also stores v2 keys or directories, with any prefix. It may have those
+    /// even if its v2 API is off.
+    #[prost(bool, optional, tag = "5")]
+    pub has_v2_keys: Option<bool>,
 }

@@ -56,6 +56,7 @@ pub use read::history::History;
 pub use read::reader::Reader;
 pub use read::recent::{RecentCursor, RecentQuery, RevisionSummary};
 pub use read::timeline::{Record, RecordVisitor, Timeline};
+pub use read::usage::Tally;
 pub use rows::inventory::Inventory;
 pub use rows::seed::{Digests, Seed, check_size};
 pub use rows::{HISTORY_ROWS, RowVisitor, RowWrite, Rows, storage_error};

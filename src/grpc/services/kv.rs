@@ -93,9 +93,13 @@ pub async fn usage(call: Call, UsageRequest { prefix }: UsageRequest) -> Result<
     let v3 = call.v3().clone();
     v3.catch_up().await?;
     let usage = call.raft().scan(move |state| {
-        let reader = state.try_v3()?;
+        let mut has_v2_keys = None;
+        let (_, reader) = state.export_with_v3(&mut |first| {
+            has_v2_keys = Some(!first.is_empty());
+            false
+        })?;
         let permitted = v3.rights(reader.auth()).and_then(|it| it.check_read(&key, &end));
-        Ok(permitted.map(|()| reader.usage(&prefix, &key, &end)))
+        Ok(permitted.map(|()| UsageResponse { has_v2_keys, ..reader.usage(&prefix, &key, &end) }))
     });
     usage.await.map_err(v3_error)?
 }

@@ -22,6 +22,16 @@ fn du_agrees_with_etcdctl_and_respects_permissions() {
 }
 
 #[test]
+fn du_and_compare_cover_the_v2_and_redis_keys_of_caspaxos() {
+    run(include_str!("etcd_operator/caspaxos_keys.sh"));
+}
+
+#[test]
+fn du_and_compare_cover_both_keyspaces_of_a_member_or_fail() {
+    run(include_str!("etcd_operator/every_keyspace.sh"));
+}
+
+#[test]
 fn status_names_the_largest_prefix_when_space_is_short() {
     run(include_str!("etcd_operator/largest_prefix.sh"));
 }

@@ -4,20 +4,19 @@ use std::path::Path;
 
 use backup::{Format, Item, Writer};
 use client::v3::{Client, prefix_range};
-use client::{ClientError, Connection, Endpoint, Entry, Operator, OperatorError, Pages};
+use client::{Connection, Endpoint, Operator, OperatorError};
 use etcd_proto::RangeRequest;
-use kv::Key;
 use os::terminal::warn;
 
 use super::download::download;
 use super::pending_file::PendingFile;
 use crate::ControlError;
 use crate::cluster::check_release;
-use crate::cluster::login_errors::{explain, explain_v2, is_denied_call};
+use crate::cluster::login_errors::{explain, is_denied_call};
 use crate::restore::access::V2_AUTH_ROUTE;
 use crate::restore::writes::TIMEOUT;
 use crate::upgrade::reached_index;
-use crate::v2_keys::listing::ImpliedDirectories;
+use crate::v2_keys::scan::Scan;
 
 /// Saves the keys of a server through its client listener, and returns their number.
 ///
@@ -49,15 +48,10 @@ pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, Con
             shown => shown?["enabled"] == true,
         }
     };
-    let mut listing = Listing {
-        connection: Connection::new(endpoint.url(), TIMEOUT),
-        pages: Pages::of("").with_hidden(true),
-        implied: ImpliedDirectories::default(),
-        is_gryadka,
-    };
+    let mut listing = Scan::new(Connection::new(endpoint.url(), TIMEOUT), "", is_gryadka);
     let first = listing.next().await?.unwrap_or_default();
     // The header is written before later pages are read, so its format must allow for any key.
-    let least = if listing.pages.is_finished() { Format::Plain } else { Format::Extended };
+    let least = if listing.is_finished() { Format::Plain } else { Format::Extended };
     let format = first.iter().map(Item::format).fold(least, Format::max);
     let cluster_id = server.cluster_id(TIMEOUT).await?.unwrap_or_default();
     let index = reached_index(&server).await?;
@@ -88,51 +82,4 @@ async fn require_no_v3_keys(endpoint: &Endpoint) -> Result<(), ControlError> {
         "without the admin role, the backup would omit {found}; nothing was saved. Log in as a \
          user with that role"
     )))
-}
-
-struct Listing {
-    connection: Connection,
-    pages: Pages,
-    implied: ImpliedDirectories,
-    is_gryadka: bool,
-}
-
-impl Listing {
-    async fn next(&mut self) -> Result<Option<Vec<Item>>, ControlError> {
-        let failed = |error: ClientError| ControlError::NotNow(explain_v2(error).to_string());
-        let page = self.connection.next_page(&mut self.pages).await.map_err(failed)?;
-        let Some(entries) = page else { return Ok(None) };
-        let mut items = Vec::new();
-        for entry in self.implied.remove(entries, self.pages.is_finished()) {
-            let mut item = item_of(entry)?;
-            let name = item.key.as_str();
-            if item.is_lossy && !self.is_gryadka {
-                warn(format!(
-                    "warning: {name:?} may not be saved exactly: it contains U+FFFD, which etcd \
-                     returns in place of invalid UTF-8"
-                ));
-            } else if std::mem::take(&mut item.is_lossy) && item.value.is_some() {
-                // gryadka also lists invalid UTF-8 as U+FFFD, so get the key for its real bytes.
-                item.value = self.connection.get_value(name).await.map_err(failed)?;
-                if item.value.is_none() {
-                    continue;
-                }
-            }
-            items.push(item);
-        }
-        Ok(Some(items))
-    }
-}
-
-fn item_of(entry: Entry) -> Result<Item, ControlError> {
-    let Entry { key, value, is_directory, created_index, modified_index, ttl, .. } = entry;
-    let is_lossy = [&key, &value].iter().any(|text| text.contains(char::REPLACEMENT_CHARACTER));
-    let invalid = |error| ControlError::Refused(format!("{key:?}: {error}"));
-    let key = Key::try_from(key.as_str()).map_err(invalid)?;
-    let value = (!is_directory).then(|| value.into());
-    let mut item = Item::new(key, value, ttl);
-    item.is_lossy = is_lossy;
-    item.created_index = created_index;
-    item.modified_index = modified_index;
-    Ok(item)
 }

@@ -35,7 +35,7 @@ pub fn lines(statuses: &[Report]) -> Vec<String> {
         Some(format!("{node}: holds no copy: acceptor {id} is not in the configuration"))
     });
     let largest = statuses.iter().flat_map(|it| &it.largest_prefix);
-    let largest = largest.map(|prefix| format!("largest prefix: {prefix}; see `gryadkactl du`"));
+    let largest = largest.map(|prefix| format!("largest v3 prefix: {prefix}; see `gryadkactl du`"));
     let slow = slow_parts(statuses.iter().map(|it| (it.node.as_str(), &it.status.timings)));
     // The quorum and v3 lines come last, because scripts read the last lines.
     let first = space(statuses).into_iter().chain(largest).chain(history(statuses));

@@ -3,6 +3,7 @@
 
 pub(crate) mod directory;
 pub(crate) mod listing;
+pub(crate) mod scan;
 pub(crate) mod watch;
 
 use std::path::{Path, PathBuf};

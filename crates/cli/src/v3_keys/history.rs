@@ -57,6 +57,13 @@ struct Cursor {
 impl HistoryQuery {
     /// Lists the changes in an archive. It blocks.
     pub fn of_archive(mut self, directory: &Path, format: KeyFormat) -> Result<(), KeyError> {
+        if directory.is_file() {
+            return Err(KeyError::Arguments(format!(
+                "{}: --from needs an archive, the directory that `gryadkactl backup --follow` \
+                 writes. To get keys back from a single file, use `gryadkactl revert --from`",
+                directory.display()
+            )));
+        }
         let archive = Archive::open(directory)?;
         let limit = self.count;
         let times =

@@ -11,4 +11,4 @@ pub(crate) mod recent;
 mod response;
 mod sorting;
 pub(crate) mod timeline;
-mod usage;
+pub(crate) mod usage;

@@ -69,7 +69,7 @@ fn child_of(rest: &[u8]) -> &[u8] {
 
 /// Keeps the largest children. Keys come in order, so those of one child are consecutive.
 #[derive(Default)]
-struct Tally {
+pub struct Tally {
     name: Vec<u8>,
     current: Usage,
     /// Ordered by falling size, and then by the child's position in the keyspace.
@@ -79,7 +79,8 @@ struct Tally {
 }
 
 impl Tally {
-    fn add(&mut self, rest: &[u8], usage: Usage) {
+    /// Adds the space of a key, of which `rest` is the part after the prefix.
+    pub fn add(&mut self, rest: &[u8], usage: Usage) {
         let name = child_of(rest);
         if name != self.name {
             self.end_child();
@@ -105,10 +106,11 @@ impl Tally {
         self.largest.insert(rank, Usage { name: Bytes::copy_from_slice(&self.name), ..child });
     }
 
-    fn finish(mut self, revision: i64) -> UsageResponse {
+    /// The largest children and the total, as of `revision`.
+    pub fn finish(mut self, revision: i64) -> UsageResponse {
         self.end_child();
         let omitted = self.count - self.largest.len() as u64;
         let children = self.largest.into_values().collect();
-        UsageResponse { revision, children, omitted, total: self.total }
+        UsageResponse { revision, children, omitted, total: self.total, has_v2_keys: None }
     }
 }

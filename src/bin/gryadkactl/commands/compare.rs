@@ -19,11 +19,12 @@ use crate::connection::nodes::Nodes;
 use crate::connection::variables::Effect;
 use crate::runtime;
 
-/// List the v3 keys, leases, users and roles in which two clusters or snapshots differ
+/// List the keys, leases, users and roles in which two clusters or snapshots differ
 ///
 /// A cluster is read at the revision of the file that it is compared with. Two files, or two
 /// different clusters, are each read at their latest. Leases, users and roles have no history, so
 /// those that may have changed since then are listed apart, and do not count as differences.
+/// v2 and Redis keys are read as they are now, and each change of one counts.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl compare before.db 127.0.0.1:2379
@@ -48,6 +49,9 @@ pub struct Arguments {
     /// Read both sides at revision N; with 0, read each at its latest
     #[structopt(long, value_name = "N")]
     rev: Option<u64>,
+    /// Leave out the v2 and Redis keys, which a snapshot does not have
+    #[structopt(long)]
+    v3_only: bool,
     #[structopt(flatten)]
     credentials: Credentials,
     /// The CA certificate for B, if it differs
@@ -96,7 +100,8 @@ pub fn run(arguments: Arguments) -> ! {
     let done = async {
         let operands = [operand(a, credentials, timeout).await, operand(b, of_b, timeout).await];
         let revision = rev.map(|it| it.try_into().unwrap_or(i64::MAX));
-        let is_same = boxed::compare(operands, prefix.unwrap_or_default(), revision).await?;
+        let prefix = prefix.unwrap_or_default();
+        let is_same = boxed::compare(operands, prefix, revision, arguments.v3_only).await?;
         match output_failure() {
             Some(error) => Err(format!("the output cannot be written: {error}")),
             None if is_same => Ok(()),

@@ -18,7 +18,7 @@ use crate::runtime;
     gryadkactl log verify data/p1/store
         verifies every checksum and reports the location of any corruption
     gryadkactl log dump data/p1/store --key color
-        prints the node's stored state for one key
+        prints the node's stored state for one v2 key
 
 EXIT CODES:
     0  the store is intact
@@ -36,7 +36,7 @@ pub enum Log {
         /// The store directory, such as data/p1/store
         #[structopt(name = "DIR", parse(from_os_str))]
         directory: PathBuf,
-        /// Print only this key, with its full value
+        /// Print only this v2 key, with its full value; a Redis key is redis/NAME
         #[structopt(long)]
         key: Option<String>,
     },

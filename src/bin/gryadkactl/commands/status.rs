@@ -14,7 +14,7 @@ use crate::runtime;
 /// Show the health of all members, and what is wrong
 ///
 /// One endpoint is enough, because the command finds the other members. It names slow disks and
-/// links, and the largest prefix if space is short. A container's health check should pass
+/// links, and the largest v3 prefix if space is short. A container's health check should pass
 /// --no-discovery.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:

@@ -105,7 +105,7 @@ fn values_that_etcd_may_have_altered_are_reported() {
     put(&etcd, "photo", "value=%FF");
     put(&etcd, "text", "value=exact");
     let backup = output(&etcd, &format!("backup --etcd {} saved", etcd.host(0)));
-    assert!(String::from_utf8_lossy(&backup.stderr).contains("\"photo\" may not be saved exactly"));
+    assert!(String::from_utf8_lossy(&backup.stderr).contains("\"photo\" may not be read exactly"));
     assert_eq!(saved(&etcd).matches("\"lossy\":true").count(), 1);
     let warnings = restore(&etcd, "--merge keep", &etcd.dir.path().join("saved"));
     assert!(warnings.contains("1 keys were saved with U+FFFD"), "{warnings}");

@@ -4,8 +4,8 @@ use client::v3::{Client, PAGE_BYTES, Pager, pair_bytes, prefix_range, read_page}
 use serde_json::json;
 
 use super::servers::{ETCD, GRYADKA};
-use crate::support::freeze;
 use crate::support::site::Site;
+use crate::support::{freeze, request};
 
 fn compare(site: &Site, words: &str, code: i32) -> String {
     let words = words.replace("ETCD", &site.url(1)).replace("OURS", &site.url(2));
@@ -78,6 +78,34 @@ user "ann": the role "app" only in B
     for words in ["ETCD OURS", "ahead.db OURS"] {
         assert!(compare(&site, &format!("{words} --prefix /same/"), 1).contains("only in A"));
     }
+}
+
+#[test]
+fn the_v2_keys_of_etcd_are_compared_but_not_its_internal_entries() {
+    let site = Site::new();
+    if !site.etcd_has_v2() {
+        return;
+    }
+    let _servers = [site.serve(ETCD, 1, "--enable-v2"), site.serve(GRYADKA, 2, "--enable-v2")];
+    let put = |number| {
+        let (url, form) = (format!("{}/v2/keys/a/b", site.url(number)), &b"value=1"[..]);
+        let response = request("PUT", &url, Some(("application/x-www-form-urlencoded", form)));
+        assert_eq!(response.unwrap().status, 201);
+    };
+    assert!(compare(&site, "ETCD OURS", 0).starts_with("No differences in 0 keys"));
+    put(1);
+    assert!(compare(&site, "ETCD OURS", 1).starts_with("v2 key \"/a/b\": only in A\n"));
+    compare(&site, "ETCD OURS --prefix /a/b/c/d", 0);
+    put(2);
+    assert!(compare(&site, "ETCD OURS", 0).starts_with("No differences in 1 v2 keys"));
+}
+
+#[test]
+fn du_says_that_etcd_does_not_report_its_space() {
+    let site = Site::new();
+    let _server = site.serve(ETCD, 1, "");
+    let shown = site.tool(&format!("gryadkactl du --endpoints {}", site.url(1)), 1);
+    assert!(shown.contains("is etcd, which does not report its space by prefix"), "{shown}");
 }
 
 #[test]
