@@ -103,6 +103,9 @@ pub enum Bug {
     /// An acceptor serves although its store has discarded a torn tail.
     #[cfg(feature = "planted-bugs")]
     TrustsTornStore,
+    /// A prefix watch counts as current if it waits just above the highest index of the keys.
+    #[cfg(feature = "planted-bugs")]
+    GuessesWatcherIsCurrent,
 }
 
 /// Whether a bug is planted. It is for variants that exist only with the `planted-bugs` feature.

@@ -29,6 +29,8 @@ pub(crate) const UNBUFFERED: (&str, &str) = ("x-accel-buffering", "no");
 
 /// A connection's current state, as reported by its request handlers.
 pub struct Activity {
+    /// Identifies the connection to v2 watches; 0 until one needs it.
+    id: Cell<u64>,
     pub(super) stage: Cell<Stage>,
     /// Whether the request has a body that was not read to its end.
     has_more: Cell<bool>,
@@ -84,6 +86,7 @@ impl Stage {
 impl Activity {
     pub(super) fn new() -> Rc<Self> {
         let activity = Rc::new(Activity {
+            id: Cell::new(0),
             stage: Cell::new(Stage::waiting()),
             has_more: Cell::new(false),
             is_streaming: Cell::new(false),
@@ -96,6 +99,12 @@ impl Activity {
         });
         activity.enter(activity.stage.get());
         activity
+    }
+
+    /// The connection's ID. Its address would not do, because a later connection may reuse that.
+    pub(super) fn id(&self) -> u64 {
+        self.id.update(|id| if id == 0 { rand::random() } else { id });
+        self.id.get()
     }
 
     /// Records that handling of a request begins, and wraps its body to track reads.
@@ -182,6 +191,11 @@ impl Streaming {
     pub(super) fn begin(activity: Rc<Activity>) -> Self {
         activity.is_streaming.set(true);
         Streaming(activity)
+    }
+
+    /// Gives the connection a new ID, so that nothing counts as having been sent on it.
+    pub(crate) fn renew_id(&self) {
+        self.0.id.set(0);
     }
 }
 

@@ -7,7 +7,6 @@
 //! All threads share the pools. An ordinary request takes none of their locks.
 
 use std::cell::Cell;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -259,14 +258,12 @@ impl Connections {
         connection.check()
     }
 
-    /// Identifies the request's connection; 0 if it is unknown.
+    /// Identifies the request's connection; 0 if it is unknown, or if it comes from a proxy, which
+    /// may use it for several clients.
     pub(crate) fn id(request: &HttpRequest) -> u64 {
-        let hasher = BuildHasherDefault::<DefaultHasher>::new();
-        // Unix sockets and relayed requests have port 0, so their address identifies nothing.
-        request
-            .peer_addr()
-            .filter(|it| it.port() != 0)
-            .map_or(0, |address| hasher.hash_one(address))
+        let has = |name| request.headers().contains_key(name);
+        let is_proxied = ["forwarded", "via", "x-forwarded-for", "x-real-ip"].into_iter().any(has);
+        request.conn_data::<Connection>().filter(|_| !is_proxied).map_or(0, |it| it.activity.id())
     }
 
     /// Moves the request's connection to the watchers. `None` if no listener tracks it.

@@ -108,8 +108,8 @@ fn a_key_watch_resumes_from_a_listing([a, b, c]: &[Client; 3]) {
 }
 
 /// All new keys have the same index, which is below that of the listing.
-fn a_prefix_watch_resumes_by_index(cluster: &Cluster, name: &str, reconnects: bool) {
-    let (writer, kept) = (Client::at(cluster, 0), Client::at(cluster, 2));
+fn a_prefix_watch_resumes_by_index_on_its_connection([writer, _, kept]: &[Client; 3]) {
+    let name = "kept";
     (0..4).for_each(|n| drop(writer.write("PUT", &format!("{name}/old?value={n}"))));
     let mut last = kept.list(name).0;
     for batch in [&["a", "b", "c"][..], &["d"], &["old"], &["e"]] {
@@ -118,10 +118,11 @@ fn a_prefix_watch_resumes_by_index(cluster: &Cluster, name: &str, reconnects: bo
             .for_each(|key| drop(writer.write("PUT", &format!("{name}/{key}?value={key}"))));
         let mut seen = Vec::new();
         for _ in batch {
-            let client = if reconnects { &Client::at(cluster, 2) } else { &kept };
             let path = format!("{name}?wait=true&recursive=true&waitIndex={}", last + 1);
-            let event = body(client.get(&path));
+            let event = body(kept.get(&path));
             last = index(&event);
+            // An application may read the directory between two events.
+            kept.list(name);
             seen.push(event["node"]["value"].as_str().unwrap().to_owned());
         }
         seen.sort();
@@ -197,8 +198,7 @@ fn coordinate(file: &Value, address: String) {
     let clients = [0, 1, 2].map(|node| Client::at(&cluster, node));
     ttls_are_shown_refreshed_and_cleared(&clients);
     a_key_watch_resumes_from_a_listing(&clients);
-    a_prefix_watch_resumes_by_index(&cluster, "kept", false);
-    a_prefix_watch_resumes_by_index(&cluster, "reconnected", true);
+    a_prefix_watch_resumes_by_index_on_its_connection(&clients);
     a_cursor_shows_a_recursive_delete_at_another_node(&clients);
     a_rolling_restart_continues_countdowns(&mut cluster);
     a_key_expires_after_its_writer_died(&mut cluster);

@@ -5,6 +5,7 @@ mod client;
 pub mod etcd_v2;
 mod grpc;
 mod leaderless_coordination;
+mod leaderless_watches;
 mod raw_conditions;
 pub mod redis;
 mod redis_pipelines;

@@ -37,7 +37,7 @@ pub enum Flaw {
 
 impl Flaw {
     /// All of them.
-    pub const ALL: [Flaw; 49] = [
+    pub const ALL: [Flaw; 50] = [
         Flaw::Repairer(Bug::RepairsTwoAtOnce),
         Flaw::Repairer(Bug::DiscardsLastCopy),
         Flaw::VotesBeforeFetching,
@@ -62,6 +62,7 @@ impl Flaw {
         Flaw::Proposer(Bug::OverdueIgnoresDrift),
         Flaw::Proposer(Bug::LearnsCountdownByKey),
         Flaw::Proposer(Bug::IgnoresFeedGaps),
+        Flaw::Proposer(Bug::GuessesWatcherIsCurrent),
         Flaw::Proposer(Bug::ChecksHoldOnReceipt),
         Flaw::Proposer(Bug::ChecksBatchOnReceipt),
         Flaw::Nothing,
@@ -102,6 +103,7 @@ impl Flaw {
             }
             Flaw::Proposer(Bug::CachedPromiseSurvivesConfiguration) => Focus::UnevenQuorums,
             Flaw::Proposer(Bug::ExpiresByIndex) => Focus::OnlyLocks,
+            Flaw::Proposer(Bug::GuessesWatcherIsCurrent) => Focus::IndexWatchers,
             Flaw::Proposer(Bug::AdmitsAnyStore) => Focus::DiskLoss,
             Flaw::Proposer(
                 Bug::IgnoresDrift

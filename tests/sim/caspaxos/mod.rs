@@ -111,6 +111,16 @@ fn the_rare_focuses_are_clean() {
 }
 
 #[test]
+fn a_watch_by_index_waits_only_if_its_client_is_current() {
+    let seeds = number_from_environment("SIM_SEEDS").unwrap_or(SEEDS) / 10;
+    let run = |seed| run_quietly(seed, Focus::IndexWatchers, Flaw::Nothing);
+    let (seen, failure) = seeds::run_many(0..seeds, run);
+    assert_eq!(failure, None, "to see it, replay the seed with SIM_FOCUS=IndexWatchers");
+    let paths = [seen.watches_resumed_by_index, seen.watches_sent_to_list, seen.events_lost];
+    assert!(paths.iter().all(|count| *count >= seeds / 2), "a path is too rare:\n{seen}");
+}
+
+#[test]
 fn a_second_store_that_is_admitted_in_one_step_is_repaired_again() {
     assert_eq!(run_clean(6487).1, Ok(()));
 }
@@ -440,6 +450,11 @@ fn finds_a_withdrawn_command_that_fails_and_takes_effect() {
 #[test]
 fn finds_a_watch_that_ignores_a_gap_in_a_feed() {
     shows_as(Bug::IgnoresFeedGaps, "missed the final value");
+}
+
+#[test]
+fn finds_a_watch_that_guesses_its_clients_state() {
+    shows_as(Bug::GuessesWatcherIsCurrent, "is guessed");
 }
 
 #[test]

@@ -67,6 +67,8 @@ pub enum Focus {
     Coordination,
     /// The same without counters, Redis clients and learned countdowns, whose checks fail first.
     OnlyLocks,
+    /// Locks, and clients that watch their directory by index.
+    IndexWatchers,
     /// Redis connections that are shared, pipelined and closed, and keys with absolute deadlines.
     RedisConnections,
     /// Restores and merges, whose requests may be delivered late.
@@ -102,6 +104,7 @@ pub struct Parameters {
     pub loses_a_disk: bool,
     pub coordinates: bool,
     pub has_only_locks: bool,
+    pub has_index_watchers: bool,
     pub has_connections: bool,
     pub restores: bool,
     pub repairs: bool,
@@ -166,6 +169,7 @@ impl Parameters {
             | Focus::Changes
             | Focus::DiskLoss
             | Focus::Coordination
+            | Focus::IndexWatchers
             | Focus::RedisConnections
             | Focus::Repairs
             | Focus::Restores => random.random_bool(0.35),
@@ -200,10 +204,14 @@ impl Parameters {
             loses_a_disk: focus == Focus::DiskLoss,
             coordinates: matches!(
                 focus,
-                Focus::Coordination | Focus::OnlyLocks | Focus::RedisConnections
+                Focus::Coordination
+                    | Focus::OnlyLocks
+                    | Focus::IndexWatchers
+                    | Focus::RedisConnections
             ),
             has_connections: focus == Focus::RedisConnections,
-            has_only_locks: focus == Focus::OnlyLocks,
+            has_only_locks: matches!(focus, Focus::OnlyLocks | Focus::IndexWatchers),
+            has_index_watchers: focus == Focus::IndexWatchers,
             restores: focus == Focus::Restores
                 || (focus == Focus::Repairs && random.random_bool(0.15)),
             repairs: focus == Focus::Repairs,
@@ -249,7 +257,11 @@ impl Parameters {
     fn keep_to(&mut self, focus: Focus, random: &mut SmallRng) {
         match focus {
             Focus::Anything | Focus::BallotsComeAgain => {}
-            Focus::Coordination | Focus::OnlyLocks | Focus::RedisConnections | Focus::Restores => {
+            Focus::Coordination
+            | Focus::OnlyLocks
+            | Focus::IndexWatchers
+            | Focus::RedisConnections
+            | Focus::Restores => {
                 // One ordinary client, which sets the length of the run.
                 (self.clients, self.keys, self.operations) = (1, 1, 10);
                 (self.think, self.deadline) = (Span(30_000, 100_000), Span(10_000, 50_000));
@@ -349,7 +361,11 @@ impl Parameters {
             | Focus::Collections
             | Focus::RedisConnections
             | Focus::Sweeps => return None,
-            Focus::Anything | Focus::Coordination | Focus::OnlyLocks | Focus::Restores
+            Focus::Anything
+            | Focus::Coordination
+            | Focus::OnlyLocks
+            | Focus::IndexWatchers
+            | Focus::Restores
                 if random.random_bool(0.55) =>
             {
                 return None;
@@ -363,6 +379,7 @@ impl Parameters {
             | Focus::Changes
             | Focus::Coordination
             | Focus::OnlyLocks
+            | Focus::IndexWatchers
             | Focus::Restores => {
                 const WALKS: [&[usize]; 7] =
                     [&[3, 4], &[3, 5], &[3, 4, 5], &[1, 2, 3], &[2, 1, 4], &[5, 3, 7], &[4, 6, 3]];
@@ -379,6 +396,7 @@ impl Parameters {
             | Focus::Sweeps
             | Focus::Coordination
             | Focus::OnlyLocks
+            | Focus::IndexWatchers
             | Focus::RedisConnections
             | Focus::Restores => 0.3,
         };

@@ -17,13 +17,14 @@ pub struct Run {
 }
 
 /// The focuses that [`focus_of`] never chooses.
-pub const RARE_FOCUSES: [Focus; 7] = [
+pub const RARE_FOCUSES: [Focus; 8] = [
     Focus::BallotsComeAgain,
     Focus::Changes,
     Focus::UnevenQuorums,
     Focus::FromFiveToThree,
     Focus::Collections,
     Focus::OnlyLocks,
+    Focus::IndexWatchers,
     Focus::RedisConnections,
 ];
 

@@ -82,6 +82,11 @@ seeds::statistics! {
     watches_started,
     events_watched,
     expiries_watched,
+    watches_resumed_by_index,
+    /// Watches by index that got error 401.
+    watches_sent_to_list,
+    /// Events for watches by index that never reached their clients.
+    events_lost,
     /// Restores, merges and aborts that were finished.
     restores,
     /// Batches that a proposer handled after the tool had given up on them.

@@ -23,6 +23,7 @@ mod countdowns;
 mod counting;
 mod disk_loss;
 mod faults;
+mod index_watching;
 mod locking;
 mod messages;
 mod operating;
@@ -35,6 +36,7 @@ mod watching;
 
 use counting::Counting;
 use disk_loss::DiskLoss;
+use index_watching::IndexWatcher;
 use locking::{DRIFT_PPM, Locking};
 use operating::Operator;
 use redis::Redis;
@@ -78,6 +80,7 @@ enum Happening {
     RedisClientWakes(usize),
     ConnectionsTick,
     WatcherWakes(usize),
+    IndexWatcherWakes(usize),
     CountdownsAreAsked,
     CountdownsArrive(usize, Vec<Countdown>),
     /// The client that writes the keys of restores.
@@ -158,6 +161,7 @@ pub struct World {
     repairing: Repairing,
     restoring: Restoring,
     watchers: Vec<Watcher>,
+    index_watchers: Vec<IndexWatcher>,
     invariants: Invariants,
     /// Names commands.
     commands: CommandId,
@@ -211,6 +215,7 @@ impl World {
             repairing: Repairing::default(),
             restoring: Restoring::default(),
             watchers: Vec::new(),
+            index_watchers: Vec::new(),
             invariants: Invariants::default(),
             commands: 0,
             is_settling: false,
@@ -396,6 +401,7 @@ impl World {
             Happening::LockerWakes(locker) => self.on_locker(locker),
             Happening::CounterWakes(client) => self.on_counter(client),
             Happening::WatcherWakes(watcher) => self.on_watcher(watcher),
+            Happening::IndexWatcherWakes(watcher) => self.on_index_watcher(watcher),
             Happening::CountdownsAreAsked => self.on_countdowns_asked(),
             Happening::CountdownsArrive(to, page) => self.on_countdowns(to, page),
             Happening::RedisClientWakes(client) => self.on_redis_client(client),

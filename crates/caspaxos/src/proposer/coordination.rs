@@ -10,7 +10,7 @@ use kv::v2::{self, Cursor, Indexed, Node, Ttl, Watch};
 use kv::{Command, Key};
 
 use super::Proposer;
-use super::observer::{Countdown, Notice, Observer, ObserverSettings, WatcherId};
+use super::observer::{Countdown, Notice, Observer, ObserverSettings, WatcherId, index_of};
 use super::round::queue::{Intent, Pending, Requester};
 use crate::{
     AcceptorId, Age, ChangeFunction, CommandId, Effect, Event, Instant, Lease, Leases, Lifetime,
@@ -114,13 +114,11 @@ impl Proposer {
         age: Age,
         versions: Vec<(Key, Version)>,
     ) -> Indexed<Vec<Node>> {
-        let index = versions.iter().map(|(_, version)| version.index()).max().unwrap_or(0);
-        let cursor = self.observer.as_mut().map(|observer| {
-            let bookmarks = &mut observer.watching.bookmarks;
-            let state = bookmarks.keep_snapshot(name, age, &versions);
-            bookmarks.hand_out(connection, name, index, &state, now);
-            state.cursor()
-        });
+        let highest = versions.iter().map(|(_, version)| version.index()).max().unwrap_or(0);
+        let bookmarks = self.observer.as_mut().map(|observer| &mut observer.watching.bookmarks);
+        let state = bookmarks.map(|it| it.on_listing(connection, name, age, &versions));
+        let index = state.as_ref().map_or(highest, |state| index_of(state, highest));
+        let cursor = state.map(|state| state.cursor());
         let nodes = versions.into_iter().map(|(key, version)| self.node(now, key, version));
         Indexed::new(nodes.collect(), index, None).with_cursor(cursor)
     }

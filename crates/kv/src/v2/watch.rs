@@ -26,8 +26,8 @@ pub struct Watch {
     pub stream: bool,
     /// The point in the history from which the watch reports changes.
     pub since: Since,
-    /// The ID of the client's connection; 0 if unknown. Under CASPaxos, where indices are per key,
-    /// [`Since::Index`] is looked up among the listings and events sent on this connection.
+    /// The ID of the client's connection; 0 if unknown or shared. Under CASPaxos, where indices are
+    /// per key, an event's index identifies the client's state only on the same connection.
     pub connection: u64,
 }
 

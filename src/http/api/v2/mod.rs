@@ -3,9 +3,9 @@
 //!
 //! Parameters, statuses, error codes and causes match etcd 3.4's. On a Raft node, so do the
 //! indices. On CASPaxos, `modifiedIndex` counts the changes of one key, and `X-Etcd-Index`
-//! is the index of the key in the response. CASPaxos has no order across keys,
-//! so its directories are implicit, it rejects in-order keys (POST), and its prefix watches resume
-//! by a cursor. Unknown parameters, and bodies that are not forms, are rejected.
+//! is the index of the key in the response, or a hash of a listing. CASPaxos has no order across
+//! keys, so its directories are implicit, it rejects in-order keys (POST), and its prefix watches
+//! resume by a cursor. Unknown parameters, and bodies that are not forms, are rejected.
 //!
 //! Extensions to etcd: a read that accepts `application/octet-stream` returns only the value,
 //! byte for byte; `dir=true` selects the directory if a key has the same name; `hidden=true`

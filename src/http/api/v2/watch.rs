@@ -37,7 +37,8 @@ pub async fn start(
         client: admitted.or_else(anonymous),
         subscription: started.value,
         authorization: request.conn_data().cloned().map(|check| (check, request.clone())),
-        _streaming: streaming,
+        streaming,
+        has_sent: false,
     }))
 }
 
@@ -47,7 +48,8 @@ struct Events {
     authorization: Option<(Authorization, HttpRequest)>,
     /// The caller's etcd login, which is checked for each event too.
     client: Option<V3>,
-    _streaming: Option<Streaming>,
+    streaming: Option<Streaming>,
+    has_sent: bool,
 }
 
 impl Events {
@@ -65,15 +67,21 @@ impl MessageBody for Events {
     }
 
     fn poll_next(
-        self: Pin<&mut Self>,
+        mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Bytes>>> {
         let is_between_events = self.subscription.is_between_events();
-        Poll::Ready(match ready!(self.subscription.poll_chunk(context, render)) {
+        let next = match ready!(self.subscription.poll_chunk(context, render)) {
             Some(chunk) => (!is_between_events || self.is_authorized()).then_some(Ok(chunk)),
             None if is_between_events => None,
             None => Some(Err(io::Error::other("the watcher is too slow"))),
-        })
+        };
+        self.has_sent |= next.is_some();
+        if !self.has_sent {
+            // The event may have been discarded after the protocol recorded it as sent.
+            self.streaming.iter().for_each(Streaming::renew_id);
+        }
+        Poll::Ready(next)
     }
 }
 

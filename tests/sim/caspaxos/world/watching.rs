@@ -28,6 +28,9 @@ impl World {
             self.plan_redis_clients();
             self.plan_countdowns();
         }
+        if self.parameters.has_index_watchers {
+            self.plan_index_watchers();
+        }
         for (name, recursive) in [("d", true), (LOCK, false), (PERMANENT[0], false)] {
             self.plan(0, Happening::WatcherWakes(self.watchers.len()));
             let watch = Watch::new(name, recursive, Since::Index(1));
@@ -66,7 +69,10 @@ impl World {
             self.note(|_| format!("p{proposer} notifies: {notice:?}"));
             let (Notice::Started(id, _) | Notice::Changed(id) | Notice::Dropped(id)) = notice;
             let is_meant = |watcher: &Watcher| watcher.at.is_some_and(|at| at.2 == id);
-            let Some(number) = self.watchers.iter().position(is_meant) else { continue };
+            let Some(number) = self.watchers.iter().position(is_meant) else {
+                self.notify_index_watcher(proposer, id, notice)?;
+                continue;
+            };
             let watcher = &mut self.watchers[number];
             match notice {
                 Notice::Started(_, result) => match *result {
@@ -122,6 +128,7 @@ impl World {
             return Ok(());
         }
         self.run_for(3 * LONGEST_TTL)?;
+        self.settle_index_watchers()?;
         for name in PERMANENT.into_iter().chain([LOCK]) {
             let key = Key::try_from(name).expect("it is short");
             // Taken first, because the read would itself bring a mirror up to date.
@@ -144,7 +151,9 @@ impl World {
 
     fn watched_values(&self, key: &Key) -> Vec<Option<Bytes>> {
         let covering = self.watchers.iter().filter(|watcher| watcher.watch.covers(key.as_str()));
-        covering.map(|watcher| watcher.values.get(key).cloned()).collect()
+        let by_index = self.index_watchers.iter().map(|watcher| &watcher.values);
+        let all = covering.map(|watcher| &watcher.values).chain(by_index);
+        all.map(|values| values.get(key).cloned()).collect()
     }
 
     pub(super) fn run_for(&mut self, time: u64) -> Result<(), String> {

@@ -1,25 +1,38 @@
-//! Remembers which state of a directory an index stood for when this node sent it.
+//! Tells which state of a directory a client knows, from the index at which it waits.
 //!
-//! etcd's clients resume from an index, but here one index can stand for many states. The last
-//! response on the client's connection identifies its state exactly. A client on a new connection
-//! gets the oldest state from which some client has yet to resume, so events may repeat.
+//! etcd's clients resume from an index, but here each key counts its own, so an event's index can
+//! stand for many states. It identifies one only on the connection that carried the event. The
+//! index of a listing is not a key's index: its low bits are a *tag*, a hash of the listed state
+//! that is the same on every node. Any other index identifies nothing.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use kv::Key;
 use smol_str::SmolStr;
 
 use super::cursor::{Digest, State, fingerprint};
 use super::recent::Recent;
-use crate::{Age, Instant, Version};
+use crate::{Age, Version};
 
 const SNAPSHOT_BYTES: usize = 16 << 20;
 const BOOKMARK_BYTES: usize = 8 << 20;
-/// Caps the states kept per index and the clients counted per state, to limit repeated events.
-const MAX_CLAIMS: usize = 4;
-/// How long after a state was last sent its clients are expected to resume from it.
-const GRACE: Duration = Duration::from_secs(30);
+/// A tagged index fits a signed 32-bit integer while the keys' indices are below this.
+const TAGS: u64 = 1 << 30;
+
+/// Tags are even, because clients wait at a listing's index or at its successor.
+fn tag(number: u64) -> u64 {
+    (number % TAGS) & !1
+}
+
+/// The index that stands for a state. It is above `highest`, the highest index of its keys.
+pub fn index_of(state: &State, highest: u64) -> u64 {
+    (highest | (TAGS - 1)).saturating_add(1 + tag(state.digest.sum))
+}
+
+/// Whether a client that waits at this index has listed this state.
+pub fn stands_for(wait_index: u64, state: &State) -> bool {
+    wait_index >= TAGS && tag(wait_index) == tag(state.digest.sum)
+}
 
 /// A listed key, with a hash of its version (`fingerprint`) and its modified index.
 #[derive(Clone)]
@@ -29,34 +42,19 @@ pub struct Listed {
     pub index: u64,
 }
 
-/// An index that was sent to a client, and the directory state that it stood for.
-#[derive(Clone)]
-pub struct Bookmark {
-    pub index: u64,
-    pub state: Arc<State>,
-}
-
-#[derive(Clone)]
-struct Claim {
-    state: Arc<State>,
-    /// How many clients received `state` as their latest, and so may resume from it.
-    clients: usize,
-    sent_at: Instant,
-}
-
-impl Claim {
-    fn is_awaited(&self, now: Instant) -> bool {
-        self.clients > 0 && now < self.sent_at + GRACE
-    }
+/// What a connection has carried of a directory since its last watch of it began.
+#[derive(Clone, Default)]
+struct Bookmark {
+    listing: Option<Arc<State>>,
+    /// The event's index, and the state to which it led.
+    event: Option<(u64, Arc<State>)>,
 }
 
 #[derive(Clone)]
 pub struct Bookmarks {
-    /// Recent listings, each in key order, indexed by `Digest::sum`.
-    snapshots: Recent<u64, Vec<Listed>>,
+    /// Recent listings by directory and tag, each with its `Digest::sum` and its keys in order.
+    snapshots: Recent<(SmolStr, u64), (u64, Vec<Listed>)>,
     by_connection: Recent<(SmolStr, u64), Bookmark>,
-    /// For each directory and index, the states that the index was sent for, oldest first.
-    by_index: Recent<(SmolStr, u64), Vec<Claim>>,
 }
 
 impl Bookmarks {
@@ -64,16 +62,31 @@ impl Bookmarks {
         Bookmarks {
             snapshots: Recent::new(SNAPSHOT_BYTES),
             by_connection: Recent::new(BOOKMARK_BYTES),
-            by_index: Recent::new(BOOKMARK_BYTES),
         }
     }
 
-    pub fn snapshot(&self, state: &State) -> Option<&[Listed]> {
-        self.snapshots.get(&state.digest.sum).map(Vec::as_slice)
+    pub fn snapshot(&self, name: &str, state: &State) -> Option<&[Listed]> {
+        let (sum, listed) = self.snapshots.get(&(name.into(), tag(state.digest.sum)))?;
+        (*sum == state.digest.sum).then_some(listed)
     }
 
-    pub fn keep_snapshot(&mut self, name: &str, age: Age, keys: &[(Key, Version)]) -> Arc<State> {
-        let (mut digest, mut bytes) = (Digest::empty(name), 0);
+    /// The key's fingerprint in the listing of `name` that `wait_index` stands for; 0 if absent.
+    pub fn listed_fingerprint(&self, name: &str, wait_index: u64, key: &Key) -> Option<u64> {
+        let snapshot = self.snapshots.get(&(name.into(), tag(wait_index)));
+        let (_, listed) = snapshot.filter(|_| wait_index >= TAGS)?;
+        let found = listed.binary_search_by(|each| each.key.cmp(key));
+        Some(found.map_or(0, |at| listed[at].fingerprint))
+    }
+
+    /// Records a listing that is sent on a connection, and returns its state.
+    pub fn on_listing(
+        &mut self,
+        connection: u64,
+        name: &str,
+        age: Age,
+        keys: &[(Key, Version)],
+    ) -> Arc<State> {
+        let (mut digest, mut bytes) = (Digest::empty(name), name.len());
         let listed = keys.iter().map(|(key, version)| {
             let fingerprint = fingerprint(key, version);
             digest.replace(key, 0, fingerprint);
@@ -82,77 +95,58 @@ impl Bookmarks {
         });
         let listed = listed.collect();
         if bytes < SNAPSHOT_BYTES {
-            self.snapshots.insert(digest.sum, listed, bytes);
+            self.snapshots.insert((name.into(), tag(digest.sum)), (digest.sum, listed), bytes);
         }
-        State::new(digest, age)
+        let state = State::new(digest, age);
+        self.update(connection, name, |bookmark| bookmark.listing = Some(state.clone()));
+        state
     }
 
-    /// Records that a client was sent `index` for this `state`. A `connection` of 0 means unknown.
-    pub fn hand_out(
-        &mut self,
-        connection: u64,
-        name: &str,
-        index: u64,
-        state: &Arc<State>,
-        now: Instant,
-    ) -> Bookmark {
-        let bookmark = Bookmark { index, state: state.clone() };
+    /// Records the only event of a response, and the state to which it leads.
+    pub fn on_event(&mut self, connection: u64, name: &str, index: u64, state: &Arc<State>) {
+        self.update(connection, name, |bookmark| bookmark.event = Some((index, state.clone())));
+    }
+
+    /// A `connection` of 0 is unknown or shared, so nothing is recorded for it.
+    fn update(&mut self, connection: u64, name: &str, change: impl FnOnce(&mut Bookmark)) {
         if connection != 0 {
-            if let Some(previous) = self.by_connection.get(&(name.into(), connection)).cloned() {
-                self.release(connection, name, &previous);
-            }
-            let bytes = name.len() + size_of::<State>();
-            self.by_connection.insert((name.into(), connection), bookmark.clone(), bytes);
+            let key = (name.into(), connection);
+            let mut bookmark = self.by_connection.remove(&key).unwrap_or_default();
+            change(&mut bookmark);
+            self.by_connection.insert(key, bookmark, name.len() + 2 * size_of::<State>());
         }
-        self.claim(name, &bookmark, 1, now);
-        bookmark
     }
 
-    /// Records that `clients` more clients know the bookmark's state by the bookmark's index.
-    pub fn claim(&mut self, name: &str, bookmark: &Bookmark, clients: usize, now: Instant) {
-        let (key, state) = ((name.into(), bookmark.index), bookmark.state.clone());
-        let mut claims = self.by_index.remove(&key).unwrap_or_default();
-        claims.retain(|claim| claim.is_awaited(now));
-        match claims.iter_mut().find(|claim| claim.state.digest == state.digest) {
-            Some(claim) => {
-                let clients = MAX_CLAIMS.min(claim.clients + clients);
-                *claim = Claim { state, clients, sent_at: now };
-            }
-            None => {
-                claims.truncate(MAX_CLAIMS - 1);
-                claims.push(Claim { state, clients, sent_at: now });
-            }
-        }
-        self.by_index.insert(key, claims, name.len() + MAX_CLAIMS * size_of::<State>());
-    }
-
-    /// Records that a client no longer needs to resume from this bookmark.
-    pub fn release(&mut self, connection: u64, name: &str, bookmark: &Bookmark) {
+    /// Forgets what a connection has carried, because the response to a watch outdates it.
+    pub fn forget(&mut self, connection: u64, name: &str) {
         self.by_connection.remove(&(name.into(), connection));
-        let claims = self.by_index.get_mut(&(name.into(), bookmark.index)).into_iter().flatten();
-        for claim in claims.filter(|claim| claim.state.digest == bookmark.state.digest) {
-            claim.clients = claim.clients.saturating_sub(1);
+    }
+
+    /// The state that `wait_index` stands for on this connection.
+    pub fn find(&self, connection: u64, name: &str, wait_index: u64) -> Option<Arc<State>> {
+        match self.by_connection.get(&(name.into(), connection))? {
+            Bookmark { event: Some((index, state)), .. } if index + 1 == wait_index => {
+                Some(state.clone())
+            }
+            Bookmark { listing, .. } => listing.clone().filter(|it| stands_for(wait_index, it)),
         }
     }
+}
 
-    /// Whether some client has yet to resume from a bookmark.
-    pub fn is_awaited(&self, name: &str, bookmark: &Bookmark, now: Instant) -> bool {
-        let mut claims = self.by_index.get(&(name.into(), bookmark.index)).into_iter().flatten();
-        claims.any(|claim| claim.state.digest == bookmark.state.digest && claim.is_awaited(now))
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    /// The bookmark for `wait_index` on this connection. Clients pass an index or its successor.
-    pub fn of_connection(&self, connection: u64, name: &str, wait_index: u64) -> Option<Bookmark> {
-        let bookmark = self.by_connection.get(&(name.into(), connection))?;
-        matches!(wait_index.checked_sub(bookmark.index), Some(0 | 1)).then(|| bookmark.clone())
-    }
-
-    /// The bookmark for `wait_index` for a client on a new connection.
-    pub fn of_index(&self, name: &str, wait_index: u64, now: Instant) -> Option<Bookmark> {
-        [wait_index.saturating_sub(1), wait_index].into_iter().find_map(|index| {
-            let claims = self.by_index.get(&(name.into(), index))?;
-            let awaited = claims.iter().find(|it| it.is_awaited(now));
-            Some(Bookmark { index, state: awaited.or(claims.last())?.state.clone() })
-        })
+    #[test]
+    fn a_tagged_index_exceeds_the_keys_and_stands_for_one_state() {
+        let [own, other] = ["a", "b"].map(|name| State::new(Digest::empty(name), Age::default()));
+        for highest in [0, 7, TAGS - 1, TAGS, 1 << 45] {
+            let index = index_of(&own, highest);
+            assert!(index > highest);
+            assert_eq!(i32::try_from(index + 1).is_ok(), highest < TAGS);
+            let waits = [index - 1, index, index + 1, index + 2, index % TAGS];
+            assert_eq!(waits.map(|it| stands_for(it, &own)), [false, true, true, false, false]);
+            assert!(!stands_for(index, &other));
+        }
     }
 }

@@ -23,6 +23,7 @@ mod settings;
 mod watch_start;
 mod watchers;
 
+pub(super) use bookmarks::index_of;
 use commands::Commands;
 pub use expiry::Countdown;
 use expiry::Expiry;

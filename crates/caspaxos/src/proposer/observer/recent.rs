@@ -23,10 +23,6 @@ impl<K: Clone + Eq + Hash, V> Recent<K, V> {
         self.entries.get(key).map(|(_, value)| value)
     }
 
-    pub(crate) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        self.entries.get_mut(key).map(|(_, value)| value)
-    }
-
     pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
         let (serial, value) = self.entries.remove(key)?;
         self.bytes -= self.order.remove(&serial).map_or(0, |(_, bytes)| bytes);

@@ -1,9 +1,9 @@
 //! Decides where a watch starts, from the index or cursor that its client has last seen.
 //!
-//! Indices are per key, so one index can stand for many states of a directory. A *bookmark* records
-//! the state for which this node sent an index (`bookmarks.rs`). The watch then gets the changes
-//! from that state to the current one in the *mirror*, the proposer's copy of the watched keys. If
-//! those changes cannot be derived, the client must list again.
+//! A watch of a directory waits only if its client is current. It starts from the state that a
+//! cursor or an index identifies (`bookmarks.rs`), and gets the changes from that state to the
+//! current one in the *mirror*, the proposer's copy of the watched keys. If the state is unknown,
+//! or those changes cannot be derived, the client must list again.
 //!
 //! A *fingerprint* is a hash of one version of a key. A directory's *digest* is the sum of its
 //! keys' fingerprints, with a partial sum for each *bucket* of keys (`cursor.rs`). A key's *written
@@ -15,10 +15,12 @@ use std::sync::Arc;
 use kv::Key;
 use kv::v2::{Error, ErrorCode, Indexed, Since, Watch};
 
-use super::bookmarks::{Bookmark, Bookmarks, Listed};
+use super::bookmarks::{Bookmarks, Listed, index_of, stands_for};
 use super::cursor::{Digest, State};
 use super::mirror::{Change, Mirror, Scope, parents};
-use crate::{Age, Instant};
+use crate::Instant;
+use crate::planted::is_planted;
+use crate::proposer::context::Context;
 
 /// The last state that a watcher has seen.
 #[derive(Clone)]
@@ -29,8 +31,8 @@ pub enum Position {
     /// The client may have missed the write with this index. Unless the key changes soon after the
     /// given time, its current version is reported. The delay keeps clients from spinning.
     Uncertain(u64, Instant),
-    /// The directory state that the watcher has seen, and the index that its client got for it.
-    Tree(Bookmark),
+    /// The directory state that the watcher has seen.
+    Tree(Arc<State>),
 }
 
 /// The start of a watch, and the response that establishes it.
@@ -38,20 +40,19 @@ pub type Start = Result<(Position, Indexed<()>), Error>;
 
 pub struct WatchStart<'a> {
     pub mirror: &'a mut Mirror,
-    pub bookmarks: &'a mut Bookmarks,
+    pub bookmarks: &'a Bookmarks,
     pub watch: &'a Watch,
     pub scope: &'a Scope,
     /// Whether the mirror has everything that was chosen before the watch arrived.
     pub is_current: bool,
-    /// The sequence number of the latest garbage collection that the proposer knows of.
-    pub age: Age,
-    /// No tombstone has been removed since the garbage collection with this number.
-    pub kept_since: Age,
-    pub now: Instant,
+    /// Whether the watch has been held back long enough that a client which repeats it, and gets
+    /// the same response each time, does not spin.
+    pub has_paused: bool,
+    pub context: &'a Context,
 }
 
 impl WatchStart<'_> {
-    /// Starts or rejects the watch. Returns `None` if the mirror must catch up first.
+    /// Starts or rejects the watch. Returns `None` if it must wait for the mirror or the pause.
     pub fn start(&mut self) -> Option<Start> {
         match self.scope {
             Scope::Key(key) => self.start_at_key(key),
@@ -62,8 +63,8 @@ impl WatchStart<'_> {
     /// Starts a watch of one key. If the client waits for an index above the written index:
     /// - If it got that index from a known listing of a parent directory, it has missed a change
     ///   exactly when the key's fingerprint differs from the listed one.
-    /// - If the index may come from an unknown or another client's listing, and the key has a
-    ///   written index, the position is `Uncertain`.
+    /// - If the index may come from an unknown listing, and the key has a written index, the
+    ///   position is `Uncertain`.
     /// - Otherwise it has missed nothing, unless the key's tombstone may have been collected.
     fn start_at_key(&mut self, key: &Key) -> Option<Start> {
         let known = self.mirror.keys.get(key)?.clone();
@@ -77,55 +78,24 @@ impl WatchStart<'_> {
         };
         // An index beyond the key's next one must come from a listing of a parent directory.
         let is_foreign = wait_index > index + 1;
-        let listing = self.listing_above(key, wait_index, is_foreign);
-        // Look for a parent's listing that was sent with the index `index`, shows another version
-        // of the key, and has not been resumed from. This client may have got it and reconnected.
-        let possible =
-            self.listing_above(key, wait_index, true).filter(|(name, bookmark, listed)| {
-                let is_awaited = self.bookmarks.is_awaited(name, bookmark, self.now);
-                is_awaited && bookmark.index == index && *listed != known.fingerprint
-            });
-        if !self.is_current && (is_foreign || listing.is_some() || written == 0) {
+        if !self.is_current && (is_foreign || written == 0) {
             return None;
         }
-        if listing.is_none() && written > 0 && (is_foreign || possible.is_some()) {
-            possible
-                .iter()
-                .for_each(|(name, bookmark, _)| self.bookmarks.release(0, name, bookmark));
-            let position = Position::Uncertain(written, self.now);
-            return Some(Ok((position, Indexed::new((), index, None))));
-        }
-        let is_missed = match listing {
-            Some((name, bookmark, listed)) if listed != known.fingerprint => {
-                self.bookmarks.release(self.watch.connection, name, &bookmark);
-                true
+        let mut listings = parents(key).filter(|_| is_foreign);
+        let listed = listings.find_map(|it| self.bookmarks.listed_fingerprint(it, wait_index, key));
+        let is_missed = match listed {
+            Some(listed) => listed != known.fingerprint,
+            None if is_foreign && written > 0 => {
+                let position = Position::Uncertain(written, self.context.now);
+                return Some(Ok((position, Indexed::new((), index, None))));
             }
-            Some(_) => false,
             None => written == 0 && wait_index <= index,
         };
         Some(match is_missed {
             false => start(Some(written)),
+            true if is_foreign && !self.has_paused => return None,
             true if written > 0 => start(None),
             true => Err(cleared("the key is absent and its history is gone; read it again", index)),
-        })
-    }
-
-    /// Finds the listing of a parent directory to which `wait_index` refers. Returns the directory,
-    /// its bookmark, and the key's listed fingerprint (0 if absent). Listings that were sent on
-    /// other connections count only with `any_client`.
-    fn listing_above<'k>(
-        &self,
-        key: &'k Key,
-        wait_index: u64,
-        any_client: bool,
-    ) -> Option<(&'k str, Bookmark, u64)> {
-        parents(key).find_map(|name| {
-            let own = self.bookmarks.of_connection(self.watch.connection, name, wait_index);
-            let any = || self.bookmarks.of_index(name, wait_index, self.now).filter(|_| any_client);
-            let bookmark = own.or_else(any)?;
-            let listed = self.bookmarks.snapshot(&bookmark.state)?;
-            let found = listed.binary_search_by(|each| each.key.cmp(key));
-            Some((name, bookmark, found.map_or(0, |at| listed[at].fingerprint)))
         })
     }
 
@@ -133,48 +103,35 @@ impl WatchStart<'_> {
     /// has no changes that lead from that state, the client must list again.
     fn start_in_tree(&mut self, name: &str) -> Option<Start> {
         let view = &self.mirror.views[self.scope];
-        let (current, index) = (view.state.clone()?, view.highest_index);
-        let connection = self.watch.connection;
-        let bookmark = match &self.watch.since {
-            Since::Now if !self.is_current => return None,
-            Since::Now => {
-                Some(self.bookmarks.hand_out(connection, name, index, &current, self.now))
-            }
+        let (current, highest) = (view.state.clone()?, view.highest_index);
+        let known = match &self.watch.since {
+            Since::Now => self.is_current.then(|| current.clone()),
             Since::Cursor(cursor) => {
                 match State::parse(cursor).filter(|it| it.digest.is_of(name)) {
-                    Some(state) => Some(Bookmark { index, state }),
                     None => return Some(Err(invalid("not a cursor of this directory"))),
+                    state => state,
                 }
             }
-            Since::Index(wait_index) => self.bookmark_of(name, *wait_index),
+            Since::Index(1) => Some(State::new(Digest::empty(name), self.context.age)),
+            &Since::Index(wait_index) => {
+                let guesses = is_planted!(self.context.planted, GuessesWatcherIsCurrent);
+                let is_listed =
+                    stands_for(wait_index, &current) || (guesses && wait_index == highest + 1);
+                let own = self.bookmarks.find(self.watch.connection, name, wait_index);
+                own.or_else(|| is_listed.then(|| current.clone()))
+            }
         };
-        if let Some(bookmark) = bookmark.as_ref().filter(|it| self.connect(&it.state, &current)) {
-            let cursor = Some(bookmark.state.cursor());
-            let started = Indexed::new((), bookmark.index, None).with_cursor(cursor);
-            return Some(Ok((Position::Tree(bookmark.clone()), started)));
+        if let Some(state) = known.filter(|it| self.connect(it, &current)) {
+            let started = Indexed::new((), index_of(&state, highest), None);
+            let started = started.with_cursor(Some(state.cursor()));
+            return Some(Ok((Position::Tree(state), started)));
         }
-        if !self.is_current {
-            return None;
-        }
-        bookmark.iter().for_each(|unusable| self.bookmarks.release(connection, name, unusable));
-        // Bookmark the current state, because some clients resume from the error's index.
-        self.bookmarks.hand_out(connection, name, index, &current, self.now);
+        // A new listing always gives a usable cursor, but a client may never send a usable index.
+        let is_due = self.has_paused || matches!(self.watch.since, Since::Cursor(_));
         let why = "CASPaxos has no order across keys, and this node cannot resume from the given \
                    index or cursor; list the directory again";
-        Some(Err(cleared(why, index)))
-    }
-
-    fn bookmark_of(&self, name: &str, wait_index: u64) -> Option<Bookmark> {
-        let own = self.bookmarks.of_connection(self.watch.connection, name, wait_index);
-        let empty = || Bookmark { index: 0, state: State::new(Digest::empty(name), self.age) };
-        // Accept a bookmark at `wait_index` itself only if it comes from a listing. A client that
-        // waits at the index of an event is not asking for the changes after that event.
-        let is_meant = |bookmark: &Bookmark| {
-            bookmark.index < wait_index || self.bookmarks.snapshot(&bookmark.state).is_some()
-        };
-        own.filter(is_meant)
-            .or_else(|| (wait_index <= 1).then(empty))
-            .or_else(|| self.bookmarks.of_index(name, wait_index, self.now).filter(is_meant))
+        // Some clients resume from the error's index.
+        (self.is_current && is_due).then(|| Err(cleared(why, index_of(&current, highest))))
     }
 
     /// Records changes that lead from a client's state to the current one; false if it cannot.
@@ -184,9 +141,10 @@ impl WatchStart<'_> {
         if from.digest == current.digest || is_recorded(self.mirror) {
             return true;
         }
-        let has_tombstones = (self.kept_since..=self.age).contains(&from.age)
-            && !self.mirror.views[self.scope].lacks_tombstones;
-        let changes = match self.bookmarks.snapshot(from) {
+        let kept = self.context.keeps_tombstones_since()..=self.context.age;
+        let has_tombstones =
+            kept.contains(&from.age) && !self.mirror.views[self.scope].lacks_tombstones;
+        let changes = match self.bookmarks.snapshot(&self.watch.name, from) {
             _ if !self.is_current => return false,
             Some(listed) => self.changes_since(listed),
             None if from.digest == Digest::empty(&self.watch.name) => self.changes_since(&[]),

@@ -1,15 +1,15 @@
 //! Starts, advances and drops watchers. Each holds only a position, and pulls its events from the
 //! in-memory copy of the watched keys (`mirror.rs`), so a slow watcher costs no memory. A *hint* is
 //! an acceptor's report that a key may have changed, which `learner.rs` checks with a quorum read.
-//! `watch_start.rs` decides where a watch starts, and explains bookmarks.
+//! `watch_start.rs` decides where a watch starts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kv::v2::{Cursor, Failure, Indexed, Since, Watch};
+use kv::v2::{Cursor, Failure, Indexed, Watch};
 use kv::{Key, RequestError};
 
-use super::bookmarks::{Bookmark, Bookmarks};
+use super::bookmarks::Bookmarks;
 use super::cursor::State;
 use super::feed_poller::{Demand, FeedPoller};
 use super::learner::Learner;
@@ -46,7 +46,7 @@ struct Watcher {
 struct Barrier {
     round: u64,
     age: Age,
-    deadline: Instant,
+    arrived_at: Instant,
     /// The keys to read, with their hinted indices; `None` until a prepare quorum has reported.
     doubts: Option<Vec<(Key, u64)>>,
 }
@@ -113,9 +113,9 @@ impl Watchers {
         view.watchers.insert(id);
         let is_usable = view.is_loaded && !self.stalled.contains(&scope);
         self.watchers.insert(id, Watcher { watch, scope, position: None });
-        if !(is_usable && self.try_start(id, false, context)) {
-            let deadline = now + self.settings.timeout * 5;
-            self.barriers.insert(id, Barrier { round, age: context.age, deadline, doubts: None });
+        if !(is_usable && self.try_start(id, None, context)) {
+            let barrier = Barrier { round, age: context.age, arrived_at: now, doubts: None };
+            self.barriers.insert(id, barrier);
             feeds.poll_soon(None);
         }
     }
@@ -129,20 +129,23 @@ impl Watchers {
         }
     }
 
-    /// Establishes or rejects a watch. Returns false if the mirror must catch up first.
-    fn try_start(&mut self, id: WatcherId, is_current: bool, context: &Context) -> bool {
-        let Watchers { mirror, bookmarks, watchers, .. } = self;
+    /// Establishes or rejects a watch, given the barrier that it has `passed`, if any. Returns
+    /// false if it must be held back.
+    fn try_start(&mut self, id: WatcherId, passed: Option<&Barrier>, context: &Context) -> bool {
+        let Watchers { mirror, bookmarks, watchers, settings, .. } = self;
         let Watcher { watch, scope, position } = watchers.get_mut(&id).expect("it was added");
-        let (age, kept_since, now) = (context.age, context.keeps_tombstones_since(), context.now);
+        let (is_current, now) = (passed.is_some(), context.now);
+        let has_paused = passed.is_some_and(|it| now >= it.arrived_at + settings.timeout / 2);
         let mut resuming =
-            WatchStart { mirror, bookmarks, watch, scope, is_current, age, kept_since, now };
-        match resuming.start() {
-            None => return false,
-            Some(Ok((start, started))) => {
+            WatchStart { mirror, bookmarks, watch, scope, is_current, has_paused, context };
+        let Some(result) = resuming.start() else { return false };
+        bookmarks.forget(watch.connection, &watch.name);
+        match result {
+            Ok((start, started)) => {
                 *position = Some(start);
                 self.notices.push(Notice::Started(id, Box::new(Ok(started))));
             }
-            Some(Err(error)) => self.reject(id, error.into(), now),
+            Err(error) => self.reject(id, error.into(), now),
         }
         true
     }
@@ -208,10 +211,12 @@ impl Watchers {
     pub(crate) fn on_tick(&mut self, feeds: &mut FeedPoller, context: &Context) {
         self.should_check = false;
         for (id, mut barrier) in std::mem::take(&mut self.barriers) {
-            if self.pass(id, &mut barrier, feeds, context) && self.try_start(id, true, context) {
+            if self.pass(id, &mut barrier, feeds, context)
+                && self.try_start(id, Some(&barrier), context)
+            {
                 continue;
             }
-            if context.now < barrier.deadline {
+            if context.now < barrier.arrived_at + self.settings.timeout * 5 {
                 self.barriers.insert(id, barrier);
             } else {
                 let why = "could not read the watched keys from a quorum of acceptors in time";
@@ -291,8 +296,8 @@ impl Watchers {
     /// Advances a watcher to its next event.
     pub fn next(&mut self, id: WatcherId, now: Instant) -> Option<(Arc<Change>, Option<Cursor>)> {
         let Watcher { watch, scope, position } = self.watchers.get_mut(&id)?;
-        let bookmark = match position.as_mut()? {
-            Position::Tree(bookmark) => bookmark,
+        let known = match position.as_mut()? {
+            Position::Tree(known) => known,
             &mut Position::Uncertain(seen, _) => {
                 let (_, change) = scope.select(&self.mirror.keys).next()?;
                 let written = Some(change.after.written_index()).filter(|it| *it != seen)?;
@@ -306,34 +311,21 @@ impl Watchers {
             }
         };
         let view = &self.mirror.views[scope];
-        while bookmark.state.digest != view.state.as_ref()?.digest {
-            let Some((change, state)) = self.mirror.transition(view, &bookmark.state) else {
+        while known.digest != view.state.as_ref()?.digest {
+            let Some((change, state)) = self.mirror.transition(view, known) else {
                 self.remove(id, now);
                 self.notices.push(Notice::Dropped(id));
                 return None;
             };
-            let is_visible = watch.covers(change.key.as_str());
-            let index = if is_visible { change.after.index() } else { bookmark.index };
-            let previous = std::mem::replace(bookmark, Bookmark { index, state: state.clone() });
-            move_bookmark(&mut self.bookmarks, watch, &previous, bookmark, now);
-            if is_visible {
+            *known = state.clone();
+            if watch.covers(change.key.as_str()) {
+                // A stream can end between any two events, so its client's state stays unknown.
+                let connection = if watch.stream { 0 } else { watch.connection };
+                self.bookmarks.on_event(connection, &watch.name, change.after.index(), state);
                 return Some((change.clone(), Some(state.cursor())));
             }
         }
         None
-    }
-}
-
-/// Lets a client that does not use cursors resume after an event.
-fn move_bookmark(all: &mut Bookmarks, watch: &Watch, from: &Bookmark, to: &Bookmark, now: Instant) {
-    if matches!(watch.since, Since::Cursor(_)) {
-        return;
-    }
-    all.release(watch.connection, &watch.name, from);
-    all.hand_out(watch.connection, &watch.name, to.index, &to.state, now);
-    if to.index < from.index {
-        // Some clients resume from the highest index seen, so map that one to the new state too.
-        all.claim(&watch.name, &Bookmark { index: from.index, state: to.state.clone() }, 0, now);
     }
 }
 
@@ -342,6 +334,7 @@ mod tests {
     use std::time::Duration;
 
     use kv::Record;
+    use kv::v2::Since;
 
     use super::super::Observer;
     use super::*;
