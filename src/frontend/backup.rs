@@ -216,7 +216,10 @@ pub(crate) async fn stream(
             (Err(_), _) => Ok(()),
         };
         drop(turn);
-        if let Err(why) = written {
+        // An archive disconnects once it has the v2 keys and the users.
+        if let Err(why) = written
+            && !lines.is_closed()
+        {
             log::warn!("backup aborted: {why}");
             let _ = lines.send(Err(io::Error::other(why))).await;
         }

@@ -113,6 +113,11 @@ impl Entry {
         matches!(self, Entry::Node(Item { value: Some(_), .. }) | Entry::KeyValue(_))
     }
 
+    /// Whether the entry is a user, a role or the state of authentication.
+    pub fn is_auth(&self) -> bool {
+        matches!(self, Entry::User(_) | Entry::Role(_) | Entry::Auth { .. })
+    }
+
     /// The size of the entry's name and value, which counts against a batch's limit.
     pub fn size_bytes(&self) -> usize {
         match self {

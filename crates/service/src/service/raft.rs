@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use identity::Raise;
 use kv::RequestError;
+use kv::v2::Event;
 use raft::{ChangeError, Changed, MemberChange, Replica, ReplicaId, State};
 
 use crate::consensus::raft_loop::{Task, name_silent};
@@ -46,6 +47,11 @@ impl RaftBackend {
 
     pub fn replica(&self) -> &Replica {
         self.v3.replica()
+    }
+
+    /// Converts the v2 events after `index`. `None` if this replica no longer has them all.
+    pub fn events_after<T>(&self, index: u64, convert: fn(&Event) -> T) -> Option<Vec<T>> {
+        self.keys.feed.hub.events_after(index, convert)
     }
 
     /// The members that this replica knows, ordered by ID.

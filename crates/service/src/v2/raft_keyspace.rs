@@ -32,7 +32,7 @@ const TIME_PER_DELETED_ROW: Duration = Duration::from_micros(50);
 /// Passes the changes of a store to a watch hub.
 #[derive(Clone)]
 pub struct Feed {
-    hub: WatchHub,
+    pub(crate) hub: WatchHub,
     /// Whether a watch has begun since the last batch of changes.
     has_new_watch: Arc<AtomicBool>,
     watched_at: Option<Instant>,

@@ -91,6 +91,13 @@ impl WatchHub {
         lock(&self.0).history.skip_to(index);
     }
 
+    /// Converts the events after `index`, TTL renewals included. `None` if some are not kept.
+    pub fn events_after<T>(&self, index: u64, convert: fn(&Event) -> T) -> Option<Vec<T>> {
+        let shared = lock(&self.0);
+        let events = shared.history.since(index.saturating_add(1)).ok()?;
+        Some(events.map(|(event, _)| convert(event)).collect())
+    }
+
     /// Adds a watcher to the calling thread's actor, and returns the current index.
     pub async fn watch(&self, watch: Watch, sink: Sink) -> Result<Indexed<()>, Failure> {
         let added = self.own_actor().send(AddWatcher { watch, sink }).await;
