@@ -110,8 +110,7 @@ function drawRevert(heading, scope, change) {
   const when = `before revision ${revision}${time ? `, at ${moment(time)}` : ""}`;
   return [
     element("h3", {}, heading),
-    puts > 0 ? element("p", {}, "This puts ", describeScope(scope), ` back to ${when}. Keys that were written later stay as they are, `,
-      "and keys that were deleted later return:")
+    puts > 0 ? element("p", {}, "This puts ", describeScope(scope), ` back to ${when}. Keys that were written or deleted later stay as they are:`)
       : element("p", {}, "This brings back ", describeScope(scope), ` from ${when}. Keys that exist stay as they are:`),
     drawCommand(revertCommand(scope, change)),
     !scope.keys && !readsWholly(scope.prefix) && warning("This user may not read all of these keys. Search for a longer prefix first."),

@@ -84,6 +84,17 @@ fn keys_go_back_to_a_time_and_forward_again() {
 }
 
 #[test]
+fn writes_and_deletions_after_the_mistake_are_kept() {
+    let cluster = Cluster::start(Protocol::Raft, 1);
+    let (good, _) = make_mistake(&cluster);
+    let revert = |limit| run(&cluster, &format!("{REVERT} --to {good} --keep-after {limit} --yes"));
+    revert(good + 1);
+    assert_eq!(contents(&cluster), "/a/changed=good /a/created=bad /a/new-lock=held");
+    revert(good + 5);
+    assert_eq!(contents(&cluster), "/a/changed=good /a/deleted=good /a/new-lock=held");
+}
+
+#[test]
 fn a_real_etcd_is_reverted_from_its_history_and_its_snapshot() {
     let etcd = Cluster::etcd(1);
     let etcdctl = |line: &str| {

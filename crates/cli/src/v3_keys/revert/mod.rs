@@ -24,6 +24,7 @@ use crate::other_keyspace::explain_no_match;
 use crate::output::{say, spinner};
 use crate::v3_data::nodes::Nodes;
 use crate::v3_data::selection::Selection;
+use crate::v3_data::sorter::Sorter;
 use crate::v3_data::spool::explain;
 use crate::v3_data::times::describe_start;
 use crate::v3_data::when::When;
@@ -40,7 +41,8 @@ pub struct Revert {
     pub to: Option<When>,
     /// The source of the past keys, instead of the cluster's history.
     pub from: Option<PathBuf>,
-    /// Existing keys that were last written after this revision are left alone. With 0, all are.
+    /// Keys that were written or deleted after this revision are left alone. With 0, all existing
+    /// keys are, and no deleted ones.
     pub keeps_after: Option<i64>,
     pub ignores_limits: bool,
     /// Whether the keys of a store that requires logins may go into a cluster that does not.
@@ -55,7 +57,12 @@ impl Revert {
         let header = nodes.header(&self.ranges()[0].0).await?;
         let (mut source, keys) = self.read_past(nodes, header).await?;
         let (past, present) = (source.revision, header.revision);
-        let mut plan = Plan::new(keys, self.keeps_after);
+        let mut kept = Sorter::default();
+        if let Some(limit) = self.keeps_after.filter(|limit| (1..present).contains(limit)) {
+            let mut keep = |pair| kept.push(KeyValue { value: Bytes::new(), ..pair });
+            self.read(nodes, limit, ", so later deletions are unknown", &mut keep).await?;
+        }
+        let mut plan = Plan::new(keys, self.keeps_after, kept.finish().map_err(unspooled)?);
         let again = "; run the command again";
         self.read(nodes, present, again, &mut |pair| plan.compare(pair)).await?;
         let (steps, counts) = plan.finish().map_err(unspooled)?;

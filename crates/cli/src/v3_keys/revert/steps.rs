@@ -63,6 +63,8 @@ fn decide(
 pub struct Plan {
     past: Peekable<Keys>,
     keeps_after: Option<i64>,
+    /// The keys that existed at the revision `keeps_after`. A missing one was deleted after it.
+    kept: Peekable<Keys>,
     /// The planned writes. To sort them, each key is prefixed with its past create revision, or
     /// with 0 for a deletion.
     steps: Sorter,
@@ -70,9 +72,9 @@ pub struct Plan {
 }
 
 impl Plan {
-    pub fn new(past: Keys, keeps_after: Option<i64>) -> Plan {
-        let (past, steps) = (past.peekable(), Sorter::default());
-        Plan { past, keeps_after, steps, counts: Counts::default() }
+    pub fn new(past: Keys, keeps_after: Option<i64>, kept: Keys) -> Plan {
+        let (past, kept, steps) = (past.peekable(), kept.peekable(), Sorter::default());
+        Plan { past, keeps_after, kept, steps, counts: Counts::default() }
     }
 
     /// Plans the writes up to and including the key `present`. Call it in key order.
@@ -101,8 +103,24 @@ impl Plan {
         Ok((Box::new(self.steps.finish()?.map(move |step| step.map(unwrap))), self.counts))
     }
 
+    /// Whether a key existed at the revision `keeps_after`. Call it in key order.
+    fn existed_at_limit(&mut self, key: &[u8]) -> io::Result<bool> {
+        let is_due = |kept: &io::Result<KeyValue>| !kept.as_ref().is_ok_and(|it| it.key > key);
+        while let Some(kept) = self.kept.next_if(is_due).transpose()? {
+            if kept.key == key {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     fn add(&mut self, past: Option<KeyValue>, present: Option<KeyValue>) -> io::Result<()> {
         self.counts.matches += 1;
+        if let (Some(past), None) = (&past, &present)
+            && self.existed_at_limit(&past.key)?
+        {
+            return Ok(());
+        }
         let (verb, count) = match decide(past.as_ref(), present.as_ref(), self.keeps_after) {
             Decision::Keep => return Ok(()),
             Decision::Leased => {
