@@ -124,7 +124,7 @@ async fn compare_v2_keys(
     compare_v2([a?, b?], report).map_err(explain)
 }
 
-/// Whether a member stores v2 keys, if it reports that. Raft members of gryadka do.
+/// Whether a member may store v2 keys with a prefix, if that is known. Raft members report it.
 async fn has_v2_keys(
     url: &str,
     security: &Security,
@@ -136,7 +136,9 @@ async fn has_v2_keys(
     let mut server = Server::connect(url, security, timeout).await?;
     match server.read(async |client| client.call(request.clone()).await).await {
         Ok(usage) => Ok(usage.has_v2_keys),
-        Err(status) if status.code() == Code::Unimplemented => Ok(None),
+        Err(status) if status.code() == Code::Unimplemented => {
+            Ok((version(url, security, timeout).await["protocol"] == "caspaxos").then_some(true))
+        }
         Err(status) => Err(Error::Call { url: url.into(), status }),
     }
 }

@@ -93,11 +93,10 @@ pub async fn usage(call: Call, UsageRequest { prefix }: UsageRequest) -> Result<
     let v3 = call.v3().clone();
     v3.catch_up().await?;
     let usage = call.raft().scan(move |state| {
-        let mut has_v2_keys = None;
-        let (_, reader) = state.export_with_v3(&mut |first| {
-            has_v2_keys = Some(!first.is_empty());
-            false
-        })?;
+        // The names of v2 keys are text, and are stored without their leading slash.
+        let name = prefix.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+        let name = name.strip_prefix('/').unwrap_or(name).trim_end_matches('\0');
+        let (reader, has_v2_keys) = (state.try_v3()?, Some(state.has_nodes(name)?));
         let permitted = v3.rights(reader.auth()).and_then(|it| it.check_read(&key, &end));
         Ok(permitted.map(|()| UsageResponse { has_v2_keys, ..reader.usage(&prefix, &key, &end) }))
     });

@@ -60,7 +60,8 @@ impl Scan {
 }
 
 /// Passes each v2 key and directory with a prefix to `take`. `has_keys` says whether the server
-/// stores any, if it has reported that. Otherwise, a server without the v2 API counts as empty.
+/// stores any, if that is known. Otherwise, etcd counts as empty without its v2 API, and a member
+/// of gryadka 0.10.0 gets a warning if it does not show its v2 keys.
 pub(crate) async fn scan_prefix(
     connection: Connection,
     is_gryadka: bool,
@@ -83,6 +84,11 @@ pub(crate) async fn scan_prefix(
                     "{} stores some, but lacks --enable-v2",
                     error.endpoint
                 )));
+            }
+            Err(error) if is_gryadka && has_keys.is_none() && is_withheld(&error) => {
+                let url = error.endpoint;
+                warn(format!("warning: if {url} stores v2 keys, they are left out"));
+                return Ok(());
             }
             Err(error) if !is_v2_off(&error) && !is_misfit(&error) => {
                 return Err(unread(failed(error).to_string()));
@@ -108,6 +114,10 @@ pub(crate) fn path_of(item: &Item) -> Vec<u8> {
 
 fn is_v2_off(error: &ClientError) -> bool {
     matches!(error.kind, ErrorKind::Status { status: 404, error_code: None, .. })
+}
+
+fn is_withheld(error: &ClientError) -> bool {
+    is_v2_off(error) || matches!(error.kind, ErrorKind::Status { status: 403, .. })
 }
 
 fn failed(error: ClientError) -> ControlError {

@@ -29,7 +29,7 @@ async fn read_v3(cluster: &ClusterHandle, prefix: &Bytes) -> Result<UsageRespons
     };
     let version = cluster.ask("/version", None).await?;
     if version["protocol"] == "caspaxos" {
-        return Ok(UsageResponse::default());
+        return Ok(UsageResponse { has_v2_keys: Some(true), ..UsageResponse::default() });
     }
     Err(KeyError::Failed(match version["gryadka"].is_string() {
         true => format!("`du` needs gryadka 0.10.0 or later: {}", nodes.describe(&status)),

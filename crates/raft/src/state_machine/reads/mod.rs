@@ -58,6 +58,19 @@ impl State {
         Ok(reader.indexed(newest, Listing::new(directory, nodes)))
     }
 
+    /// Whether the name of any v2 key or directory begins with `prefix`. A directory's name ends
+    /// with a slash.
+    pub fn has_nodes(&self, prefix: &str) -> Result<bool, RequestError> {
+        let (view, summary) = self.isolated_view()?;
+        let (view, state) = (&view, summary.state_number);
+        for row in named_rows::<Directory>(view, state, DIRECTORY, prefix.trim_end_matches('/')) {
+            if format!("{}/", row.map_err(unreadable)?.0.as_str()).starts_with(prefix) {
+                return Ok(true);
+            }
+        }
+        Ok(records(view, state, prefix).next().transpose().map_err(unreadable)?.is_some())
+    }
+
     /// Passes all v2 nodes to `take` in chunks, until it returns false. Directories come first,
     /// parents before their children, and those that their contents imply are omitted. Returns the
     /// applied index and the v3 keyspace of the same moment.
