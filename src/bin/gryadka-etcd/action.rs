@@ -32,6 +32,10 @@ impl Action {
             let release = named.find(|it| take_flag(words, &format!("check-return=3.{it}")));
             let [checks, rehearses, returns] =
                 ["check", "rehearse", "check-return"].map(|name| take_flag(words, name));
+            if words.iter().any(|word| word.as_encoded_bytes().starts_with(b"--check-return=")) {
+                let all = Vec::from_iter(releases::ALL.iter().map(|it| format!("3.{it}")));
+                return Err(format!("--check-return: expected one of {}", all.join(", ")));
+            }
             return match [checks, rehearses, returns || release.is_some()] {
                 [false, false, false] => Ok(Action::Serve),
                 [true, false, false] => Ok(Action::Check),

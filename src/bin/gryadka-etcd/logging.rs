@@ -2,11 +2,13 @@
 
 use std::fs::File;
 use std::io::{self, Write};
+use std::path::Path;
 use std::time::SystemTime;
 
 use config::etcd::raw_settings::{RawSettings, invalid};
 use gryadka::process::{LIBRARY_LOG_FILTER, LogWriter, log_target, log_tracing_events, lost};
 use log::{LevelFilter, Record};
+use rustix::fs::{Access, access};
 use serde_json::Value;
 use url::Url;
 
@@ -43,6 +45,18 @@ impl Logging {
             level: if given.is_on("debug") { Debug } else { level },
             is_json: given.choice("log-format", &[("json", true), ("console", false)])?,
             outputs,
+        })
+    }
+
+    /// Describes each log file that could not be opened, without creating any.
+    pub fn unwritable_files(&self) -> impl Iterator<Item = String> {
+        let files =
+            self.outputs.iter().filter(|name| !["stderr", "stdout"].contains(&name.as_str()));
+        files.filter_map(|name| {
+            let file = Path::new(".").join(name);
+            let existing = if file.exists() { &file } else { file.parent()? };
+            let error = access(existing, Access::WRITE_OK).err()?;
+            Some(invalid("log-outputs", format!("{name}: {error}")))
         })
     }
 

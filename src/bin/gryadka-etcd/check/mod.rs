@@ -52,6 +52,7 @@ impl Report {
     pub fn settings(&mut self, given: &mut RawSettings) -> Option<(Plan, Option<Tls>)> {
         let plan = self.plan(given)?;
         self.listeners(&plan);
+        self.problems.extend(plan.logging.unwritable_files());
         let peer_tls = self.certificates(&plan);
         Some((plan, peer_tls))
     }
@@ -65,7 +66,7 @@ impl Report {
                 Err(why) => {
                     let name = why.strip_prefix("--").and_then(|it| it.split_once(':'));
                     let can_go_on = name.is_some_and(|(name, _)| given.unset(name));
-                    self.problems.push(why);
+                    self.problems.extend((!self.problems.contains(&why)).then_some(why));
                     can_go_on.then_some(())?;
                 }
             }

@@ -92,6 +92,9 @@ fn the_check_names_each_obstacle_and_needs_no_login() {
     let url = format!("{}/v2/keys/old?value=1", site.url(1));
     assert_eq!(request("PUT", &url, None).unwrap().status, 201);
     assert!(check("", 1).contains("problem: etcd will not get the v2 keys"));
+    let unwritable = check("--log-outputs=stderr,log,missing/log", 1);
+    assert!(unwritable.contains("problem: --log-outputs: missing/log"), "{unwritable}");
+    assert!(unwritable.contains("2 problems") && !site.path("log").exists(), "{unwritable}");
     assert_eq!(
         request("DELETE", &format!("{}/v2/keys/old", site.url(1)), None).unwrap().status,
         200
