@@ -47,8 +47,8 @@ impl Store {
         let index = last.map_or(0, |last| last.index + 1);
         let raises = [Raise::FeatureLevel(FeatureLevel::NEWEST), Raise::IndexFloor(index_floor)];
         let raises = raises.map(|raise| Payload::Normal(Request::Raise(raise)));
-        // A skip alone is relative, so it would add to an earlier recovery's that is not applied
-        // yet.
+        // A skip is relative, so it adds to an earlier recovery's that is not applied yet. That only
+        // skips more.
         let skip = revision_floor.map(|floor| {
             let commands = [mvcc::Command::Floor(floor), mvcc::Command::Skip(skip)];
             let proposals = commands.iter().filter_map(|it| mvcc::Proposal::new(it).ok());
