@@ -3,9 +3,11 @@
 groups:
   - name: gryadka-archive
     rules:
+      # An archive that gets only full backups is behind only if the next one is overdue.
       - alert: GryadkaArchiveBehind
         expr: >-
-          gryadka_archive_lag_seconds{job=~"archive-gryadka.*"} > 60
+          (gryadka_archive_lag_seconds{job=~"archive-gryadka.*"} > 60
+          unless (gryadka_archive_only_full_backups == 1 and gryadka_archive_full_backup_delay_seconds <= 60))
           or (up{job=~"archive-gryadka.*"} unless on (job, instance) gryadka_archive_lag_seconds)
           or absent(up{job=~"archive-gryadka.*"})
         for: 2m

@@ -14,8 +14,9 @@ use etcd_proto::times::TimeMark;
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The version of the archive's file names and segments.
-pub const ARCHIVE_FORMAT: u32 = 2;
+/// The version of an archive's files. Format 3 has the segments of format 2, and adds increments
+/// and packs.
+pub const ARCHIVE_FORMAT: u32 = 3;
 /// The size limit when reading a part of format 2. Writers produce far smaller parts.
 const MAX_PART_BYTES: u32 = 1 << 30;
 const HEADING: &[u8] = b"gryadka-changes 1\n";

@@ -9,7 +9,7 @@ use super::ControlError;
 use super::cluster::{ClusterHandle, Node, REQUEST_TIMEOUT};
 use super::output::say;
 
-const UPGRADE: &str = "/v2/admin/upgrade";
+pub(crate) const UPGRADE: &str = "/v2/admin/upgrade";
 
 /// What `/version` says about a node.
 struct Release {

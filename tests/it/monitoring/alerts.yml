@@ -81,12 +81,19 @@ tests:
       - {series: 'gryadka_archive_lag_seconds{job="archive-gryadka",instance="stalled"}', values: 0+60x10}
       - {series: 'gryadka_archive_full_backup_delay_seconds{job="archive-gryadka",instance="stalled"}', values: 3500+60x10}
       - {series: 'up{job="archive-gryadka",instance="down"}', values: 0+0x10}
+      - {series: 'gryadka_archive_lag_seconds{job="archive-gryadka",instance="caspaxos"}', values: 600+60x10}
+      - {series: 'gryadka_archive_only_full_backups{job="archive-gryadka",instance="caspaxos"}', values: 1+0x10}
+      - {series: 'gryadka_archive_full_backup_delay_seconds{job="archive-gryadka",instance="caspaxos"}', values: 0+0x10}
+      - {series: 'gryadka_archive_lag_seconds{job="archive-gryadka",instance="overdue"}', values: 600+60x10}
+      - {series: 'gryadka_archive_only_full_backups{job="archive-gryadka",instance="overdue"}', values: 1+0x10}
+      - {series: 'gryadka_archive_full_backup_delay_seconds{job="archive-gryadka",instance="overdue"}', values: 0+60x10}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 8m
         exp_samples:
           - {labels: '{alertname="GryadkaArchiveBehind",instance="stalled"}', value: 1}
           - {labels: '{alertname="GryadkaArchiveBehind",instance="down"}', value: 1}
+          - {labels: '{alertname="GryadkaArchiveBehind",instance="overdue"}', value: 1}
           - {labels: '{alertname="GryadkaArchiveFullBackupLate",instance="stalled"}', value: 1}
   # A short history needs an alert only if the mode fit has cut it.
   - interval: 1m

@@ -3,17 +3,22 @@
 //! A *timeline* is one unbroken history. The *follower* (`backup --follow`, not a Raft role) starts
 //! a new one if the next changes were compacted, or the cluster was replaced or restored.
 //!
-//! A file is a full backup, a *segment* of changes, or an empty *idle file*, which records that
-//! nothing had changed by its time. Each file name has a *link*: the IDs of the file's
-//! predecessors. Files that link to each other form a *chain*. So a directory may hold several
-//! archives, or the branches that a rollback has made, each as a chain of its own. The older
-//! archive format 1 has no links, so its files are chained by revision. The module does no I/O.
+//! A file is a full backup, a *segment* of v3 changes, an *increment* with the other changes, or an
+//! empty *idle file*, which records that nothing had changed by its time. Each file name has a
+//! *link*: the IDs of the file's predecessors. Files that link to each other form a *chain*. So a
+//! directory may hold several archives, or the branches that a rollback has made, each as a chain
+//! of its own. The older archive format 1 has no links, so its files are chained by revision. The
+//! module does no I/O.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
+use std::time::Duration;
 
 use super::name::{FileName, Kind, Link};
 use crate::v3_data::when::{CLOCK_SKEW, Time};
+
+/// How much older than the requested time the v2 keys of a restore may be.
+pub const V2_PRECISION: Duration = Duration::from_secs(60);
 
 /// A non-empty sequence of linked files. Branches share the files before their fork.
 #[derive(Clone, Default)]
@@ -21,6 +26,7 @@ pub struct Chain {
     /// The full backups, in the order in which they were taken.
     pub fulls: Vec<FileName>,
     pub segments: Vec<FileName>,
+    increments: Vec<FileName>,
     idle: Vec<FileName>,
 }
 
@@ -45,6 +51,7 @@ impl Chain {
             if !chain.fulls.is_sorted_by(|a, b| a.link.is_none() || is_before(a, b)) {
                 chain.fulls.sort_by_key(|full| (full.last, full.time));
             }
+            chain.increments.sort_by_key(|it| it.link().full);
             let end = ends.entry(chain.history()).or_insert(Time(0));
             *end = chain.end_time().max(*end);
         }
@@ -59,6 +66,7 @@ impl Chain {
             Kind::Full => self.fulls.push(file),
             Kind::Segment => self.segments.push(file),
             Kind::Idle => self.idle.push(file),
+            Kind::Increment => self.increments.push(file),
         }
     }
 
@@ -77,7 +85,49 @@ impl Chain {
     }
 
     pub fn files(&self) -> impl Iterator<Item = &FileName> {
-        self.segments.iter().chain(&self.fulls).chain(&self.idle)
+        self.segments.iter().chain(&self.fulls).chain(&self.idle).chain(&self.increments)
+    }
+
+    /// The increments after the first full backup, in order.
+    pub(crate) fn increments(&self) -> &[FileName] {
+        let start = self.start().map_or(u64::MAX, |full| full.link().full);
+        &self.increments[self.increments.partition_point(|it| it.link().full < start)..]
+    }
+
+    /// The full backups and the increments, in the order in which they were taken.
+    pub(crate) fn backups(&self) -> Vec<&FileName> {
+        let mut backups = Vec::from_iter(self.fulls.iter().chain(self.increments()));
+        if !self.increments().is_empty() {
+            backups.sort_by_key(|it| it.link().fulls());
+        }
+        backups
+    }
+
+    /// The segments and idle files. Each is written only while the backup that it names is current.
+    pub(crate) fn witnesses(&self) -> impl Iterator<Item = &FileName> {
+        self.segments.iter().chain(&self.idle)
+    }
+
+    /// The spans for which the chain does not show the v2 keys: while its follower was stopped, and
+    /// between the full backups of formats 1 and 2.
+    fn spans_without_v2(&self) -> Vec<(Time, Time)> {
+        let mut held = HashMap::new();
+        for file in self.witnesses() {
+            let until = held.entry(file.link().full).or_insert(file.time);
+            *until = file.time.max(*until);
+        }
+        let backups = self.backups();
+        let ends = backups.iter().skip(1).map(|it| it.time).chain([self.end_time()]);
+        let mut spans = Vec::<(Time, Time)>::new();
+        for (backup, end) in backups.iter().zip(ends) {
+            let until = held.get(&backup.link().full).filter(|_| !backup.is_full());
+            let start = until.map_or(backup.time, |it| backup.time.max(*it));
+            if end > start.plus(V2_PRECISION) {
+                let joined = spans.pop_if(|last| last.1 == start);
+                spans.push((joined.map_or(start, |it| it.0), end));
+            }
+        }
+        spans
     }
 
     pub(crate) fn first(&self) -> &FileName {
@@ -89,7 +139,7 @@ impl Chain {
         self.segments.last().or(self.fulls.last()).unwrap_or(self.first())
     }
 
-    /// The link for the next file to continue: the last file's, with the newest full backup's ID.
+    /// The link for the next file to continue: the last file's, with the newest backup's ID.
     pub(crate) fn link(&self) -> Link {
         let full = self.files().map(|file| file.link().full).max().unwrap_or(0);
         Link { full, ..self.tip().link() }
@@ -143,16 +193,18 @@ impl Chain {
         let is_after = |it: &&FileName| {
             full.is_none_or(|full| it.last > full.last && it.link().fulls() >= full.link().fulls())
         };
-        self.idle.iter().chain(self.segments.iter().rev()).filter(is_after).copied().collect()
+        let changes = self.increments.iter().rev().chain(self.segments.iter().rev());
+        self.idle.iter().chain(changes).filter(is_after).copied().collect()
     }
 
     /// The files that only a restore of a point before the full backup `base` needs.
     fn before<'a>(&'a self, base: &'a FileName) -> impl Iterator<Item = &'a FileName> {
-        let idle = self.idle.iter().filter(|it| it.link().fulls() < base.link().fulls());
+        let others = self.idle.iter().chain(&self.increments);
+        let others = others.filter(|it| it.link().fulls() < base.link().fulls());
         // Keep the segment that ends at the base's revision. A follower needs it to check that the
         // cluster still has the same history.
         let segments = self.segments.iter().filter(|it| it.last < base.last);
-        idle.chain(self.fulls.iter().take_while(move |full| *full != base)).chain(segments)
+        others.chain(self.fulls.iter().take_while(move |full| *full != base)).chain(segments)
     }
 
     /// Whether this chain's data was lost, given the first full backup after it: that comes from
@@ -161,11 +213,12 @@ impl Chain {
         !is_same_cluster || next.last < self.last()
     }
 
-    /// The full backups whose successor is missing, as shown by a gap in their sequence numbers.
-    pub(crate) fn before_missing_fulls(&self) -> impl Iterator<Item = &FileName> {
-        let numbers = self.fulls.iter().skip(1).map(|it| it.link().fulls());
-        let pairs = self.fulls.iter().zip(numbers.chain([self.link().fulls() + 1]));
-        pairs.filter(|(full, next)| *next > full.link().fulls() + 1).map(|(full, _)| full)
+    /// The backups whose successor is missing, as shown by a gap in their sequence numbers.
+    pub(crate) fn before_missing(&self) -> Vec<&FileName> {
+        let backups = self.backups();
+        let numbers = backups.iter().skip(1).map(|it| it.link().fulls());
+        let pairs = backups.iter().zip(numbers.chain([self.link().fulls() + 1]));
+        pairs.filter(|(it, next)| *next > it.link().fulls() + 1).map(|(it, _)| *it).collect()
     }
 }
 
@@ -184,9 +237,8 @@ fn unlinked_chains(files: &[FileName]) -> Vec<Chain> {
     chains
 }
 
-/// Builds a chain by following the links back from each segment that has no successor. Full backups
-/// and idle files join the chains of the segment that they follow, or else form chains of their
-/// own.
+/// Builds a chain by following the links back from each segment that has no successor. The other
+/// files join the chains of the segment that they follow, or else form chains of their own.
 fn linked_chains(files: &[FileName]) -> Vec<Chain> {
     let linked = || files.iter().filter(|file| file.link.is_some());
     let segments = || linked().filter(|file| file.kind == Kind::Segment);
@@ -236,11 +288,14 @@ impl fmt::Display for Chain {
                 last.min(self.first().after + 1)
             ),
             Some(start) if last == 0 => {
-                let count = self.fulls.len();
-                write!(f, "{count} full backups, from {} to {end}", start.time.rounded_up())
+                let (count, start) = (self.fulls.len(), start.time.rounded_up());
+                write!(f, "{count} full backups, from {start} to {end}; no changes between them")
             }
             Some(FileName { last: first, time, .. }) => {
-                write!(f, "revisions {first} to {last}, from {} to {end}", time.rounded_up())
+                write!(f, "revisions {first} to {last}, from {} to {end}", time.rounded_up())?;
+                self.spans_without_v2().into_iter().try_for_each(|(from, to)| {
+                    write!(f, "; only v3 changes from {from} to {}", to.rounded_up())
+                })
             }
         }
     }
@@ -279,7 +334,7 @@ pub fn obsolete(
             files.extend(chain.before(last));
             continue;
         }
-        files.extend(&chain.idle);
+        files.extend(chain.idle.iter().chain(chain.increments.iter().rev()));
         files.extend(chain.fulls.iter().skip(1).rev());
         files.extend(chain.segments.iter().rev());
         files.extend(chain.start());
@@ -353,6 +408,32 @@ mod tests {
         assert_eq!(times(999, true), [10, 20, 90]);
         let is_lost = |last, is_same| chains[0].is_lost(&files(&[(2, last, last, 0)])[0], is_same);
         assert_eq!([is_lost(14, true), is_lost(15, false), is_lost(15, true)], [true, true, false]);
+    }
+
+    #[test]
+    fn only_a_witnessed_increment_covers_the_v2_keys_of_later_times() {
+        let mut link = Link::start(1, 1);
+        let all = [
+            // Format 2, which has no increments.
+            (Kind::Full, 0),
+            (Kind::Idle, 90),
+            (Kind::Full, 100),
+            (Kind::Idle, 190),
+            (Kind::Increment, 200),
+            (Kind::Idle, 400),
+            (Kind::Increment, 459),
+            (Kind::Idle, 500),
+            // The follower was stopped.
+            (Kind::Increment, 700),
+            (Kind::Idle, 900),
+        ];
+        let all = all.map(|(kind, seconds)| {
+            link = link.next(kind, 7);
+            let time = Time(seconds * 1000);
+            FileName { timeline: 1, after: 5, last: 5, time, kind, link: Some(link) }
+        });
+        let spans = Chain::split(&all)[0].spans_without_v2();
+        assert_eq!(spans, [(Time(0), Time(200_000)), (Time(500_000), Time(700_000))]);
     }
 
     #[test]

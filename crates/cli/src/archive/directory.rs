@@ -1,32 +1,44 @@
-//! The files of an archive. Each is created atomically, and never changes.
+//! The files of an archive. Each is created atomically, and never changes. A file that has
+//! moved into a pack is still listed and read under its own name.
 
 use std::fs::{self, DirBuilder, File, TryLockError};
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind, Read, Take, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
 
-use backup::{ARCHIVE_FORMAT, Segment};
+use backup::{ARCHIVE_FORMAT, Increment, Segment};
 use serde_json::{Value, json};
 
 use super::name::FileName;
+use super::pack::{Packs, Round, write_pack};
 use crate::ControlError;
-use crate::backup::output::unwritten;
+use crate::backup::output::{COMPRESSION, unwritten};
 
 /// The file that identifies a directory as an archive, and contains its format version.
 const MARKER: &str = "archive.json";
 /// The name prefix of files that are still being written.
 const TEMPORARY: &str = ".tmp";
+const PACK: &str = "pack";
 /// The size limit of a format 1 segment, which holds a revision of at most one gRPC message.
 const MAX_SEGMENT_BYTES: u64 = 2 << 30;
 
 #[derive(Clone)]
-pub struct Directory(PathBuf);
+pub struct Directory {
+    root: PathBuf,
+    /// The packs as of the last listing.
+    packs: Arc<Mutex<Arc<Packs>>>,
+}
 
 type Parts = Box<dyn Iterator<Item = io::Result<Segment>>>;
 
 impl Directory {
+    fn at(path: &Path) -> Directory {
+        Directory { root: path.into(), packs: Arc::default() }
+    }
+
     pub fn open(path: &Path) -> Result<Directory, ControlError> {
-        let directory = Directory(path.into());
+        let directory = Directory::at(path);
         let mut marker = Vec::new();
         let read =
             File::open(path.join(MARKER)).and_then(|it| it.take(4096).read_to_end(&mut marker));
@@ -47,7 +59,7 @@ impl Directory {
 
     /// Creates the archive if necessary, and locks out other writers until the `File` is dropped.
     pub(crate) fn open_for_writing(path: &Path) -> Result<(Directory, File), ControlError> {
-        let invalid = |error: io::Error| Directory(path.into()).invalid(&error.to_string());
+        let invalid = |error: io::Error| Directory::at(path).invalid(&error.to_string());
         DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(invalid)?;
         let lock = File::open(path).map_err(invalid)?;
         lock.try_lock().map_err(|error| match error {
@@ -59,7 +71,7 @@ impl Directory {
         if path.join(MARKER).exists() {
             Directory::open(path)?;
         }
-        // Update the marker, or a format 1 reader would miss new files and restore an old state.
+        // Update the marker, or an older reader would miss new files and restore an old state.
         let marker = format!("{}\n", json!({ "archive": ARCHIVE_FORMAT }));
         if !fs::read(path.join(MARKER)).is_ok_and(|it| it == marker.as_bytes()) {
             os::files::replace(&path.join(MARKER), marker.as_bytes(), 0o600).map_err(invalid)?;
@@ -68,28 +80,69 @@ impl Directory {
     }
 
     pub(crate) fn root(&self) -> &Path {
-        &self.0
+        &self.root
     }
 
     pub(crate) fn path(&self, name: &FileName) -> PathBuf {
-        self.0.join(name.to_string())
+        self.root.join(name.to_string())
     }
 
     pub fn invalid(&self, why: &str) -> ControlError {
-        ControlError::Arguments(format!("{}: {why}", self.0.display()))
+        ControlError::Arguments(format!("{}: {why}", self.root.display()))
     }
 
     /// Lists the archive's files, sorted.
     pub(crate) fn list(&self) -> Result<Vec<FileName>, ControlError> {
-        let mut files = Vec::from_iter(self.names()?.iter().filter_map(|it| FileName::parse(it)));
-        files.sort_unstable();
+        let (mut files, packs) = self.scan()?;
+        files.extend(packs.places.keys());
+        files.sort();
+        files.dedup();
         Ok(files)
+    }
+
+    /// Lists the loose files, sorted, and reads the packs' tables.
+    fn scan(&self) -> Result<(Vec<FileName>, Arc<Packs>), ControlError> {
+        let (names, mut packs) = (self.names()?, Packs::default());
+        for name in &names {
+            let Some((first, PACK)) = name.rsplit_once('.') else { continue };
+            if FileName::parse(first).is_some() {
+                packs.read(&self.root.join(name));
+            }
+        }
+        let mut loose = Vec::from_iter(names.iter().filter_map(|it| FileName::parse(it)));
+        loose.sort_unstable();
+        let packs = Arc::new(packs);
+        *os::lock(&self.packs) = packs.clone();
+        Ok((loose, packs))
+    }
+
+    pub(super) fn packs(&self) -> Arc<Packs> {
+        os::lock(&self.packs).clone()
+    }
+
+    /// Opens a loose or packed file. It may have been packed since the last listing.
+    pub(crate) fn open_file(&self, name: &FileName) -> io::Result<Take<File>> {
+        match File::open(self.path(name)) {
+            Ok(file) => file.metadata().map(|it| file.take(it.len())),
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                if !self.packs().places.contains_key(name) {
+                    self.scan().map_err(|error| io::Error::other(error.to_string()))?;
+                }
+                self.packs().places.get(name).ok_or(error)?.open()
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Whether a file has been deleted since it was listed.
+    pub(crate) fn lacks(&self, name: &FileName) -> bool {
+        self.open_file(name).is_err_and(|error| error.kind() == ErrorKind::NotFound)
     }
 
     fn names(&self) -> Result<Vec<String>, ControlError> {
         let name =
             |entry: io::Result<fs::DirEntry>| Ok(entry?.file_name().to_string_lossy().into_owned());
-        let names = fs::read_dir(&self.0).and_then(|entries| entries.map(name).collect());
+        let names = fs::read_dir(&self.root).and_then(|entries| entries.map(name).collect());
         names.map_err(|error| self.invalid(&error.to_string()))
     }
 
@@ -112,15 +165,24 @@ impl Directory {
                     return Ok(part);
                 }
                 Ok(_) => "it is damaged: it has other revisions than its name".into(),
-                Err(error) if error.raw_os_error().is_none() => format!("it is damaged: {error}"),
-                Err(error) => format!("it cannot be read: {error}"),
+                Err(error) => unreadable(&error),
             };
             Err(ControlError::Arguments(format!("{}: {why}", path.display())))
         })
     }
 
+    pub(crate) fn read_increment(&self, name: &FileName) -> Result<Increment, ControlError> {
+        let bytes = self.open_file(name).and_then(zstd::decode_all);
+        let why = match bytes.and_then(|it| Increment::parse(&it)) {
+            Ok(increment) if increment.id == name.link().full => return Ok(increment),
+            Ok(_) => "it is damaged: it has another ID than its name".into(),
+            Err(error) => unreadable(&error),
+        };
+        Err(ControlError::Arguments(format!("{}: {why}", self.path(name).display())))
+    }
+
     fn parts(&self, name: &FileName) -> io::Result<Parts> {
-        let file = zstd::Decoder::new(File::open(self.path(name))?)?;
+        let file = zstd::Decoder::new(self.open_file(name)?)?;
         if name.link.is_some() {
             return Ok(Box::new(Segment::read_parts(file)));
         }
@@ -131,19 +193,63 @@ impl Directory {
 
     /// Creates an empty temporary file, which is deleted unless it is [added](Directory::add).
     pub(crate) fn stage(&self) -> Result<tempfile::TempPath, ControlError> {
-        let file = tempfile::Builder::new().prefix(TEMPORARY).tempfile_in(&self.0);
-        Ok(file.map_err(unwritten(&self.0))?.into_temp_path())
+        let file = tempfile::Builder::new().prefix(TEMPORARY).tempfile_in(&self.root);
+        Ok(file.map_err(unwritten(&self.root))?.into_temp_path())
     }
 
     /// Durably renames a complete, synced temporary file to `name`, which adds it to the archive.
     pub fn add(&self, staged: tempfile::TempPath, name: &FileName) -> Result<(), ControlError> {
-        let renamed = staged.persist(self.path(name)).map_err(io::Error::from);
-        renamed.and_then(|()| File::open(&self.0)?.sync_all()).map_err(unwritten(&self.0))
+        self.persist(staged, &self.path(name))
     }
 
+    fn persist(&self, staged: tempfile::TempPath, path: &Path) -> Result<(), ControlError> {
+        let renamed = staged.persist(path).map_err(io::Error::from);
+        renamed.and_then(|()| File::open(&self.root)?.sync_all()).map_err(unwritten(&self.root))
+    }
+
+    /// Writes an increment to a synced temporary file.
+    pub(crate) fn stage_increment(
+        &self,
+        increment: Increment,
+    ) -> Result<tempfile::TempPath, ControlError> {
+        let staged = self.stage()?;
+        let write = |mut file: File| {
+            file.write_all(&zstd::encode_all(&increment.into_bytes()[..], COMPRESSION)?)?;
+            file.sync_all()
+        };
+        File::create(&staged).and_then(write).map_err(unwritten(&self.root))?;
+        Ok(staged)
+    }
+
+    /// Runs one [`Round`] of packing.
+    pub(crate) fn pack(&self) -> Result<(), ControlError> {
+        let (loose, packs) = self.scan()?;
+        let round = Round::plan(&loose, |name| packs.places.contains_key(name));
+        self.remove_paths(round.redundant.iter().map(|name| self.path(name)))?;
+        for files in round.packs {
+            let staged = self.stage()?;
+            let written = File::create(&staged).and_then(|it| write_pack(&self.root, &files, &it));
+            match written {
+                // A file has just expired. The next round packs the others.
+                Err(error) if error.kind() == ErrorKind::NotFound => continue,
+                written => written.map_err(unwritten(&self.root))?,
+            }
+            self.persist(staged, &self.path(&files[0]).with_added_extension(PACK))?;
+        }
+        Ok(())
+    }
+
+    /// Removes these files. One in a pack stays as long as another file of that pack does.
     pub(crate) fn remove(&self, names: &[FileName]) -> Result<(), ControlError> {
-        let removed = names.iter().try_for_each(|name| fs::remove_file(self.path(name)));
-        removed.map_err(unwritten(&self.0))
+        self.remove_paths(names.iter().map(|name| self.path(name)))?;
+        self.remove_paths(self.packs().holding_only(names).into_iter().map(PathBuf::from))
+    }
+
+    fn remove_paths(&self, mut paths: impl Iterator<Item = PathBuf>) -> Result<(), ControlError> {
+        paths.try_for_each(|path| match fs::remove_file(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed.map_err(unwritten(&self.root)),
+        })
     }
 
     /// The path of the empty file which records that `full` is a lost cluster's last full backup.
@@ -157,6 +263,15 @@ impl Directory {
         let is_ours =
             |name: &String| name.starts_with(TEMPORARY) && name.len() == TEMPORARY.len() + 6;
         let mut names = self.names()?.into_iter().filter(is_ours);
-        names.try_for_each(|name| fs::remove_file(self.0.join(name))).map_err(unwritten(&self.0))
+        names
+            .try_for_each(|name| fs::remove_file(self.root.join(name)))
+            .map_err(unwritten(&self.root))
+    }
+}
+
+fn unreadable(error: &io::Error) -> String {
+    match error.raw_os_error() {
+        None => format!("it is damaged: {error}"),
+        Some(_) => format!("it cannot be read: {error}"),
     }
 }

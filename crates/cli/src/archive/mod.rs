@@ -1,12 +1,16 @@
-//! Reads an archive: a directory of full backups, and of segments with the v3 changes between them.
-//! Start at `Archive`. `catalog` groups the files into *chains* (unbroken sequences of files), and
-//! `choice` picks the files that a restore needs.
+//! Reads an archive: a directory of full backups, of segments with the v3 changes between them, and
+//! of increments with the changes of v2 keys and users. Start at `Archive`. `catalog` groups the
+//! files into *chains* (unbroken sequences of files), `choice` and `increments` pick the files that
+//! a restore needs, and `assembly` turns them into a backup.
 
+mod assembly;
 pub mod catalog;
 mod choice;
 pub mod directory;
+mod increments;
 pub mod name;
 mod output;
+mod pack;
 pub(crate) mod recorder;
 pub mod users;
 mod verification;
@@ -21,8 +25,7 @@ use self::catalog::Chain;
 use self::choice::{Choice, Chooser, NoChoice, SegmentTimes};
 use self::directory::Directory;
 use self::name::{FileName, Kind};
-use self::output::Output;
-use self::users::{ChainEvidence, Point, StatedVersion, version_in};
+use self::users::{is_enabled_in, version_in};
 pub use self::verification::{fingerprint, verify_archive};
 use super::backup::input::{HighWaterMark, Input, reading_progress, unspooled};
 use crate::ControlError;
@@ -48,12 +51,15 @@ pub struct State {
     leases: HashMap<i64, i64>,
     /// The full backup to which the later changes were applied.
     pub base: FileName,
+    /// The last increment that was written while the archive had not passed `revision`.
+    increment: Option<FileName>,
 }
 
 impl Archive {
     pub fn open(path: &Path) -> Result<Archive, ControlError> {
         let directory = Directory::open(path)?;
         let mut files = directory.list()?;
+        directory.packs().faults.iter().for_each(|fault| warn(format!("warning: {fault}")));
         // An idle file records that nothing had changed by its time. Ignore those dated in the
         // future: they come from a wrong clock, and would hide where the archive ends.
         let future = Time::now().plus(CLOCK_SKEW);
@@ -94,8 +100,12 @@ impl Archive {
     /// The highest v2 index and v3 revision in any of the archive's files.
     pub fn ceiling(&self) -> HighWaterMark {
         let index = |full| origin(&self.directory, full).map_or(0, |origin| origin.highest_index);
+        let of_fulls = self.files.iter().filter(|file| file.is_full()).map(index);
+        let of_chains = self.chains.iter().filter_map(|chain| {
+            chain.increments().iter().rev().find_map(|it| self.directory.read_increment(it).ok())
+        });
         HighWaterMark {
-            index: self.files.iter().filter(|file| file.is_full()).map(index).max().unwrap_or(0),
+            index: of_fulls.chain(of_chains.map(|it| it.index)).max().unwrap_or(0),
             revision: self.files.iter().map(|file| file.last).max().unwrap_or(0),
         }
     }
@@ -124,6 +134,8 @@ impl Archive {
         self.check_around(choice.chain, &state.base)?;
         self.advance(&mut state, choice.chain, choice.revision, selection)?;
         state.may_be_early = choice.may_be_early;
+        let increments = choice.chain.increments();
+        state.increment = increments.iter().rfind(|it| it.last <= choice.revision).copied();
         if matches!(when, When::Time(_)) {
             self.preview(choice);
         }
@@ -169,100 +181,6 @@ impl Archive {
         }
     }
 
-    /// Builds a temporary backup: the v3 keys as of `when`, and all other data from the preceding
-    /// full backup. With `needs_users`, it fails unless that backup's users held at `when`.
-    pub fn to_backup(&self, when: When, needs_users: bool) -> Result<Input, ControlError> {
-        let choice = self.resolve(when)?;
-        if choice.may_be_early {
-            return Err(self.directory.invalid(&format!(
-                "the archive ends before that time, and may lack earlier writes; to restore its \
-                 end, pass --at {}",
-                choice.chain.end_time().exact()
-            )));
-        } else if choice.is_base_uncertain {
-            return Err(self.directory.invalid(&format!(
-                "the last full backup before that time is missing, or a wrong clock hides which one \
-                 it is; give a revision, or restore one of the files, such as {}",
-                choice.base()
-            )));
-        } else if matches!(when, When::Current)
-            && choice.chain.before_missing_fulls().any(|it| it == choice.base())
-        {
-            return Err(self.directory.invalid(&format!(
-                "its newest full backup is missing; to take users and all but the v3 keys from {}, \
-                 pass --at {}",
-                choice.base(),
-                choice.revision
-            )));
-        }
-        let state = self.read(&choice, when, &Selection::all())?;
-        let (revision, full) = (state.revision, state.base.time.exact());
-        let mut base = Input::open(&self.directory.path(&state.base), false)?;
-        if revision == 0 {
-            warn(format!("note: restoring the full backup of {full}"));
-            return Ok(base);
-        }
-        let doubt = match self.check_users(&choice, when, &state.base, version_in(&mut base)?) {
-            Err(doubt) if needs_users => return Err(doubt),
-            checked => checked.is_err(),
-        };
-        let last = choice.chain.between(state.base.last, revision).last();
-        let is_unrecorded = |it| StatedVersion::read(&self.directory, it) == StatedVersion::Nothing;
-        let rest =
-            if last.is_some_and(is_unrecorded) { "users and all other" } else { "all other" };
-        warn(format!(
-            "note: restoring the v3 keys of revision {revision}; {rest} keys are as of the full \
-             backup of {full}"
-        ));
-        let Origin { cluster_id, is_protected, .. } = base.entries()?.into_origin();
-        // The unknown change of users may have turned authentication on.
-        let output = Output::new(cluster_id.unwrap_or_default(), is_protected || doubt);
-        let mut output = output.map_err(unspooled)?;
-        // The leases and v3 keys of a backup come last.
-        for entry in base.entries()? {
-            match entry? {
-                Entry::Revision(_) => {}
-                Entry::Lease { .. } | Entry::KeyValue(_) => break,
-                other => output.push(other).map_err(unspooled)?,
-            }
-        }
-        let file = output.finish(revision, state.keys, &state.leases).map_err(unspooled)?;
-        Ok(Input { name: self.directory.root().into(), file, are_lines: false })
-    }
-
-    /// Fails unless the users of the full backup `base`, which have this `version`, held at `when`.
-    /// `base` precedes the chosen one if that is corrupt.
-    fn check_users(
-        &self,
-        choice: &Choice,
-        when: When,
-        base: &FileName,
-        version: u64,
-    ) -> Result<(), ControlError> {
-        let stated = &|file: &FileName| StatedVersion::read(&self.directory, file);
-        let (witnesses, chosen) =
-            (ChainEvidence { chain: choice.chain, version, stated }, choice.base());
-        let held_at = |point| {
-            (base == chosen || witnesses.held_in(chosen)) && witnesses.held_at(chosen, point)
-        };
-        if match when {
-            When::Revision(revision) if revision == base.last => true,
-            When::Time(time) => held_at(Point::Time(time)),
-            When::Revision(_) | When::Current => held_at(Point::Revision(choice.revision)),
-        } {
-            return Ok(());
-        }
-        let until = witnesses.held_until(base).exact();
-        let later =
-            witnesses.next_full(base).map(|next| format!(", restore the later file {next}"));
-        Err(self.directory.invalid(&format!(
-            "it does not show which users and roles held at that point, because they may have \
-             changed after {until}. Pass --at {until}{}, or restore the keys without users with \
-             --merge, and with --allow-open if the cluster requires no logins",
-            later.unwrap_or_default()
-        )))
-    }
-
     fn read_full(&self, base: &FileName, selection: &Selection) -> Result<State, ControlError> {
         let (path, mut keys, mut leases) =
             (self.directory.path(base), Sorter::default(), HashMap::new());
@@ -277,7 +195,7 @@ impl Archive {
             let why = format!("{}: it has revision {revision}, unlike its name", path.display());
             return Err(ControlError::Arguments(why));
         }
-        Ok(State { revision, keys, may_be_early: false, leases, base: *base })
+        Ok(State { revision, keys, may_be_early: false, leases, base: *base, increment: None })
     }
 
     /// Chooses the files and the revision for `when`, and reports the choice to the operator.
@@ -318,6 +236,15 @@ impl Archive {
 
     pub fn open_full(&self, full: &FileName) -> Result<Input, ControlError> {
         Input::open(&self.directory.path(full), false)
+    }
+
+    /// Whether authentication may have been enabled while the cluster had these keys.
+    pub fn may_require_logins(&self, state: &State) -> Result<bool, ControlError> {
+        match state.increment.map(|name| self.directory.read_increment(&name)) {
+            Some(Ok(increment)) if increment.users_version.is_some_and(is_enabled_in) => Ok(true),
+            Some(Err(_)) => Ok(true),
+            Some(Ok(_)) | None => Ok(is_enabled_in(version_in(&mut self.open_full(&state.base)?)?)),
+        }
     }
 
     pub fn cluster_of(&self, full: &FileName) -> Result<u64, ControlError> {

@@ -6,12 +6,16 @@
 //!   the same name with `.lost` marks the last backup of a lost cluster, which never expires.
 //! - `TIMELINE_FIRST_LAST_TIME_HISTORY-FULL-PREVIOUS-ID.changes` has the changes of these
 //!   revisions.
-//! - `TIMELINE_REVISION_TIME_HISTORY-FULL-PREVIOUS.idle` is empty. The revision and the newest full
-//!   backup's users were still current at that time.
+//! - `TIMELINE_REVISION_TIME_HISTORY-FULL-PREVIOUS.increment` has the changes of v2 keys and users
+//!   up to that time. The revision is the last one that was archived then.
+//! - `TIMELINE_REVISION_TIME_HISTORY-FULL-PREVIOUS.idle` is empty. Nothing had changed by that
+//!   time.
+//! - Any of these names followed by `.pack` is a file that holds that file and later ones.
 //!
 //! `TIME` is in UTC. `HISTORY` is random for each archive, and `ID` for each file of changes.
-//! `PREVIOUS` is the preceding file's `ID`, and `FULL` identifies the newest full backup. In format
-//! 1, the names end with the time, and such an archive is continued with a `HISTORY` of 0.
+//! `PREVIOUS` is the preceding file's `ID`, and `FULL` identifies the newest *backup*, which is a
+//! full backup or an increment. In format 1, the names end with the time, and such an archive is
+//! continued with a `HISTORY` of 0.
 
 use std::fmt;
 use std::time::{Duration, SystemTime};
@@ -20,7 +24,7 @@ use crate::v3_data::when::Time;
 
 /// An ID has twelve hexadecimal digits.
 const ID_MASK: u64 = (1 << 48) - 1;
-/// The number of random low bits in a full backup's ID. The high bits are its sequence number.
+/// The number of random low bits in a backup's ID. The high bits are its sequence number.
 const RANDOM_BITS: u32 = 24;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -29,6 +33,8 @@ pub enum Kind {
     Segment,
     /// An empty file, which records that its revision was still current at its time.
     Idle,
+    /// The changes of v2 keys and users since the backup before it.
+    Increment,
 }
 
 /// The IDs that link a file to its predecessors.
@@ -36,7 +42,7 @@ pub enum Kind {
 pub struct Link {
     /// The archive's random ID; 0 if the archive began in format 1.
     pub history: u64,
-    /// The ID of the newest full backup, which may be this file.
+    /// The ID of the newest full backup or increment, which may be this file.
     pub full: u64,
     /// The ID of the segment before this file, or else the random ID that the timeline began with.
     pub previous: u64,
@@ -56,13 +62,13 @@ impl Link {
         let next = Link { previous: self.id, ..self };
         let full = ((self.fulls() + 1) << RANDOM_BITS) | (random % (1 << RANDOM_BITS));
         match kind {
-            Kind::Full => Link { full, ..next },
+            Kind::Full | Kind::Increment => Link { full, ..next },
             Kind::Segment => Link { id: random & ID_MASK, ..next },
             Kind::Idle => next,
         }
     }
 
-    /// The sequence number of the timeline's newest full backup, not counting those in format 1.
+    /// The sequence number of the timeline's newest backup, not counting those in format 1.
     pub(crate) fn fulls(self) -> u64 {
         self.full >> RANDOM_BITS
     }
@@ -107,6 +113,7 @@ impl FileName {
         let (stem, kind) = match name.rsplit_once('.')? {
             (stem, "backup") => (stem, Kind::Full),
             (stem, "changes") => (stem, Kind::Segment),
+            (stem, "increment") => (stem, Kind::Increment),
             (stem, _) => (stem, Kind::Idle),
         };
         let mut fields = stem.split('_');
@@ -147,6 +154,7 @@ impl fmt::Display for FileName {
             Kind::Full => ".backup",
             Kind::Segment => ".changes",
             Kind::Idle => ".idle",
+            Kind::Increment => ".increment",
         })
     }
 }

@@ -6,6 +6,9 @@ use std::io::{self, Write};
 
 use backup::{Entry, Format, Writer};
 
+use super::increments::{Overlay, name_of};
+use crate::ControlError;
+use crate::backup::input::{Input, unspooled};
 use crate::backup::output::COMPRESSION;
 use crate::v3_data::sorter::Sorter;
 
@@ -27,7 +30,37 @@ impl Output {
         file.write_all(&first_line).map(|()| Output { file, writer, part: Vec::new() })
     }
 
-    pub fn push(&mut self, entry: Entry) -> io::Result<()> {
+    /// Adds the v2 keys and the users of the full backup `base`, as changed by `overlay`.
+    pub fn push_v2_and_users(
+        &mut self,
+        base: &mut Input,
+        overlay: Overlay,
+    ) -> Result<(), ControlError> {
+        let mut push = |entry| self.push(entry).map_err(unspooled);
+        let mut written = overlay.nodes.iter().filter(|(_, it)| !it.is_removal).peekable();
+        let mut users = Vec::new();
+        for entry in base.entries()? {
+            match entry? {
+                Entry::Node(item) => {
+                    let name = name_of(&item);
+                    while let Some((_, change)) = written.next_if(|(next, _)| **next < name) {
+                        push(Entry::Node(change.item.clone()))?;
+                    }
+                    if !overlay.nodes.contains_key(&name) {
+                        push(Entry::Node(item))?;
+                    }
+                }
+                Entry::Revision(_) => {}
+                // The leases and v3 keys of a backup come last.
+                Entry::Lease { .. } | Entry::KeyValue(_) => break,
+                other => users.push(other),
+            }
+        }
+        written.try_for_each(|(_, change)| push(Entry::Node(change.item.clone())))?;
+        overlay.users.unwrap_or(users).into_iter().try_for_each(push)
+    }
+
+    fn push(&mut self, entry: Entry) -> io::Result<()> {
         self.part.push(entry);
         if self.part.len() >= ENTRIES_PER_PART { self.flush() } else { Ok(()) }
     }

@@ -1,14 +1,14 @@
-//! Decides whether a full backup's users and roles still held at a later point of the archive.
+//! Decides whether a full backup's users and roles still held at a later point that no increment
+//! precedes, as in all periods of formats 1 and 2.
 //!
-//! A cluster keeps no history of them, and only full backups contain them. But their *version*
-//! rises with each change. So they held at a point if a *witness*, a file from that point or after
-//! it, shows the same version:
+//! A cluster keeps no history of them, but their *version* rises with each change. So they held at
+//! a point if a *witness*, a file from that point or after it, shows the same version:
 //!
 //! - A segment states the version that the follower saw after its last change.
 //! - An idle file is written only while the version is that of the newest full backup.
-//! - The next full backup states its own version.
+//! - The next full backup or increment states its own version.
 //!
-//! No witness exists from the last look before a change until the full backup that follows it.
+//! No witness exists from the last look before a change until the backup that follows it.
 
 use backup::Entry;
 
@@ -54,6 +54,7 @@ impl StatedVersion {
     pub fn read(directory: &Directory, file: &FileName) -> StatedVersion {
         let read = || match file.kind {
             Kind::Full => version_in(&mut Input::open(&directory.path(file), false)?).map(Some),
+            Kind::Increment => Ok(directory.read_increment(file)?.users_version),
             _ => directory.read_segment(file).try_fold(None, |_, part| Ok(part?.users_version)),
         };
         read().map_or(StatedVersion::Unreadable, |it| {
@@ -86,7 +87,8 @@ impl ChainEvidence<'_> {
         if is_late(&base) || self.idle_after(base).any(|it| is_late(&it)) {
             return true;
         }
-        let (segment, next) = (self.chain.segments.iter().find(is_late), self.next_full(base));
+        let segment = self.chain.segments.iter().find(is_late);
+        let next = self.chain.backups().into_iter().skip_while(|it| *it != base).nth(1);
         if segment.is_none() && next.is_none() {
             // The time lies in the last second of the archive, and so means its end.
             return matches!(point, Point::Time(_))

@@ -34,6 +34,7 @@ pub fn verify_archive(path: &Path) -> Result<(), ControlError> {
         progress.suspend(|| say(&problem));
         is_sound = false;
     };
+    archive.directory.packs().faults.iter().cloned().for_each(&mut report);
     for name in progress.wrap_iter(archive.files.iter()) {
         match progress.suspend(|| archive.check_file(name)) {
             Ok(cluster_id) => {
@@ -41,12 +42,12 @@ pub fn verify_archive(path: &Path) -> Result<(), ControlError> {
                 clusters.extend(cluster_id.map(|id| (*name, id)));
             }
             // A running `backup --follow` has deleted the file since the directory was listed.
-            Err(_) if !archive.directory.path(name).exists() => {}
+            Err(_) if archive.directory.lacks(name) => {}
             Err(error) => report(error.to_string()),
         }
     }
     progress.finish_and_clear();
-    intact.retain(|name| archive.directory.path(name).exists());
+    intact.retain(|name| !archive.directory.lacks(name));
     let chains = Chain::split(&intact);
     for (at, chain) in chains.iter().enumerate() {
         match chains[..at].last() {
@@ -64,15 +65,15 @@ pub fn verify_archive(path: &Path) -> Result<(), ControlError> {
             None => {}
         }
         let is_foreign = |it: &&FileName| {
-            it.kind != Kind::Idle && clusters.get(*it) != clusters.get(chain.first())
+            clusters.get(*it).is_some_and(|id| Some(id) != clusters.get(chain.first()))
         };
         if let Some(foreign) = chain.files().find(is_foreign) {
             report(archive.mixed(chain.first(), foreign).to_string());
         } else if let Err(error) = archive.check_unlinked(chain, &chain.fulls) {
             report(error.to_string());
         }
-        for full in chain.before_missing_fulls() {
-            report(format!("the full backup after {full} is missing"));
+        for backup in chain.before_missing() {
+            report(format!("the full backup or increment after {backup} is missing"));
         }
         // Only the newest timeline must have a full backup. A compaction may have ended an earlier
         // timeline before its first full backup was complete.
@@ -92,7 +93,7 @@ pub fn verify_archive(path: &Path) -> Result<(), ControlError> {
 }
 
 impl Archive {
-    /// Reads a file to verify it, and returns its cluster ID, or `None` for an idle file.
+    /// Reads a file to verify it, and returns its cluster ID if it has one.
     fn check_file(&self, name: &FileName) -> Result<Option<u64>, ControlError> {
         let nothing = Selection { prefixes: Vec::new(), ..Selection::all() };
         match name.kind {
@@ -103,6 +104,7 @@ impl Archive {
                 .directory
                 .read_segment(name)
                 .try_fold(None, |_, part| Ok(Some(part?.cluster_id))),
+            Kind::Increment => self.directory.read_increment(name).map(|_| None),
             Kind::Idle => Ok(None),
         }
     }

@@ -29,11 +29,13 @@ pub fn read_keys(
     selection: &Selection,
 ) -> Result<PastKeys, ControlError> {
     let invalid = |why: String| ControlError::Arguments(format!("{}: {why}", path.display()));
+    let requires_logins;
     let (revision, sorter, may_be_early, mut input) = match when {
         None if path.is_dir() => return Err(invalid("an archive needs --to".into())),
         Some(when) if path.is_dir() => {
             let archive = Archive::open(path)?;
             let state = archive.state_at(when, selection)?;
+            requires_logins = archive.may_require_logins(&state)?;
             (state.revision, state.keys, state.may_be_early, archive.open_full(&state.base)?)
         }
         _ => {
@@ -43,6 +45,7 @@ pub fn read_keys(
             if revision > 0 && when.is_some_and(|when| when != When::Revision(revision)) {
                 return Err(invalid(format!("it has only revision {revision}; leave out --to")));
             }
+            requires_logins = is_enabled_in(version_in(&mut input)?);
             (revision, sorter, false, input)
         }
     };
@@ -52,6 +55,6 @@ pub fn read_keys(
     let keys = sorter.finish().map_err(unspooled)?;
     let origin = input.entries()?.into_origin();
     let cluster_id = Some(parse_id(origin.cluster_id)).filter(|id| *id != 0);
-    let is_protected = origin.is_protected || is_enabled_in(version_in(&mut input)?);
+    let is_protected = origin.is_protected || requires_logins;
     Ok(PastKeys { revision, keys, may_be_early, cluster_id, is_protected })
 }

@@ -23,7 +23,7 @@ use crate::runtime;
 /// some time during the backup. The file is zstd-compressed, with one JSON line per key.
 /// An existing FILE that the new backup does not supersede is kept as FILE.kept-N.
 ///
-/// With --follow, it keeps running and maintains an archive of full backups and all v3 changes.
+/// With --follow, it keeps running and maintains an archive of full backups and Raft's changes.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl backup --cluster cluster.json monday.backup

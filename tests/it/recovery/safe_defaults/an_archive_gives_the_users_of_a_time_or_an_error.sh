@@ -4,7 +4,7 @@
 follow() { GRYADKA_TOKEN=$ETCDCTL_USER gryadkactl backup --follow archive 2>>follower.log & follower=$!; }
 files() { compgen -G "archive/*.$1" | wc -l; }
 has_more() { (($(files $1) > $2)); }
-change() { local count; count=$(files backup); "$@"; soon has_more backup "$count"; }
+change() { local count; count=$(files increment); "$@"; soon has_more increment "$count"; }
 # Prints a time for which the archive has a later file.
 calm() { local time count; time=$(now) count=$(files idle); soon has_more idle $((count + 1)); echo "$time"; }
 fresh "$program" --bcrypt-cost=4; soon etcdctl put k open
@@ -12,13 +12,14 @@ change follow; change etcdctl user add root:tulip; change etcdctl user grant-rol
 open=$(calm); end "$follower"
 etcdctl auth enable; export ETCDCTL_USER=root:tulip
 change follow; change etcdctl user add ann:x; etcdctl put k closed
-with_ann=$(calm); count=$(files backup); calm; [[ $(files backup) == "$count" ]]
+with_ann=$(calm); count=$(files increment); calm; [[ $(files increment) == "$count" ]]
 
 etcdctl user add bob:x; quick=$(now); etcdctl user delete bob; change etcdctl user add eve:x
 calm; end "$follower"
 etcdctl user delete ann; down=$(now); etcdctl put k down; etcdctl put k last
 etcdctl user delete eve
 change follow; calm; end "$follower"
+[[ $(files backup) == 1 ]]
 
 users() { [[ $(etcdctl user list --user root:tulip | xargs) == "$1" ]]; }
 unset ETCDCTL_USER; member

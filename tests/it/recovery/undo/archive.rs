@@ -3,14 +3,14 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use etcd_proto::{LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest};
 
 use super::{
     call, contents, exits, follow, has, keys, put, run, time_between_writes, wait_for_archive,
 };
-use crate::support::{Cluster, Protocol, request, wait_until};
+use crate::support::{Cluster, Protocol, request, wait_for_log, wait_until};
 
 pub fn files(cluster: &Cluster, extension: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(cluster.dir.path().join("archive")).into_iter().flatten();
@@ -88,10 +88,10 @@ fn an_archive_survives_its_follower_and_restores_any_revision() {
     has(&exits(&cluster, "backup --verify archive", 2), "are missing");
     fs::write(segment, whole).unwrap();
 
-    has(&restore(&cluster, &target, &format!("--at {time}"), 0), "are as of the full backup");
+    has(&restore(&cluster, &target, &format!("--at {time}"), 0), "all other keys are as of");
     assert_eq!(keys(&target, 0), expected);
     assert_eq!(call(&target, LeaseTimeToLiveRequest { id: lease, keys: false }).granted_ttl, 3600);
-    assert_eq!(run(&target, "get tree"), "before\n");
+    assert_eq!(run(&target, "get tree"), "after\n");
     assert!(put(&target, "new", "", 0) > 1_000_000_010);
 }
 
@@ -168,9 +168,27 @@ fn caspaxos_gets_full_backups_and_old_ones_are_removed() {
         first.as_ref().is_some_and(|first| !first.exists())
     });
     follower.kill();
-    has(&run(&cluster, "backup --verify archive"), "full backups, from");
+    has(&run(&cluster, "backup --verify archive"), "; no changes between them");
     has(&restore(&cluster, &target, "", 0), "restoring the full backup");
     assert_eq!(run(&target, "get color"), "green\n");
+}
+
+#[test]
+fn the_lag_on_caspaxos_is_the_age_of_the_last_full_backup() {
+    let cluster = Cluster::start(Protocol::Caspaxos, 1);
+    let address = format!("{}:9000", cluster.address);
+    let follower = follow(&cluster, &format!("--metrics {address}"));
+    wait_for_log(&follower, "saved");
+    let saved = Instant::now();
+    wait_until("the lag grows", || {
+        let age = saved.elapsed().as_secs_f64();
+        let response = request("GET", &format!("http://{address}/metrics"), None).unwrap();
+        let metrics = response.text().to_owned();
+        has(&metrics, "\ngryadka_archive_only_full_backups 1\n");
+        let lag = metrics.lines().find_map(|it| it.strip_prefix("gryadka_archive_lag_seconds "));
+        assert!(lag.unwrap().parse::<f64>().unwrap() >= age - 0.01, "after {age} s: {metrics}");
+        age > 1.0
+    });
 }
 
 #[test]

@@ -3,8 +3,12 @@
 use std::fs;
 use std::path::Path;
 
+use serde_json::{Value, json};
+
 use super::archive::{files, restore};
-use super::{contents, exits, follow, has, put, run, time_between_writes, wait_for_archive};
+use super::{
+    contents, exits, follow, has, on_user, put, run, time_between_writes, wait_for_archive,
+};
 use crate::support::{Cluster, Protocol, wait_until};
 
 fn copy_fixture(name: &str, cluster: &Cluster) {
@@ -63,6 +67,24 @@ fn the_second_format_is_restored_and_stays_apart_from_another_archive() {
     has(&exits(&target, "backup --verify archive", 2), "different histories");
     has(&exits(&target, "restore archive --merge keep", 2), "choose a time");
     has(&exits(&target, "restore archive --merge keep --at 4", 2), "several periods");
+}
+
+#[test]
+fn the_third_format_is_restored() {
+    let [early, late] = [1; 2].map(|size| Cluster::start(Protocol::Raft, size));
+    for target in [&early, &late] {
+        copy_fixture("archive-format-3", target);
+    }
+    has(&run(&early, "backup --verify archive"), "revisions 2 to 5, from");
+    run(&early, "restore archive --at 3");
+    assert_eq!(contents(&early), "a=1 b=1");
+    assert_eq!([run(&early, "get tree"), run(&early, "get dir/x")], ["second\n", "1\n"]);
+    assert_eq!(on_user(&early, "get", "ann")["roles"], Value::Null);
+    run(&late, "restore archive");
+    assert_eq!(contents(&late), "a=2 b=1 c=1");
+    assert_eq!(run(&late, "get tree"), "third\n");
+    has(&exits(&late, "get dir/x", 3), "does not exist");
+    assert_eq!(on_user(&late, "get", "ann")["roles"], json!(["app"]));
 }
 
 #[test]

@@ -9,8 +9,10 @@ mod deleted_keys;
 mod emptied;
 mod gate;
 mod histories;
+mod increments;
 mod killed_rescues;
 mod merge;
+mod packs;
 mod recovery;
 mod revert;
 

@@ -42,7 +42,7 @@ pub struct Choice<'a> {
     /// Whether the archive may end before the requested time, so that `revision` may be too old.
     pub may_be_early: bool,
     /// Whether the base might not be the last full backup before the requested time. This affects
-    /// users and v2 keys, which come from the base alone, but not the v3 keys.
+    /// only the users and v2 keys of a period without increments.
     pub is_base_uncertain: bool,
 }
 
@@ -171,23 +171,14 @@ impl<'a> Chooser<'a, '_> {
         }
         let mut choice = Choice::at(chain, revision).ok_or(NoChoice::NoTime(time))?;
         // v2 keys and users change without a revision, so the base must also precede the time.
-        let mut search = Search::new(time);
-        for (number, full) in (1..).zip(&chain.fulls) {
-            search.push(TimeMark { revision: number, time_ms: full.time.0 });
-        }
-        let count = match search.finish(chain.fulls.len() as i64, self.now) {
-            Ok(place) => place.revision as usize,
-            Err(Ambiguous { candidates, .. }) => {
-                choice.is_base_uncertain = (candidates[0] as usize) < choice.bases.len();
-                candidates[0] as usize
-            }
-        };
+        let (count, is_ambiguous) = count_until(&chain.fulls, time, self.now);
+        choice.is_base_uncertain = is_ambiguous && count < choice.bases.len();
         choice.bases = &choice.bases[..count.clamp(1, choice.bases.len())];
         let base = choice.base();
         let is_proof =
             |it: &FileName| it.link().full == base.link().full && time <= it.time.rounded_up();
-        choice.is_base_uncertain |= count == 0
-            || chain.before_missing_fulls().any(|it| it == base) && !chain.files().any(is_proof);
+        choice.is_base_uncertain |=
+            count == 0 || chain.before_missing().contains(&base) && !chain.files().any(is_proof);
         choice.may_be_early = time > covered_until(chain);
         Ok(choice)
     }
@@ -212,6 +203,19 @@ impl<'a> Chooser<'a, '_> {
             marks.into_iter().for_each(|mark| search.push(mark));
         }
         Ok(search.finish(chain.last(), self.now)?)
+    }
+}
+
+/// Counts the `files` that were written by `time`. Also returns whether a wrong clock makes that
+/// ambiguous, in which case the count is the lowest possible one.
+pub fn count_until(files: &[FileName], time: Time, now: Time) -> (usize, bool) {
+    let mut search = Search::new(time);
+    for (number, file) in (1..).zip(files) {
+        search.push(TimeMark { revision: number, time_ms: file.time.0 });
+    }
+    match search.finish(files.len() as i64, now) {
+        Ok(place) => (place.revision as usize, false),
+        Err(Ambiguous { candidates, .. }) => (candidates[0] as usize, true),
     }
 }
 

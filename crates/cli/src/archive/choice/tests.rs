@@ -61,7 +61,7 @@ impl World {
             match kind {
                 Kind::Full => site.saved = site.others.clone(),
                 Kind::Segment => site.v3.extend([step].repeat(random.random_range(1..3))),
-                Kind::Idle => {}
+                Kind::Idle | Kind::Increment => {}
             }
             site.link = site.link.next(kind, random.random());
             let is_wrong = fault == Fault::Clock && wrong_steps.contains(&step);

@@ -1,19 +1,17 @@
-//! Takes an archive's full backups: at the start of a timeline, at regular intervals, after a
-//! change of users, and in place of a backlog of changes that does not fit on the disk. A
-//! *timeline* is one unbroken history in the archive. It is *restorable* once it has a full backup.
+//! Takes an archive's full backups: at the start of a timeline, at regular intervals, and in
+//! place of a backlog of changes that does not fit on the disk. A *timeline* is one unbroken
+//! history in the archive. It is *restorable* once it has a full backup.
 
 use std::convert::Infallible;
 use std::fs::{self, File};
-use std::path::Path;
 use std::time::Duration;
 
 use os::terminal::warn;
 use tempfile::{NamedTempFile, TempPath};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::position::Head;
 use super::recording::{Full, Recording};
-use super::source::Source;
 use super::stop::Stop;
 use super::summary::Summary;
 use super::{Follower, HOUSEKEEPING, RETRY_AFTER};
@@ -36,14 +34,10 @@ const POLL: Duration = Duration::from_millis(50);
 impl Follower<'_> {
     /// Takes each full backup when it is due. A failure ends the session only if the timeline has
     /// no full backup yet.
-    pub(super) async fn take_fulls(
-        &self,
-        recording: &Recording<'_>,
-        source: &Source<'_>,
-    ) -> Result<Infallible, Stop> {
+    pub(super) async fn take_fulls(&self, recording: &Recording<'_>) -> Result<Infallible, Stop> {
         loop {
             self.clock.refresh().await;
-            let mut wait = match recording.is_restorable() && !recording.users.is_outdated() {
+            let mut wait = match recording.is_restorable() {
                 true => self.health.until_full().max(self.rest_of(HOUSEKEEPING)),
                 false => self.rest_of(FIRST_FULL_PAUSE),
             };
@@ -53,7 +47,7 @@ impl Follower<'_> {
                 wait = wait.max(RETRY_AFTER);
             }
             if wait.is_zero()
-                && let Err(error) = self.take_full(recording, source).await
+                && let Err(error) = self.take_full(recording).await
             {
                 self.attempted.set(Some(Instant::now()));
                 if !recording.is_restorable() {
@@ -62,7 +56,8 @@ impl Follower<'_> {
                 warn(format!("warning: a full backup has failed: {error}"));
                 wait = RETRY_AFTER;
             }
-            let _ = timeout(wait.min(HOUSEKEEPING), recording.users.changed()).await;
+            recording.add_increment().await?;
+            sleep(wait.min(HOUSEKEEPING)).await;
             self.prune()?;
         }
     }
@@ -81,19 +76,15 @@ impl Follower<'_> {
         self.attempted.get().map_or(Duration::ZERO, |at| pause.saturating_sub(at.elapsed()))
     }
 
-    async fn take_full(
-        &self,
-        recording: &Recording<'_>,
-        source: &Source<'_>,
-    ) -> Result<(), ControlError> {
+    async fn take_full(&self, recording: &Recording<'_>) -> Result<(), ControlError> {
         self.attempted.set(Some(Instant::now()));
         let staged = self.directory.stage()?;
-        let full = source.save(recording, &staged).await?;
+        let full = recording.save_full(&staged).await?;
         // Wait until segments reach its revision, or a crash could leave a gap before this backup.
         while !recording.has(full.revision) {
             sleep(POLL).await;
         }
-        self.note_saved(&recording.add_full(staged, full)?);
+        self.note_saved(&recording.add_full(staged, full).await?);
         Ok(())
     }
 
@@ -112,18 +103,14 @@ impl Follower<'_> {
 
     /// Starts a new timeline if a full backup fits where the changes do not. Returns whether it
     /// did.
-    pub(super) async fn skip_backlog(
-        &self,
-        recording: &Recording<'_>,
-        source: &Source<'_>,
-    ) -> bool {
+    pub(super) async fn skip_backlog(&self, recording: &Recording<'_>) -> bool {
         let patience = BACKLOG_TIMEOUT.min(self.retention.keep);
         if self.stuck_for() < patience
             || (recording.is_restorable() && !self.rest_of(patience).is_zero())
         {
             return false;
         }
-        let started = self.start_timeline(recording, source).await;
+        let started = self.start_timeline(recording).await;
         match &started {
             Ok(()) => warn(format!(
                 "warning: the changes after revision {} do not fit on the disk; a new period has started",
@@ -134,15 +121,11 @@ impl Follower<'_> {
         started.is_ok()
     }
 
-    async fn start_timeline(
-        &self,
-        recording: &Recording<'_>,
-        source: &Source<'_>,
-    ) -> Result<(), ControlError> {
+    async fn start_timeline(&self, recording: &Recording<'_>) -> Result<(), ControlError> {
         let chain = self.prune()?;
         let direct = async {
             let staged = self.directory.stage()?;
-            let Full { revision, time, .. } = source.save(recording, &staged).await?;
+            let Full { revision, time, .. } = recording.save_full(&staged).await?;
             self.add_full(staged, Head::after(chain.as_ref(), revision), time)
         };
         let Err(error) = direct.await else { return Ok(()) };
@@ -150,10 +133,10 @@ impl Follower<'_> {
         let chain =
             chain.filter(|it| it.end_time() < self.oldest()).ok_or_else(|| error.clone())?;
         let spare = NamedTempFile::new().map_err(unspooled)?.into_temp_path();
-        let Full { revision, time, .. } = source.save(recording, &spare).await?;
+        let Full { revision, time, .. } = recording.save_full(&spare).await?;
         let expired = chain.after_last_full();
-        let size = |path: &Path| fs::metadata(path).map_or(0, |it| it.len());
-        if expired.iter().map(|it| size(&self.directory.path(it))).sum::<u64>() < size(&spare) {
+        let size = |name| self.directory.open_file(name).map_or(0, |it| it.limit());
+        if expired.iter().map(size).sum::<u64>() < fs::metadata(&spare).map_or(0, |it| it.len()) {
             return Err(error);
         }
         self.directory.remove(&expired)?;
@@ -174,15 +157,13 @@ impl Follower<'_> {
                 "note: this cluster has no v3 keys to follow, so the archive gets only full backups",
             );
         } else if !wait.is_zero() {
-            let now = self.clock.now();
-            self.health.note_complete(now.plus(wait), now);
             sleep(wait).await;
             return Ok(());
         }
         if self.attempted.replace(Some(Instant::now())).is_some() {
             sleep(FIRST_FULL_PAUSE).await;
         }
-        let staged = self.directory.stage()?;
+        let (staged, began) = (self.directory.stage()?, self.clock.now());
         // A restore may have replaced the cluster since the last backup.
         let save = async { back_up(&cluster.with_new_pin().checked().await?, &staged).await };
         save.await.map_err(|error| self.stop_for(error))?;
@@ -196,6 +177,8 @@ impl Follower<'_> {
             origin.is_none_or(|it| parse_id(it.cluster_id) == cluster_id)
         };
         let head = chain.filter(is_same).map_or_else(|| Head::after(newest.as_ref(), 0), Head::of);
-        Ok(self.add_full(staged, head, self.clock.now())?)
+        self.add_full(staged, head, self.clock.now())?;
+        self.health.note_complete(began, self.clock.now());
+        Ok(())
     }
 }

@@ -1,5 +1,6 @@
 //! `gryadkactl backup --follow` (the *follower*, not a Raft role): keeps an *archive* up to date,
-//! which is a directory of full backups and of *segments* (files with the v3 changes between them).
+//! which is a directory of full backups, of *segments* (files with the v3 changes between them),
+//! and of *increments* (files with the changes of v2 keys and users).
 //!
 //! A *timeline* (a "period" in messages) is one unbroken history of the cluster. If the next
 //! changes cannot be read, as after a compaction or a restore, a new one starts with a full backup.
@@ -7,19 +8,22 @@
 //!
 //! A *session* follows one node until something fails. Each session finds its position in the
 //! archive's files, so a lost connection and a crash of this process are the same case. Start at
-//! `follow`. `recording` writes the segments, and `full_backups` takes the full backups, also
-//! whenever `users` has noticed a change.
+//! `follow`. `recording` writes the segments, and the increments that `poller` finds.
+//! `full_backups` takes the full backups, and `packer` keeps the number of files small.
 
 mod cautious_clock;
 mod clock;
 mod draft;
 mod full_backups;
 mod health;
+mod packer;
+mod poller;
 mod position;
 mod recording;
 mod source;
 mod stop;
 mod summary;
+mod tracker;
 mod users;
 
 use std::cell::Cell;
@@ -35,10 +39,13 @@ use tokio::time::{Instant, sleep};
 
 use self::clock::Clock;
 pub use self::health::ArchiveHealth;
+use self::packer::keep_packing;
+use self::poller::track_chain;
 use self::position::{Head, Position};
 use self::recording::Recording;
 use self::source::Source;
 use self::stop::Stop;
+use self::tracker::Tracker;
 use super::catalog::{Chain, obsolete};
 use super::directory::Directory;
 use super::name::FileName;
@@ -111,6 +118,13 @@ pub async fn follow(
         stuck: None.into(),
         clock,
     };
+    tokio::select! {
+        ended = run_sessions(&follower, &mut nodes) => ended,
+        never = keep_packing(&follower.directory, retention.full_every) => match never {},
+    }
+}
+
+async fn run_sessions(follower: &Follower<'_>, nodes: &mut Nodes) -> Result<(), ControlError> {
     let mut warned = None::<Instant>;
     let mut first_failure = None;
     let mut failures = 0;
@@ -119,7 +133,7 @@ pub async fn follow(
     let (mut server, mut is_broken, mut pause) = (None, false, Duration::ZERO);
     loop {
         let started = Instant::now();
-        let why = match follower.session(&mut nodes, &mut server, &mut is_broken).await {
+        let why = match follower.session(nodes, &mut server, &mut is_broken).await {
             Ok(()) => continue,
             Err(Stop::Broken(why)) => {
                 warn(format!("warning: {why}; starting a new period with a full backup"));
@@ -174,6 +188,7 @@ impl Follower<'_> {
             None => self.identify(nodes.cluster()).await?,
         };
         self.clock.ensure_set().await;
+        self.health.note_only_fulls(matches!(kind, Server::Caspaxos | Server::BaseLevel));
         let is_etcd = match kind {
             Server::Caspaxos | Server::BaseLevel => return self.without_v3(nodes.cluster()).await,
             Server::Raft => false,
@@ -194,17 +209,11 @@ impl Follower<'_> {
         drop(chain);
         *is_broken = false;
         let calls = client.clone().with_timeout(nodes.share());
-        let recording = Recording::new(
-            &self.directory,
-            &self.clock,
-            nodes.url(),
-            calls,
-            bulk,
-            position.unwrap_or(fresh),
-        );
         let source =
             Source { url: nodes.url(), etcd: is_etcd.then(|| client.with_timeout(TIMEOUT)) };
-        let fulls = self.take_fulls(&recording, &source);
+        let start = position.unwrap_or((fresh, None));
+        let recording = Recording::new(&self.directory, &self.clock, &source, calls, bulk, start);
+        let fulls = self.take_fulls(&recording);
         let record = recording.record(self.health.complete(self.clock.now()));
         let Err(stop) = try_join3(record, recording.check(self.health), fulls).await;
         recording.add_idle();
@@ -213,7 +222,7 @@ impl Follower<'_> {
         }
         if matches!(stop, Stop::Disk(_)) {
             self.stuck.set(self.stuck.get().or(Some(Instant::now())));
-            if self.skip_backlog(&recording, &source).await {
+            if self.skip_backlog(&recording).await {
                 return Ok(());
             }
         }
@@ -235,17 +244,23 @@ impl Follower<'_> {
     }
 
     /// Returns the position from which a chain continues, or `None` if it cannot be continued.
-    async fn resume(&self, chain: &Chain) -> Option<Position> {
+    async fn resume(&self, chain: &Chain) -> Option<(Position, Option<Tracker>)> {
         // Start over if the chain has lost all its full backups, since nothing could be restored
         // from it. A timeline that is still waiting for its first full backup can be continued.
         let has_lost_full =
             chain.start().is_none() && chain.tip().link.is_none_or(|_| chain.link().fulls() > 0);
-        if has_lost_full || chain.last() == 0 || chain.overlap().is_some() {
+        // An increment must continue the newest backup.
+        let has_lost_newest =
+            chain.backups().last().is_some_and(|it| it.link().full != chain.link().full);
+        if has_lost_full || has_lost_newest || chain.last() == 0 || chain.overlap().is_some() {
             return None;
         }
         let report =
             |error| warn(format!("warning: {error}; starting a new period with a full backup"));
-        Position::read(&self.directory, chain).await.map_err(report).ok()
+        let position = Position::read(&self.directory, chain).await.map_err(report).ok()?;
+        let (directory, chain) = (self.directory.clone(), chain.clone());
+        let tracker = tokio::task::spawn_blocking(move || track_chain(&directory, &chain)).await;
+        Some((position, tracker.expect("reading does not panic").map_err(report).ok()?))
     }
 
     /// The earliest time that must remain restorable. No file expires until the cluster has

@@ -6,13 +6,11 @@ use etcd_proto::{Error, KeyValue, RangeRequest};
 
 use super::stop::Stop;
 use super::summary::Summary;
-use super::users::Saved;
 use crate::ControlError;
 use crate::archive::catalog::Chain;
 use crate::archive::directory::Directory;
 use crate::archive::fingerprint;
 use crate::archive::name::{FileName, Kind, Link};
-use crate::archive::users::StatedVersion;
 use crate::v3_data::spool::detached;
 use crate::v3_data::times::TimeCursor;
 use crate::v3_data::when::Time;
@@ -48,8 +46,6 @@ impl Head {
 pub struct Position {
     pub head: Head,
     pub cluster_id: u64,
-    /// The version of the users in the timeline's newest full backup; `None` if it has none yet.
-    pub users: Option<Saved>,
     /// A sample change from the last revision. A cluster that lacks it has been rolled back.
     pub witness: Option<KeyValue>,
     /// The cluster's timestamp of the last revision. It detects a rollback even if the same change
@@ -65,16 +61,7 @@ impl Position {
     }
 
     pub async fn read(directory: &Directory, chain: &Chain) -> Result<Position, ControlError> {
-        let (files, newest) = (directory.clone(), chain.fulls.last().copied());
-        let read = move || newest.map(|full| StatedVersion::read(&files, &full));
-        let stated = tokio::task::spawn_blocking(read).await.expect("reading does not panic");
-        let users = stated.map(|stated| match stated {
-            StatedVersion::Version(in_file) => Saved { reported: Some(in_file), in_file },
-            StatedVersion::Nothing | StatedVersion::Unreadable => {
-                Saved { reported: None, in_file: 0 }
-            }
-        });
-        let mut position = Position { head: Head::of(chain), users, ..Position::default() };
+        let mut position = Position { head: Head::of(chain), ..Position::default() };
         let tip = chain.tip();
         if tip.kind != Kind::Segment {
             let Summary { cluster_id, digest, .. } =

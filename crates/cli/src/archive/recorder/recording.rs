@@ -2,23 +2,30 @@
 //! Nothing is appended until the cluster is confirmed to have the last archived revision.
 //!
 //! `record` writes the segments. `check` runs alongside it, and writes *idle files*: empty files
-//! which record that nothing had changed by their time. A *timeline* is one unbroken history.
+//! which record that nothing had changed by their time. Both first call `add_increment`, so a
+//! segment or an idle file also shows that the archive had the v2 keys and users of its time. A
+//! *timeline* is one unbroken history.
 
 use std::cell::Cell;
 use std::convert::Infallible;
+use std::path::Path;
 use std::time::Duration;
 
 use backup::Segment;
 use client::v3::{Client, Code, prefix_range};
 use tempfile::TempPath;
+use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::clock::Clock;
 use super::draft::Draft;
 use super::health::ArchiveHealth;
+use super::poller::{Poller, track_full};
 use super::position::{Head, Position};
+use super::source::Source;
 use super::stop::Stop;
-use super::users::{Saved, UserWatch};
+use super::tracker::Tracker;
+use super::users::UserWatch;
 use crate::ControlError;
 use crate::archive::directory::Directory;
 use crate::archive::name::{FileName, Kind};
@@ -43,7 +50,7 @@ pub struct Full {
     pub revision: i64,
     /// When the download ended.
     pub time: Time,
-    pub users: Saved,
+    tracker: Tracker,
 }
 
 pub struct Recording<'a> {
@@ -62,38 +69,42 @@ pub struct Recording<'a> {
     /// The latest time at which the cluster was seen at the last archived revision. `None` if an
     /// archive file already records that time.
     idle_at: Cell<Option<Time>>,
-    pub users: UserWatch,
+    users: UserWatch,
+    source: &'a Source<'a>,
+    poller: Mutex<Poller<'a>>,
 }
 
 impl<'a> Recording<'a> {
     pub fn new(
         directory: &'a Directory,
         clock: &'a Clock,
-        url: &str,
+        source: &'a Source<'a>,
         client: Client,
         bulk: Client,
-        start: Position,
+        (start, tracker): (Position, Option<Tracker>),
     ) -> Self {
-        let users = UserWatch::new(client.clone(), url, start.users);
+        let users = UserWatch::new(client.clone(), source.url);
         Recording {
             directory,
             clock,
             client,
             bulk,
             head: start.head.into(),
-            is_restorable: start.users.is_some().into(),
+            is_restorable: tracker.is_some().into(),
             is_confirmed: false.into(),
             idle_at: None.into(),
             users,
+            source,
+            poller: Poller::new(source, tracker).into(),
             start,
         }
     }
 
-    pub(crate) fn cluster_id(&self) -> u64 {
+    fn cluster_id(&self) -> u64 {
         self.start.cluster_id
     }
 
-    pub fn now(&self) -> Time {
+    fn now(&self) -> Time {
         self.clock.now()
     }
 
@@ -107,23 +118,66 @@ impl<'a> Recording<'a> {
     }
 
     pub(crate) fn has_advanced(&self) -> bool {
-        self.revision() > self.start.head.revision
+        let (head, start) = (self.head.get(), self.start.head);
+        head.revision > start.revision || head.link.full != start.link.full
     }
 
     pub(crate) fn is_restorable(&self) -> bool {
         self.is_restorable.get()
     }
 
-    pub(crate) fn add_full(&self, staged: TempPath, full: Full) -> Result<FileName, ControlError> {
-        if self.users.is_outdated() {
-            // Record how long the previous backup's users are known to have held.
-            self.add_idle();
-        }
+    /// Downloads a full backup to `path`.
+    pub(crate) async fn save_full(&self, path: &Path) -> Result<Full, ControlError> {
+        let users_version = self.users.read_version().await.map_err(|status| {
+            ControlError::NotNow(format!("{}: {}", self.source.url, status.message()))
+        })?;
+        let revision = self.source.save(self.cluster_id(), self.revision(), path).await?;
+        let (time, path) = (self.now(), path.to_owned());
+        let tracker = tokio::task::spawn_blocking(move || track_full(&path)).await;
+        let mut tracker = tracker.expect("reading does not panic")?;
+        // A file without users states version 0, even if the cluster once had some.
+        tracker.users_version = users_version;
+        Ok(Full { revision, time, tracker })
+    }
+
+    pub(crate) async fn add_full(
+        &self,
+        staged: TempPath,
+        full: Full,
+    ) -> Result<FileName, ControlError> {
+        let mut poller = self.poller.lock().await;
+        self.add_idle();
         let name = self.head.get().name(Kind::Full, full.revision, full.time, rand::random());
         self.add(staged, &name)?;
-        self.users.note_saved(full.users);
+        match &mut poller.tracker {
+            Some(tracker) => tracker.note_full(full.tracker),
+            untracked => *untracked = Some(full.tracker),
+        }
+        poller.polled = None;
         self.is_restorable.set(true);
         Ok(name)
+    }
+
+    /// Archives the changes of v2 keys and users up to now, once the timeline has a full backup.
+    pub(crate) async fn add_increment(&self) -> Result<(), Stop> {
+        let asked = Instant::now();
+        let mut poller = self.poller.lock().await;
+        let began = Instant::now();
+        if !self.is_confirmed.get() || poller.polled.is_some_and(|it| it >= asked) {
+            return Ok(());
+        }
+        poller.poll(self.users.read_version().await?, self.cluster_id()).await?;
+        if let Some(tracker) = poller.tracker.as_mut().filter(|it| it.is_due) {
+            let revision = self.current_revision().await?;
+            // Record how long the previous increment is known to have held.
+            self.add_idle();
+            let head = self.head.get();
+            let name = head.name(Kind::Increment, head.revision, self.now(), rand::random());
+            let staged = self.directory.stage_increment(tracker.take(name.link().full, revision));
+            staged.and_then(|staged| self.add(staged, &name)).map_err(Stop::Disk)?;
+        }
+        poller.polled = Some(began);
+        Ok(())
     }
 
     /// Writes an idle file, which records that nothing had changed by `idle_at`. Errors are
@@ -183,7 +237,8 @@ impl<'a> Recording<'a> {
                     }
                 }
             }
-            let users_version = self.users.observe().await?;
+            let users_version = self.users.read_version().await?;
+            self.add_increment().await?;
             let (staged, last, is_cluster_time) = draft.finish(users_version).await?;
             let name = self.head.get().name(Kind::Segment, last.revision, Time(last.time_ms), id);
             self.add(staged, &name).map_err(Stop::Disk)?;
@@ -224,9 +279,12 @@ impl<'a> Recording<'a> {
             let asked = self.now();
             let before_bytes = self.bulk.received_bytes();
             let has_received_since = |bytes| self.bulk.received_bytes() >= bytes + PROGRESS_BYTES;
+            let backup = self.head.get().link.full;
             let read = async {
-                let current = self.current_revision().await?;
-                self.users.observe().await?;
+                let (current, polling) = (self.current_revision().await?, Instant::now());
+                self.add_increment().await?;
+                // `record` waits for a long poll too, so that time is not a stall.
+                progressed += polling.elapsed();
                 Ok(current)
             };
             let current = match read.await {
@@ -245,18 +303,18 @@ impl<'a> Recording<'a> {
             } else if progressed.elapsed() >= EVENT_TIMEOUT {
                 return Err(WatchEnd::stalled().into());
             }
-            let is_saved = self.is_restorable() && !self.users.is_outdated();
             if self.has(revision) {
                 goal = (!self.has(current)).then_some((asked, current));
-                if is_saved {
+                if self.is_restorable() {
                     let now = self.now();
                     health.note_complete(if goal.is_none() { asked } else { time }.min(now), now);
                 }
             }
-            if self.users.is_outdated() {
-                self.add_idle();
+            let has_increment = self.head.get().link.full != backup;
+            if has_increment {
+                changed = Instant::now();
             }
-            if goal.is_some() || !is_saved {
+            if goal.is_some() || !self.is_restorable() {
                 changed = Instant::now();
                 noted = changed;
             } else {
@@ -267,6 +325,10 @@ impl<'a> Recording<'a> {
             {
                 self.add_idle();
                 noted = Instant::now();
+            } else if has_increment {
+                // The increment has this time already, so the next one needs no idle file before
+                // it.
+                self.idle_at.set(None);
             }
             sleep(CHECK_INTERVAL).await;
         }

@@ -4,9 +4,7 @@ use std::path::Path;
 
 use client::v3::Client;
 
-use super::recording::{Full, Recording};
 use super::summary::Summary;
-use super::users::Saved;
 use crate::ControlError;
 use crate::backup::download::back_up;
 use crate::backup::etcd_snapshot;
@@ -19,25 +17,22 @@ pub struct Source<'a> {
 }
 
 impl Source<'_> {
-    /// Saves a full backup to `path`.
+    /// Saves a full backup to `path`, and returns its revision. Fails unless it comes from the
+    /// cluster `id`, and is not older than the revision `archived`.
     pub(crate) async fn save(
         &self,
-        recording: &Recording<'_>,
+        id: u64,
+        archived: i64,
         path: &Path,
-    ) -> Result<Full, ControlError> {
-        let archived = recording.revision();
-        let reported = recording.users.read_version().await.map_err(|status| {
-            ControlError::NotNow(format!("{}: {}", self.url, status.message()))
-        })?;
+    ) -> Result<i64, ControlError> {
         match &self.etcd {
-            Some(client) => etcd_snapshot::save(client, recording.cluster_id(), path).await?,
+            Some(client) => etcd_snapshot::save(client, id, path).await?,
             None => drop(back_up(&ClusterHandle::at([self.url]).checked().await?, path).await?),
         }
-        let time = recording.now();
-        let Summary { cluster_id, revision, users, .. } = Summary::read(path.into(), false).await?;
-        if cluster_id != recording.cluster_id() || revision < archived {
+        let Summary { cluster_id, revision, .. } = Summary::read(path.into(), false).await?;
+        if cluster_id != id || revision < archived {
             return Err(ControlError::NotNow("the node's cluster has changed".into()));
         }
-        Ok(Full { revision, time, users: Saved { reported, in_file: users } })
+        Ok(revision)
     }
 }

@@ -1,5 +1,6 @@
 //! The errors that end a session of `backup --follow`, which is one attempt to follow one node.
 
+use client::OperatorError;
 use client::v3::Status;
 
 use crate::ControlError;
@@ -10,7 +11,7 @@ pub enum Stop {
     /// The cluster's history does not continue the archive's, so a new full backup is needed.
     Broken(String),
     Denied(String),
-    /// A segment cannot be written.
+    /// A segment or an increment cannot be written.
     Disk(ControlError),
     #[from]
     Node(Status),
@@ -19,6 +20,12 @@ pub enum Stop {
 
 impl From<ControlError> for Stop {
     fn from(error: ControlError) -> Self {
+        Stop::Other(error.to_string())
+    }
+}
+
+impl From<OperatorError> for Stop {
+    fn from(error: OperatorError) -> Self {
         Stop::Other(error.to_string())
     }
 }

@@ -1,11 +1,10 @@
-//! The cluster ID, revision, key digest and users' version of a full backup.
+//! The cluster ID, revision and key digest of a full backup.
 
 use std::path::PathBuf;
 
 use backup::Entry;
 
 use crate::ControlError;
-use crate::archive::users::version_in;
 use crate::archive::{fingerprint, parse_id};
 use crate::backup::input::Input;
 
@@ -16,8 +15,6 @@ pub struct Summary {
     pub revision: i64,
     /// The XOR of the hashes of the backup's v3 keys and values.
     pub digest: u64,
-    /// The version of the backup's users.
-    pub users: u64,
 }
 
 impl Summary {
@@ -25,7 +22,6 @@ impl Summary {
     pub async fn read(path: PathBuf, with_keys: bool) -> Result<Summary, ControlError> {
         let read = move || {
             let (mut input, mut summary) = (Input::open(&path, false)?, Summary::default());
-            summary.users = version_in(&mut input)?;
             let mut entries = input.entries()?;
             while (with_keys || summary.revision == 0)
                 && let Some(entry) = entries.next()

@@ -1,0 +1,169 @@
+//! Turns a point of an archive into a temporary backup, which an ordinary restore reads.
+
+use backup::Origin;
+use os::terminal::warn;
+
+use super::Archive;
+use super::choice::Choice;
+use super::increments::{Doubt, Overlay, Sequence};
+use super::name::FileName;
+use super::output::Output;
+use super::users::{ChainEvidence, Point, StatedVersion, version_in};
+use crate::ControlError;
+use crate::backup::input::{Input, unspooled};
+use crate::v3_data::selection::Selection;
+use crate::v3_data::when::{Time, When};
+
+impl Archive {
+    /// Builds a backup of all data as of `when`. With `needs_users`, it fails unless the archive
+    /// shows which users held then.
+    pub fn to_backup(&self, when: When, needs_users: bool) -> Result<Input, ControlError> {
+        let mut choice = self.resolve(when)?;
+        if choice.may_be_early {
+            return Err(self.directory.invalid(&format!(
+                "the archive ends before that time, and may lack earlier writes; to restore its \
+                 end, pass --at {}",
+                choice.chain.end_time().exact()
+            )));
+        }
+        let read = &|name: &FileName| self.directory.read_increment(name);
+        let sequence = Sequence::choose(choice.chain, when, Time::now(), read)?;
+        if let Some(sequence) = &sequence {
+            // A follower may have crashed before it wrote the increment after the newest full
+            // backup.
+            let count = choice.bases.partition_point(|full| sequence.follows(full));
+            choice.bases = &choice.bases[..count];
+        } else {
+            self.check_base(&choice, when)?;
+        }
+        let state = self.read(&choice, when, &Selection::all())?;
+        let mut base = self.open_full(&state.base)?;
+        if state.revision == 0 {
+            warn(format!("note: restoring the full backup of {}", state.base.time.exact()));
+            return Ok(base);
+        }
+        let (overlay, users) = match &sequence {
+            Some(sequence) => {
+                let users = match sequence.doubt {
+                    Doubt::Users => Err(self.unknown_users(sequence.held_until, None)),
+                    Doubt::None | Doubt::Keys => Ok(()),
+                };
+                (self.overlay(sequence, &choice, &state.base)?, users)
+            }
+            None => {
+                self.report_base(&choice, &state.base);
+                let version = version_in(&mut base)?;
+                (Overlay::default(), self.check_users(&choice, when, &state.base, version))
+            }
+        };
+        let has_doubt = match users {
+            Err(doubt) if needs_users => return Err(doubt),
+            checked => checked.is_err(),
+        };
+        let Origin { cluster_id, is_protected, .. } = base.entries()?.into_origin();
+        // The unknown change of users may have turned authentication on.
+        let output = Output::new(cluster_id.unwrap_or_default(), is_protected || has_doubt);
+        let mut output = output.map_err(unspooled)?;
+        output.push_v2_and_users(&mut base, overlay)?;
+        let file = output.finish(state.revision, state.keys, &state.leases).map_err(unspooled)?;
+        Ok(Input { name: self.directory.root().into(), file, are_lines: false })
+    }
+
+    /// Adds up the increments after `base`. Fails if they may lack changes of v2 keys.
+    fn overlay(
+        &self,
+        sequence: &Sequence,
+        choice: &Choice,
+        base: &FileName,
+    ) -> Result<Overlay, ControlError> {
+        let until = sequence.held_until.exact();
+        if sequence.doubt == Doubt::Keys {
+            return Err(self.directory.invalid(&format!(
+                "it does not show which v2 keys the cluster had at that point, because it was not \
+                 following after {until}, a file is missing, or a clock was wrong. Pass --at \
+                 {until}, and get later v3 changes with `gryadkactl revert --from`"
+            )));
+        }
+        // The full backups of format 1 are not numbered, so an increment follows only the last one.
+        let is_numbered = base.link.is_some() || base == choice.base();
+        let overlay = sequence.since(base, &|name| self.directory.read_increment(name))?;
+        let overlay = overlay.filter(|_| is_numbered).ok_or_else(|| {
+            self.directory.invalid(&format!(
+                "changes of v2 keys or users after {base} are missing; restore that file, and get \
+                 later v3 changes with `gryadkactl revert --from`"
+            ))
+        })?;
+        warn(format!(
+            "note: restoring the v3 keys of revision {}; all other keys are as of {until}",
+            choice.revision
+        ));
+        Ok(overlay)
+    }
+
+    /// Fails unless the chosen full backup is the last one before `when`. Where there are no
+    /// increments, all but the v3 keys come from that file.
+    fn check_base(&self, choice: &Choice, when: When) -> Result<(), ControlError> {
+        let base = choice.base();
+        if choice.is_base_uncertain {
+            return Err(self.directory.invalid(&format!(
+                "the last full backup before that time is missing, or a wrong clock hides which one \
+                 it is; give a revision, or restore one of the files, such as {base}"
+            )));
+        } else if matches!(when, When::Current) && choice.chain.before_missing().contains(&base) {
+            return Err(self.directory.invalid(&format!(
+                "its newest backup is missing; to take users and all but the v3 keys from {base}, \
+                 pass --at {}",
+                choice.revision
+            )));
+        }
+        Ok(())
+    }
+
+    fn report_base(&self, choice: &Choice, base: &FileName) {
+        let last = choice.chain.between(base.last, choice.revision).last();
+        let is_unrecorded = |it| StatedVersion::read(&self.directory, it) == StatedVersion::Nothing;
+        let rest =
+            if last.is_some_and(is_unrecorded) { "users and all other" } else { "all other" };
+        warn(format!(
+            "note: restoring the v3 keys of revision {}; {rest} keys are as of the full backup of {}",
+            choice.revision,
+            base.time.exact()
+        ));
+    }
+
+    /// Fails unless the users of the full backup `base`, which have this `version`, held at `when`.
+    /// `base` precedes the chosen one if that is corrupt.
+    fn check_users(
+        &self,
+        choice: &Choice,
+        when: When,
+        base: &FileName,
+        version: u64,
+    ) -> Result<(), ControlError> {
+        let stated = &|file: &FileName| StatedVersion::read(&self.directory, file);
+        let (witnesses, chosen) =
+            (ChainEvidence { chain: choice.chain, version, stated }, choice.base());
+        let held_at = |point| {
+            (base == chosen || witnesses.held_in(chosen)) && witnesses.held_at(chosen, point)
+        };
+        if match when {
+            When::Revision(revision) if revision == base.last => true,
+            When::Time(time) => held_at(Point::Time(time)),
+            When::Revision(_) | When::Current => held_at(Point::Revision(choice.revision)),
+        } {
+            return Ok(());
+        }
+        Err(self.unknown_users(witnesses.held_until(base), witnesses.next_full(base)))
+    }
+
+    fn unknown_users(&self, held_until: Time, next_full: Option<&FileName>) -> ControlError {
+        let until = held_until.exact();
+        let later = next_full.map(|next| format!(", restore the later file {next}"));
+        self.directory.invalid(&format!(
+            "it does not show which users and roles held at that point, because they may have \
+             changed after {until}. Pass --at {until}{}, or restore the keys without users with \
+             --merge, and with --allow-open if the cluster requires no logins",
+            later.unwrap_or_default()
+        ))
+    }
+}
