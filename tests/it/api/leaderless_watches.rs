@@ -91,6 +91,16 @@ fn the_index_of_a_current_listing_waits_at_any_node() {
     assert_eq!(watcher.next().unwrap()["node"]["key"], key);
 }
 
+/// Without the listing, a node cannot tell a key that never existed from one that was collected.
+#[test]
+fn a_watch_of_an_absent_key_waits_only_where_the_listing_is_known() {
+    let cluster = Cluster::start(Protocol::Caspaxos, 3);
+    register(&cluster, "first");
+    let target = format!("d/absent?waitIndex={}", Follower::list(cluster.host(0)).index + 1);
+    let status = |node| Watcher::connect(&cluster.host(node)).request(&target, "").status();
+    assert_eq!([status(0), status(1)], [200, 400]);
+}
+
 #[test]
 fn only_a_direct_connection_resumes_from_the_index_of_an_event() {
     let cluster = Cluster::start(Protocol::Caspaxos, 1);

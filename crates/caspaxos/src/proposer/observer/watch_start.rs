@@ -65,7 +65,8 @@ impl WatchStart<'_> {
     ///   exactly when the key's fingerprint differs from the listed one.
     /// - If the index may come from an unknown listing, and the key has a written index, the
     ///   position is `Uncertain`.
-    /// - Otherwise it has missed nothing, unless the key's tombstone may have been collected.
+    /// - Otherwise it has missed nothing, unless the key's tombstone may have been collected. That
+    ///   includes an absent key that an unknown listing may have shown.
     fn start_at_key(&mut self, key: &Key) -> Option<Start> {
         let known = self.mirror.keys.get(key)?.clone();
         let (index, written) = (known.after.record.modified_index, known.after.written_index());
@@ -89,7 +90,7 @@ impl WatchStart<'_> {
                 let position = Position::Uncertain(written, self.context.now);
                 return Some(Ok((position, Indexed::new((), index, None))));
             }
-            None => written == 0 && wait_index <= index,
+            None => written == 0 && (is_foreign || wait_index <= index),
         };
         Some(match is_missed {
             false => start(Some(written)),
