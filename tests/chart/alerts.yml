@@ -58,6 +58,18 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: "gryadka/shop/main-gryadka: the archive's full backup is an hour late; see the log of main-gryadka-archive"
+  - name: an archive with only full backups is behind once the next one is overdue
+    interval: 1m
+    input_series:
+      - series: gryadka_archive_lag_seconds{job="gryadka-archive/shop/main-gryadka"}
+        values: 0+60x60
+      - series: gryadka_archive_full_backup_delay_seconds{job="gryadka-archive/shop/main-gryadka"}
+        values: 0+0x30 60+60x30
+      - series: gryadka_archive_only_full_backups{job="gryadka-archive/shop/main-gryadka"}
+        values: 1+0x60
+    alert_rule_test:
+      - {eval_time: 30m, alertname: GryadkaArchiveBehind, exp_alerts: []}
+      - {eval_time: 60m, alertname: GryadkaArchiveBehind, exp_alerts: *behind}
   - name: all pods go away
     interval: 1m
     input_series:

@@ -7,10 +7,15 @@ cp "$(dirname "${BASH_SOURCE[0]}")"/../../configs/chart/scripts/{archive-probe,c
 cd "$work" && mkdir archive && touch settings.sh
 install /dev/stdin curl <<'END'
 #!/bin/sh
-[ "$LAG" != silent ] && printf 'gryadka_archive_lag_seconds %s\nother 999\n' "$LAG"
+case $LAG in
+  silent) exit 1 ;;
+  full:*) printf 'gryadka_archive_%s\n' 'lag_seconds 9000' "full_backup_delay_seconds ${LAG#*:}" 'only_full_backups 1' ;;
+  *) printf 'gryadka_archive_lag_seconds %s\nother 999\n' "$LAG" ;;
+esac
 END
 
 # The reported lag, the minutes since the last write, whether the cluster serves, and the verdict.
+# `full:N` is an archive of CASPaxos whose next full backup is N seconds overdue.
 while read -r lag minutes serves expected; do
   touch -d "$minutes minutes ago" archive/file && echo "$serves" >ctl.sh
   verdict=stays
@@ -22,6 +27,8 @@ done <<'END'
 900 60 true restarts
 900.5 0 true stays
 900.5 60 false stays
+full:0 60 true stays
+full:900 60 true restarts
 silent 0 true restarts
 silent 60 false stays
 END

@@ -7,7 +7,10 @@ source "$(dirname "$0")/common.sh"
 
 problem="does not respond"
 if metrics=$(curl --silent --fail --noproxy '*' --max-time 5 http://127.0.0.1:2381/metrics); then
-  seconds=$(sed -n 's/^gryadka_archive_lag_seconds \([0-9]*\).*/\1/p' <<<"$metrics")
+  gauge=lag
+  # An archive that gets only full backups is behind only if the next one is overdue.
+  if grep -qx 'gryadka_archive_only_full_backups 1' <<<"$metrics"; then gauge=full_backup_delay; fi
+  seconds=$(sed -n "s/^gryadka_archive_${gauge}_seconds \([0-9]*\).*/\1/p" <<<"$metrics")
   ((${seconds:-0} > 300)) || exit 0
   # A large backup or backlog takes long, and a restart would only delay it.
   [[ -z $(find "$1" -type f -mmin -5 -print -quit) ]] || exit 0

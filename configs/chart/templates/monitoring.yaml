@@ -58,7 +58,9 @@ spec:
       rules:
         - alert: GryadkaArchiveBehind
           expr: >-
-            max(gryadka_archive_lag_seconds{{ $series }}) > {{ $archive.maxLagSeconds | default 60 | int64 }}
+            max(gryadka_archive_lag_seconds{{ $series }} unless gryadka_archive_only_full_backups == 1
+            or gryadka_archive_full_backup_delay_seconds{{ $series }} and gryadka_archive_only_full_backups == 1)
+            > {{ $archive.maxLagSeconds | default 60 | int64 }}
             or max(absent(gryadka_archive_lag_seconds{{ $series }}))
           for: 2m
           labels: {severity: warning}
