@@ -108,20 +108,28 @@ impl Chain {
         self.segments.iter().chain(&self.idle)
     }
 
-    /// The spans for which the chain does not show the v2 keys: while its follower was stopped, and
-    /// between the full backups of formats 1 and 2.
-    fn spans_without_v2(&self) -> Vec<(Time, Time)> {
+    /// For each backup, the span in which it is no longer known to have been current.
+    pub(crate) fn blind_spans(&self) -> Vec<BlindSpan<'_>> {
         let mut held = HashMap::new();
         for file in self.witnesses() {
             let until = held.entry(file.link().full).or_insert(file.time);
             *until = file.time.max(*until);
         }
         let backups = self.backups();
-        let ends = backups.iter().skip(1).map(|it| it.time).chain([self.end_time()]);
-        let mut spans = Vec::<(Time, Time)>::new();
-        for (backup, end) in backups.iter().zip(ends) {
+        let spans = backups.iter().enumerate().map(|(at, backup)| {
             let until = held.get(&backup.link().full).filter(|_| !backup.is_full());
             let start = until.map_or(backup.time, |it| backup.time.max(*it));
+            let next = backups.get(at + 1).copied();
+            BlindSpan { start, end: next.map_or_else(|| self.end_time(), |it| it.time), next }
+        });
+        spans.collect()
+    }
+
+    /// The spans for which the chain does not show the v2 keys: while its follower was stopped, and
+    /// between the full backups of formats 1 and 2.
+    fn spans_without_v2(&self) -> Vec<(Time, Time)> {
+        let mut spans = Vec::<(Time, Time)>::new();
+        for BlindSpan { start, end, .. } in self.blind_spans() {
             if end > start.plus(V2_PRECISION) {
                 let joined = spans.pop_if(|last| last.1 == start);
                 spans.push((joined.map_or(start, |it| it.0), end));
@@ -275,6 +283,14 @@ fn linked_chains(files: &[FileName]) -> Vec<Chain> {
     }
     chains.extend(rest.into_values());
     chains
+}
+
+/// A span in which the archive did not check the v2 keys and users.
+pub struct BlindSpan<'a> {
+    pub start: Time,
+    pub end: Time,
+    /// The full backup or increment that ends it.
+    pub next: Option<&'a FileName>,
 }
 
 impl fmt::Display for Chain {

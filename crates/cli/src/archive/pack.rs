@@ -44,7 +44,10 @@ impl Packs {
         match read_table(&pack.into()) {
             Ok(places) => self.places.extend(places),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => self.faults.push(format!("{}: it is damaged: {error}", pack.display())),
+            Err(error) => self.faults.push(format!(
+                "{}: it is damaged: {error}; delete it once you no longer need its period",
+                pack.display()
+            )),
         }
     }
 

@@ -10,7 +10,7 @@ use std::path::Path;
 use etcd_proto::KeyValue;
 
 use super::Archive;
-use super::catalog::Chain;
+use super::catalog::{BlindSpan, Chain};
 use super::name::{FileName, Kind};
 use crate::ControlError;
 use crate::backup::input::{reading_progress, unspooled};
@@ -74,6 +74,13 @@ pub fn verify_archive(path: &Path) -> Result<(), ControlError> {
         }
         for backup in chain.before_missing() {
             report(format!("the full backup or increment after {backup} is missing"));
+        }
+        for BlindSpan { start, end, next } in chain.blind_spans() {
+            let increment = next.filter(|it| it.kind == Kind::Increment);
+            let read = increment.and_then(|it| archive.directory.read_increment(it).ok());
+            if read.is_some_and(|it| it.has_users) {
+                say(&format!("unknown users from {start} to {}", end.rounded_up()));
+            }
         }
         // Only the newest timeline must have a full backup. A compaction may have ended an earlier
         // timeline before its first full backup was complete.

@@ -20,6 +20,7 @@ etcdctl user delete ann; down=$(now); etcdctl put k down; etcdctl put k last
 etcdctl user delete eve
 change follow; calm; end "$follower"
 [[ $(files backup) == 1 ]]
+report=$(gryadkactl backup --verify archive); [[ $report == *'unknown users from'* ]]
 
 users() { [[ $(etcdctl user list --user root:tulip | xargs) == "$1" ]]; }
 unset ETCDCTL_USER; member

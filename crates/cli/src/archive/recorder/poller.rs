@@ -5,12 +5,13 @@
 //! them all, it takes a *listing*: the start of a backup, which it compares with what the archive
 //! has.
 
+use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 
 use backup::{Entry, Increment};
 use client::{Operator, OperatorError};
-use tempfile::NamedTempFile;
+use tempfile::TempPath;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
 
@@ -32,6 +33,7 @@ use crate::upgrade::UPGRADE;
 const PAUSE_FACTOR: u32 = 4;
 
 pub struct Poller<'a> {
+    directory: &'a Directory,
     source: &'a Source<'a>,
     node: Operator,
     /// `None` until the timeline has a full backup.
@@ -44,8 +46,9 @@ pub struct Poller<'a> {
 }
 
 impl<'a> Poller<'a> {
-    pub fn new(source: &'a Source<'a>, tracker: Option<Tracker>) -> Self {
+    pub fn new(directory: &'a Directory, source: &'a Source<'a>, tracker: Option<Tracker>) -> Self {
         Poller {
+            directory,
             source,
             node: Operator::new(source.url),
             has_same_history: tracker.is_none(),
@@ -68,7 +71,7 @@ impl<'a> Poller<'a> {
         if has_users || index > tracker.index && !self.replay(&mut tracker, index).await? {
             sleep_until(self.next_listing).await;
             let (started, listing) = (Instant::now(), self.list(cluster_id).await?);
-            let compare = move || compare(tracker, listing.path(), has_users);
+            let compare = move || compare(tracker, &listing, has_users);
             tracker = spawn_blocking(compare).await.expect("comparing does not panic")?;
             self.next_listing = Instant::now() + PAUSE_FACTOR * started.elapsed();
         }
@@ -103,12 +106,13 @@ impl<'a> Poller<'a> {
     }
 
     /// Downloads a backup at least up to its first lease or v3 key. etcd only sends whole ones.
-    async fn list(&self, cluster_id: u64) -> Result<NamedTempFile, Stop> {
-        let mut file = NamedTempFile::new().map_err(unspooled)?;
+    async fn list(&self, cluster_id: u64) -> Result<TempPath, Stop> {
+        let staged = self.directory.stage().map_err(Stop::Disk)?;
         if let Some(client) = &self.source.etcd {
-            etcd_snapshot::save(client, cluster_id, file.path()).await?;
-            return Ok(file);
+            etcd_snapshot::save(client, cluster_id, &staged).await?;
+            return Ok(staged);
         }
+        let mut file = File::create(&staged).map_err(unspooled)?;
         let mut v3_lines = 0;
         let take = |chunk: &[u8]| {
             file.write_all(chunk)?;
@@ -120,7 +124,7 @@ impl<'a> Poller<'a> {
         };
         match self.node.download(ROUTE, TIMEOUT, take).await {
             Err(error) if v3_lines < 2 => Err(error.into()),
-            Ok(()) | Err(_) => Ok(file),
+            Ok(()) | Err(_) => Ok(staged),
         }
     }
 }

@@ -95,7 +95,7 @@ impl<'a> Recording<'a> {
             idle_at: None.into(),
             users,
             source,
-            poller: Poller::new(source, tracker).into(),
+            poller: Poller::new(directory, source, tracker).into(),
             start,
         }
     }

@@ -15,6 +15,8 @@ const DISPUTED: u64 = 0;
 #[derive(Default)]
 pub struct Tracker {
     nodes: BTreeMap<NodeName, u64>,
+    /// Whether some nodes are `DISPUTED`. Events do not show whether such a directory exists.
+    has_disputes: bool,
     /// The changes for the next increment.
     pending: BTreeMap<NodeName, Change>,
     /// The users for the next increment, if they have changed.
@@ -53,6 +55,7 @@ impl Tracker {
             }
         }
         self.nodes.extend(full.nodes.into_keys().map(|name| (name, DISPUTED)));
+        self.has_disputes = self.nodes.values().any(|known| *known == DISPUTED);
         self.index = self.index.min(full.index);
         self.users_version.take_if(|it| Some(*it) != full.users_version);
         self.is_due = true;
@@ -68,7 +71,7 @@ impl Tracker {
     /// Applies the cluster's events after `self.index`. Returns whether they reach the index `goal`
     /// and show every change. If not, the cluster's nodes must be [compared](Tracker::compare).
     pub fn replay(&mut self, events: Vec<Change>, goal: u64) -> bool {
-        let mut is_whole = true;
+        let mut is_whole = !self.has_disputes;
         for event in events {
             is_whole &= event.item.modified_index == self.index + 1;
             self.index = event.item.modified_index;
@@ -78,9 +81,9 @@ impl Tracker {
                     .into_iter()
                     .for_each(|it| self.remove(it));
             }
-            // No event reports that a key replaces an empty directory, or whether an emptied one
-            // stays.
-            is_whole &= !is_key || !self.has_directory(path.as_str());
+            // No event reports that a key and a directory replace each other, or whether an emptied
+            // directory stays.
+            is_whole &= !self.nodes.contains_key(&(!is_key, path.clone()));
             let parent = path.as_str().rsplit_once('/').filter(|_| event.is_removal);
             self.apply(event);
             is_whole &= parent
@@ -98,6 +101,7 @@ impl Tracker {
             self.apply(Change { item, is_removal: false });
         }
         unseen.into_keys().for_each(|name| self.remove(name));
+        self.has_disputes = false;
         Ok(())
     }
 
@@ -183,6 +187,7 @@ mod tests {
             ("e/x -e/x", Some("-e/x")),
             ("-ab/c", None),
             ("e", None),
+            ("a-z/", None),
         ] {
             let mut tracker = full(5, "a/d/ e/ a-z a/b a/c ab/c");
             let events =
@@ -192,6 +197,16 @@ mod tests {
         }
         assert!(!full(5, "a").replay(vec![change("a", 7)], 7));
         assert!(!full(5, "a").replay(vec![change("a", 6)], 7));
+    }
+
+    #[test]
+    fn events_are_not_enough_after_a_full_backup_that_omits_a_directory() {
+        let mut tracker = full(5, "e/ e/x");
+        tracker.note_full(full(5, "e/x"));
+        assert!(!tracker.replay(vec![change("-e/x", 6)], 6));
+        let Ok(()) = tracker.compare([Ok::<_, Infallible>(change("e/", 1).item)].into_iter());
+        assert_eq!(pending(&mut tracker), "e/ -e/x");
+        assert!(tracker.replay(vec![change("n", 7)], 7));
     }
 
     #[test]
