@@ -9,7 +9,6 @@ use prost::{Message, Oneof};
 
 use super::data::AuthData;
 use super::state::{Auth, ROOT, UserEntry, size};
-use crate::command::validation::require;
 
 /// A change of users or roles. No variant carries a plaintext password.
 #[derive(Clone, PartialEq, Oneof)]
@@ -88,12 +87,12 @@ impl Auth {
                 (self.header.is_enabled, self.header.token_key) = (false, Bytes::new());
             }
             AuthChange::OfferTokenKey(key) => {
-                require(self.is_enabled(), Error::AuthNotEnabled)?;
+                self.is_enabled().ok_or(Error::AuthNotEnabled)?;
                 self.header.token_key = Bytes::copy_from_slice(self.token_key().unwrap_or(key));
                 return Ok(());
             }
             AuthChange::AddUser(user) => {
-                require(self.account_of(user).is_err(), Error::UserExists)?;
+                self.account_of(user).is_err().ok_or(Error::UserExists)?;
                 let user = User { roles: Vec::new(), ..detached(user) };
                 self.set_account(UserEntry { user, epoch })?;
             }
@@ -110,7 +109,7 @@ impl Auth {
             }
             AuthChange::GrantRole(AuthUserGrantRoleRequest { user, role }) => {
                 let mut account = self.account(user)?.clone();
-                require(role == ROOT || self.roles.contains_key(role), Error::RoleNotFound)?;
+                (role == ROOT || self.roles.contains_key(role)).ok_or(Error::RoleNotFound)?;
                 let Err(at) = account.user.roles.binary_search(role) else { return Ok(()) };
                 account.user.roles.insert(at, role.clone());
                 self.set_account(account)?;
@@ -120,7 +119,7 @@ impl Auth {
                 self.revoke_role(name, role)?;
             }
             AuthChange::AddRole(name) => {
-                require(self.role(name).is_err(), Error::RoleExists)?;
+                self.role(name).is_err().ok_or(Error::RoleExists)?;
                 self.set_role(Role { name: name.clone().into(), key_permission: Vec::new() })?;
             }
             AuthChange::DeleteRole(name) => self.delete_role(name)?,
@@ -136,12 +135,12 @@ impl Auth {
     }
 
     fn protect_root(&self, is_affected: bool) -> Result<(), Error> {
-        require(!(self.is_enabled() && is_affected), Error::InvalidAuthManagement)
+        (!(self.is_enabled() && is_affected)).ok_or(Error::InvalidAuthManagement)
     }
 
     fn revoke_role(&mut self, user: &str, role: &str) -> Result<(), Error> {
         let mut account = self.account(user)?.clone();
-        require(account.has_role(role), Error::RoleNotGranted)?;
+        account.has_role(role).ok_or(Error::RoleNotGranted)?;
         account.user.roles.retain(|name| name != role);
         self.set_account(account)
     }
@@ -159,7 +158,7 @@ impl Auth {
     fn grant_permission(&mut self, grant: &AuthRoleGrantPermissionRequest) -> Result<(), Error> {
         let new = grant.perm.as_ref().ok_or(Error::PermissionNotGiven)?;
         let is_range = new.key < new.range_end || matches!(&new.range_end[..], b"" | b"\0");
-        require(!new.key.is_empty() && is_range, Error::InvalidAuthManagement)?;
+        (!new.key.is_empty() && is_range).ok_or(Error::InvalidAuthManagement)?;
         let mut role = self.role(&grant.name)?.clone();
         let permissions = &mut role.key_permission;
         permissions.retain(|it| !has_range(it, &new.key, &new.range_end));
@@ -171,7 +170,7 @@ impl Auth {
         let mut role = self.role(&revoke.role)?.clone();
         let count = role.key_permission.len();
         role.key_permission.retain(|it| !has_range(it, &revoke.key, &revoke.range_end));
-        require(role.key_permission.len() < count, Error::PermissionNotGranted)?;
+        (role.key_permission.len() < count).ok_or(Error::PermissionNotGranted)?;
         self.set_role(role)
     }
 }

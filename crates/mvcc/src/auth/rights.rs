@@ -6,7 +6,7 @@ use prost::Message;
 
 use super::ranges::{End, Ranges, cover};
 use super::state::{Auth, IndexedRole, ROOT, UserEntry};
-use crate::command::validation::{requests, require};
+use crate::command::validation::requests;
 
 /// The identity on whose behalf a request is made. The default is an anonymous client.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -39,10 +39,10 @@ impl Auth {
         if !self.is_enabled() || principal.is_member {
             return Ok(Rights { auth: self, account: None, is_root: true });
         }
-        require(!principal.name.is_empty(), Error::UserEmpty)?;
+        (!principal.name.is_empty()).ok_or(Error::UserEmpty)?;
         let account = self.account(&principal.name).ok();
         let is_current = account.is_some_and(|it| it.epoch == principal.epoch);
-        require(is_current || principal.epoch == 0, Error::InvalidAuthToken)?;
+        (is_current || principal.epoch == 0).ok_or(Error::InvalidAuthToken)?;
         Ok(Rights { auth: self, account, is_root: account.is_some_and(|it| it.has_role(ROOT)) })
     }
 }
@@ -61,7 +61,7 @@ impl<'a> Rights<'a> {
     /// Requires the role root.
     pub fn check_root(self) -> Result<(), Error> {
         let error = self.account.map_or(Error::UserNotFound, |_| Error::PermissionDenied);
-        require(self.is_root, error)
+        self.is_root.ok_or(error)
     }
 
     /// Requires read access to every key that the range can hold.
@@ -116,6 +116,6 @@ impl<'a> Rights<'a> {
     }
 
     fn check(self, set: fn(&IndexedRole) -> &Ranges, key: &[u8], end: &[u8]) -> Result<(), Error> {
-        require(self.is_root || cover(self.roles().map(set), key, end), Error::PermissionDenied)
+        (self.is_root || cover(self.roles().map(set), key, end)).ok_or(Error::PermissionDenied)
     }
 }

@@ -7,7 +7,6 @@ use etcd_proto::{AlarmRequest, AlarmType, Error};
 use super::Batch;
 use crate::auth::{AuthChange, AuthCommand, Principal, Rights};
 use crate::command::Command;
-use crate::command::validation::require;
 use crate::index::work;
 use crate::key_range::Span;
 use crate::rows::Rows;
@@ -71,8 +70,8 @@ impl<R: Rows> Batch<'_, R> {
         {
             return Ok(());
         }
-        require(!alarms.has(AlarmType::Corrupt), Error::Corrupt)?;
-        require(!(may_grow && alarms.has(AlarmType::Nospace)), Error::NoSpace)
+        (!alarms.has(AlarmType::Corrupt)).ok_or(Error::Corrupt)?;
+        (!(may_grow && alarms.has(AlarmType::Nospace))).ok_or(Error::NoSpace)
     }
 
     pub(super) fn change_auth(&mut self, command: &AuthCommand) -> Result<(), Error> {

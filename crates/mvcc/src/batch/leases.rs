@@ -3,7 +3,6 @@
 use etcd_proto::{Error, LeaseGrantRequest};
 
 use super::{Batch, ROW_BYTES};
-use crate::command::validation::require;
 use crate::command::{CountDown, Lease};
 use crate::key_range::Span;
 use crate::rows::Rows;
@@ -27,7 +26,7 @@ impl<R: Rows> Batch<'_, R> {
     }
 
     pub(super) fn grant(&mut self, grant: &LeaseGrantRequest) -> Result<i64, Error> {
-        require(self.lease(grant.id).is_err(), Error::LeaseExists)?;
+        self.lease(grant.id).is_err().ok_or(Error::LeaseExists)?;
         Ok(self.start_lease(grant.id, grant.ttl, None))
     }
 

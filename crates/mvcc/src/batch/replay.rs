@@ -10,7 +10,7 @@ use etcd_proto::{AlarmMember, AlarmType, Code, Error, RequestOp, TxnRequest};
 
 use super::Batch;
 use crate::auth::{Principal, Rights};
-use crate::command::validation::{requests, require};
+use crate::command::validation::requests;
 use crate::command::{Command, Proposal};
 use crate::machine::Machine;
 use crate::machine::alarms::Alarms;
@@ -104,7 +104,7 @@ impl<R: Rows> Batch<'_, R> {
             // In older etcd releases, a NOSPACE alarm skips the check of the auth revision.
             let is_exempt = !auth.is_enabled() || !is_strict && alarms.has(AlarmType::Nospace);
             let is_current = is_exempt || *auth_revision >= auth.revision();
-            require(is_current, Error::PermissionDenied).and_then(|()| rights())
+            is_current.ok_or(Error::PermissionDenied).and_then(|()| rights())
         };
         let mut leases = Vec::new();
         match command {

@@ -22,7 +22,7 @@ use smallvec::SmallVec;
 use crate::auth::{AuthChange, AuthCommand, Principal};
 use crate::command::cost::LeaseOf;
 use crate::command::validation::{
-    MAX_REQUEST_BYTES, RequestLimits, any_operation, check_key, check_put, require,
+    MAX_REQUEST_BYTES, RequestLimits, any_operation, check_key, check_put,
 };
 
 /// The longest TTL, as in etcd.
@@ -173,8 +173,8 @@ fn check_number(name: &str, number: i64, least: i64) -> Result<(), Error> {
 }
 
 fn check_grant(id: i64, ttl: i64) -> Result<(), Error> {
-    require(id != 0, Error::LeaseNotFound)?;
-    require(ttl <= MAX_TTL_SECONDS, Error::LeaseTtlTooLarge)
+    (id != 0).ok_or(Error::LeaseNotFound)?;
+    (ttl <= MAX_TTL_SECONDS).ok_or(Error::LeaseTtlTooLarge)
 }
 
 impl From<AuthChange> for Command {
@@ -243,7 +243,7 @@ impl Command {
             | Command::Auth(_)
             | Command::Alarm(_) => {}
         }
-        require(size_bytes <= max_bytes, Error::RequestTooLarge)
+        (size_bytes <= max_bytes).ok_or(Error::RequestTooLarge)
     }
 }
 

@@ -36,7 +36,7 @@ impl RequestLimits {
         self.check_lists(txn)?;
         // Limit the number of range scans, since they block every replica's writer. The keys that
         // they scan cannot be limited, because replicas hold different numbers of deleted keys.
-        require(max_scans(txn) <= self.max_scans(), Error::TooManyScans)?;
+        (max_scans(txn) <= self.max_scans()).ok_or(Error::TooManyScans)?;
         Footprint::of(&txn.success)?;
         Footprint::of(&txn.failure).map(drop)
     }
@@ -46,7 +46,7 @@ impl RequestLimits {
     pub fn check_lists(self, txn: &impl TxnLists) -> Result<usize, Error> {
         let max_total = (MAX_TXN_DEPTH * self.max_scans()).min(3 * Self::HIGHEST.ops);
         let total = check_nested(txn, self.ops, 1)?;
-        require(total <= max_total, Error::TooManyNestedOps).map(|()| total)
+        (total <= max_total).ok_or(Error::TooManyNestedOps).map(|()| total)
     }
 
     fn max_scans(self) -> usize {
@@ -74,26 +74,21 @@ impl TxnLists for TxnRequest {
     }
 }
 
-/// Fails with `error` unless `condition` holds.
-pub fn require(condition: bool, error: Error) -> Result<(), Error> {
-    if condition { Ok(()) } else { Err(error) }
-}
-
 pub fn check_key(key: &[u8]) -> Result<(), Error> {
-    require(!key.is_empty(), Error::EmptyKey)
+    (!key.is_empty()).ok_or(Error::EmptyKey)
 }
 
 /// Rejects a malformed range request.
 pub fn check_range(range: &RangeRequest) -> Result<(), Error> {
     check_key(&range.key)?;
     let is_known = SortOrder::is_valid(range.sort_order) && SortTarget::is_valid(range.sort_target);
-    require(is_known, Error::InvalidSortOption)
+    is_known.ok_or(Error::InvalidSortOption)
 }
 
 pub fn check_put(put: &PutRequest) -> Result<(), Error> {
     check_key(&put.key)?;
-    require(!put.ignore_value || put.value.is_empty(), Error::ValueProvided)?;
-    require(!put.ignore_lease || put.lease == 0, Error::LeaseProvided)
+    (!put.ignore_value || put.value.is_empty()).ok_or(Error::ValueProvided)?;
+    (!put.ignore_lease || put.lease == 0).ok_or(Error::LeaseProvided)
 }
 
 fn max_scans(txn: &TxnRequest) -> usize {
@@ -121,8 +116,8 @@ pub fn count_reads(txn: &TxnRequest) -> usize {
 fn check_nested(txn: &impl TxnLists, max_ops: usize, depth: usize) -> Result<usize, Error> {
     let lengths = txn.lengths()?;
     let longest = lengths.into_iter().fold(0, usize::max);
-    require(longest <= max_ops, Error::TooManyOps)?;
-    require(depth <= MAX_TXN_DEPTH, Error::TxnTooDeep)?;
+    (longest <= max_ops).ok_or(Error::TooManyOps)?;
+    (depth <= MAX_TXN_DEPTH).ok_or(Error::TxnTooDeep)?;
     let mut total = lengths.iter().sum();
     txn.check_items(|it| check_nested(it, max_ops - longest, depth + 1).map(|more| total += more))?;
     Ok(total)
@@ -208,7 +203,7 @@ impl<'a> Footprint<'a> {
     fn put(&mut self, key: &'a [u8]) -> Result<(), Error> {
         let before = self.deletes.range(..(key, true)).next_back();
         let is_deleted = before.is_some_and(|(_, end)| *end > (key, false));
-        require(!is_deleted && self.puts.insert(key), Error::DuplicateKey)
+        (!is_deleted && self.puts.insert(key)).ok_or(Error::DuplicateKey)
     }
 }
 

@@ -4,7 +4,7 @@
 use etcd_proto::range_request::{SortOrder, SortTarget};
 use etcd_proto::{Code, Error, RangeRequest, RangeResponse, ResponseHeader};
 
-use crate::command::validation::{check_range, require};
+use crate::command::validation::check_range;
 use crate::index::Key;
 use crate::key_range::Span;
 use crate::read::query::{ITEM_BYTES, Query, SCAN_BYTES, check_revision};
@@ -32,14 +32,14 @@ impl RangeCursor {
             |what| Error::new(Code::Unimplemented, format!("RangeStream does not support {what}"));
         let is_in_key_order =
             range.sort_target() == SortTarget::Key && range.sort_order() != SortOrder::Descend;
-        require(is_in_key_order, unsupported("custom sort orders"))?;
+        is_in_key_order.ok_or(unsupported("custom sort orders"))?;
         let filters = [
             range.min_mod_revision,
             range.max_mod_revision,
             range.min_create_revision,
             range.max_create_revision,
         ];
-        require(filters == [0; 4], unsupported("revision filters"))?;
+        (filters == [0; 4]).ok_or(unsupported("revision filters"))?;
         Ok(RangeCursor { rest: range, began_at: None, count: 0 })
     }
 

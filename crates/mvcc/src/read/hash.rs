@@ -6,7 +6,6 @@
 use etcd_proto::{Error, HashKvResponse, ResponseHeader};
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::command::validation::require;
 use crate::index::versions::Versions;
 use crate::key_range::Span;
 use crate::read::query::check_revision;
@@ -51,7 +50,7 @@ impl Reader {
             let end = Position::after(meta.revision);
             let live = self.query().index.scan(Span::ALL, end).select(|it| it.live_before(end));
             for (key, version) in live {
-                require(is_wanted(), Error::Stopped)?;
+                is_wanted().ok_or(Error::Stopped)?;
                 update(&version.row(&key));
             }
         }
@@ -96,7 +95,7 @@ impl Reader {
             update(value);
             is_wanted()
         })?;
-        require(is_wanted(), Error::Stopped)
+        is_wanted().ok_or(Error::Stopped)
     }
 
     fn feed_by_key(

@@ -11,7 +11,6 @@ use std::ops::Range;
 
 use etcd_proto::{Error, Event};
 
-use crate::command::validation::require;
 use crate::index::versions::Versions;
 use crate::index::{CHUNK_KEYS, Key, SharedIndex, work};
 use crate::key_range::{KeyRange, Span};
@@ -73,7 +72,7 @@ impl Reader {
         from: i64,
         max_bytes: usize,
     ) -> Result<Found, Error> {
-        require(from >= self.compacted(), Error::Compacted)?;
+        (from >= self.compacted()).ok_or(Error::Compacted)?;
         let (query, span) = (self.query(), range.span());
         let (start, end) = (Position::start_of(from), Position::after(self.revision()));
         let new_page = || Collector {
@@ -89,7 +88,7 @@ impl Reader {
                 return Ok(page.found);
             }
             scan.visit_chunk(|key, versions| heads.add(key, versions, start));
-            require(heads.bytes <= query.budget_bytes, Error::ResponseTooLarge)?;
+            (heads.bytes <= query.budget_bytes).ok_or(Error::ResponseTooLarge)?;
             if scan.is_done() {
                 let found = heads.merge(query.index, new_page())?;
                 return Ok(Found { was_costly: page.found.was_costly, ..found });
@@ -108,7 +107,7 @@ impl Reader {
         with_previous: bool,
         max_bytes: usize,
     ) -> Result<History, Error> {
-        require(from >= self.compacted(), Error::Compacted)?;
+        (from >= self.compacted()).ok_or(Error::Compacted)?;
         let (mut query, mut events, mut last) = (self.query(), EventBatch::default(), from);
         let full_below = query.budget_bytes.saturating_sub(max_bytes);
         let mut end = found.revisions.end.min(self.revision() + 1).max(from);
@@ -146,7 +145,7 @@ impl Collector {
             found.revisions.end = version.position.revision + 1;
         }
         found.changes.push((key, version));
-        require(found.bytes <= self.budget_bytes, Error::ResponseTooLarge)
+        (found.bytes <= self.budget_bytes).ok_or(Error::ResponseTooLarge)
     }
 
     /// Scans rows until it has passed `TURN_BYTES` of rows that do not match. Returns whether the

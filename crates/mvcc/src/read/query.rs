@@ -7,7 +7,6 @@ use etcd_proto::event::EventType;
 use etcd_proto::range_request::SortTarget;
 use etcd_proto::{Error, Event, KeyValue, RangeRequest, RangeResponse};
 
-use crate::command::validation::require;
 use crate::index::counts::Tally;
 use crate::index::{Key, SharedIndex};
 use crate::key_range::Span;
@@ -23,8 +22,8 @@ pub const ITEM_BYTES: usize = 192;
 
 /// Rejects a revision outside `compacted..=current`.
 pub fn check_revision(revision: i64, compacted: i64, current: i64) -> Result<(), Error> {
-    require(revision <= current, Error::FutureRevision)?;
-    require(revision >= compacted, Error::Compacted)
+    (revision <= current).ok_or(Error::FutureRevision)?;
+    (revision >= compacted).ok_or(Error::Compacted)
 }
 
 pub fn key_value(key: Bytes, attributes: Attributes, value: Bytes) -> KeyValue {
@@ -271,7 +270,7 @@ impl Query<'_> {
                 order.keep_first(&mut found, wanted, self.rows)?;
                 held_bytes = found.iter().map(size).sum();
             }
-            require(held_bytes <= self.budget_bytes, Error::ResponseTooLarge)?;
+            (held_bytes <= self.budget_bytes).ok_or(Error::ResponseTooLarge)?;
         }
         Ok((found, count))
     }

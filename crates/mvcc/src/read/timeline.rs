@@ -10,7 +10,6 @@ use etcd_proto::encoding::KeyValueRef;
 use etcd_proto::{Error, KeyValue};
 
 use crate::command::Lease;
-use crate::command::validation::require;
 use crate::index::versions::Versions;
 use crate::key_range::Span;
 use crate::read::reader::Reader;
@@ -102,7 +101,7 @@ impl Timeline<'_> {
                     false => wanted > position && passed_rows < NEAR_ROWS,
                 })
             })?;
-            require(kept.peek() != Some(&first), Error::Compacted)?;
+            (kept.peek() != Some(&first)).ok_or(Error::Compacted)?;
         }
         if !goes_on.get() {
             return Ok(());
