@@ -29,15 +29,12 @@ mod read;
 mod rows;
 #[cfg(test)]
 mod tests;
+mod validation;
 pub mod watch;
 
 pub use auth::{Auth, AuthChange, AuthCommand, AuthData, Principal, ROOT, Rights, UserEntry};
 pub use batch::{Batch, Logged, Replay};
 pub use command::growth::{Growth, Written};
-pub use command::validation::{
-    MAX_REQUEST_BYTES, RequestLimits, TxnLists, check_compare, check_operation, check_range,
-    highest_revision, is_read_only, is_serializable,
-};
 pub use command::{Command, CountDown, Import, Lease, MAX_IMPORT_BYTES, Output, Proposal};
 pub use compaction::passing_write::passing_write;
 pub use compaction::schedule::Compactor;
@@ -60,3 +57,7 @@ pub use read::usage::Tally;
 pub use rows::inventory::Inventory;
 pub use rows::seed::{Digests, Seed, check_size};
 pub use rows::{HISTORY_ROWS, RowVisitor, RowWrite, Rows, storage_error};
+pub use validation::{
+    MAX_REQUEST_BYTES, RequestLimits, TxnLists, check_compare, check_operation, check_range,
+    highest_revision, is_read_only, is_serializable,
+};

@@ -6,7 +6,7 @@ use prost::Message;
 
 use super::ranges::{End, Ranges, cover};
 use super::state::{Auth, IndexedRole, ROOT, UserEntry};
-use crate::command::validation::requests;
+use crate::validation::requests;
 
 /// The identity on whose behalf a request is made. The default is an anonymous client.
 #[derive(Clone, PartialEq, Eq, Message)]

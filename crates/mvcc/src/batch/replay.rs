@@ -10,13 +10,13 @@ use etcd_proto::{AlarmMember, AlarmType, Code, Error, RequestOp, TxnRequest};
 
 use super::Batch;
 use crate::auth::{Principal, Rights};
-use crate::command::validation::requests;
 use crate::command::{Command, Proposal};
 use crate::machine::Machine;
 use crate::machine::alarms::Alarms;
 use crate::machine::controls::Controls;
 use crate::rows::seed::check_size;
 use crate::rows::{ALARMS, RowWrite, Rows};
+use crate::validation::requests;
 
 /// A request in etcd's log.
 #[derive(Clone)]

@@ -4,7 +4,7 @@ use etcd_proto::request_op::Request;
 use etcd_proto::{DeleteRangeRequest, PutRequest, TxnRequest};
 use health::capacity::{Cost, Effect};
 
-use crate::command::validation::requests;
+use crate::validation::requests;
 
 /// Returns the lease of a key, which is 0 if it has none. `None` if the key may not exist.
 pub type LeaseOf<'a> = &'a mut dyn FnMut(&[u8]) -> Option<i64>;

@@ -6,11 +6,11 @@ use etcd_proto::request_op::Request;
 use etcd_proto::{PutRequest, RequestOp, TxnRequest};
 
 use crate::command::Command;
-use crate::command::validation::requests;
 use crate::index::Index;
 use crate::lease::table::LEASE_BYTES;
 use crate::machine::ReadView;
 use crate::rows::{Position, Version};
+use crate::validation::requests;
 
 /// A change in the size of the data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -6,7 +6,6 @@
 mod cost;
 pub(crate) mod growth;
 pub(crate) mod txn;
-pub(crate) mod validation;
 
 use bytes::Bytes;
 use etcd_proto::request_op::Request;
@@ -21,9 +20,7 @@ use smallvec::SmallVec;
 
 use crate::auth::{AuthChange, AuthCommand, Principal};
 use crate::command::cost::LeaseOf;
-use crate::command::validation::{
-    MAX_REQUEST_BYTES, RequestLimits, any_operation, check_key, check_put,
-};
+use crate::validation::{MAX_REQUEST_BYTES, RequestLimits, any_operation, check_key, check_put};
 
 /// The longest TTL, as in etcd.
 const MAX_TTL_SECONDS: i64 = 9_000_000_000;

@@ -7,11 +7,11 @@ use etcd_proto::request_op::Request;
 use etcd_proto::{Code, Compare, Error, TxnRequest};
 use smallvec::SmallVec;
 
-use crate::command::validation::requests;
 use crate::index::Key;
 use crate::key_range::Span;
 use crate::read::query::{Query, SCAN_BYTES, check_revision};
 use crate::rows::{Position, Version};
+use crate::validation::requests;
 
 /// The most bytes that one transaction's comparisons examine, as they run on every replica.
 const MAX_COMPARED_BYTES: usize = if cfg!(test) { 4 << 20 } else { 256 << 20 };

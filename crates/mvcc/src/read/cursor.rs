@@ -4,12 +4,12 @@
 use etcd_proto::range_request::{SortOrder, SortTarget};
 use etcd_proto::{Code, Error, RangeRequest, RangeResponse, ResponseHeader};
 
-use crate::command::validation::check_range;
 use crate::index::Key;
 use crate::key_range::Span;
 use crate::read::query::{ITEM_BYTES, Query, SCAN_BYTES, check_revision};
 use crate::read::reader::Reader;
 use crate::rows::{Position, Version};
+use crate::validation::check_range;
 
 /// The maximum size of a part, unless it is a single key.
 const PART_BYTES: usize = if cfg!(test) { 1 << 10 } else { 1 << 20 };

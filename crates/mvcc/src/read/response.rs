@@ -12,12 +12,12 @@ use etcd_proto::{
 
 use crate::command::Output;
 use crate::command::txn::{Plan, branch};
-use crate::command::validation::{RequestLimits, check_range, count_reads, is_read_only};
 use crate::index::Key;
 use crate::key_range::Span;
 use crate::read::query::{Query, check_revision};
 use crate::read::reader::Reader;
 use crate::rows::{self, Position, Version};
+use crate::validation::{RequestLimits, check_range, count_reads, is_read_only};
 
 /// The response limit for a transaction with several reads, which may all return the same data.
 const MAX_COMBINED_BYTES: usize = if cfg!(test) { 32 << 20 } else { 256 << 20 };
