@@ -35,7 +35,7 @@ pub mod watch;
 pub use auth::{Auth, AuthChange, AuthCommand, AuthData, Principal, ROOT, Rights, UserEntry};
 pub use batch::{Batch, Logged, Replay};
 pub use command::growth::{Growth, Written};
-pub use command::{Command, CountDown, Import, Lease, MAX_IMPORT_BYTES, Output, Proposal};
+pub use command::{Command, CountDown, Import, MAX_IMPORT_BYTES, Output, Proposal};
 pub use compaction::passing_write::passing_write;
 pub use compaction::schedule::Compactor;
 pub use etcd_proto::Error;
@@ -56,7 +56,7 @@ pub use read::timeline::{Record, RecordVisitor, Timeline};
 pub use read::usage::Tally;
 pub use rows::inventory::Inventory;
 pub use rows::seed::{Digests, Seed, check_size};
-pub use rows::{HISTORY_ROWS, RowVisitor, RowWrite, Rows, storage_error};
+pub use rows::{HISTORY_ROWS, Lease, RowVisitor, RowWrite, Rows, storage_error};
 pub use validation::{
     MAX_REQUEST_BYTES, RequestLimits, TxnLists, check_compare, check_operation, check_range,
     highest_revision, is_read_only, is_serializable,

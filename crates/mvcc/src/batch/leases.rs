@@ -3,9 +3,9 @@
 use etcd_proto::{Error, LeaseGrantRequest};
 
 use super::{Batch, ROW_BYTES};
-use crate::command::{CountDown, Lease};
+use crate::command::CountDown;
 use crate::key_range::Span;
-use crate::rows::Rows;
+use crate::rows::{Lease, Rows};
 
 /// Shorter TTLs are raised to this, as by etcd with its default election timeout.
 const MIN_TTL_SECONDS: i64 = 2;

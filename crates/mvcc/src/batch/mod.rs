@@ -14,12 +14,11 @@ use etcd_proto::times::TimeMark;
 use etcd_proto::{Error, Event};
 
 pub use self::replay::{Logged, Replay};
-use crate::command::Lease;
 use crate::machine::Machine;
 use crate::machine::changes::Changes;
 use crate::machine::controls::Controls;
 use crate::read::query::Query;
-use crate::rows::{Meta, Position, RowWrite, Rows, write_lease};
+use crate::rows::{Lease, Meta, Position, RowWrite, Rows, write_lease};
 
 /// The most bytes of watch events that a batch builds. Beyond it, watchers must read the history.
 const MAX_EVENT_BYTES: usize = 8 << 20;

@@ -20,6 +20,7 @@ use smallvec::SmallVec;
 
 use crate::auth::{AuthChange, AuthCommand, Principal};
 use crate::command::cost::LeaseOf;
+use crate::rows::Lease;
 use crate::validation::{MAX_REQUEST_BYTES, RequestLimits, any_operation, check_key, check_put};
 
 /// The longest TTL, as in etcd.
@@ -97,23 +98,6 @@ pub enum Command {
 struct Envelope {
     #[prost(oneof = "Command", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 16, 17")]
     command: Option<Command>,
-}
-
-/// The replicated state of a lease.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct Lease {
-    /// Its ID; never 0.
-    #[prost(int64, tag = "1")]
-    pub id: i64,
-    /// The granted TTL in seconds.
-    #[prost(int64, tag = "2")]
-    pub ttl: i64,
-    /// A number that identifies the lease's latest grant or renewal, and is never reused.
-    #[prost(uint64, tag = "3")]
-    pub stamp: u64,
-    /// The time left at the latest grant, renewal or checkpoint.
-    #[prost(uint64, tag = "4")]
-    pub remaining_ms: u64,
 }
 
 /// A command that stores a lease's remaining time (a checkpoint), or expires the lease.

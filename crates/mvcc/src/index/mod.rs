@@ -15,13 +15,12 @@ use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use kv::packed::{KeyList, PrefixMap, block_bytes, tree_entry_bytes};
 use smallvec::SmallVec;
 
-use crate::command::Lease;
 use crate::index::counts::{Counts, Transition};
 use crate::index::versions::{LATEST_BYTES, Latest, OlderVersions, Versions};
 use crate::key_range::Span;
 use crate::lease::table::Leases;
 use crate::machine::times::Times;
-use crate::rows::{Attributes, Position, Version};
+use crate::rows::{Attributes, Lease, Position, Version};
 
 /// How many keys are handled under one lock. Unit tests cross chunk boundaries with few keys.
 pub const CHUNK_KEYS: usize = if cfg!(test) { 3 } else { 512 };

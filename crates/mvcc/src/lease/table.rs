@@ -2,7 +2,7 @@
 
 use kv::packed::{PrefixMap, Table};
 
-use crate::command::Lease;
+use crate::rows::Lease;
 
 /// The bytes that each lease counts toward the quota, as in etcd.
 pub const LEASE_BYTES: u64 = 64;

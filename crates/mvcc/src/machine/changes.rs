@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use etcd_proto::Event;
 
-use crate::command::Lease;
 use crate::command::growth::Written;
+use crate::rows::Lease;
 
 /// The changes made by one batch of commands.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -2,13 +2,12 @@
 
 use etcd_proto::{Error, KeyValue};
 
-use crate::command::Lease;
 use crate::index::Key;
 use crate::index::versions::Versions;
 use crate::key_range::Span;
 use crate::read::query::ITEM_BYTES;
 use crate::read::reader::Reader;
-use crate::rows::{Meta, Position, Version, load_leases};
+use crate::rows::{Lease, Meta, Position, Version, load_leases};
 
 const PART_BYTES: usize = 128 << 10;
 

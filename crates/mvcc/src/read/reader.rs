@@ -5,10 +5,9 @@ use etcd_proto::Error;
 use etcd_proto::times::{TimesRequest, TimesResponse};
 
 use crate::auth::{Auth, AuthData, Slot};
-use crate::command::Lease;
 use crate::machine::ReadView;
 use crate::read::query::{MAX_BUDGET_BYTES, Query};
-use crate::rows::Rows;
+use crate::rows::{Lease, Rows};
 
 /// The keys and their history as of one [`ReadView`]. It delays physical compaction: drop it soon.
 pub struct Reader {

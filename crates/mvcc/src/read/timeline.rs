@@ -9,12 +9,11 @@ use std::ops::Range;
 use etcd_proto::encoding::KeyValueRef;
 use etcd_proto::{Error, KeyValue};
 
-use crate::command::Lease;
 use crate::index::versions::Versions;
 use crate::key_range::Span;
 use crate::read::reader::Reader;
 use crate::rows::{
-    Attributes, Change, ChangeVisitor, Meta, Position, history, load_leases, visit_history,
+    Attributes, Change, ChangeVisitor, Lease, Meta, Position, history, load_leases, visit_history,
 };
 
 /// The batch size for sorting versions older than the compaction. Each batch takes one index scan.

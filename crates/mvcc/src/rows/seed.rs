@@ -6,9 +6,9 @@ use bytes::Bytes;
 use etcd_proto::{Code, Error, KeyValue, LeaseGrantRequest};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed, xxh3_128};
 
-use crate::command::{Command, Lease, MAX_REVISION, Proposal};
+use crate::command::{Command, MAX_REVISION, Proposal};
 use crate::read::timeline::Record;
-use crate::rows::{Attributes, Change, Meta, Position, RowWrite, Rows, write_lease};
+use crate::rows::{Attributes, Change, Lease, Meta, Position, RowWrite, Rows, write_lease};
 use crate::validation::RequestLimits;
 
 /// The largest key with its value that replicas can send to each other in a snapshot.
