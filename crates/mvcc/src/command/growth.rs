@@ -7,7 +7,7 @@ use etcd_proto::{PutRequest, RequestOp, TxnRequest};
 
 use crate::command::Command;
 use crate::index::Index;
-use crate::lease::table::LEASE_BYTES;
+use crate::index::leases::LEASE_BYTES;
 use crate::machine::ReadView;
 use crate::rows::{Position, Version};
 use crate::validation::requests;

@@ -10,9 +10,9 @@
 use bytes::Bytes;
 use etcd_proto::Error;
 
+use crate::index::deletions::DeletedKeys;
 use crate::index::{CHUNK_KEYS, Index, Key, SharedIndex};
 use crate::key_range::Span;
-use crate::machine::deletions::DeletedKeys;
 use crate::planted::{Bug, is_planted};
 use crate::rows::{Change, Position, RowWrite, Rows, history};
 

@@ -5,7 +5,10 @@
 //! the current revision, does not pay for the keys that were deleted before it.
 
 pub(crate) mod counts;
+pub(crate) mod deletions;
+pub(crate) mod leases;
 pub(crate) mod memory;
+pub(crate) mod times;
 pub(crate) mod versions;
 pub(crate) mod work;
 
@@ -16,10 +19,10 @@ use kv::packed::{KeyList, PrefixMap, block_bytes, tree_entry_bytes};
 use smallvec::SmallVec;
 
 use crate::index::counts::{Counts, Transition};
+use crate::index::leases::Leases;
+use crate::index::times::Times;
 use crate::index::versions::{LATEST_BYTES, Latest, OlderVersions, Versions};
 use crate::key_range::Span;
-use crate::lease::table::Leases;
-use crate::machine::times::Times;
 use crate::rows::{Attributes, Lease, Position, Version};
 
 /// How many keys are handled under one lock. Unit tests cross chunk boundaries with few keys.

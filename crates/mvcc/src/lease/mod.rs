@@ -1,5 +1,4 @@
-//! Leases: their keys, their timers, and the lessor that decides when they expire.
+//! The expiry of leases: their timers, and the lessor that decides when they end.
 
 pub(crate) mod lessor;
-pub(crate) mod table;
 mod timers;

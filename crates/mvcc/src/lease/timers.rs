@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kv::packed::Table;
 
-use crate::lease::table::{pack_id, unpack_id};
+use crate::index::leases::{pack_id, unpack_id};
 
 /// The countdown of a lease since the grant or renewal that `stamp` identifies.
 #[derive(Clone, Copy, Default)]

@@ -3,8 +3,6 @@
 pub(crate) mod alarms;
 pub(crate) mod changes;
 pub(crate) mod controls;
-pub(crate) mod deletions;
-pub(crate) mod times;
 mod unloading;
 
 use std::collections::VecDeque;
@@ -16,10 +14,10 @@ use etcd_proto::Error;
 use crate::auth::Auth;
 use crate::compaction::reclaim::Pass;
 use crate::index::SharedIndex;
+use crate::index::times::Times;
 use crate::key_range::Span;
 use crate::machine::alarms::Alarms;
 use crate::machine::controls::Controls;
-use crate::machine::times::Times;
 use crate::planted::{Bug, is_planted};
 use crate::rows::{Change, Meta, Position, RowWrite, Rows, history, leases};
 

@@ -7,7 +7,7 @@
 //! | `0xf7`, [`Position`], [`Change`] | the value of a put |
 //! | `0xf8`, ... | users and roles; see `auth/rows.rs` |
 //! | `0xf9` | the alarms |
-//! | `0xfa`, `t`, revision, time | nothing; see `times.rs` |
+//! | `0xfa`, `t`, revision, time | nothing; see `index/times.rs` |
 //!
 //! The store keeps row keys in memory, so loading the index and filtering history read nothing from
 //! disk. If an encoded `Change` is too long for a row key, it goes at the front of the row's value.
