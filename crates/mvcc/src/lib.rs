@@ -34,16 +34,16 @@ pub mod watch;
 
 pub use auth::{Auth, AuthChange, AuthCommand, AuthData, Principal, ROOT, Rights, UserEntry};
 pub use batch::{Batch, Logged, Replay};
-pub use command::growth::{Growth, Written};
 pub use command::{Command, CountDown, Import, MAX_IMPORT_BYTES, Output, Proposal};
 pub use compaction::passing_write::passing_write;
 pub use compaction::schedule::Compactor;
 pub use etcd_proto::Error;
-pub use index::memory::IndexSizes;
 pub use key_range::KeyRange;
 pub use lease::lessor::Lessor;
 pub use machine::alarms::Alarms;
 pub use machine::changes::{Changes, Observer};
+pub use machine::growth::{Growth, Written};
+pub use machine::memory::IndexSizes;
 pub use machine::{Machine, ReadView, Status};
 pub use planted::{Bug, is_planted};
 pub use read::cursor::RangeCursor;

@@ -4,8 +4,8 @@ use etcd_proto::{Code, Error};
 
 use super::Batch;
 use crate::auth::Principal;
-use crate::command::growth::Growth;
 use crate::command::{Command, Output, Proposal};
+use crate::machine::growth::Growth;
 use crate::read::query::check_revision;
 use crate::rows::{Position, Rows};
 

@@ -1,6 +1,6 @@
-//! Compaction: when it is due, which revision frees enough, and the removal of rows.
+//! The policy of compaction: when it is due, and which revision frees enough. Each replica then
+//! removes the obsolete rows in `machine/reclaim.rs`.
 
 pub(crate) mod passing_write;
-pub(crate) mod reclaim;
 mod retention;
 pub(crate) mod schedule;

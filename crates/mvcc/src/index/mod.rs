@@ -7,7 +7,6 @@
 pub(crate) mod counts;
 pub(crate) mod deletions;
 pub(crate) mod leases;
-pub(crate) mod memory;
 pub(crate) mod times;
 pub(crate) mod versions;
 pub(crate) mod work;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use etcd_proto::Event;
 
-use crate::command::growth::Written;
+use crate::machine::growth::Written;
 use crate::rows::Lease;
 
 /// The changes made by one batch of commands.

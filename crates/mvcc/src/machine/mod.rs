@@ -3,6 +3,9 @@
 pub(crate) mod alarms;
 pub(crate) mod changes;
 pub(crate) mod controls;
+pub(crate) mod growth;
+pub(crate) mod memory;
+mod reclaim;
 mod unloading;
 
 use std::collections::VecDeque;
@@ -12,12 +15,12 @@ use std::sync::Arc;
 use etcd_proto::Error;
 
 use crate::auth::Auth;
-use crate::compaction::reclaim::Pass;
 use crate::index::SharedIndex;
 use crate::index::times::Times;
 use crate::key_range::Span;
 use crate::machine::alarms::Alarms;
 use crate::machine::controls::Controls;
+use crate::machine::reclaim::Pass;
 use crate::planted::{Bug, is_planted};
 use crate::rows::{Change, Meta, Position, RowWrite, Rows, history, leases};
 

@@ -5,7 +5,7 @@ use health::capacity::{DataMemory, SET_ASIDE_BYTES};
 use crate::machine::ReadView;
 use crate::rows::Position;
 
-/// The approximate memory per key of the tree that counts keys by range (`counts.rs`).
+/// The approximate memory per key of the tree that counts keys by range (`index/counts.rs`).
 const COUNT_BYTES: u64 = 4;
 /// When many leases end, their key lists leave heap gaps that can neither be returned to the system
 /// nor hold tombstones. The lists' size divided by this number is reserved for those gaps.
