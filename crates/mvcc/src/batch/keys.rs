@@ -7,9 +7,9 @@ use etcd_proto::{Code, DeleteRangeRequest, Error, PutRequest, TxnRequest};
 
 use super::{Batch, MAX_EVENT_BYTES};
 use crate::command::Output;
-use crate::command::txn::Plan;
 use crate::key_range::Span;
 use crate::read::query::{ITEM_BYTES, key_value};
+use crate::read::txn::Plan;
 use crate::rows::{Attributes, Change, Position, Rows, Version};
 
 /// The most bytes of old values that one command may rewrite by `ignore_value`, to bound a commit.

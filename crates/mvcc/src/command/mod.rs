@@ -4,7 +4,6 @@
 //! `OVERSIZED` marker of a command that exceeds the default request limits.
 
 mod cost;
-pub(crate) mod txn;
 
 use bytes::Bytes;
 use etcd_proto::request_op::Request;

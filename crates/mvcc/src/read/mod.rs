@@ -11,4 +11,5 @@ pub(crate) mod recent;
 mod response;
 mod sorting;
 pub(crate) mod timeline;
+pub(crate) mod txn;
 pub(crate) mod usage;

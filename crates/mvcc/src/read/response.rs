@@ -11,11 +11,11 @@ use etcd_proto::{
 };
 
 use crate::command::Output;
-use crate::command::txn::{Plan, branch};
 use crate::index::Key;
 use crate::key_range::Span;
 use crate::read::query::{Query, check_revision};
 use crate::read::reader::Reader;
+use crate::read::txn::{Plan, branch};
 use crate::rows::{self, Position, Version};
 use crate::validation::{RequestLimits, check_range, count_reads, is_read_only};
 

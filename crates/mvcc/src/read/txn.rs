@@ -1,4 +1,4 @@
-//! Deciding what a transaction does, before it changes anything.
+//! Evaluates a transaction's comparisons, to decide what it does before it changes anything.
 
 use std::cmp::Ordering;
 
