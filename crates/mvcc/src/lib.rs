@@ -15,11 +15,31 @@
 //! Compaction only raises the compacted revision. Each replica then *reclaims*, or removes,
 //! obsolete rows in bounded steps ([`Machine::reclaim`]), once no moment from before the compaction
 //! is held.
+//!
+//! # The parts
+//!
+//! Each part uses only those listed before it.
+//!
+//! | part | job |
+//! |---|---|
+//! | `planted` | the bugs that the simulator plants |
+//! | `key_range`, `validation` | etcd's key ranges, and the checks of a request that need no state |
+//! | `rows` | the stored format, and the interface to the store |
+//! | `auth` | users, roles and permissions |
+//! | `command` | the commands, their encoding in the Raft log, and their results |
+//! | `index` | the versions of all keys, the leases and the times of revisions, in memory |
+//! | `machine` | the writer's state, the views that it publishes, and the removal of obsolete rows |
+//! | `read` | reads of a view: ranges, comparisons, history and exports |
+//! | `batch` | applies commands to the machine, and returns the rows to commit |
+//! | `compaction`, `lease` | decide when to propose a compaction, or the expiry of a lease |
+//! | [`watch`] | delivers changes to watchers |
+//! | `conversion` | builds a keyspace from etcd's data directory |
 
 mod auth;
 mod batch;
 mod command;
 mod compaction;
+mod conversion;
 mod index;
 mod key_range;
 mod lease;
@@ -33,10 +53,13 @@ mod validation;
 pub mod watch;
 
 pub use auth::{Auth, AuthChange, AuthCommand, AuthData, Principal, ROOT, Rights, UserEntry};
-pub use batch::{Batch, Logged, Replay};
+pub use batch::Batch;
 pub use command::{Command, CountDown, Import, MAX_IMPORT_BYTES, Output, Proposal};
 pub use compaction::passing_write::passing_write;
 pub use compaction::schedule::Compactor;
+pub use conversion::inventory::Inventory;
+pub use conversion::replay::{Logged, Replay};
+pub use conversion::seed::{Digests, Seed, check_size};
 pub use etcd_proto::Error;
 pub use key_range::KeyRange;
 pub use lease::lessor::Lessor;
@@ -54,8 +77,6 @@ pub use read::reader::Reader;
 pub use read::recent::{RecentCursor, RecentQuery, RevisionSummary};
 pub use read::timeline::{Record, RecordVisitor, Timeline};
 pub use read::usage::Tally;
-pub use rows::inventory::Inventory;
-pub use rows::seed::{Digests, Seed, check_size};
 pub use rows::{HISTORY_ROWS, Lease, RowVisitor, RowWrite, Rows, storage_error};
 pub use validation::{
     MAX_REQUEST_BYTES, RequestLimits, TxnLists, check_compare, check_operation, check_range,

@@ -41,7 +41,7 @@ impl<R: Rows> Batch<'_, R> {
     }
 
     /// Requires write access to all keys of the leases, since a lease controls their expiry.
-    pub(super) fn authorize_leases(
+    pub(crate) fn authorize_leases(
         &self,
         rights: Rights,
         mut leases: Vec<i64>,
@@ -63,7 +63,7 @@ impl<R: Rows> Batch<'_, R> {
         Ok(())
     }
 
-    pub(super) fn check_alarms(&self, command: &Command, may_grow: bool) -> Result<(), Error> {
+    pub(crate) fn check_alarms(&self, command: &Command, may_grow: bool) -> Result<(), Error> {
         use Command::{Compact, DeleteRange, Grant, Put, Revoke, Txn};
         let alarms = &self.machine.controls.alarms;
         if !matches!(command, Txn(_) | Put(_) | DeleteRange(_) | Compact(_) | Grant(_) | Revoke(_))

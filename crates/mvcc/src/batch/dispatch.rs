@@ -52,7 +52,7 @@ impl<R: Rows> Batch<'_, R> {
         Ok(output)
     }
 
-    pub(super) fn execute(&mut self, command: &Command) -> Result<Output, Error> {
+    pub(crate) fn execute(&mut self, command: &Command) -> Result<Output, Error> {
         let mut output = Output { base: self.machine.meta.revision, ..Output::default() };
         let base = output.base.max(self.machine.meta.floor);
         self.next = Position::after(base);

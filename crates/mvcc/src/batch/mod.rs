@@ -7,13 +7,11 @@ mod dispatch;
 mod import;
 mod keys;
 mod leases;
-mod replay;
 
 use bytes::Bytes;
 use etcd_proto::times::TimeMark;
 use etcd_proto::{Error, Event};
 
-pub use self::replay::{Logged, Replay};
 use crate::machine::Machine;
 use crate::machine::changes::Changes;
 use crate::machine::controls::Controls;
@@ -27,7 +25,7 @@ const ROW_BYTES: usize = 32;
 
 /// Commands whose rows are committed together.
 pub struct Batch<'a, R> {
-    machine: &'a mut Machine,
+    pub(crate) machine: &'a mut Machine,
     rows: Pending<R>,
     before: Meta,
     controls_before: Controls,

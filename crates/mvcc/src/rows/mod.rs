@@ -15,10 +15,8 @@
 //! (`crates/storage/src/engine/index/packed_key.rs`).
 
 mod history;
-pub(crate) mod inventory;
 mod lease;
 mod meta;
-pub(crate) mod seed;
 
 use std::fmt::Display;
 use std::ops::Range;

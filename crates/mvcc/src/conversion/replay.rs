@@ -8,13 +8,13 @@ use std::sync::Arc;
 use etcd_proto::request_op::Request;
 use etcd_proto::{AlarmMember, AlarmType, Code, Error, RequestOp, TxnRequest};
 
-use super::Batch;
 use crate::auth::{Principal, Rights};
+use crate::batch::Batch;
 use crate::command::{Command, Proposal};
+use crate::conversion::seed::check_size;
 use crate::machine::Machine;
 use crate::machine::alarms::Alarms;
 use crate::machine::controls::Controls;
-use crate::rows::seed::check_size;
 use crate::rows::{ALARMS, RowWrite, Rows};
 use crate::validation::requests;
 
