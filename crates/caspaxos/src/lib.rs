@@ -65,7 +65,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | `ballot`, `value` | ballots, and what a value carries: its lineage and its TTL |
+//! | `ballot`, `register` | ballots, and registers with what their value carries: its lineage and its TTL |
 //! | `configuration` | the lists of acceptors, their quorums, and the steps that change them |
 //! | `message` | requests and replies |
 //! | [`acceptor`] | prepare and accept (rules 1 and 2), and the checks that reject foreign clusters, outdated proposers and stale stores |
@@ -80,15 +80,14 @@ pub mod configuration;
 mod message;
 mod planted;
 mod proposer;
+mod register;
 pub mod repair;
-mod value;
 
 pub use acceptor::MemoryAcceptor;
 pub use acceptor::feed::{Coverage, FeedPosition, Hint, Observe, Observed};
 pub use acceptor::fence::{Age, CollectedKeys, Fence, TombstoneFloor};
 pub use acceptor::membership::{MAX_LEAP, Membership};
 pub use acceptor::page::{KeyRange, ListEntry, ListKind, ListPage, ListRequest, PageBuilder};
-pub use acceptor::register::RegisterValue;
 pub use acceptor::registers::{MemoryRegisters, Registers};
 pub use acceptor::store_version::{StoreClaim, StoreVersion};
 pub use ballot::{BadProposerId, Ballot, Incarnation, ProposerId};
@@ -109,6 +108,7 @@ pub use proposer::round::ballot_floor::WATERMARK_LEAP;
 pub use proposer::{
     Countdown, Counts, Load, Notice, ObserverSettings, Proposer, Settings, WatcherId,
 };
-pub use value::annotation::{Annotation, Lease, Leases, Lifetime, Version};
-pub use value::change_function::ChangeFunction;
-pub use value::lineage::{Ancestry, Change, Lineage};
+pub use register::RegisterValue;
+pub use register::annotation::{Annotation, Lease, Leases, Lifetime, Version};
+pub use register::change_function::ChangeFunction;
+pub use register::lineage::{Ancestry, Change, Lineage};

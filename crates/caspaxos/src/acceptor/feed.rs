@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use kv::{ByteSize, Key, Record};
 use serde::{Deserialize, Serialize};
 
-use crate::value::annotation::change_index;
+use crate::register::annotation::change_index;
 use crate::{Annotation, Ballot, Lease, ListEntry, ListPage, ListRequest, RegisterValue};
 
 /// Which registers a feed or a scan covers.

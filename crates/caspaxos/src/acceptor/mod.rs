@@ -8,7 +8,6 @@ pub(crate) mod feed;
 pub(crate) mod fence;
 pub(crate) mod membership;
 pub(crate) mod page;
-pub(crate) mod register;
 pub(crate) mod registers;
 pub(crate) mod store_version;
 pub(crate) mod torn_tail;
@@ -16,7 +15,6 @@ pub(crate) mod torn_tail;
 use feed::{Coverage, Feed, Hint, Observe, Observed};
 use identity::{ClusterId, Nonce};
 use kv::{Command, Key, apply};
-pub use register::Register;
 
 use super::planted::{Bug, Planted, is_planted};
 use super::{
@@ -24,6 +22,7 @@ use super::{
     Membership, MembershipRequest, MemoryRegisters, RegisterRequest, RegisterValue, Registers,
     Reply, Request,
 };
+pub use crate::register::Register;
 
 /// An acceptor: its membership, and the registers of all keys.
 #[derive(Clone, PartialEq, Default, Debug)]

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use kv::{ByteSize, Key, Record};
 use serde::{Deserialize, Serialize};
 
-use super::register::Register;
+use crate::register::Register;
 use crate::{Annotation, Ballot};
 
 /// Asks for one page of registers under a prefix.

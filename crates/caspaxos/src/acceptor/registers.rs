@@ -5,7 +5,7 @@ use std::convert::Infallible;
 
 use kv::Key;
 
-use super::register::Register;
+use crate::register::Register;
 use crate::{Coverage, ListKind, ListPage, ListRequest, Membership, Observed, PageBuilder};
 
 /// The durable storage of an [`Acceptor`](super::Acceptor).

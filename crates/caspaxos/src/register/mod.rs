@@ -1,4 +1,9 @@
-//! The register of a key, as an acceptor keeps it.
+//! The register of a key, as an acceptor keeps it. The files in this folder define what its value
+//! carries besides the key's record, and the functions that change it.
+
+pub(crate) mod annotation;
+pub(crate) mod change_function;
+pub(crate) mod lineage;
 
 use identity::FeatureLevel;
 use kv::{ByteSize, Record, RequestTable};
