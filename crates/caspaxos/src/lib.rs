@@ -77,26 +77,28 @@
 pub mod acceptor;
 mod ballot;
 pub mod configuration;
+mod fence;
 mod message;
 mod planted;
 mod proposer;
 mod register;
 pub mod repair;
+mod store_version;
 
 pub use acceptor::MemoryAcceptor;
-pub use acceptor::feed::{Coverage, FeedPosition, Hint, Observe, Observed};
-pub use acceptor::fence::{Age, CollectedKeys, Fence, TombstoneFloor};
 pub use acceptor::membership::{MAX_LEAP, Membership};
-pub use acceptor::page::{KeyRange, ListEntry, ListKind, ListPage, ListRequest, PageBuilder};
+pub use acceptor::page_builder::PageBuilder;
 pub use acceptor::registers::{MemoryRegisters, Registers};
-pub use acceptor::store_version::{StoreClaim, StoreVersion};
 pub use ballot::{BadProposerId, Ballot, Incarnation, ProposerId};
 pub use configuration::{
     AcceptorAddress, AcceptorId, Configuration, ConfigurationStep, Epoch, MAX_ACCEPTORS, Quorum,
     UnsafeConfiguration,
 };
+pub use fence::{Age, CollectedKeys, Fence, TombstoneFloor};
 pub use identity;
 pub use kv;
+pub use message::observe::{Coverage, FeedPosition, Hint, Observe, Observed};
+pub use message::page::{KeyRange, ListEntry, ListKind, ListPage, ListRequest};
 pub use message::{
     AcceptorStatus, Call, Caller, MembershipRequest, RegisterRequest, Reply, Request,
 };
@@ -112,3 +114,4 @@ pub use register::RegisterValue;
 pub use register::annotation::{Annotation, Lease, Leases, Lifetime, Version};
 pub use register::change_function::ChangeFunction;
 pub use register::lineage::{Ancestry, Change, Lineage};
+pub use store_version::{StoreClaim, StoreVersion};

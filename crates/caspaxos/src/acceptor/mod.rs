@@ -4,23 +4,21 @@
 //! before the reply is sent (rules 1-4).
 
 pub mod bootstrap_guard;
-pub(crate) mod feed;
-pub(crate) mod fence;
+mod feed;
 pub(crate) mod membership;
-pub(crate) mod page;
+pub(crate) mod page_builder;
 pub(crate) mod registers;
-pub(crate) mod store_version;
 pub(crate) mod torn_tail;
 
-use feed::{Coverage, Feed, Hint, Observe, Observed};
+use feed::Feed;
 use identity::{ClusterId, Nonce};
 use kv::{Command, Key, apply};
 
 use super::planted::{Bug, Planted, is_planted};
 use super::{
-    AcceptorAddress, AcceptorId, Ballot, Call, Configuration, Fence, ListKind, ListRequest,
-    Membership, MembershipRequest, MemoryRegisters, RegisterRequest, RegisterValue, Registers,
-    Reply, Request,
+    AcceptorAddress, AcceptorId, Ballot, Call, Configuration, Coverage, Fence, Hint, ListKind,
+    ListRequest, Membership, MembershipRequest, MemoryRegisters, Observe, Observed,
+    RegisterRequest, RegisterValue, Registers, Reply, Request,
 };
 pub use crate::register::Register;
 

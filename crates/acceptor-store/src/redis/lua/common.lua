@@ -131,7 +131,7 @@ end
 
 -- A server without memory refuses the first write of a script, unless that is one that
 -- gives some back. Stands before writes that are rare and small (Request::needs_space in
--- crates/caspaxos/src/message.rs).
+-- crates/caspaxos/src/message/mod.rs).
 local function begin_small_write()
   redis.call('HDEL', KEYS[3], '')
 end

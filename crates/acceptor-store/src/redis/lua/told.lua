@@ -9,7 +9,7 @@ local far = counted
 if not cluster and ARGV[13] and below(counted, ARGV[13]) then
   far = ARGV[13]
 end
--- The ages of an epoch are above all earlier ones (Age::before in crates/caspaxos/src/acceptor/fence.rs).
+-- The ages of an epoch are above all earlier ones (Age::before in crates/caspaxos/src/fence.rs).
 local told = below(epoch, ARGV[9]) and ARGV[9] or epoch
 local least_age = math.max(tonumber(age), (tonumber(told) - 1) * 2 ^ 32)
 -- Indices start at the index floor of the known or the told configuration.

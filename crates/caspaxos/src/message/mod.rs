@@ -4,6 +4,9 @@
 //! collection. An acceptor's *fence* is the lowest epoch and age that it serves. A *store version*
 //! shows whether an acceptor runs on a stale copy of its data (`proposer/cluster/confirmation.rs`).
 
+pub(crate) mod observe;
+pub(crate) mod page;
+
 use std::collections::BTreeMap;
 
 use identity::{ClusterId, Nonce};
