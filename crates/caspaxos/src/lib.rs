@@ -90,11 +90,12 @@ pub use acceptor::membership::{MAX_LEAP, Membership};
 pub use acceptor::page_builder::PageBuilder;
 pub use acceptor::registers::{MemoryRegisters, Registers};
 pub use ballot::{BadProposerId, Ballot, Incarnation, ProposerId};
+pub use configuration::age::Age;
 pub use configuration::{
     AcceptorAddress, AcceptorId, Configuration, ConfigurationStep, Epoch, MAX_ACCEPTORS, Quorum,
     UnsafeConfiguration,
 };
-pub use fence::{Age, CollectedKeys, Fence, TombstoneFloor};
+pub use fence::{CollectedKeys, Fence, TombstoneFloor};
 pub use identity;
 pub use kv;
 pub use message::observe::{Coverage, FeedPosition, Hint, Observe, Observed};

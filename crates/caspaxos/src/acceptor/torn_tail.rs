@@ -23,6 +23,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::configuration::TORN_ENTRY;
 use crate::{
     AcceptorAddress, AcceptorId, AcceptorStatus, Configuration, ConfigurationStep, Epoch,
     Membership, StoreVersion,
@@ -31,7 +32,7 @@ use crate::{
 /// The entry of [`Membership::known`] that marks a torn store, and the entry of
 /// [`Configuration::addresses`] that holds the [`TornStores`]. A store's *mark* is its version when
 /// the tail was found, so it no longer applies once the store has been admitted in a later epoch.
-const ENTRY: &str = "#torn";
+const ENTRY: &str = TORN_ENTRY;
 
 /// The stores that the latest step has named.
 #[derive(Serialize, Deserialize)]
@@ -48,11 +49,6 @@ impl Configuration {
     /// Whether torn stores wait for the rescan that follows the first step.
     pub fn awaits_torn_rescan(&self) -> bool {
         self.torn_stores().is_some_and(|it| !it.is_rescanned)
-    }
-
-    /// Copies the torn stores from a step's addresses. After any other step, the two begin again.
-    pub(crate) fn name_torn_stores(&mut self, named: &BTreeMap<AcceptorId, AcceptorAddress>) {
-        self.addresses.extend(named.get(&ENTRY.into()).map(|it| (ENTRY.into(), it.clone())));
     }
 }
 

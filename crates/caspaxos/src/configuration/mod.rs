@@ -1,9 +1,12 @@
 //! `Configuration`: which acceptors a proposer asks, and how many of them must agree.
 //! `configuration/step.rs` has the rules for changing it.
 
+pub(crate) mod age;
 mod error;
 mod numbers;
 pub mod plan;
+pub(crate) mod repair_target;
+pub(crate) mod resumption;
 mod step;
 #[cfg(test)]
 mod tests;
@@ -17,6 +20,9 @@ pub use error::UnsafeConfiguration;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 pub use step::ConfigurationStep;
+
+/// The entry of [`Configuration::addresses`] that names torn stores (`acceptor/torn_tail.rs`).
+pub(crate) const TORN_ENTRY: &str = "#torn";
 
 /// The name of an acceptor in the deployment.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, From, Serialize, Deserialize)]

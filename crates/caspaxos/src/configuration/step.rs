@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{AcceptorAddress, AcceptorId, Configuration, Epoch, Quorum, UnsafeConfiguration};
+use super::{
+    AcceptorAddress, AcceptorId, Configuration, Epoch, Quorum, TORN_ENTRY, UnsafeConfiguration,
+};
 
 /// A step from one configuration to the next.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -79,7 +81,9 @@ impl Configuration {
         next.inherit_numbers(&self.addresses);
         next.inherit_numbers(&addresses);
         next.inherit_repair(self, &addresses);
-        next.name_torn_stores(&addresses);
+        // Torn stores are not inherited: after a step that does not name them, they start over.
+        next.addresses
+            .extend(addresses.get(&TORN_ENTRY.into()).map(|it| (TORN_ENTRY.into(), it.clone())));
         next.inherit_resumption(self, is_rescanned);
         Ok(next)
     }

@@ -10,8 +10,8 @@ use rand::rngs::SmallRng;
 use super::round::contention::Contention;
 use super::round::large_keys::LargeKeys;
 use super::settings::Counts;
+use crate::configuration::resumption::Resumption;
 use crate::planted::{Bug, Planted};
-use crate::repair::resumption::Resumption;
 use crate::{
     AcceptorId, Age, Annotation, Ballot, Caller, CommandId, Configuration, Effect, Failure, Fence,
     Instant, Leases, Quorum, RegisterValue, Request, Settings, Token, TombstoneFloor, Version,

@@ -25,18 +25,15 @@ use std::collections::BTreeMap;
 use identity::{ClusterId, Nonce};
 use kv::{Command, Compare};
 use resumption::newest_fence;
-use serde::{Deserialize, Serialize};
 
 use super::acceptor::torn_tail;
 use super::acceptor::torn_tail::{WITHOUT_SELF_REPAIR, explain_wait};
 use super::planted::{Planted, is_planted};
 use super::{
-    AcceptorAddress, AcceptorId, AcceptorStatus, Call, Configuration, ConfigurationStep, Fence,
-    Membership, Quorum, Reply, Request,
+    AcceptorId, AcceptorStatus, Call, Configuration, ConfigurationStep, Fence, Membership, Quorum,
+    Reply, Request,
 };
-
-/// The entry of [`Configuration::addresses`] that holds the [`RepairTarget`].
-const ENTRY: &str = "#repair";
+pub use crate::configuration::repair_target::RepairTarget;
 
 /// A node adds this key to [`AcceptorStatus::known`] while a scrub (a check of its whole store) is
 /// running or has found corruption. `can_spare` then does not count on that acceptor.
@@ -44,16 +41,6 @@ pub const SUSPECT: &str = "#suspect";
 
 /// The statuses of the acceptors that have responded.
 pub type Statuses = BTreeMap<AcceptorId, AcceptorStatus>;
-
-/// The acceptor that is being repaired.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RepairTarget {
-    pub id: AcceptorId,
-    pub address: Option<AcceptorAddress>,
-    /// Its positions in the prepare list and the accept list before the repair removed it.
-    prepare: Option<usize>,
-    accept: Option<usize>,
-}
 
 /// The next action of a repair.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -317,28 +304,6 @@ pub fn leave(now: &Configuration, id: &AcceptorId) -> ConfigurationStep {
     RepairTarget::new(now, id).step(now, lists, false, false)
 }
 
-impl RepairTarget {
-    fn new(now: &Configuration, id: &AcceptorId) -> RepairTarget {
-        let position = |quorum: &Quorum| quorum.acceptors.iter().position(|it| it == id);
-        let (prepare, accept) = (position(&now.prepare), position(&now.accept));
-        RepairTarget { id: id.clone(), address: now.addresses.get(id).cloned(), prepare, accept }
-    }
-
-    fn step(
-        &self,
-        now: &Configuration,
-        (prepare, accept): (Quorum, Quorum),
-        is_rescanned: bool,
-        is_last: bool,
-    ) -> ConfigurationStep {
-        let text = serde_json::to_string(&(!is_last).then_some(self));
-        let entry = AcceptorAddress(text.expect("it has only plain values").into());
-        let mut addresses = BTreeMap::from([(ENTRY.into(), entry)]);
-        addresses.extend(self.address.clone().map(|address| (self.id.clone(), address)));
-        ConfigurationStep { from: now.epoch, prepare, accept, addresses, is_rescanned }
-    }
-}
-
 fn without(quorum: &Quorum, id: &AcceptorId) -> Quorum {
     let acceptors = quorum.acceptors.iter().filter(|it| *it != id).cloned().collect();
     Quorum { acceptors, size: quorum.size }
@@ -350,26 +315,6 @@ fn with(quorum: &Quorum, id: &AcceptorId, position: Option<usize>) -> Quorum {
         quorum.acceptors.insert(position.min(quorum.acceptors.len()), id.clone());
     }
     quorum
-}
-
-impl Configuration {
-    /// The acceptor that is being repaired.
-    pub fn repairing(&self) -> Option<RepairTarget> {
-        serde_json::from_str(&self.addresses.get(&ENTRY.into())?.0).ok()
-    }
-
-    /// Copies the entry for the acceptor under repair from the step's addresses (`named`), or else
-    /// from `before` if the acceptor lists are unchanged.
-    pub(crate) fn inherit_repair(
-        &mut self,
-        before: &Configuration,
-        named: &BTreeMap<AcceptorId, AcceptorAddress>,
-    ) {
-        let is_same = (&self.prepare, &self.accept) == (&before.prepare, &before.accept);
-        let kept = before.addresses.get(&ENTRY.into()).filter(|_| is_same);
-        let entry = named.get(&ENTRY.into()).or(kept).filter(|it| &*it.0 != "null");
-        self.addresses.extend(entry.map(|entry| (ENTRY.into(), entry.clone())));
-    }
 }
 
 /// If this acceptor is a serving member and no repair is in progress, returns its cluster and the

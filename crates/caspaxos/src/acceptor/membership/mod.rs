@@ -291,7 +291,7 @@ impl Membership {
         if fence.epoch > self.fence.epoch && !self.has_stayed(fence.epoch) {
             self.generations.doubt();
         }
-        // The cluster is restarting from old copies (`resumption.rs`), which readmits this store.
+        // A restart of the cluster from old copies (`repair/resumption.rs`) readmits this store.
         let resumption = fence.configuration.as_ref().and_then(Configuration::resumption);
         if let Some(resumption) = resumption.filter(|it| it.epoch > self.admitted) {
             self.admitted = resumption.epoch;
