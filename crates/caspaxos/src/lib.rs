@@ -62,15 +62,18 @@
 //! # Where to start
 //!
 //! Read [`acceptor`] first, then `proposer/round/mod.rs`.
+//! Each part uses only those listed before it.
 //!
-//! | module | responsibility |
+//! | part | job |
 //! |---|---|
-//! | `ballot`, `register` | ballots, and registers with what their value carries: its lineage and its TTL |
-//! | `configuration` | the lists of acceptors, their quorums, and the steps that change them |
+//! | `ballot`, `register` | ballots, and the register of a key: its value, lineage and TTL |
+//! | [`configuration`] | the lists of acceptors, their quorums, the steps that change them, and the record of a repair |
+//! | `fence`, `store_version` | the numbers that reveal an outdated proposer or a stale store |
 //! | `message` | requests and replies |
+//! | `planted` | the bugs that the simulator plants |
 //! | [`acceptor`] | prepare and accept (rules 1 and 2), and the checks that reject foreign clusters, outdated proposers and stale stores |
 //! | `proposer` | rounds, listings, TTLs and watches, reconfiguration and garbage collection |
-//! | `repair` | self-repair of one acceptor, or of a cluster after a power cut or a restore from copies |
+//! | [`repair`] | self-repair of one acceptor, or of a cluster after a power cut or a restore from copies |
 //!
 //! The same code runs in the server and in the simulator (`tests/sim/caspaxos`).
 

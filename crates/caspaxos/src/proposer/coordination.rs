@@ -12,6 +12,7 @@ use kv::{Command, Key};
 use super::Proposer;
 use super::observer::{Countdown, Notice, Observer, ObserverSettings, WatcherId, index_of};
 use super::round::queue::{Intent, Pending, Requester};
+use crate::register::change_function::rewrite;
 use crate::{
     AcceptorId, Age, ChangeFunction, CommandId, Effect, Event, Instant, Lease, Leases, Lifetime,
     Version,
@@ -198,8 +199,7 @@ impl Proposer {
         effects: &mut Vec<Effect>,
     ) {
         if self.context.expires_on_access() {
-            let pending =
-                Pending::new(Requester::Nobody, crate::repair::rewrite().into(), deadline);
+            let pending = Pending::new(Requester::Nobody, rewrite().into(), deadline);
             let pending = pending.with_intent(Intent::Expire(Box::new(lease)));
             self.step(now, effects, |proposer| proposer.submit(key, pending));
         }

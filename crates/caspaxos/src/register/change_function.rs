@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use kv::Command;
+use kv::{Command, Compare};
 
 use crate::{Lifetime, Version};
 
@@ -34,4 +34,10 @@ impl fmt::Debug for ChangeFunction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("ChangeFunction")
     }
+}
+
+/// A command that changes nothing but needs a full round, in which all acceptors are sent the
+/// value. After it, no value that was accepted before can still become chosen.
+pub fn rewrite() -> Command {
+    Command::CompareAndDelete(Compare { value: None, index: Some(u64::MAX) })
 }

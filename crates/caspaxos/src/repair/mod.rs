@@ -23,7 +23,6 @@
 use std::collections::BTreeMap;
 
 use identity::{ClusterId, Nonce};
-use kv::{Command, Compare};
 use resumption::newest_fence;
 
 use super::acceptor::torn_tail;
@@ -34,6 +33,7 @@ use super::{
     Reply, Request,
 };
 pub use crate::configuration::repair_target::RepairTarget;
+pub use crate::register::change_function::rewrite;
 
 /// A node adds this key to [`AcceptorStatus::known`] while a scrub (a check of its whole store) is
 /// running or has found corruption. `can_spare` then does not count on that acceptor.
@@ -326,12 +326,6 @@ pub fn whole_in(own: &Membership) -> Option<(ClusterId, BTreeMap<u64, String>)> 
         own.cluster.filter(|_| is_whole)?,
         (0..).zip(now.acceptors().map(ToString::to_string)).collect(),
     ))
-}
-
-/// A command that changes nothing but needs a full round, in which all acceptors are sent the
-/// value. After it, no value that was accepted before can still become chosen.
-pub fn rewrite() -> Command {
-    Command::CompareAndDelete(Compare { value: None, index: Some(u64::MAX) })
 }
 
 /// Replies on behalf of a store that cannot be opened. Returns `None` for a valid request to wipe

@@ -9,6 +9,7 @@ use kv::Key;
 use super::{Item, PendingWatermark, Sweep};
 use crate::proposer::Proposer;
 use crate::proposer::round::queue::{Pending, Requester};
+use crate::register::change_function::rewrite;
 use crate::{
     AcceptorId, Bug, Collected, CollectedKeys, CommandId, Effect, Fence, Instant,
     MembershipRequest, RegisterRequest, Reply, Request, Token, TombstoneFloor,
@@ -124,7 +125,7 @@ impl Proposer {
         {
             // Allow the rewrite about one attempt, because retries would congest slow acceptors.
             let deadline = context.now + context.settings.round_timeout.max(context.round_trip * 4);
-            let repair = Pending::new(Requester::Nobody, crate::repair::rewrite().into(), deadline);
+            let repair = Pending::new(Requester::Nobody, rewrite().into(), deadline);
             self.submit(token.key.clone(), repair);
         }
     }

@@ -13,6 +13,7 @@ use super::settings::ObserverSettings;
 use crate::Instant;
 use crate::proposer::context::Context;
 use crate::proposer::round::queue::Intent;
+use crate::register::change_function::rewrite;
 
 /// The most reads in flight.
 const MAX_RUNNING: usize = 256;
@@ -125,7 +126,7 @@ impl Learner {
                 continue;
             }
             (doubt.due, doubt.has_new_hint) = (None, false);
-            let command = if doubt.settles { crate::repair::rewrite() } else { Command::Get };
+            let command = if doubt.settles { rewrite() } else { Command::Get };
             let (id, deadline) = (context.next_round(), context.now + self.settings.timeout);
             self.running.insert(id, key.clone());
             commands.push((key, pending(id, command, Intent::Plain, deadline)));

@@ -30,6 +30,7 @@ use super::settings::ObserverSettings;
 use crate::planted::is_planted;
 use crate::proposer::context::Context;
 use crate::proposer::round::queue::{Intent, Pending};
+use crate::register::change_function::rewrite;
 use crate::{AcceptorId, Ballot, Bug, Hint, Instant, Lease};
 
 /// Expiry may have this many deletes in flight, plus one for each other key that the proposer works
@@ -352,7 +353,7 @@ impl Expiry {
         self.update(key, |tracked| tracked.running += 1);
         let id = context.next_round();
         self.running.insert(id, (key.clone(), lease));
-        pending(id, crate::repair::rewrite(), Intent::Expire(Box::new(lease)), deadline)
+        pending(id, rewrite(), Intent::Expire(Box::new(lease)), deadline)
     }
 
     /// Handles the end of a delete. `has_changed` is `None` if it failed, and it is then retried.
