@@ -1,4 +1,4 @@
--- Rule 2, as crates/caspaxos/src/acceptor/mod.rs has it: accepts a value unless a
+-- Rule 2, as crates/caspaxos/src/acceptor/steps.rs has it: accepts a value unless a
 -- higher ballot is promised or one at least as high is accepted. The same
 -- value under the same ballot is a message that came twice; another value
 -- under the same ballot is an alarm.

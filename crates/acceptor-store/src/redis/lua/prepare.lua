@@ -1,4 +1,4 @@
--- Rule 1, as crates/caspaxos/src/acceptor/mod.rs has it: promises a ballot that is
+-- Rule 1, as crates/caspaxos/src/acceptor/steps.rs has it: promises a ballot that is
 -- above everything the register has met.
 -- ARGV: 5 the ballot, 6 the key.
 
