@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 
 fn quorum(names: &str, size: usize) -> Quorum {
@@ -17,7 +19,7 @@ fn an_acceptor_that_returns_empty_holds_nothing_for_earlier_quorums() {
     let five = of(quorum("a b c d e", 3), quorum("a b c d e", 3));
     let four = step(&five, "a b c d", false).unwrap();
     // A value on a, b and e would be missed by c, d and the empty e.
-    assert!(matches!(step(&four, "a b c d e", false), Err(UnsafeConfiguration::Hidden { .. })));
+    assert_matches!(step(&four, "a b c d e", false), Err(UnsafeConfiguration::Hidden { .. }));
     assert!(step(&four, "a b c d e", true).is_ok());
 }
 
@@ -114,13 +116,13 @@ fn steps_that_would_hide_values_are_refused() {
     let (three, four, five) = ("a b c", "a b c d", "a b c d e");
     let first = Configuration::uniform(Epoch(1), &quorum(three, 2).acceptors, 2, 2);
     let at_once = first.after(step(1, quorum(five, 3), quorum(five, 3), false));
-    assert!(matches!(at_once, Err(UnsafeConfiguration::Hidden { .. })), "{at_once:?}");
+    assert_matches!(at_once, Err(UnsafeConfiguration::Hidden { .. }));
     let accept = first.after(step(1, quorum(three, 2), quorum(four, 3), false)).unwrap();
     assert_eq!((accept.epoch, &accept.held), (Epoch(2), &vec![quorum(three, 2)]));
     let unscanned = accept.after(step(2, quorum(four, 3), quorum(four, 3), false)).unwrap();
     assert!(!unscanned.is_settled());
     let hidden = unscanned.after(step(3, quorum(five, 3), quorum(five, 3), false));
-    assert!(matches!(hidden, Err(UnsafeConfiguration::Hidden { .. })), "{hidden:?}");
+    assert_matches!(hidden, Err(UnsafeConfiguration::Hidden { .. }));
     let even = unscanned.after(step(3, quorum(four, 3), quorum(four, 3), true)).unwrap();
     assert!(even.is_settled());
     let odd = even.after(step(4, quorum(five, 3), quorum(five, 3), false)).unwrap();
@@ -128,12 +130,12 @@ fn steps_that_would_hide_values_are_refused() {
     // Back in plain reverse order: the second step would hide values.
     let even = odd.after(step(6, quorum(four, 3), quorum(four, 3), false)).unwrap();
     let plain = even.after(step(7, quorum(three, 2), quorum(four, 3), false));
-    assert!(matches!(plain, Err(UnsafeConfiguration::Hidden { .. })), "{plain:?}");
+    assert_matches!(plain, Err(UnsafeConfiguration::Hidden { .. }));
     let scanned = even.after(step(7, quorum(three, 2), quorum(four, 3), true)).unwrap();
     let three = scanned.after(step(8, quorum(three, 2), quorum(three, 2), false)).unwrap();
     assert_eq!(three.epoch, Epoch(9));
     let mismatch = three.after(step(8, quorum("a", 1), quorum("a", 1), true));
-    assert!(matches!(mismatch, Err(UnsafeConfiguration::Mismatch { .. })), "{mismatch:?}");
+    assert_matches!(mismatch, Err(UnsafeConfiguration::Mismatch { .. }));
 }
 
 #[test]

@@ -87,7 +87,7 @@ impl Proposer {
 
     /// Removes and returns the notices for watchers that have accumulated since the last call.
     pub fn take_notices(&mut self) -> Vec<Notice> {
-        self.observer.as_mut().map_or(Vec::new(), |it| std::mem::take(&mut it.watching.notices))
+        self.observer.as_mut().map_or_default(|it| std::mem::take(&mut it.watching.notices))
     }
 
     /// The next event of a watcher, with a cursor if it watches a prefix. After `None`, a
@@ -185,7 +185,7 @@ impl Proposer {
     /// The leases of a key that have run out, for [`Proposer::expire`].
     pub fn overdue(&mut self, now: Instant, key: &Key) -> Vec<Lease> {
         self.context.now = self.context.now.max(now);
-        self.observer.as_ref().map_or(Vec::new(), |it| it.expiry.overdue(key, &self.context))
+        self.observer.as_ref().map_or_default(|it| it.expiry.overdue(key, &self.context))
     }
 
     /// Deletes the key, ahead of later commands, if it still has a lease that another proposer of

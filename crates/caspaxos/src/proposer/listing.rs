@@ -253,6 +253,8 @@ impl Listing {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::{Age, Ballot, Epoch};
 
@@ -338,9 +340,9 @@ mod tests {
         let (mut listing, [a1, ..]) = self::listing();
         let huge: &'static str = Box::leak("x".repeat(MAX_LISTING_BYTES).into_boxed_str());
         let page = ListPage { entries: vec![entry("d/a", 1, Some(huge))], more_after: None };
-        assert!(matches!(
+        assert_matches!(
             listing.on_scanned(a1, Some(page), Vec::new()),
             Err(ListingError::TooLarge { .. })
-        ));
+        );
     }
 }

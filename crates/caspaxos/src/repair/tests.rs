@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use identity::Raise;
 use identity::generation::Generation;
 
@@ -42,8 +44,8 @@ fn nothing_is_done_to_another_clusters_data_or_without_a_quorum() {
     let foreign = AcceptorStatus { cluster: ClusterId::new(8), ..Default::default() };
     assert_eq!(next(&three(2, 2), foreign.clone()), Next::Nothing);
     let removed = after(&three(2, 2), AcceptorStatus::default());
-    assert!(matches!(next(&removed, foreign), Next::Wait(_)));
-    assert!(matches!(next(&three(3, 1), AcceptorStatus::default()), Next::Wait(_)));
+    assert_matches!(next(&removed, foreign), Next::Wait(_));
+    assert_matches!(next(&three(3, 1), AcceptorStatus::default()), Next::Wait(_));
 }
 
 #[test]
@@ -63,7 +65,7 @@ fn a_cluster_resumes_only_from_the_copies_of_all_acceptors() {
     };
     let resumed = fence.configuration.clone().unwrap();
     assert!(resumed.prepare.size == 3 && resumed.index_floor() > 0 && !resumed.is_settled());
-    assert!(matches!(next(&resumed, &[1, 2]), Next::Wait(why) if why.contains("[c]")));
+    assert_matches!(next(&resumed, &[1, 2]), Next::Wait(why) if why.contains("[c]"));
     for (now, counts) in
         [(three(2, 2), &[1, 2][..]), (three(2, 2), &[1, 3, 3]), (three(3, 1), &[1, 3, 3])]
     {
@@ -94,7 +96,7 @@ fn a_torn_copy_does_not_resume_beside_a_running_acceptor_that_has_missed_a_poll(
     repairer.next(OURS.unwrap(), &now, statuses.clone());
     statuses.insert("c".into(), store_at(9, &now, true));
     assert_eq!(repairer.next(OURS.unwrap(), &now, statuses.clone()), Next::Nothing);
-    assert!(matches!(repairer.next(OURS.unwrap(), &now, statuses), Next::Halt(_)));
+    assert_matches!(repairer.next(OURS.unwrap(), &now, statuses), Next::Halt(_));
 }
 
 #[test]
@@ -125,10 +127,10 @@ fn a_newer_store_halts_serving_copies_only_if_it_has_kept_running() {
         repairer.next(OURS.unwrap(), &now, all)
     };
     next(&["a", "b"], Some(true));
-    assert!(matches!(next(&["a", "b"], Some(true)), Next::Halt(_)));
-    assert!(matches!(next(&["a", "b"], None), Next::Halt(_)));
-    assert!(matches!(next(&[], Some(true)), Next::Halt(_)));
-    assert!(matches!(next(&["b"], Some(true)), Next::Halt(_)));
+    assert_matches!(next(&["a", "b"], Some(true)), Next::Halt(_));
+    assert_matches!(next(&["a", "b"], None), Next::Halt(_));
+    assert_matches!(next(&[], Some(true)), Next::Halt(_));
+    assert_matches!(next(&["b"], Some(true)), Next::Halt(_));
     assert!(
         matches!(next(&["a", "b"], Some(false)), Next::Resume(_, first) if first == ["c".into()])
     );
@@ -177,7 +179,7 @@ fn a_node_without_self_repair_waives_only_the_rescan_after_torn_tails() {
     });
     assert_eq!([&three(2, 2), &copied].map(|now| next(now, &["a", "b"])), [None, None]);
     assert_eq!(next(&torn, &["a"]), Some(Next::Nothing));
-    assert!(matches!(next(&torn, &["a", "b", "c"]), Some(Next::Step(it)) if it.is_rescanned));
+    assert_matches!(next(&torn, &["a", "b", "c"]), Some(Next::Step(it)) if it.is_rescanned);
 
     let Some(Next::Step(waiver)) = next(&torn, &["a", "b"]) else { panic!("no step follows") };
     let make = |mut now: Configuration, mut step| {

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use identity::generation::Generation;
 use kv::Key;
 
@@ -57,7 +59,7 @@ fn one_that_belongs_to_no_cluster_is_admitted_and_serves_nobody_before() {
     assert_eq!(new.check(&Call { request: admit, ..call(2, 3) }), None);
     assert_eq!(new.clone().serve(OURS, &admission, true), Reply::NotEmpty);
     let reply = new.serve(OURS, &admission, false);
-    assert!(matches!(reply, Reply::FenceRaised { is_aged: true, .. }));
+    assert_matches!(reply, Reply::FenceRaised { is_aged: true, .. });
     assert_eq!(new.check(&call(2, 3)), Some(Reply::Unconfirmed(store_version(2, 0, 0).into())));
     assert_eq!(new.confirm(5), Reply::Confirmed(store_version(2, 1, 5)));
     assert_eq!((new.check(&call(2, 3)), new.counter), (None, 9));
@@ -71,7 +73,7 @@ fn founders_are_admitted_by_every_proposer_that_founds_the_cluster() {
     let mut founder = Membership::default();
     for holds_registers in [false, true] {
         let reply = founder.serve(OURS, &admit(fence(1, 0), 0, true), holds_registers);
-        assert!(matches!(reply, Reply::FenceRaised { .. }));
+        assert_matches!(reply, Reply::FenceRaised { .. });
     }
     founder.confirm(1);
     assert_eq!(founder.check(&call(1, 0)), None);

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use super::*;
@@ -151,11 +152,11 @@ fn what_is_unsafe_or_makes_no_sense_is_refused() {
     let ids: Vec<AcceptorId> = (1..=3).map(id).collect();
     let uneven = Configuration::uniform(Epoch(1), &ids, 1, 3);
     let refused = rejection(&uneven, Operation::Grow(id(4)));
-    assert!(matches!(refused, PlanError::NoMajority { phase: "prepare", size: 1, .. }));
+    assert_matches!(refused, PlanError::NoMajority { phase: "prepare", size: 1, .. });
     let mut apart = settled(3);
     apart.accept.acceptors[0] = id(4);
     let refused = rejection(&apart, Operation::Grow(id(5)));
-    assert!(matches!(refused, PlanError::UnknownShape { .. }), "{refused}");
+    assert_matches!(refused, PlanError::UnknownShape { .. });
     for operation in [Operation::Grow(id(1)), Operation::Shrink(id(9)), replace(9, 1)] {
         assert_eq!(next(&lists(&settled(3)), &operation), Ok(Next::Done), "{operation:?}");
     }

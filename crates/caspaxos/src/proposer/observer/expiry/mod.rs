@@ -277,11 +277,10 @@ impl Expiry {
         if key.is_reserved() || (lease.is_none() && !self.keys.contains_key(key)) {
             return None;
         }
-        let wait =
-            lease.map_or(Duration::ZERO, |lease| match context.is_planted(Bug::IgnoresDrift) {
-                true => lease.ttl(),
-                false => lease.ttl() + self.margin(lease),
-            });
+        let wait = lease.map_or_default(|lease| match context.is_planted(Bug::IgnoresDrift) {
+            true => lease.ttl(),
+            false => lease.ttl() + self.margin(lease),
+        });
         let is_own = lease.is_none_or(|lease| lease.ballot.proposer == context.last.proposer);
         let stagger = match is_own {
             true => Duration::ZERO,
