@@ -45,9 +45,14 @@ impl Leases {
         self.count() * LEASE_BYTES
     }
 
-    /// The memory allocated for the leases, and for the index of their keys.
-    pub(crate) fn memory_bytes(&self) -> (usize, usize) {
-        (self.table.memory_bytes(), self.attachments.memory_bytes())
+    /// The memory allocated for the leases themselves.
+    pub(crate) fn table_bytes(&self) -> usize {
+        self.table.memory_bytes()
+    }
+
+    /// The memory allocated for the index of their keys.
+    pub(crate) fn attachment_bytes(&self) -> usize {
+        self.attachments.memory_bytes()
     }
 
     pub fn get(&self, id: i64) -> Option<Lease> {

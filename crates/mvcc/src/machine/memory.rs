@@ -35,7 +35,7 @@ impl ReadView {
     pub fn data_memory(&self, store: IndexSizes) -> DataMemory {
         let index = self.index().read();
         let (keys, leases) = (index.keys.live_count() as u64, index.leases.count());
-        let (table_bytes, attachment_bytes) = index.leases.memory_bytes();
+        let attachment_bytes = index.leases.attachment_bytes();
         let name_bytes = index.keys.memory_bytes() as u64 + store.name_bytes;
         let live_name_bytes = share(name_bytes, index.live_key_weight, index.key_weight);
         let live_row_bytes = share(store.row_bytes, keys + leases, store.rows);
@@ -47,7 +47,7 @@ impl ReadView {
                 + (live_row_bytes - lease_row_bytes)
                 + attachment_bytes as u64
                 + keys * COUNT_BYTES,
-            lease_bytes: table_bytes as u64 + lease_row_bytes,
+            lease_bytes: index.leases.table_bytes() as u64 + lease_row_bytes,
             ttl_bytes: 0,
             history_bytes: old_bytes as u64
                 + (name_bytes - live_name_bytes)
