@@ -15,7 +15,9 @@
 use kv::Record;
 use serde::{Deserialize, Serialize};
 
-use crate::{Age, Configuration, Epoch, RegisterValue};
+use crate::configuration::age::Age;
+use crate::configuration::{Configuration, Epoch};
+use crate::register::RegisterValue;
 
 /// The upper bounds on the ballot counters and indices of all collected registers. An absent
 /// register takes these values, so neither ballots nor the indices of live records ever decrease.

@@ -1,7 +1,7 @@
 //! Bugs that the simulator plants to show that it finds them. Without the
 //! feature `planted-bugs`, which only tests turn on, nothing can plant one.
 
-use super::Lease;
+use crate::register::annotation::Lease;
 
 /// A known way to get a proposer or an acceptor wrong.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -3,7 +3,7 @@
 use identity::generation::{Claim, Generation};
 use serde::{Deserialize, Serialize};
 
-use crate::Epoch;
+use crate::configuration::Epoch;
 
 /// Identifies an acceptor's store and its generation. Several stores may use one acceptor name in
 /// succession, and each may have stale copies.

@@ -16,7 +16,10 @@ use std::time::Duration;
 use identity::ClusterId;
 use identity::bootstrap_evidence::{BootstrapObstacle, ClusterEvidence, Observation};
 
-use crate::{Call, Epoch, Fence, Membership, MembershipRequest, Request};
+use crate::acceptor::membership::Membership;
+use crate::configuration::Epoch;
+use crate::fence::Fence;
+use crate::message::{Call, MembershipRequest, Request};
 
 /// A cluster of several acceptors may bootstrap once no other cluster has called for this long.
 const QUIET_TIME: Duration = Duration::from_secs(3);

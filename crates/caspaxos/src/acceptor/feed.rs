@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use crate::{FeedPosition, Hint, Observed};
+use crate::message::observe::{FeedPosition, Hint, Observed};
 
 /// A feed in memory. `crates/acceptor-store/src/redis/lua/feed.lua` is the same for Redis.
 #[derive(Clone, PartialEq, Debug, Default)]

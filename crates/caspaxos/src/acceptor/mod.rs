@@ -16,12 +16,16 @@ use kv::{Command, Key, apply};
 pub use steps::{Step, step};
 
 use super::planted::{Bug, Planted, is_planted};
-use super::{
-    AcceptorAddress, AcceptorId, Ballot, Call, Configuration, Coverage, Fence, Hint, ListKind,
-    ListRequest, Membership, MembershipRequest, MemoryRegisters, Observe, Observed,
-    RegisterRequest, RegisterValue, Registers, Reply, Request,
-};
+use crate::acceptor::membership::Membership;
+use crate::acceptor::registers::{MemoryRegisters, Registers};
+use crate::ballot::Ballot;
+use crate::configuration::{AcceptorAddress, AcceptorId, Configuration};
+use crate::fence::Fence;
+use crate::message::observe::{Coverage, Hint, Observe, Observed};
+use crate::message::page::{ListKind, ListRequest};
+use crate::message::{Call, MembershipRequest, RegisterRequest, Reply, Request};
 pub use crate::register::Register;
+use crate::register::RegisterValue;
 
 /// An acceptor: its membership, and the registers of all keys.
 #[derive(Clone, PartialEq, Default, Debug)]

@@ -2,8 +2,9 @@
 
 use kv::Key;
 
+use crate::message::page::{ListEntry, ListKind, ListPage, ListRequest};
 use crate::register::Register;
-use crate::{Annotation, ListEntry, ListKind, ListPage, ListRequest};
+use crate::register::annotation::Annotation;
 
 /// A page that is being filled, in key order.
 pub struct PageBuilder {

@@ -5,8 +5,11 @@ use std::convert::Infallible;
 
 use kv::Key;
 
+use crate::acceptor::membership::Membership;
+use crate::acceptor::page_builder::PageBuilder;
+use crate::message::observe::{Coverage, Observed};
+use crate::message::page::{ListKind, ListPage, ListRequest};
 use crate::register::Register;
-use crate::{Coverage, ListKind, ListPage, ListRequest, Membership, Observed, PageBuilder};
 
 /// The durable storage of an [`Acceptor`](super::Acceptor).
 ///

@@ -3,8 +3,9 @@
 //! A step takes the current register, and returns a write and a reply. The write is made durable
 //! before the reply is sent (rules 1-4).
 
-use crate::register::Register;
-use crate::{Ballot, RegisterRequest, RegisterValue, Reply};
+use crate::ballot::Ballot;
+use crate::message::{RegisterRequest, Reply};
+use crate::register::{Register, RegisterValue};
 
 /// The result of a step: a write, and the reply to send after it.
 #[derive(Clone, PartialEq, Eq, Debug)]

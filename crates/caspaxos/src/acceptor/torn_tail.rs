@@ -23,11 +23,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::configuration::TORN_ENTRY;
-use crate::{
-    AcceptorAddress, AcceptorId, AcceptorStatus, Configuration, ConfigurationStep, Epoch,
-    Membership, StoreVersion,
+use crate::acceptor::membership::Membership;
+use crate::configuration::{
+    AcceptorAddress, AcceptorId, Configuration, ConfigurationStep, Epoch, TORN_ENTRY,
 };
+use crate::message::AcceptorStatus;
+use crate::store_version::StoreVersion;
 
 /// The entry of [`Membership::known`] that marks a torn store, and the entry of
 /// [`Configuration::addresses`] that holds the [`TornStores`]. A store's *mark* is its version when

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::Epoch;
+use crate::configuration::Epoch;
 
 /// The sequence number of a garbage collection of deleted registers.
 #[derive(

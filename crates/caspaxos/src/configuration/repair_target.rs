@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{AcceptorAddress, AcceptorId, Configuration, ConfigurationStep, Quorum};
+use crate::configuration::{AcceptorAddress, AcceptorId, Configuration, ConfigurationStep, Quorum};
 
 /// The entry of [`Configuration::addresses`] that holds the [`RepairTarget`].
 const ENTRY: &str = "#repair";

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{AcceptorAddress, AcceptorId, Age, Configuration, ConfigurationStep, Epoch, Quorum};
+use crate::configuration::age::Age;
+use crate::configuration::{
+    AcceptorAddress, AcceptorId, Configuration, ConfigurationStep, Epoch, Quorum,
+};
 
 /// The entry of [`Configuration::addresses`] that holds the [`Resumption`].
 /// `crates/acceptor-store/src/redis/lua/raise.lua` reads it too.

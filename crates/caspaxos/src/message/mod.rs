@@ -13,10 +13,14 @@ use identity::{ClusterId, Nonce};
 use kv::{ByteSize, Key, Record};
 use serde::{Deserialize, Serialize};
 
-use super::{
-    AcceptorId, Age, Ballot, Epoch, Fence, ListEntry, ListPage, ListRequest, Observe, Observed,
-    RegisterValue, StoreClaim, StoreVersion,
-};
+use crate::ballot::Ballot;
+use crate::configuration::age::Age;
+use crate::configuration::{AcceptorId, Epoch};
+use crate::fence::Fence;
+use crate::message::observe::{Observe, Observed};
+use crate::message::page::{ListEntry, ListPage, ListRequest};
+use crate::register::RegisterValue;
+use crate::store_version::{StoreClaim, StoreVersion};
 
 /// One request to an acceptor.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

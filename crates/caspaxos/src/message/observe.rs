@@ -4,8 +4,10 @@
 use kv::{ByteSize, Key, Record};
 use serde::{Deserialize, Serialize};
 
-use crate::register::annotation::change_index;
-use crate::{Annotation, Ballot, Lease, ListEntry, ListPage, ListRequest, RegisterValue};
+use crate::ballot::Ballot;
+use crate::message::page::{ListEntry, ListPage, ListRequest};
+use crate::register::RegisterValue;
+use crate::register::annotation::{Annotation, Lease, change_index};
 
 /// Which registers a feed or a scan covers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]

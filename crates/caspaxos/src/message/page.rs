@@ -5,7 +5,7 @@ use std::ops::Bound;
 use kv::{ByteSize, Key, Record};
 use serde::{Deserialize, Serialize};
 
-use crate::Ballot;
+use crate::ballot::Ballot;
 
 /// Asks for one page of registers under a prefix.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -9,13 +9,18 @@ use rand::rngs::SmallRng;
 
 use super::round::contention::Contention;
 use super::round::large_keys::LargeKeys;
-use super::settings::Counts;
+use super::settings::{Counts, Settings};
+use crate::ballot::Ballot;
+use crate::configuration::age::Age;
 use crate::configuration::resumption::Resumption;
+use crate::configuration::{AcceptorId, Configuration, Quorum};
+use crate::fence::{Fence, TombstoneFloor};
+use crate::message::{Caller, Request};
 use crate::planted::{Bug, Planted};
-use crate::{
-    AcceptorId, Age, Annotation, Ballot, Caller, CommandId, Configuration, Effect, Failure, Fence,
-    Instant, Leases, Quorum, RegisterValue, Request, Settings, Token, TombstoneFloor, Version,
-};
+use crate::proposer::error::Failure;
+use crate::proposer::event::{CommandId, Effect, Instant, Token};
+use crate::register::RegisterValue;
+use crate::register::annotation::{Annotation, Leases, Version};
 
 /// A *watermark* is a bound on ballots that garbage collection raises
 /// (`garbage_collection/mod.rs`). The tombstones below one may be removed once this many further

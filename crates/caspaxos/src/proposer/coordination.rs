@@ -12,11 +12,11 @@ use kv::{Command, Key};
 use super::Proposer;
 use super::observer::{Countdown, Notice, Observer, ObserverSettings, WatcherId, index_of};
 use super::round::queue::{Intent, Pending, Requester};
-use crate::register::change_function::rewrite;
-use crate::{
-    AcceptorId, Age, ChangeFunction, CommandId, Effect, Event, Instant, Lease, Leases, Lifetime,
-    Version,
-};
+use crate::configuration::AcceptorId;
+use crate::configuration::age::Age;
+use crate::proposer::event::{CommandId, Effect, Event, Instant};
+use crate::register::annotation::{Lease, Leases, Lifetime, Version};
+use crate::register::change_function::{ChangeFunction, rewrite};
 
 impl Proposer {
     /// Makes this proposer expire keys and serve watches, from the next event on.

@@ -3,7 +3,7 @@
 use identity::ClusterId;
 use kv::RequestError;
 
-use crate::{AcceptorId, Epoch, UnsafeConfiguration};
+use crate::configuration::{AcceptorId, Epoch, UnsafeConfiguration};
 
 /// Why a command has no outcome.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

@@ -5,10 +5,12 @@ use std::time::Duration;
 use identity::ClusterId;
 use kv::{Key, Outcome, Submission};
 
-use crate::{
-    AcceptorId, Ballot, Call, Caller, Configuration, ConfigurationStep, Epoch, Failure, Fence,
-    ReconfigurationError, Reply, Request, StoreVersion, Unidentified,
-};
+use crate::ballot::Ballot;
+use crate::configuration::{AcceptorId, Configuration, ConfigurationStep, Epoch};
+use crate::fence::Fence;
+use crate::message::{Call, Caller, Reply, Request};
+use crate::proposer::error::{Failure, ReconfigurationError, Unidentified};
+use crate::store_version::StoreVersion;
 
 /// Time since an origin of the caller's choice; it must never go back.
 pub type Instant = Duration;

@@ -9,10 +9,12 @@ use std::collections::BTreeMap;
 
 use kv::{Key, KeyListing, MAX_LISTING_BYTES, Record, RequestError, Scope};
 
-use crate::{
-    AcceptorId, Age, Annotation, Call, Caller, Configuration, Coverage, ListEntry, ListKind,
-    ListPage, ListRequest, Observe, Quorum, Request, Version,
-};
+use crate::configuration::age::Age;
+use crate::configuration::{AcceptorId, Configuration, Quorum};
+use crate::message::observe::{Coverage, Observe};
+use crate::message::page::{ListEntry, ListKind, ListPage, ListRequest};
+use crate::message::{Call, Caller, Request};
+use crate::register::annotation::{Annotation, Version};
 
 /// Why a listing has no result.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

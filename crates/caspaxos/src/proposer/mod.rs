@@ -61,10 +61,12 @@ use round::queue::{Pending, Requester};
 use round::state::{Phase, Work};
 pub use settings::{Counts, Load, Settings};
 
-use super::{
-    AcceptorId, Age, Ballot, Call, Caller, Configuration, Effect, Epoch, Event, Incarnation,
-    Instant, ProposerId, Request, Token, TombstoneFloor,
-};
+use crate::ballot::{Ballot, Incarnation, ProposerId};
+use crate::configuration::age::Age;
+use crate::configuration::{AcceptorId, Configuration, Epoch};
+use crate::fence::TombstoneFloor;
+use crate::message::{Call, Caller, Request};
+use crate::proposer::event::{Effect, Event, Instant, Token};
 
 /// A CASPaxos proposer. It does no I/O: the caller feeds it events and runs its effects.
 #[derive(Clone)]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::AcceptorId;
+use crate::configuration::AcceptorId;
 
 /// The proposer's timeouts and limits.
 #[derive(Clone, Debug)]

@@ -9,7 +9,7 @@ use kv::v2::{Action, Ttl};
 use kv::{Command, Outcome, Record, RequestTable, Submission, apply};
 use serde::{Deserialize, Serialize};
 
-use crate::Ballot;
+use crate::ballot::Ballot;
 
 /// The time to live of a key.
 ///

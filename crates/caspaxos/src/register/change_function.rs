@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kv::{Command, Compare};
 
-use crate::{Lifetime, Version};
+use crate::register::annotation::{Lifetime, Version};
 
 type Function = dyn Fn(&Version) -> Option<(Command, Lifetime)> + Send + Sync;
 

@@ -9,7 +9,8 @@ use identity::FeatureLevel;
 use kv::{ByteSize, Record, RequestTable};
 use serde::{Deserialize, Serialize};
 
-use crate::{Ballot, Lineage};
+use crate::ballot::Ballot;
+use crate::register::lineage::Lineage;
 
 /// A register's value: the client's record and its recent history.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

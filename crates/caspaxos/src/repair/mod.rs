@@ -28,11 +28,11 @@ use resumption::newest_fence;
 use super::acceptor::torn_tail;
 use super::acceptor::torn_tail::{WITHOUT_SELF_REPAIR, explain_wait};
 use super::planted::{Planted, is_planted};
-use super::{
-    AcceptorId, AcceptorStatus, Call, Configuration, ConfigurationStep, Fence, Membership, Quorum,
-    Reply, Request,
-};
+use crate::acceptor::membership::Membership;
 pub use crate::configuration::repair_target::RepairTarget;
+use crate::configuration::{AcceptorId, Configuration, ConfigurationStep, Quorum};
+use crate::fence::Fence;
+use crate::message::{AcceptorStatus, Call, Reply, Request};
 pub use crate::register::change_function::rewrite;
 
 /// A node adds this key to [`AcceptorStatus::known`] while a scrub (a check of its whole store) is

@@ -11,9 +11,11 @@ use std::time::Duration;
 
 use identity::{ClusterId, Nonce};
 
+use crate::acceptor::membership::Membership;
+use crate::configuration::{AcceptorId, Configuration};
 use crate::planted::{Planted, is_planted};
+use crate::proposer::event::Instant;
 use crate::repair::Statuses;
-use crate::{AcceptorId, Configuration, Instant, Membership};
 
 /// How long a minority's objections keep a node unready. It outlasts the 30 s for which Kubernetes'
 /// DNS may give peers the node's old address.

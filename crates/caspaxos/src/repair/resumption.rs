@@ -33,9 +33,9 @@ use identity::Raise;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::configuration::resumption::{ENTRY, Resumption};
-use crate::{
-    AcceptorAddress, AcceptorId, AcceptorStatus, CollectedKeys, Configuration, Fence, Quorum,
-};
+use crate::configuration::{AcceptorAddress, AcceptorId, Configuration, Quorum};
+use crate::fence::{CollectedKeys, Fence};
+use crate::message::AcceptorStatus;
 
 /// A resumption advances the epoch by 1 to 2 times this. The exact jump comes from a hash, so that
 /// proposers that have seen different copies do not give one epoch to two configurations.

@@ -10,11 +10,11 @@
 //! acceptor saves the copy before it adopts such a fence, and rejects the fence if saving fails.
 //! Nothing deletes a safety copy automatically.
 
+use crate::acceptor::membership::Membership;
+use crate::configuration::{AcceptorId, Configuration};
+use crate::message::{AcceptorStatus, Call, MembershipRequest, Request};
 use crate::planted::{Planted, is_planted};
 use crate::repair::resumption::SKIPPED_EPOCHS;
-use crate::{
-    AcceptorId, AcceptorStatus, Call, Configuration, Membership, MembershipRequest, Request,
-};
 
 /// Why a store is about to be overwritten.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

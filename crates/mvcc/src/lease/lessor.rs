@@ -13,9 +13,10 @@
 
 use std::time::Duration;
 
+use crate::command::CountDown;
 use crate::lease::timers::{Timer, Timers};
 use crate::planted::{Bug, is_planted};
-use crate::{CountDown, Lease};
+use crate::rows::Lease;
 
 /// A checkpoint stores a lease's remaining time, so that a restarted replica continues from it.
 /// One is due after a tenth of the remaining time, but not more often than this.

@@ -4,13 +4,15 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
+use etcd_proto::Error;
+
 use super::response::{Encoded, encode_all};
 use super::searches::Searches;
 use super::selector::Selector;
 use crate::index::Key;
 use crate::read::history::History;
+use crate::read::reader::Reader;
 use crate::rows::{Position, Version};
-use crate::{Error, Reader};
 
 /// A read that the hub needs. Run it on any thread and pass the page to
 /// [`Hub::fetched`](super::Hub::fetched).

@@ -13,7 +13,7 @@ use super::limits::Limits;
 use super::response::revision_of;
 use super::shared_counters::SharedCounters;
 use super::stream::{Delivery, Shared, Stream};
-use crate::Changes;
+use crate::machine::changes::Changes;
 use crate::planted::{Bug, is_planted};
 
 /// Serves the watch streams of a replica or of one thread. Calls on a closed stream have no effect.

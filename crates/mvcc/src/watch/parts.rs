@@ -4,13 +4,15 @@
 //! It scans all stored changes and shares no results between watchers, but it holds only the
 //! encoded events that the watcher wants. It can stop mid-revision if the watcher takes fragments.
 
+use etcd_proto::Error;
+
 use super::fetch::{Contents, Fetch, PartStart};
 use super::response::{Encoded, encode_all};
 use crate::index::Key;
 use crate::key_range::Span;
 use crate::read::events::EventBatch;
+use crate::read::reader::Reader;
 use crate::rows::{Change, Position, Version, history};
-use crate::{Error, Reader};
 
 impl Fetch {
     /// Reads the whole revisions that fit into a page, or else the events of the first one only.

@@ -5,9 +5,12 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use etcd_proto::Error;
+
 use super::selector::Selector;
+use crate::key_range::KeyRange;
 use crate::read::history::Found;
-use crate::{Error, KeyRange, Reader};
+use crate::read::reader::Reader;
 
 /// How many results are kept.
 const MAX_RESULTS: usize = 64;

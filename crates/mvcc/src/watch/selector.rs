@@ -5,7 +5,7 @@ use etcd_proto::event::EventType;
 use etcd_proto::watch_create_request::FilterType;
 use etcd_proto::{Event, WatchCreateRequest};
 
-use crate::KeyRange;
+use crate::key_range::KeyRange;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Selector {

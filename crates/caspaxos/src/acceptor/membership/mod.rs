@@ -10,10 +10,11 @@ use identity::generation::{Claim, Generations};
 use identity::{ClusterId, FeatureLevel, Nonce, Raise};
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    AcceptorAddress, AcceptorId, AcceptorStatus, Age, Call, Configuration, Epoch, Fence,
-    MembershipRequest, RegisterRequest, Reply, Request, StoreClaim, StoreVersion,
-};
+use crate::configuration::age::Age;
+use crate::configuration::{AcceptorAddress, AcceptorId, Configuration, Epoch};
+use crate::fence::Fence;
+use crate::message::{AcceptorStatus, Call, MembershipRequest, RegisterRequest, Reply, Request};
+use crate::store_version::{StoreClaim, StoreVersion};
 
 /// An acceptor's membership state, which is as durable as its registers.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]

@@ -16,7 +16,7 @@
 //!
 //! A *rescan* rewrites every key under the active configuration. If one is needed, it comes first.
 
-use crate::{AcceptorId, Epoch, Quorum};
+use crate::configuration::{AcceptorId, Epoch, Quorum};
 
 /// The maximum number of acceptors in a cluster.
 pub const MAX_ACCEPTORS: usize = 7;

@@ -12,9 +12,11 @@ use std::collections::BTreeMap;
 
 use identity::{ClusterId, Nonce};
 
+use crate::configuration::{AcceptorId, Configuration};
+use crate::fence::Fence;
+use crate::message::{AcceptorStatus, MembershipRequest, Request};
 use crate::planted::Bug;
 use crate::proposer::context::Context;
-use crate::{AcceptorId, AcceptorStatus, Configuration, Fence, MembershipRequest, Request};
 
 /// The stores of the acceptors that a step adds, and the configurations that may name them.
 #[derive(Clone, Debug, Default)]

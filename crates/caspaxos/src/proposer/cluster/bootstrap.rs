@@ -34,8 +34,13 @@ use identity::{ClusterId, FeatureLevel, Nonce, Raise};
 use kv::Key;
 
 use super::discovery::{DiscoveryResult, StatusResponses};
+use crate::configuration::age::Age;
+use crate::configuration::{AcceptorId, Epoch};
+use crate::fence::Fence;
+use crate::message::{Caller, Reply, Request};
 use crate::proposer::context::Context;
-use crate::{AcceptorId, Age, Caller, Effect, Epoch, Fence, Reply, Request, Token, Unidentified};
+use crate::proposer::error::Unidentified;
+use crate::proposer::event::{Effect, Token};
 
 /// The task that discovers the cluster. It runs until every initial member has been admitted.
 #[derive(Clone, Debug)]

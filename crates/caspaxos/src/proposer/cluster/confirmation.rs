@@ -23,12 +23,12 @@ use std::collections::BTreeMap;
 use kv::Key;
 use rand::RngExt;
 
+use crate::configuration::{AcceptorId, Configuration};
+use crate::message::{MembershipRequest, Reply, Request};
 use crate::planted::is_planted;
 use crate::proposer::context::Context;
-use crate::{
-    AcceptorId, Configuration, Effect, MembershipRequest, Reply, Request, StaleStore, StoreClaim,
-    StoreVersion, Token,
-};
+use crate::proposer::event::{Effect, StaleStore, Token};
+use crate::store_version::{StoreClaim, StoreVersion};
 
 /// The task that confirms one acceptor and announces its store version to the others.
 #[derive(Clone, Debug)]

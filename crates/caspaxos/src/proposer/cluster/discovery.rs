@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use identity::{ClusterId, ClusterIdBuilder};
 
-use crate::{AcceptorId, AcceptorStatus, Configuration, Epoch, Fence, Quorum, Unidentified};
+use crate::configuration::{AcceptorId, Configuration, Epoch, Quorum};
+use crate::fence::Fence;
+use crate::message::AcceptorStatus;
+use crate::proposer::error::Unidentified;
 
 /// The statuses that a proposer has collected while discovering its cluster.
 #[derive(Clone, Debug)]

@@ -17,11 +17,13 @@ use super::Proposer;
 use super::context::Context;
 use super::round::queue::{Pending, Requester};
 use super::round::state::Phase;
+use crate::configuration::{AcceptorId, ConfigurationStep};
+use crate::fence::Fence;
+use crate::message::{MembershipRequest, Reply, Request};
 use crate::planted::Bug;
-use crate::{
-    AcceptorId, CommandId, ConfigurationStep, Effect, Failure, Fence, Instant, MembershipRequest,
-    ReconfigurationError, Reply, Request, StoreClaim, Token,
-};
+use crate::proposer::error::{Failure, ReconfigurationError};
+use crate::proposer::event::{CommandId, Effect, Instant, Token};
+use crate::store_version::StoreClaim;
 
 /// The owner of a reply or a timer that does not belong to a round.
 pub enum Task {

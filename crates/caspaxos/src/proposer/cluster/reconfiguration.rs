@@ -22,13 +22,13 @@ use identity::ClusterId;
 use kv::{Command, Compare, Key, Outcome, Record, Verdict};
 
 use super::admission::Admission;
+use crate::configuration::{AcceptorId, Configuration, Epoch, UnsafeConfiguration};
+use crate::fence::Fence;
+use crate::message::{Caller, MembershipRequest, RegisterRequest, Reply, Request};
 use crate::proposer::context::Context;
+use crate::proposer::error::{Failure, ReconfigurationError};
+use crate::proposer::event::{CommandId, Effect, Instant, Token};
 use crate::proposer::round::state::note;
-use crate::{
-    AcceptorId, Caller, CommandId, Configuration, Effect, Epoch, Failure, Fence, Instant,
-    MembershipRequest, ReconfigurationError, RegisterRequest, Reply, Request, Token,
-    UnsafeConfiguration,
-};
 
 /// Steps 1 to 3 in the module's list.
 #[derive(Clone, Debug)]

@@ -30,11 +30,13 @@ use kv::{Key, Record};
 
 use super::context::{Context, GRACE_WATERMARKS};
 use super::round::state::note;
-use crate::planted::is_planted;
-use crate::{
-    AcceptorId, Ballot, Bug, Collected, CommandId, Effect, Epoch, Fence, Instant, Observed,
-    RegisterRequest, Reply, Request, Token, TombstoneFloor,
-};
+use crate::ballot::Ballot;
+use crate::configuration::{AcceptorId, Epoch};
+use crate::fence::{Fence, TombstoneFloor};
+use crate::message::observe::Observed;
+use crate::message::{RegisterRequest, Reply, Request};
+use crate::planted::{Bug, is_planted};
+use crate::proposer::event::{Collected, CommandId, Effect, Instant, Token};
 
 /// A watermark that is being raised.
 #[derive(Clone, Debug)]

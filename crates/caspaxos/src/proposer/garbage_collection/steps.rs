@@ -7,13 +7,14 @@ use std::time::Duration;
 use kv::Key;
 
 use super::{Item, PendingWatermark, Sweep};
+use crate::configuration::AcceptorId;
+use crate::fence::{CollectedKeys, Fence, TombstoneFloor};
+use crate::message::{MembershipRequest, RegisterRequest, Reply, Request};
+use crate::planted::Bug;
 use crate::proposer::Proposer;
+use crate::proposer::event::{Collected, CommandId, Effect, Instant, Token};
 use crate::proposer::round::queue::{Pending, Requester};
 use crate::register::change_function::rewrite;
-use crate::{
-    AcceptorId, Bug, Collected, CollectedKeys, CommandId, Effect, Fence, Instant,
-    MembershipRequest, RegisterRequest, Reply, Request, Token, TombstoneFloor,
-};
 
 /// A sweep rewrites no key on which acceptors disagree while this many keys have pending commands.
 const MAX_BUSY_KEYS: usize = 4096;

@@ -12,7 +12,8 @@ use smol_str::SmolStr;
 
 use super::cursor::{Digest, State, fingerprint};
 use super::recent::Recent;
-use crate::{Age, Version};
+use crate::configuration::age::Age;
+use crate::register::annotation::Version;
 
 const SNAPSHOT_BYTES: usize = 16 << 20;
 const BOOKMARK_BYTES: usize = 8 << 20;

@@ -2,7 +2,7 @@
 
 use kv::{Command, Key};
 
-use crate::Instant;
+use crate::proposer::event::Instant;
 use crate::proposer::round::queue::{Intent, Pending, Requester};
 
 /// Commands that the observer wants run.

@@ -7,7 +7,8 @@ use kv::Key;
 use kv::v2::Cursor;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::{Age, Version};
+use crate::configuration::age::Age;
+use crate::register::annotation::Version;
 
 const BUCKETS: usize = 16;
 

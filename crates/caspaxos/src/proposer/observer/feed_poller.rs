@@ -10,11 +10,14 @@ use kv::Key;
 
 use super::mirror::Scope;
 use super::settings::ObserverSettings;
+use crate::ballot::Ballot;
+use crate::configuration::{AcceptorId, Configuration, Quorum};
+use crate::message::observe::{Coverage, FeedPosition, Hint, Observe, Observed};
+use crate::message::page::{ListKind, ListRequest};
+use crate::message::{RegisterRequest, Reply, Request};
 use crate::proposer::context::Context;
-use crate::{
-    AcceptorId, Ballot, Configuration, Coverage, FeedPosition, Hint, Instant, ListKind,
-    ListRequest, Observe, Observed, Quorum, RegisterRequest, Reply, Request, Token, Version,
-};
+use crate::proposer::event::{Instant, Token};
+use crate::register::annotation::Version;
 
 /// The most scans in flight per feed.
 const MAX_SCANS: usize = 128;

@@ -10,8 +10,8 @@ use kv::{Command, Key};
 use super::commands::{Commands, pending};
 use super::mirror::Scope;
 use super::settings::ObserverSettings;
-use crate::Instant;
 use crate::proposer::context::Context;
+use crate::proposer::event::Instant;
 use crate::proposer::round::queue::Intent;
 use crate::register::change_function::rewrite;
 

@@ -11,7 +11,9 @@ use smol_str::SmolStr;
 
 use super::cursor::{Digest, State, fingerprint};
 use super::recent::Recent;
-use crate::{Age, Instant, Version};
+use crate::configuration::age::Age;
+use crate::proposer::event::Instant;
+use crate::register::annotation::Version;
 
 /// The memory limit for all mirrored keys and values together, in bytes.
 pub const MIRROR_BYTES: usize = 256 << 20;

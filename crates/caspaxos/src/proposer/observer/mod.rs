@@ -36,7 +36,11 @@ pub use watchers::Notice;
 use watchers::Watchers;
 
 use super::context::{Context, Report};
-use crate::{AcceptorId, Coverage, Epoch, Instant, Lease, Reply, Token};
+use crate::configuration::{AcceptorId, Epoch};
+use crate::message::Reply;
+use crate::message::observe::Coverage;
+use crate::proposer::event::{Instant, Token};
+use crate::register::annotation::Lease;
 
 #[derive(Clone)]
 pub struct Observer {

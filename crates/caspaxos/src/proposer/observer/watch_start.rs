@@ -18,9 +18,9 @@ use kv::v2::{Error, ErrorCode, Indexed, Since, Watch};
 use super::bookmarks::{Bookmarks, Listed, index_of, stands_for};
 use super::cursor::{Digest, State};
 use super::mirror::{Change, Mirror, Scope, parents};
-use crate::Instant;
 use crate::planted::is_planted;
 use crate::proposer::context::Context;
+use crate::proposer::event::Instant;
 
 /// The last state that a watcher has seen.
 #[derive(Clone)]

@@ -16,8 +16,13 @@ use super::learner::Learner;
 use super::mirror::{Change, MIRROR_BYTES, Mirror, Scope, WatcherId};
 use super::settings::ObserverSettings;
 use super::watch_start::{Position, WatchStart};
+use crate::configuration::AcceptorId;
+use crate::configuration::age::Age;
+use crate::message::observe::Hint;
+use crate::planted::Bug;
 use crate::proposer::context::Context;
-use crate::{AcceptorId, Age, Bug, Hint, Instant, Version};
+use crate::proposer::event::Instant;
+use crate::register::annotation::Version;
 
 /// The most keys and prefixes that stay mirrored without a watcher.
 const MAX_LINGERING: usize = 16_384;

@@ -6,8 +6,8 @@ use rand::RngExt;
 
 use super::Round;
 use super::state::Phase;
-use crate::Instant;
 use crate::proposer::context::Context;
+use crate::proposer::event::Instant;
 
 /// How far the ballot counter jumps on a contended key. The jump doubles with each consecutive
 /// failure, at most six times.

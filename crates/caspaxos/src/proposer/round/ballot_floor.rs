@@ -16,9 +16,10 @@
 //! provided that all proposers were restarted, no node was starting while the copies were taken,
 //! and the `collection` intervals are not below their defaults.
 
+use crate::fence::{Fence, TombstoneFloor};
+use crate::message::{MembershipRequest, Request};
 use crate::proposer::Proposer;
 use crate::proposer::context::Context;
-use crate::{Fence, MembershipRequest, Request, TombstoneFloor};
 
 /// How far a watermark is set above the highest ballot counter seen, to cover unseen ballots too.
 pub const WATERMARK_LEAP: u64 = 1 << 22;

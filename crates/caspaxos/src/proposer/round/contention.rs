@@ -2,7 +2,7 @@
 
 use kv::ByteSize;
 
-use crate::Instant;
+use crate::proposer::event::Instant;
 
 /// The memory limit for the records of contested keys.
 pub const CONTESTS_BYTES: usize = 1 << 20;

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use kv::{ByteSize, Cache, Key};
 
-use crate::{Ballot, Instant};
+use crate::ballot::Ballot;
+use crate::proposer::event::Instant;
 
 /// The size from which a value counts as large. It occupies a 1 Mbit/s link for 1/8 of a second.
 const LARGE_BYTES: usize = 16 << 10;

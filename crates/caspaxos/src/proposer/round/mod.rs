@@ -25,11 +25,14 @@ use kv::{ByteSize, Key, Outcome, Verdict};
 use state::{Phase, ReadState, Work, note};
 
 use super::context::{CachedPromise, Context};
+use crate::ballot::Ballot;
+use crate::configuration::{AcceptorId, Configuration};
+use crate::message::observe::Observed;
+use crate::message::{RegisterRequest, Reply, Request};
 use crate::planted::{Bug, is_planted};
-use crate::{
-    AcceptorId, Ballot, Configuration, Effect, Observed, RegisterRequest, RegisterValue, Reply,
-    Request, Token, Version,
-};
+use crate::proposer::event::{Effect, Token};
+use crate::register::RegisterValue;
+use crate::register::annotation::Version;
 
 /// How often waiting commands check whether the cluster is known and the proposer is not halted.
 const PAUSE: Duration = Duration::from_millis(100);

@@ -12,12 +12,15 @@ use kv::v2::Action;
 use kv::{Command, Outcome, Record, Submission, apply};
 use smallvec::SmallVec;
 
+use crate::ballot::Ballot;
 use crate::planted::{Bug, is_planted};
 use crate::proposer::context::{Context, GRACE_WATERMARKS, Report};
-use crate::{
-    Ancestry, Annotation, Ballot, Change, ChangeFunction, CommandId, Effect, Failure, Instant,
-    Lease, Leases, Lifetime, Lineage, RegisterValue, Version,
-};
+use crate::proposer::error::Failure;
+use crate::proposer::event::{CommandId, Effect, Instant};
+use crate::register::RegisterValue;
+use crate::register::annotation::{Annotation, Lease, Leases, Lifetime, Version};
+use crate::register::change_function::ChangeFunction;
+use crate::register::lineage::{Ancestry, Change, Lineage};
 
 /// The recipient of a command's result.
 #[derive(Clone, Copy, Debug)]

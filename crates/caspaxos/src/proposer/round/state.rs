@@ -4,7 +4,11 @@ use kv::Outcome;
 use smallvec::SmallVec;
 
 use super::queue::CommandQueue;
-use crate::{AcceptorId, Ballot, Instant, Quorum, RegisterValue, Version};
+use crate::ballot::Ballot;
+use crate::configuration::{AcceptorId, Quorum};
+use crate::proposer::event::Instant;
+use crate::register::RegisterValue;
+use crate::register::annotation::Version;
 
 /// Acceptors of one round. The usual three need no allocation.
 pub type Acceptors = SmallVec<AcceptorId, 3>;

@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use super::Round;
 use super::state::{Acceptors, Phase};
+use crate::configuration::AcceptorId;
+use crate::message::RegisterRequest;
 use crate::proposer::context::Context;
-use crate::{AcceptorId, RegisterRequest};
 
 /// The minimum wait before the acceptors that were left out are asked.
 const PROMPT: Duration = Duration::from_millis(2);

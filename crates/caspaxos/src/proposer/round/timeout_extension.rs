@@ -9,8 +9,9 @@ use kv::ByteSize;
 
 use super::Round;
 use super::state::Phase;
+use crate::configuration::AcceptorId;
 use crate::proposer::Proposer;
-use crate::{AcceptorId, Instant, Token};
+use crate::proposer::event::{Instant, Token};
 
 /// A key's deadlines are extended for at most this long without a successful round.
 const MAX_PROLONGATION: Duration = Duration::from_secs(60);

@@ -17,8 +17,9 @@ use rand::RngExt;
 
 use super::Round;
 use super::state::Phase;
+use crate::ballot::Ballot;
 use crate::proposer::Proposer;
-use crate::{Ballot, Effect, Event, Instant, Token};
+use crate::proposer::event::{Effect, Event, Instant, Token};
 
 /// How long to wait for a rival, as a multiple of the time that this proposer's latest phase took.
 /// The rival needs a prepare and an accept, and may share a link with a lost round's traffic.

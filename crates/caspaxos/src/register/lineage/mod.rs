@@ -24,7 +24,8 @@ mod encoding;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use crate::{Annotation, Ballot, Lease};
+use crate::ballot::Ballot;
+use crate::register::annotation::{Annotation, Lease};
 
 /// One change of a register: its version, and the ballot it was made under.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 use super::Expiry;
 use crate::planted::is_planted;
 use crate::proposer::context::Context;
-use crate::{Instant, Lease};
+use crate::proposer::event::Instant;
+use crate::register::annotation::Lease;
 
 const PAGE_BYTES: usize = 256 << 10;
 /// An upper bound on a countdown's size, excluding its key.

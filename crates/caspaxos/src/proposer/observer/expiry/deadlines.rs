@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use kv::Key;
 
-use crate::Instant;
+use crate::proposer::event::Instant;
 use crate::proposer::observer::settings::ObserverSettings;
 
 /// A deadline counts as near within this time. The clocks must be read more often than this.

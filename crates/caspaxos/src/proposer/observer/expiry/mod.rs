@@ -27,11 +27,15 @@ use self::deadlines::Deadlines;
 use super::commands::{Commands, pending};
 use super::recent::Recent;
 use super::settings::ObserverSettings;
-use crate::planted::is_planted;
+use crate::ballot::Ballot;
+use crate::configuration::AcceptorId;
+use crate::message::observe::Hint;
+use crate::planted::{Bug, is_planted};
 use crate::proposer::context::Context;
+use crate::proposer::event::Instant;
 use crate::proposer::round::queue::{Intent, Pending};
+use crate::register::annotation::Lease;
 use crate::register::change_function::rewrite;
-use crate::{AcceptorId, Ballot, Bug, Hint, Instant, Lease};
 
 /// Expiry may have this many deletes in flight, plus one for each other key that the proposer works
 /// on. So it gets at least as large a share of the acceptors as the writers do.
