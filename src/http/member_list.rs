@@ -7,7 +7,7 @@ use actix_web::{HttpResponse, web};
 use identity::OwnCluster;
 use kv::RequestError;
 use peer::{FOUNDING_PATH, MEMBERS_PATH};
-use raft::bootstrap::cluster_match::MemberList;
+use raft::cluster_match::MemberList;
 use raft::{Replica, ReplicaId};
 use serde::Serialize;
 use serde_json::{Value, json};

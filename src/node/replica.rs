@@ -209,7 +209,10 @@ fn settings(config: &NodeConfig, actor: &RaftActor) -> Settings {
         joins: actor.join,
         profile: Profile { name: deployment.node.clone(), client_url },
         heartbeat: milliseconds(given.heartbeat_ms),
-        election: (milliseconds(given.election_ms.min), milliseconds(given.election_ms.max)),
+        election: raft::ElectionTimeout {
+            min: milliseconds(given.election_ms.min),
+            max: milliseconds(given.election_ms.max),
+        },
         snapshot_entries: given.snapshot_entries.get(),
         snapshot_bytes: given.snapshot_bytes.get(),
         keep_entries: given.keep_entries,

@@ -8,10 +8,10 @@ use identity::bootstrap_evidence::Observation;
 use identity::start::Flags;
 use identity::{ClusterId, Nonce};
 use os::address::HttpUrl;
-use raft::bootstrap::cluster_match::MemberList;
 use raft::bootstrap::etcd::agreement::{BootstrapRecord, Candidate, PeerStatus, Step};
 use raft::bootstrap::etcd::origin::Origin;
 use raft::bootstrap::etcd::peer_discovery::PeerDiscovery;
+use raft::cluster_match::MemberList;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 

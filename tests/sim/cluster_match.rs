@@ -11,7 +11,7 @@ use caspaxos::{
     AcceptorId, Age, Call, Configuration, Epoch, Fence, Membership, MembershipRequest, Request,
 };
 use identity::ClusterId;
-use raft::bootstrap::cluster_match::{Evidence, InitialCluster, Match, MemberList, PeerReport};
+use raft::cluster_match::{Evidence, InitialCluster, Match, MemberList, PeerReport};
 
 /// The ID and the host of each member. The empty member is 1, at host 1.
 type Members = &'static [(u64, u64)];

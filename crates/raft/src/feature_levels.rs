@@ -4,6 +4,9 @@
 use identity::FeatureLevel;
 use mvcc::HashOrder;
 
+/// The feature level of directories, TTLs and the commands that change them.
+pub const TREE_LEVEL: FeatureLevel = FeatureLevel::new(2);
+
 /// From this level on:
 ///
 /// - Replicas check each command when they apply it, and reject clients' writes during a restore.

@@ -112,6 +112,8 @@
 //! Lease-based reads and witness members.
 
 pub mod bootstrap;
+pub mod cluster_match;
+mod condition;
 mod consensus;
 mod expiry;
 pub mod feature_levels;
@@ -124,6 +126,7 @@ mod repair;
 mod replica;
 mod replication;
 mod serving;
+mod settings;
 mod state_machine;
 mod storage;
 mod support;
@@ -132,56 +135,56 @@ mod types;
 mod write;
 
 pub use bootstrap::single_member::WRONGLY_ALONE;
+pub use condition::Remedy;
+pub use condition::cause::Cause;
 pub use expiry::leases::LeaseTimers;
-pub use feature_levels::{AUTH_LEVEL, LEARNER_LEVEL, LEVEL_6, OVERSIZE_LEVEL};
+pub use feature_levels::{AUTH_LEVEL, LEARNER_LEVEL, LEVEL_6, OVERSIZE_LEVEL, TREE_LEVEL};
 pub use format::{Formatted, decode_entry};
 pub use identity::ReplicaId;
-pub use membership::admission::{Admission, MAX_LEARNERS, MemberRequest};
-pub use membership::generations::{KnownGenerations, ReplicaGenerations};
-pub use message::TokenId;
-pub use message::envelope::Envelope;
 pub use message::{
     Announcement, AppendResponse, Call, ChangeError, Changed, Identity, Lane, LeadershipCall,
-    MemberChange, Message, PeerRequest, Reply, SnapshotChunk, SnapshotReply, VoteRequest,
+    MemberChange, Message, PeerRequest, Reply, SnapshotChunk, SnapshotReply, TokenId, VoteRequest,
 };
 pub use mvcc::Reader as V3Reader;
 #[cfg(feature = "planted-bugs")]
 pub use planted::ReplyBug;
 pub use planted::{Bug, ShortcutBug};
-pub use repair::cause::Cause;
-pub use repair::condition::Remedy;
-pub use repair::reports::{
-    Comparison, DistrustReason, KnownMembership, RepairCall, RepairReply, Report, SelfRepair,
-};
+pub use repair::comparison::Comparison;
 pub use replica::Replica;
-pub use replica::settings::Settings;
 pub use replica::startup::StartError;
 pub use replication::progress::Lag;
 pub use serving::clients::to_event;
 pub use serving::peer_calls::to_answer;
 pub use serving::token_uses::TokenUses;
 pub use serving::v3::to_v3_output;
-pub use state_machine::adapter::StateMachine;
-pub use state_machine::command::{LogCommand, Observer, Output as MachineOutput, RestoreBatch};
+pub use settings::{ElectionTimeout, Settings};
 pub use state_machine::hash::StateHash;
-pub use state_machine::rows::TREE_LEVEL;
+pub use state_machine::observer::Observer;
 pub use state_machine::state::{Applied, Members, State};
 pub use storage::job::{Job, Jobs};
 pub use storage::log::{ClusterRecord, SharedLog};
 pub use storage::log_store::LogStore;
+pub use storage::machine_adapter::StateMachine;
 pub use storage::snapshot::{Blocking, Snapshots};
 pub use storage::store::{OfflineState, Store, StoreBuilder, Syncer};
 pub use support::clock::Clock;
+pub use support::gathering::{Gatherer, gather};
 pub use support::runtime::Runtime;
 pub use transport::connections::Connection;
 pub use transport::lag::{ReplicationLag, STALL_TIME};
 pub use transport::peers::{End, OwnPeers, Peers, RpcError};
 pub use transport::reachability::{Contact, DISTANT};
+pub use types::admission::{Admission, MAX_LEARNERS, MemberRequest};
+pub use types::command::{LogCommand, Output as MachineOutput, RestoreBatch};
+pub use types::envelope::Envelope;
+pub use types::generations::{KnownGenerations, ReplicaGenerations};
+pub use types::reports::{
+    DistrustReason, KnownMembership, RepairCall, RepairReply, Report, SelfRepair,
+};
 pub use types::{
     AppendRequest, Entry, LogId, Member, Membership, Payload, Profile, Publication, Published,
     Request, Response, SnapshotMeta, StoredMembership, TransferRequest, Types, Vote, VoteResponse,
 };
 pub use write::batches::CommandBatch;
 pub use write::entries::MAX_ENTRY_BYTES;
-pub use write::gathering::{Gatherer, gather};
 pub use write::raise::MAX_INDEX_FLOOR;

@@ -17,12 +17,12 @@ use identity::bootstrap_evidence::Observation;
 use identity::start::Flags;
 use os::address::HttpUrl;
 use peer::{DiscoveryClient, FOUNDING_PATH, discover};
-use raft::bootstrap::cluster_match::InitialCluster;
 use raft::bootstrap::etcd::agreement::{
     BootstrapRecord, Candidate, PeerStatus, Statuses, Step, candidates,
 };
 use raft::bootstrap::etcd::directory::Identity;
 use raft::bootstrap::etcd::peer_discovery::{ClusterCall, MAX_URLS, PeerDiscovery};
+use raft::cluster_match::InitialCluster;
 use service::RepeatedWarning;
 use service::node::context::Context;
 use tokio::sync::{mpsc, watch};

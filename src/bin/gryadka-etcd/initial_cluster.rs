@@ -7,7 +7,7 @@ use config::etcd::raw_settings::{RawSettings, invalid};
 use config::etcd::table::{NO_DISCOVERY, Treatment};
 use identity::ReplicaId;
 use os::address::HttpUrl;
-use raft::bootstrap::cluster_match::InitialCluster;
+use raft::cluster_match::InitialCluster;
 use sha1::{Digest, Sha1};
 
 const CLUSTER: &str = "initial-cluster";

@@ -282,7 +282,7 @@ fn settings(
         members: founders.unwrap_or_else(|| (1..id + 8).map(|id| (id, url(id))).collect()),
         profile: Profile { name: format!("n{id}"), client_url: String::new() },
         heartbeat: Duration::from_millis(50),
-        election: (LONGEST_ELECTION / 2, LONGEST_ELECTION),
+        election: raft::ElectionTimeout { min: LONGEST_ELECTION / 2, max: LONGEST_ELECTION },
         snapshot_entries: world.parameters.snapshot_entries,
         snapshot_bytes: world.parameters.snapshot_bytes,
         keep_entries: world.parameters.keep_entries,

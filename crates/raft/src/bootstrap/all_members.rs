@@ -34,15 +34,15 @@ use tokio::time::{Instant, sleep, timeout};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::discovery::MAX_ASKED;
+use crate::condition::Event;
+use crate::condition::cause::{Cause, replacement};
 use crate::message::{Call, Identity, Lane, Reply};
 use crate::planted::{Bug, ShortcutBug, is_planted};
-use crate::repair::cause::{Cause, replacement};
-use crate::repair::condition::Event;
-use crate::repair::reports::SelfRepair;
 use crate::replica::Replica;
 use crate::storage::job::Job;
 use crate::storage::log::ClusterRecord;
 use crate::transport::peers::End;
+use crate::types::reports::SelfRepair;
 use crate::types::{Member, Published};
 
 /// The timeout for asking a replica about its cluster, unless the election timeout is longer.
@@ -142,7 +142,7 @@ impl Replica {
         // Bootstrapping starts an election, so a member with priority 0 lets the others go first.
         if self.settings.priority() == 0 && members.len() > 1 {
             let has_leader = self.consensus.until_elected(|leader| leader.is_some());
-            let _ = timeout(3 * self.settings.election.1, has_leader).await;
+            let _ = timeout(3 * self.settings.election.max, has_leader).await;
         }
         let bootstrapped = self.consensus.bootstrap(members).await;
         bootstrapped.map_err(|error| self.peers.end(End::Broken(error.to_string()))).is_ok()
@@ -236,7 +236,7 @@ impl Replica {
         members: &BTreeMap<ReplicaId, String>,
     ) -> Vec<(ReplicaId, Option<Identity>)> {
         let others = members.iter().filter(|(id, _)| **id != self.settings.id).take(MAX_ASKED);
-        let timeout = TIMEOUT.max(self.settings.election.1);
+        let timeout = TIMEOUT.max(self.settings.election.max);
         let asked = others.map(async |(id, url)| {
             let reply = self.peers.call(*id, url, Lane::Control, Call::Identify, timeout).await;
             let Ok(Reply::Identity(identity)) = reply else { return (*id, None) };

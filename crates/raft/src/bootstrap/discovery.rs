@@ -8,7 +8,7 @@ use identity::{ClusterId, ReplicaId};
 use os::lock;
 use tokio::time::Instant;
 
-use crate::repair::reports::Position;
+use crate::types::reports::Position;
 use crate::types::{StoredMembership, position_of};
 
 /// The maximum number of members to query from a list that a peer has sent.

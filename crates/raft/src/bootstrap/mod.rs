@@ -5,7 +5,6 @@
 //! distinguishes a member's own cluster from another that used its URL.
 
 pub mod all_members;
-pub mod cluster_match;
 pub mod discovery;
 pub mod etcd;
 pub mod single_member;

@@ -14,7 +14,7 @@ use os::lock;
 
 use crate::replica::Replica;
 use crate::serving::displacement::is_token_key;
-use crate::state_machine::command::LogCommand;
+use crate::types::command::LogCommand;
 
 /// Why such a member rejects writes, and what the operator can do.
 pub const WRONGLY_ALONE: &str = "this member began as a cluster of one, but its settings now list \

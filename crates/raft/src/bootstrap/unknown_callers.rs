@@ -6,11 +6,11 @@ use std::time::Duration;
 use identity::{FeatureLevel, ReplicaId};
 use tokio::time::Instant;
 
-use super::cluster_match::{Evidence, Match, PeerReport};
+use crate::cluster_match::{Evidence, Match, PeerReport};
 use crate::message::Identity;
 use crate::planted::ShortcutBug;
-use crate::repair::reports::{RepairCall, RepairReply};
 use crate::replica::Replica;
+use crate::types::reports::{RepairCall, RepairReply};
 
 /// How long a foreign cluster's calls are ignored. Not forever: the evidence may be outdated.
 const DISREGARD_TIME: Duration = Duration::from_secs(10);

@@ -4,16 +4,15 @@ use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
 
-use crate::replica::settings::Settings;
+use crate::settings::Settings;
 
 /// Fails if the settings contradict each other.
 pub fn config(settings: &Settings) -> Result<Config, String> {
-    let (election_min, election_max) = settings.election;
     let config = Config {
         cluster_name: String::new(),
         heartbeat_interval: settings.heartbeat.as_millis() as u64,
-        election_timeout_min: election_min.as_millis() as u64,
-        election_timeout_max: election_max.as_millis() as u64,
+        election_timeout_min: settings.election.min.as_millis() as u64,
+        election_timeout_max: settings.election.max.as_millis() as u64,
         enable_pre_vote: Some(true),
         // A restarted leader must not resume leading before the others have checked its store.
         enable_leader_restore: Some(false),
@@ -33,7 +32,7 @@ pub fn config(settings: &Settings) -> Result<Config, String> {
         ..Config::default()
     };
     let config = config.validate().map_err(|error| error.to_string())?;
-    // `serving::timing` replaces openraft's timers. The heartbeat interval and minimum election
+    // `ElectionTimer` replaces openraft's timers. The heartbeat interval and minimum election
     // timeout then only limit openraft's waits for responses, so they get the largest valid values.
     Ok(Config {
         enable_tick: false,

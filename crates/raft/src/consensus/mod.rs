@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub use config::config;
 use identity::ReplicaId;
 use kv::{LogPosition, RequestError};
 use openraft::async_runtime::Instant as _;
@@ -23,16 +22,18 @@ use openraft::{Raft, RaftState};
 use tokio::time::{Instant, timeout_at};
 
 use crate::message::{AppendResponse, NotLeader, VoteRequest};
-use crate::repair::reports::Position;
-use crate::state_machine::adapter::{SnapshotRows, StateMachine};
 use crate::state_machine::state::{State, position};
 use crate::storage::log_store::LogStore;
+use crate::storage::machine_adapter::{SnapshotRows, StateMachine};
 use crate::support::watch;
 use crate::transport::network::Network;
+use crate::types::reports::Position;
 use crate::types::{
     AppendRequest, Member, Membership, MembershipChange, Metrics, Request, Response, SnapshotMeta,
     StoredMembership, TransferError, TransferRequest, Types, Vote, VoteResponse, position_of,
 };
+
+pub use config::config;
 
 /// A handle on the Raft algorithm of one replica.
 #[derive(Clone)]

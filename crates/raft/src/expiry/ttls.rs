@@ -9,7 +9,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use crate::replica::Replica;
-use crate::state_machine::command::LogCommand;
+use crate::types::command::LogCommand;
 
 /// How long a follower leaves an overdue TTL to the leader.
 const FOLLOWER_DELAY: Duration = Duration::from_millis(400);

@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Format, Formatted};
 use crate::message::{PeerResponse, Probed};
-use crate::state_machine::receipts::WriteId;
 use crate::storage::snapshot::SnapshotHeader;
 use crate::types::TransferError;
+use crate::types::receipts::WriteId;
 use crate::*;
 
 /// The name of each sample and its bytes, one line for each.

@@ -18,8 +18,8 @@ use crate::feature_levels::LEVEL_6;
 use crate::message::{Call, Lane, PeerRequest, PeerResponse};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
-use crate::state_machine::command::LogCommand;
 use crate::transport::reachability::is_quorum;
+use crate::types::command::LogCommand;
 
 impl Replica {
     /// Whether expiries may be proposed: false on a leader that no quorum calls back. If a voter
@@ -80,7 +80,7 @@ impl Replica {
         let others = members.membership.nodes().filter(|(id, _)| **id != self.settings.id);
         let calls =
             others.map(|(id, _)| spawn_local(self.ask_member(*id, PeerRequest::RestartCountdowns)));
-        let _ = timeout(self.settings.election.0, join_all(calls)).await;
+        let _ = timeout(self.settings.election.min, join_all(calls)).await;
     }
 
     pub(crate) fn ask_member(
@@ -89,7 +89,7 @@ impl Replica {
         request: PeerRequest,
     ) -> impl Future<Output = Option<PeerResponse>> + use<> {
         let (peers, url) = (self.peers.clone(), self.consensus.url_of(id));
-        let timeout = 3 * self.settings.election.1;
+        let timeout = 3 * self.settings.election.max;
         // This uses the `Members` lane, so that heartbeats do not wait behind the request.
         async move { peers.request(id, &url?, Lane::Members, request, timeout).await.ok() }
     }
@@ -97,7 +97,7 @@ impl Replica {
     pub(crate) async fn can_call(&self, id: ReplicaId) -> bool {
         let Some(url) = self.consensus.url_of(id) else { return false };
         self.peers
-            .call(id, &url, Lane::Control, Call::Probe, self.settings.election.1)
+            .call(id, &url, Lane::Control, Call::Probe, self.settings.election.max)
             .await
             .is_ok()
     }

@@ -98,12 +98,12 @@ impl Replica {
 
     /// The time between probes. It is longer if all is healthy and the log has not grown since.
     fn probe_interval(&self, metrics: &Metrics, probed_index: Option<u64>) -> Duration {
-        let (me, (shortest, longest)) = (self.settings.id, self.settings.election);
+        let (me, election) = (self.settings.id, self.settings.election);
         let mut voters = metrics.membership_config.membership().voter_ids();
         let is_idle = metrics.last_log_index == probed_index
-            && (self.leader() == Some(me) || self.leader_contact.silence() < shortest)
+            && (self.leader() == Some(me) || self.leader_contact.silence() < election.min)
             && voters.all(|id| id == me || self.quorum.reachability.is_healthy(id));
-        if is_idle { 2 * longest } else { longest / 2 }
+        if is_idle { 2 * election.max } else { election.max / 2 }
     }
 
     /// Probes all other voters.
@@ -111,7 +111,7 @@ impl Replica {
         for id in voters.iter().copied().filter(|id| *id != self.settings.id) {
             let Some(url) = self.consensus.url_of(id) else { continue };
             // A probe may have to connect first.
-            let timeout = 2 * self.settings.election.1;
+            let timeout = 2 * self.settings.election.max;
             let reply = self.peers.call(id, &url, Lane::Control, Call::Probe, timeout);
             self.quorum.reachability.note_sent(now, id);
             let replica = self.clone();
@@ -146,7 +146,7 @@ impl Replica {
         if is_planted(self.settings.bug, Bug::HeartbeatsWithoutQuorum) {
             return;
         }
-        let (me, longest) = (self.settings.id, self.settings.election.1);
+        let (me, longest) = (self.settings.id, self.settings.election.max);
         let term = metrics.current_term;
         looks.leads = match looks.leads {
             _ if metrics.current_leader != Some(me) => None,
@@ -202,7 +202,7 @@ impl Replica {
         distance: Duration,
         looks: &mut CheckState,
     ) {
-        let longest = self.settings.election.1;
+        let longest = self.settings.election.max;
         if ShortcutBug::FallsSilentForNobody.is_planted() {
             // A long outage counts again only while a quorum responds to probes.
             let is_counted = || !self.quorum.is_silent();
@@ -224,7 +224,7 @@ impl Replica {
         if is_planted(self.settings.bug, Bug::LeadsUnreachable) {
             return;
         }
-        let (me, longest) = (self.settings.id, self.settings.election.1);
+        let (me, longest) = (self.settings.id, self.settings.election.max);
         let membership = metrics.membership_config.membership();
         let reachability = &self.quorum.reachability;
         let (cut_off, eligible) = (reachability.cut_off(now), reachability.eligible(now));

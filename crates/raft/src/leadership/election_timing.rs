@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::consensus::ElectionState;
 use crate::replica::Replica;
+use crate::settings::ElectionTimeout;
 
 /// A member skips this many campaigns if its priority is 0, its disk or memory is full, or no
 /// quorum can call it. Then it campaigns anyway, since the others' logs may lack entries (§5.4.1).
@@ -27,7 +28,7 @@ impl ElectionState {
     fn timeout(
         &self,
         me: ReplicaId,
-        (min, max): (Duration, Duration),
+        ElectionTimeout { min, max }: ElectionTimeout,
         round_trip: Duration,
         random: f64,
     ) -> Duration {
@@ -63,7 +64,7 @@ impl Replica {
             }
             // Voters with converted data start before any term, so they have no leader to wait for.
             let election = match self.term() == 0 && standing.voters.contains(&me) {
-                true => (heartbeat / 2, heartbeat * 3 / 2),
+                true => ElectionTimeout { min: heartbeat / 2, max: heartbeat * 3 / 2 },
                 false => self.settings.election,
             };
             let mut rivals = self.contacts();
@@ -96,8 +97,9 @@ impl Replica {
                 }
                 random = random_source.random();
             }
-            retry_at =
-                Instant::now() + round_trip + random_source.random_range(election.0..election.1);
+            retry_at = Instant::now()
+                + round_trip
+                + random_source.random_range(election.min..election.max);
         }
     }
 
@@ -124,7 +126,8 @@ impl Replica {
 mod tests {
     use super::*;
 
-    const ELECTION: (Duration, Duration) = (Duration::from_millis(150), Duration::from_millis(300));
+    const ELECTION: ElectionTimeout =
+        ElectionTimeout { min: Duration::from_millis(150), max: Duration::from_millis(300) };
 
     #[test]
     fn followers_campaign_in_separate_slots_soon_after_the_lease() {
@@ -136,7 +139,7 @@ mod tests {
                 leader: Some(2),
                 voters: (1..=count).collect(),
             };
-            let mut previous = ELECTION.1;
+            let mut previous = ELECTION.max;
             for id in (1..=count).filter(|id| *id != 2) {
                 let at = |random| standing.timeout(id, ELECTION, Duration::ZERO, random);
                 assert!(at(0.0) > previous + Duration::from_millis(5), "{id} of {count}");

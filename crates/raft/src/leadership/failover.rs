@@ -18,11 +18,11 @@ use identity::ReplicaId;
 use os::lock;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::leader_contact::LeaderContact;
 use crate::consensus::{Consensus, Stopped};
-use crate::leadership::leader_contact::LeaderContact;
 use crate::message::{Call, Lane, VoteRequest};
 use crate::planted::ShortcutBug;
-use crate::replica::settings::Settings;
+use crate::settings::{ElectionTimeout, Settings};
 use crate::storage::log::SharedLog;
 use crate::transport::connections::{Connection, Connections};
 use crate::transport::election_order::ElectionOrder;
@@ -42,8 +42,7 @@ const DEFERRED_TURNS: u32 = 6;
 /// Watches the connections of a follower's leader.
 pub struct Failover {
     id: ReplicaId,
-    /// The shortest and the longest election timeout.
-    election: (Duration, Duration),
+    election: ElectionTimeout,
     priority: u32,
     consensus: Consensus,
     peers: OwnPeers,
@@ -174,7 +173,7 @@ impl Failover {
     /// The current vote, if it elected another member and that leader was heard within its lease.
     fn leased_vote(&self) -> Option<Vote> {
         let vote = self.consensus.vote();
-        let is_leased = self.leader_contact.silence() < self.election.1;
+        let is_leased = self.leader_contact.silence() < self.election.max;
         let follows = vote.committed && vote.leader_id.voted_for != self.id;
         (follows && is_leased && self.peers.is_confirmed()).then_some(vote)
     }
@@ -185,7 +184,7 @@ impl Failover {
         let Some(url) = self.consensus.url_of(leader) else { return false };
         let fails = async || {
             // A timeout does not prove the leader dead, so give up before the call reports one.
-            let max_wait = self.election.0 / 2;
+            let max_wait = self.election.min / 2;
             let probe = || self.peers.call(leader, &url, Lane::Control, Call::Probe, 2 * max_wait);
             self.connections.is_disconnected(leader)
                 && timeout(max_wait, probe()).await.is_ok_and(|reply| reply.is_err())

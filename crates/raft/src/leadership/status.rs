@@ -15,7 +15,7 @@ const MIN_SILENCE: Duration = Duration::from_secs(1);
 impl Replica {
     /// The longest that a follower waits before it starts an election.
     pub fn election_timeout(&self) -> Duration {
-        self.settings.election.1
+        self.settings.election.max
     }
 
     /// The peer URL of each other voter, and its round-trip time if probes have measured that.

@@ -9,14 +9,14 @@ use futures::future::{LocalBoxFuture, join_all};
 use identity::ReplicaId;
 use tokio::time::{Instant, sleep};
 
-use crate::leadership::placement::handover::STEP_TIMEOUT;
-use crate::leadership::placement::policy::{Advice, Policy};
+use super::placement::handover::STEP_TIMEOUT;
+use super::placement::policy::{Advice, Policy};
 use crate::message::{Call, Lane, Reply};
 use crate::replica::Replica;
-use crate::state_machine::command::LogCommand;
-use crate::state_machine::receipts::Receipts;
 use crate::transport::peers::RpcError;
 use crate::transport::reachability::is_quorum;
+use crate::types::command::LogCommand;
+use crate::types::receipts::Receipts;
 
 /// How often a leader appends an empty entry to measure a preferred voter whose disk is slow or
 /// unmeasured. The interval is a tenth of the time spent measuring so far, within these bounds.
@@ -40,11 +40,11 @@ impl Replica {
     }
 
     async fn may_have_quorum(&self) -> bool {
-        let (me, (shortest, longest)) = (self.settings.id, self.settings.election);
+        let (me, election) = (self.settings.id, self.settings.election);
         let membership = self.consensus.with_membership(Clone::clone);
         let probes = membership.voter_ids().filter(|id| *id != me).filter_map(|id| {
             let url = self.consensus.url_of(id)?;
-            let reply = self.peers.call(id, &url, Lane::Control, Call::Probe, longest);
+            let reply = self.peers.call(id, &url, Lane::Control, Call::Probe, election.max);
             Some(reply.map(move |reply| (id, reply)))
         });
         let mut present = BTreeSet::from([me]);
@@ -60,7 +60,7 @@ impl Replica {
         // The leader may reach members that this follower does not.
         is_quorum(&present, &membership)
             || self.leader().is_some_and(|leader| leader != me && present.contains(&leader))
-                && self.read_index(Instant::now() + shortest).await.is_ok()
+                && self.read_index(Instant::now() + election.min).await.is_ok()
     }
 
     /// How long to wait for a transfer of leadership to a member that keeps up.

@@ -13,13 +13,12 @@ use identity::ReplicaId;
 use kv::RequestError;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::admission::{Admission, MAX_LEARNERS, MemberRequest};
-use crate::feature_levels::LEARNER_LEVEL;
+use crate::feature_levels::{LEARNER_LEVEL, TREE_LEVEL};
 use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, NotLeader, Reply};
 use crate::replica::Replica;
-use crate::state_machine::rows::TREE_LEVEL;
 use crate::state_machine::state::Members;
 use crate::transport::peers::RpcError;
+use crate::types::admission::{Admission, MAX_LEARNERS, MemberRequest};
 use crate::types::{Member, Membership, MembershipChange, Metrics, elapsed_since};
 
 /// The outcome of a membership change. The outer error means that this replica does not lead.
@@ -365,7 +364,7 @@ impl Replica {
         let answers = heard.into_iter().filter(|(id, last)| {
             let last = last.map(elapsed_since);
             let may_lack = if full.contains(id) { 0 } else { CAUGHT_UP_ENTRIES };
-            last.is_some_and(|silence| silence < self.settings.election.1)
+            last.is_some_and(|silence| silence < self.settings.election.max)
                 && has_log(&metrics, *id, may_lack)
         });
         answers.map(|(id, _)| id).chain([self.settings.id]).collect()

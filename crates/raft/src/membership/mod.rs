@@ -3,9 +3,7 @@
 //! `stale_store.rs` checks that a starting replica's store is current, and `changes.rs` carries out
 //! a `MemberChange` on the leader.
 
-pub mod admission;
 pub mod changes;
-pub mod generations;
 pub mod participation;
 pub mod publication;
 pub mod stale_store;

@@ -7,10 +7,10 @@ use kv::RequestError;
 use os::lock;
 use tokio::time::Instant;
 
+use crate::condition::Event;
+use crate::condition::cause::Cause;
 use crate::message::NotLeader;
 use crate::planted::ShortcutBug;
-use crate::repair::cause::Cause;
-use crate::repair::condition::Event;
 use crate::replica::Replica;
 use crate::storage::log::ClusterRecord;
 use crate::types::{Publication, Published, Request, Response};

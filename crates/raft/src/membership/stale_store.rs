@@ -36,17 +36,17 @@ use identity::generation::Generation;
 use os::lock;
 use tokio::time::{Instant, sleep};
 
-use super::generations::KnownGenerations;
+use crate::condition::Event;
+use crate::condition::cause::Cause;
 use crate::message::{Announcement, Call, Lane, Reply};
 use crate::planted::{Bug, is_planted};
-use crate::repair::cause::Cause;
-use crate::repair::condition::Event;
 use crate::repair::history::may_refute;
-use crate::repair::reports::KnownMembership;
 use crate::replica::Replica;
 use crate::storage::job::Job;
 use crate::transport::peers::End;
 use crate::transport::reachability::is_quorum;
+use crate::types::generations::KnownGenerations;
+use crate::types::reports::KnownMembership;
 use crate::types::{Member, StoredMembership, membership_of};
 
 /// How long a replica waits for unresponsive members before it participates without them.
@@ -169,7 +169,7 @@ impl Replica {
 
     /// The timeout of an announcement. A long election timeout means that members may be distant.
     fn longest_silence(&self) -> Duration {
-        SILENCE.max(self.settings.election.1)
+        SILENCE.max(self.settings.election.max)
     }
 
     /// Announces the newest generation to all members that have not recorded it. Returns `None` if

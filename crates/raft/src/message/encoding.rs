@@ -11,12 +11,12 @@ use kv::v2::Write;
 use kv::{Key, Submission};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
-use super::envelope::Envelope;
 use super::request::{LeadershipCall, PeerRequest};
-use crate::membership::admission::MemberRequest;
-use crate::repair::reports::RepairCall;
-use crate::state_machine::command::{LogCommand, RestoreBatch};
-use crate::state_machine::receipts::{Receipts, WriteId};
+use crate::types::admission::MemberRequest;
+use crate::types::command::{LogCommand, RestoreBatch};
+use crate::types::envelope::Envelope;
+use crate::types::receipts::{Receipts, WriteId};
+use crate::types::reports::RepairCall;
 
 /// Variants are stored and sent by position: add new ones at the end.
 #[derive(Serialize, Deserialize)]

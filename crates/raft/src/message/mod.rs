@@ -4,7 +4,6 @@
 //! unless they name the dissertation.
 
 mod encoding;
-pub(crate) mod envelope;
 mod raft_rpcs;
 mod request;
 
@@ -17,17 +16,18 @@ use identity::{ClusterId, Nonce, Raise, ReplicaId};
 use kv::v2::Indexed;
 use kv::{Key, KeyResponse, LogPosition, RequestError, Submission};
 use postcard::ser_flavors::Flavor;
-pub use raft_rpcs::{AppendResponse, VoteRequest};
-pub use request::{LeadershipCall, PeerRequest, PeerResponse, TokenId};
 use serde::{Deserialize, Serialize};
 
-use super::membership::generations::KnownGenerations;
-use super::types::{
+use crate::format::{self, Formatted};
+use crate::types::command::Output;
+use crate::types::generations::KnownGenerations;
+use crate::types::{
     AppendRequest, Entry, Publication, Published, SnapshotMeta, StoredMembership, TransferError,
     TransferRequest, Vote, VoteResponse,
 };
-use crate::format::{self, Formatted};
-use crate::state_machine::command::Output;
+
+pub use raft_rpcs::{AppendResponse, VoteRequest};
+pub use request::{LeadershipCall, PeerRequest, PeerResponse, TokenId};
 
 /// A request from one replica to another.
 #[derive(Clone, Debug, Serialize, Deserialize)]

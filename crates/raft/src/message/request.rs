@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::envelope::Envelope;
-use crate::membership::admission::MemberRequest;
-use crate::repair::reports::RepairCall;
-use crate::state_machine::command::LogCommand;
-use crate::state_machine::receipts::WriteId;
+use crate::types::admission::MemberRequest;
+use crate::types::command::LogCommand;
+use crate::types::envelope::Envelope;
+use crate::types::receipts::WriteId;
+use crate::types::reports::RepairCall;
 
 /// Half of a token's signature, which identifies the token, but cannot be used in its place.
 pub type TokenId = [u8; 16];

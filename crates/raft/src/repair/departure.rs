@@ -10,8 +10,8 @@ use identity::ReplicaId;
 use tokio::time::Instant;
 
 use super::fence::{LEADER_TIMEOUT, REPORT_TIMEOUT};
-use super::reports::{KnownMembership, RepairCall, Reports};
 use crate::replica::Replica;
+use crate::types::reports::{KnownMembership, RepairCall, Reports};
 
 impl Replica {
     /// Records the status of the store's scrub, which is reported to the other members.

@@ -9,14 +9,15 @@ use futures::future::LocalBoxFuture;
 use kv::RequestError;
 use tokio::time::{Instant, sleep};
 
-use super::cause::Cause;
-use super::condition::Event;
-use super::reports::{Comparison, RepairCall, SelfRepair, comparison};
+use super::comparison::{Comparison, comparison};
+use crate::condition::Event;
+use crate::condition::cause::Cause;
 use crate::feature_levels::REPAIR_LEVEL;
 use crate::message::{Call, Lane, PeerRequest, Reply};
 use crate::replica::Replica;
 use crate::serving::peer_calls::unexpected;
 use crate::storage::snapshot::Blocking;
+use crate::types::reports::{RepairCall, SelfRepair};
 
 /// The shortest and the longest pause between requests for the other members' digests.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));

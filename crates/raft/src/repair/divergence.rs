@@ -20,14 +20,14 @@ use identity::{ClusterId, ReplicaId};
 use os::lock;
 use tokio::time::Instant;
 
-use super::cause::Cause;
-use super::condition::Event;
 use super::history::{FirstElection, contradicts, is_forked, is_second_cluster, overwrites};
-use super::reports::{KnownMembership, Position, Report, Reports};
 use super::state::Suspicions;
+use crate::condition::Event;
+use crate::condition::cause::Cause;
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::storage::store::write_superseded;
+use crate::types::reports::{KnownMembership, Position, Report, Reports};
 use crate::types::{StoredMembership, position_of};
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -75,7 +75,7 @@ impl Replica {
         if ShortcutBug::IgnoresForks.is_planted() || self.is_let_in_anyway() {
             return Ok(CheckedPeers::default());
         }
-        let until = Instant::now() + FLOOR_ELECTIONS * self.settings.election.1;
+        let until = Instant::now() + FLOOR_ELECTIONS * self.settings.election.max;
         self.repair.set_first_election(FirstElection::new(me, &member_list, &reports), until);
         let others = reports.iter().filter(|(_, other)| contradicts(&reports[&me], other));
         let others = others.map(|(id, _)| *id).collect();

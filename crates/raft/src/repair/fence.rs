@@ -13,20 +13,20 @@ use kv::LogPosition;
 use os::lock;
 use tokio::time::{Instant, sleep};
 
-use super::cause::Cause;
-use super::condition::{Condition, Event, Remedy, StoredDistrustReason};
 use super::history::unused_term;
-use super::reports::{
-    DistrustReason, KnownMembership, Position, RepairCall, RepairReply, Report, Reports,
-    Resumption, SKIPPED_GENERATIONS, SelfRepair, resumption, would_overwrite,
-};
+use super::resumption::{Resumption, SKIPPED_GENERATIONS, resumption, would_overwrite};
+use crate::condition::cause::Cause;
+use crate::condition::{Condition, Event, Remedy, StoredDistrustReason};
 use crate::message::{Call, Lane, PeerRequest, Reply, VoteRequest};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
-use crate::state_machine::command::Output;
 use crate::storage::job::Job;
 use crate::storage::log::ClusterRecord;
 use crate::storage::store::write_doubt;
+use crate::types::command::Output;
+use crate::types::reports::{
+    DistrustReason, KnownMembership, Position, RepairCall, RepairReply, Report, Reports, SelfRepair,
+};
 use crate::types::{Vote, position_of};
 
 const RETRY_AFTER: Duration = Duration::from_millis(200);
@@ -280,7 +280,7 @@ impl Replica {
     }
 
     pub(crate) fn report_timeout(&self) -> Duration {
-        REPORT_TIMEOUT.max(self.settings.election.1)
+        REPORT_TIMEOUT.max(self.settings.election.max)
     }
 
     /// Returns the newest known membership, and the reports of this replica and responding peers.

@@ -27,9 +27,9 @@ use std::collections::BTreeMap;
 
 use identity::{ClusterId, Nonce, ReplicaId};
 
-use super::reports::{KnownMembership, Position, Report, Reports};
 use crate::message::Identity;
 use crate::state_machine::state::Members;
+use crate::types::reports::{KnownMembership, Position, Report, Reports};
 
 /// The fewest terms that rule 2 skips, and the range of the random part.
 const SKIPPED_TERMS: u64 = 1000;

@@ -49,8 +49,7 @@
 //! copies. It loses what no copy has. A stale member that may hold entries which the most complete
 //! log lacks does not resume, because following that log would overwrite them.
 
-pub mod cause;
-pub mod condition;
+pub mod comparison;
 pub mod departure;
 pub mod digests;
 pub mod divergence;
@@ -58,5 +57,5 @@ pub mod fence;
 pub mod history;
 pub mod permits;
 pub mod readmission;
-pub mod reports;
+pub mod resumption;
 pub mod state;

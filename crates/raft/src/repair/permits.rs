@@ -18,8 +18,8 @@ use std::time::Duration;
 
 use identity::ReplicaId;
 
-use super::reports::{DistrustReason, KnownMembership, Report, Reports};
 use crate::planted::ShortcutBug;
+use crate::types::reports::{DistrustReason, KnownMembership, Report, Reports};
 
 /// How long a non-serving member keeps its repair permission without asking again or fetching data.
 const FENCED_TURN: Duration = Duration::from_secs(2);

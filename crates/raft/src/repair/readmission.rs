@@ -10,12 +10,12 @@ use os::lock;
 use tokio::time::{Instant, timeout_at};
 
 use super::permits::Denial;
-use super::reports::{KnownMembership, RepairCall, RepairReply, Report};
 use crate::feature_levels::REPAIR_LEVEL;
 use crate::message::{Call, Lane, NotLeader, PeerRequest, Reply};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
-use crate::state_machine::command::{LogCommand, Output};
+use crate::types::command::{LogCommand, Output};
+use crate::types::reports::{KnownMembership, RepairCall, RepairReply, Report};
 use crate::types::{Entry, Payload, Request, Response, position_of};
 
 type Served = Result<(RepairReply, Option<LogPosition>), RequestError>;

@@ -11,17 +11,18 @@ use os::lock;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::cause::{Cause, replacement};
-use super::condition::{Condition, Event, InitialCondition};
+use super::comparison::Comparison;
 use super::history::FirstElection;
 use super::permits::{Denial, RepairPermit, Scrubs};
-use super::reports::{Comparison, DistrustReason, KnownMembership, Position, Reports, SelfRepair};
+use crate::condition::cause::{Cause, replacement};
+use crate::condition::{Condition, Event, InitialCondition};
 use crate::feature_levels::REPAIR_LEVEL;
 use crate::membership::participation::Participation;
 use crate::state_machine::state::State;
 use crate::transport::network::Network;
 use crate::transport::peers::{End, OwnPeers};
 use crate::types::StoredMembership;
+use crate::types::reports::{DistrustReason, KnownMembership, Position, Reports, SelfRepair};
 
 /// The minimum time between a corrupt leader's handover attempts, because each delays writes.
 const HANDOVER_INTERVAL: Duration = Duration::from_secs(30);

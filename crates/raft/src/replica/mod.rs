@@ -1,6 +1,5 @@
 //! The `Replica` handle, and the state that all parts of a replica share.
 
-pub(crate) mod settings;
 pub(crate) mod startup;
 
 use std::collections::BTreeMap;
@@ -11,31 +10,31 @@ use std::time::Duration;
 use identity::ReplicaId;
 use kv::RequestError;
 use os::{Throttle, lock};
-use settings::Settings;
 use tokio::time::{Instant, sleep};
 
-use super::bootstrap::discovery::Discovery;
-use super::consensus::Consensus;
-use super::leadership::failover::Failover;
-use super::leadership::leader_contact::LeaderContact;
-use super::leadership::placement::transfers::Placement;
-use super::membership::generations::ReplicaGenerations;
-use super::membership::participation::Participation;
-use super::repair::state::Repair;
-use super::serving::token_uses::TokenUses;
-use super::state_machine::state::State;
-use super::storage::compaction::Retention;
-use super::storage::incoming::Incoming;
-use super::storage::job::Jobs;
-use super::storage::log::SharedLog;
-use super::storage::snapshot::Blocking;
-use super::support::watch;
-use super::transport::connections::Connection;
-use super::transport::peers::{End, OwnPeers};
-use super::transport::reachability::{Contact, QuorumCheck};
-use super::transport::thrifty::Thrifty;
-use super::types::Metrics;
-use super::write::queues::Queues;
+use crate::bootstrap::discovery::Discovery;
+use crate::consensus::Consensus;
+use crate::leadership::failover::Failover;
+use crate::leadership::leader_contact::LeaderContact;
+use crate::leadership::placement::transfers::Placement;
+use crate::membership::participation::Participation;
+use crate::repair::state::Repair;
+use crate::serving::token_uses::TokenUses;
+use crate::settings::Settings;
+use crate::state_machine::state::State;
+use crate::storage::compaction::Retention;
+use crate::storage::incoming::Incoming;
+use crate::storage::job::Jobs;
+use crate::storage::log::SharedLog;
+use crate::storage::snapshot::Blocking;
+use crate::support::watch;
+use crate::transport::connections::Connection;
+use crate::transport::peers::{End, OwnPeers};
+use crate::transport::reachability::{Contact, QuorumCheck};
+use crate::transport::thrifty::Thrifty;
+use crate::types::Metrics;
+use crate::types::generations::ReplicaGenerations;
+use crate::write::queues::Queues;
 
 /// A replica. Clones are handles to the same one.
 #[derive(Clone, derive_more::Deref)]

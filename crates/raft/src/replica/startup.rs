@@ -12,7 +12,6 @@ use rand::{RngExt, SeedableRng};
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep};
 
-use super::settings::Settings;
 use super::{Inner, Replica};
 use crate::consensus::{Consensus, config};
 use crate::leadership::failover::Failover;
@@ -21,12 +20,13 @@ use crate::leadership::placement::transfers::Placement;
 use crate::membership::participation::Participation;
 use crate::message::{Call, Lane};
 use crate::repair::state::Repair;
-use crate::state_machine::adapter::StateMachine;
+use crate::settings::Settings;
 use crate::state_machine::state::State;
 use crate::storage::incoming::Incoming;
 use crate::storage::job::Jobs;
 use crate::storage::log::SharedLog;
 use crate::storage::log_store::LogStore;
+use crate::storage::machine_adapter::StateMachine;
 use crate::storage::snapshot::Snapshots;
 use crate::storage::store::first_condition;
 use crate::support::runtime::Runtime;
@@ -240,7 +240,7 @@ impl Replica {
             let silence = self.leader_contact.silence();
             if leader == Some(me) {
                 self.tend_members(&metrics).await;
-            } else if silence > LEADERLESS.max(self.settings.election.1) {
+            } else if silence > LEADERLESS.max(self.settings.election.max) {
                 // This tests `silence`, not `leader`, because a learner never forgets its leader.
                 self.greet().await;
             }
@@ -267,7 +267,7 @@ impl Replica {
             // Ignores the result: `peers` itself stops this replica on `Reply::Removed`.
             let _ = self
                 .peers
-                .call(id, url, Lane::Control, Call::Hello, self.settings.election.1)
+                .call(id, url, Lane::Control, Call::Hello, self.settings.election.max)
                 .await;
         }
     }

@@ -57,7 +57,7 @@ impl Replica {
             if !response.is_success() {
                 return Ok(response);
             }
-            let applied = timeout(self.settings.election.1, self.state.applied(last)).await;
+            let applied = timeout(self.settings.election.max, self.state.applied(last)).await;
             applied.map_err(|_| AppendError::StillApplying)?;
             let account = self.recounted_account();
             if !self.has_room_for(&request, &account) {
@@ -105,7 +105,7 @@ impl Replica {
 
     /// Whether its disk has not completed a write for a long time.
     pub(crate) fn disk_hangs(&self) -> bool {
-        let limit = UNREACHED_ELECTIONS * self.settings.election.1;
+        let limit = UNREACHED_ELECTIONS * self.settings.election.max;
         lock(&self.log).waiting_since().is_some_and(|since| since.elapsed() > limit)
     }
 }

@@ -5,9 +5,9 @@ use os::lock;
 use crate::message::{AppendResponse, SnapshotChunk, SnapshotReply};
 use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
-use crate::state_machine::adapter::SnapshotRows;
 use crate::storage::incoming::Received;
 use crate::storage::job::Job;
+use crate::storage::machine_adapter::SnapshotRows;
 use crate::types::{AppendRequest, SnapshotMeta, Vote};
 
 impl Replica {

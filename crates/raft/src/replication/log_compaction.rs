@@ -22,7 +22,7 @@ impl Replica {
         let others = metrics.membership_config.nodes().filter(|(id, _)| **id != self.settings.id);
         self.retention.note_members(others.filter_map(|(id, _)| {
             let is_silent =
-                contacts.get(id).is_some_and(|it| it.silence > 2 * self.settings.election.1);
+                contacts.get(id).is_some_and(|it| it.silence > 2 * self.settings.election.max);
             let standing =
                 match metrics.replication.as_ref().map(|all| all.get(id).copied().flatten()) {
                     Some(Some(matched)) => MemberProgress::Has(matched.index),

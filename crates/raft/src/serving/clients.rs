@@ -17,11 +17,11 @@ use tokio::time::{Instant, timeout_at};
 
 use super::peer_calls::{to_answer, unexpected};
 use crate::feature_levels::LEVEL_3;
-use crate::membership::admission::{Admission, MemberRequest};
 use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, PeerRequest, Reply};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
-use crate::state_machine::command::{LogCommand, Output};
+use crate::types::admission::{Admission, MemberRequest};
+use crate::types::command::{LogCommand, Output};
 
 impl Replica {
     /// Runs a read or write of one key. Fails if that does not complete by the deadline.

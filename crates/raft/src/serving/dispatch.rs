@@ -10,9 +10,9 @@ use tokio::time::Instant;
 use super::peer_calls::to_answer;
 use crate::message::{Call, Message, PeerRequest, Reply};
 use crate::replica::Replica;
-use crate::state_machine::command::LogCommand;
-use crate::state_machine::receipts::WriteId;
+use crate::types::command::LogCommand;
 use crate::types::elapsed_since;
+use crate::types::receipts::WriteId;
 use crate::write::batches::CommandBatch;
 use crate::write::entries::Written;
 
@@ -90,7 +90,7 @@ impl Replica {
     /// round trip is more than half of that, the lease lapses between acknowledgements. A rejected
     /// write would return a round trip later, and could miss the lease again and again.
     async fn await_lease(&self, deadline: Instant) {
-        let (lease, round_trip) = (self.settings.election.1, self.placement.quorum_round_trip());
+        let (lease, round_trip) = (self.settings.election.max, self.placement.quorum_round_trip());
         while round_trip > lease / 2
             && Instant::now() + 2 * round_trip < deadline
             && self.leader() == Some(self.settings.id)

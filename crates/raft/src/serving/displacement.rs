@@ -16,9 +16,9 @@ use tokio::time::{Instant, timeout};
 
 use crate::message::{Call, NotLeader};
 use crate::replica::Replica;
-use crate::state_machine::command::LogCommand;
 use crate::transport::reachability::is_quorum;
 use crate::types::Payload;
+use crate::types::command::LogCommand;
 use crate::write::entries::Written;
 use crate::write::leader::PAUSE;
 

@@ -13,12 +13,12 @@ use tokio::time::{Instant, sleep};
 use super::displacement::is_served_while_displaced;
 use crate::feature_levels::LEVEL_3;
 use crate::leadership::placement::preferences::FollowerReport;
-use crate::message::envelope::{Envelope, UnknownMessage};
 use crate::message::{Announcement, Call, Lane, LeadershipCall, PeerRequest, PeerResponse, Reply};
 use crate::replica::Replica;
-use crate::state_machine::command::Output;
 use crate::transport::peers::RpcError;
 use crate::transport::reachability::Contact;
+use crate::types::command::Output;
+use crate::types::envelope::{Envelope, UnknownMessage};
 use crate::types::{Publication, Published};
 use crate::write::leader::PAUSE;
 

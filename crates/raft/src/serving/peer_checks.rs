@@ -6,9 +6,9 @@ use os::lock;
 
 use crate::message::{Announcement, Call, PeerRequest, Reply, SnapshotChunk};
 use crate::planted::{Bug, ShortcutBug, is_planted};
-use crate::repair::reports::{DistrustReason, RepairCall};
 use crate::replica::Replica;
 use crate::transport::network::other_cluster;
+use crate::types::reports::{DistrustReason, RepairCall};
 use crate::types::{Entry, LogId, Payload, Publication, Request, Vote, elapsed_since, position_of};
 use crate::write::raise::MAX_INDEX_FLOOR;
 
@@ -159,7 +159,7 @@ impl Replica {
             true => metrics.last_quorum_acked.map(elapsed_since),
             false => Some(self.leader_contact.silence()),
         };
-        silence.is_some_and(|silence| silence < self.settings.election.0)
+        silence.is_some_and(|silence| silence < self.settings.election.min)
     }
 
     /// Checks that `position` has no term above `last_term`, and is not implausibly far ahead.

@@ -22,10 +22,10 @@ use crate::feature_levels::LEVEL_3;
 use crate::message::{Call, Lane, NotLeader, Reply};
 use crate::planted::{Bug, ReplyBug, ShortcutBug, has_reply_bug, is_planted};
 use crate::replica::Replica;
+use crate::support::gathering::Gatherer;
 use crate::support::recent::Recent;
 use crate::transport::reachability::{DISTANT, is_quorum};
 use crate::types::{AppendRequest, Vote};
-use crate::write::gathering::Gatherer;
 use crate::write::queues::WaitingRead;
 
 /// How long one request for a read index may look for a leader. Reads with time left retry.
@@ -83,7 +83,7 @@ impl Replica {
     /// Asks the leader once, responds to the reads, and records how long a success took.
     async fn run_round(&self, waiting: Vec<WaitingRead>, times: &Cell<Recent>) {
         let began = Instant::now();
-        let deadline = began + ROUND_TIMEOUT.max(self.settings.election.1);
+        let deadline = began + ROUND_TIMEOUT.max(self.settings.election.max);
         let position = match self.at_leader(deadline, Lane::Read, |_| Call::ReadIndex).await {
             // The leader may have assumed that this replica is still in the leader's term.
             Ok(Reply::ReadIndex(position)) if self.has_left_term(position.term) => {
@@ -141,7 +141,7 @@ impl Replica {
         let heartbeats = others.into_iter().filter(|id| *id != me).filter_map(|id| {
             let (url, entries) = (self.consensus.url_of(id)?, Vec::new());
             let request = AppendRequest { vote, prev_log_id: None, entries, leader_commit: None };
-            let timeout = self.settings.election.0;
+            let timeout = self.settings.election.min;
             let reply = self.peers.call(id, &url, Lane::Control, Call::Append(request), timeout);
             Some(reply.map(move |reply| (id, reply)))
         });

@@ -10,9 +10,9 @@ use tokio::time::{Instant, sleep};
 
 use super::peer_calls::unexpected;
 use crate::replica::Replica;
-use crate::state_machine::command::{LogCommand, Output};
 use crate::storage::job::Job;
 use crate::transport::reachability::is_quorum;
+use crate::types::command::{LogCommand, Output};
 use crate::types::elapsed_since;
 
 /// How often an idle replica looks for versions to reclaim.

@@ -7,7 +7,7 @@ use kv::LogPosition;
 use serde::{Deserialize, Serialize};
 
 use crate::format;
-use crate::membership::admission::Admission;
+use crate::types::admission::Admission;
 use crate::types::{LogId, Membership, Profile, Publication, Published, StoredMembership};
 
 /// How far a replica has applied the Raft log.

@@ -10,7 +10,6 @@ use kv::v2::{Error, Failure, Indexed, Operation, Write};
 use kv::{Key, Submission};
 use storage::StoreError;
 
-use super::command::{LogCommand, Output, RestoreBatch};
 use super::resident::CachedRows;
 use super::rows::RESTORE_MARK;
 use super::state::{State, Summary, position};
@@ -18,7 +17,8 @@ use super::transaction::{Effects, Transaction};
 use super::v3_rows::{Current, add_rows, broken};
 use crate::feature_levels::LEVEL_3;
 use crate::planted::{Bug, skips_restore_check};
-use crate::repair::reports::{RepairCall, RepairReply};
+use crate::types::command::{LogCommand, Output, RestoreBatch};
+use crate::types::reports::{RepairCall, RepairReply};
 use crate::types::{Entry, Payload, Published, Request, Response};
 
 /// Applied changes are written to disk once they reach this size. The limit is small because the

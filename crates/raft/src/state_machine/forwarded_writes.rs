@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 
 use kv::v2::Indexed;
 
-use super::command::{LogCommand, Output};
-use super::receipts::WriteId;
 use crate::planted::ShortcutBug;
+use crate::types::command::{LogCommand, Output};
+use crate::types::receipts::WriteId;
 use crate::types::{Entry, Payload, Request};
 
 /// The known outcome of one forwarded write.

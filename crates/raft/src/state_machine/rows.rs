@@ -10,14 +10,11 @@
 //! include them.
 
 use bytes::Bytes;
-use identity::{FeatureLevel, RestoreMark};
+use identity::RestoreMark;
 use kv::tree::Kind;
 use kv::{Key, Record};
 use serde::de::DeserializeOwned;
 use storage::{Disk, DiskView, Pairs, Space, StoreError, decode};
-
-/// The feature level of directories, TTLs and the commands that change them.
-pub const TREE_LEVEL: FeatureLevel = FeatureLevel::new(2);
 
 /// The first byte of the two-byte prefix of an extended row.
 pub const EXTENDED: u8 = 0xfa;

@@ -14,9 +14,10 @@ use storage::{Disk, Space, StoreError, Writes, behind, encode, encode_at};
 
 use super::request_tables::{ABSENT_KEYS, RequestTables};
 use super::resident::{CachedRows, directory_bytes};
-use super::rows::{DIRECTORY, TREE_LEVEL, end_of, lease_tag, record, record_key, tagged};
+use super::rows::{DIRECTORY, end_of, lease_tag, record, record_key, tagged};
 use super::state::{State, Summary};
 use super::sweep::Sweep;
+use crate::feature_levels::TREE_LEVEL;
 use crate::planted::{Bug, is_planted};
 
 /// A *blind* write does not read the old record. Its new record is cached only while the cache has

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 use super::log::SharedLog;
 use super::snapshot::Snapshots;
-use crate::replica::settings::Settings;
+use crate::settings::Settings;
 use crate::state_machine::state::State;
 
 /// The caps on `snapshot_bytes` and `keep_bytes` on a full disk, where the log must not retain

@@ -10,7 +10,7 @@ use storage::Staged;
 use tokio::sync::{mpsc, oneshot};
 
 use super::log::ClusterRecord;
-use crate::membership::generations::KnownGenerations;
+use crate::types::generations::KnownGenerations;
 use crate::types::{Entry, Flushed, LogId, Responder, SnapshotMeta, Vote};
 
 /// A committed entry, and its responder if it was proposed on this replica.

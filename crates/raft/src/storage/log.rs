@@ -10,8 +10,8 @@ use tokio::time::Instant;
 
 use super::log_sizes::LogSizes;
 use super::log_tail::LogTail;
-use crate::membership::generations::ReplicaGenerations;
 use crate::support::recent::Recent;
+use crate::types::generations::ReplicaGenerations;
 use crate::types::{LogId, Vote};
 
 /// The cluster that a replica belongs to.

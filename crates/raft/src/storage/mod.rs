@@ -13,6 +13,7 @@ pub mod log;
 pub mod log_sizes;
 pub mod log_store;
 pub mod log_tail;
+pub mod machine_adapter;
 pub mod snapshot;
 pub mod store;
 pub mod worker;

@@ -2,6 +2,7 @@
 //! simulations reproducible. `Clock` times TTLs.
 
 pub mod clock;
+pub mod gathering;
 pub mod recent;
 pub mod runtime;
 pub mod watch;

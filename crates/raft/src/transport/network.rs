@@ -27,11 +27,11 @@ use super::snapshot_sender::{Sender, send_snapshot};
 use super::thrifty::{Append, Thrifty};
 use super::url_changes::UrlChanges;
 use crate::message::{AppendResponse, Call, Lane, Reply, VoteRequest};
-use crate::replica::settings::Settings;
-use crate::state_machine::adapter::SnapshotRows;
+use crate::settings::Settings;
 use crate::state_machine::state::State;
 use crate::storage::compaction::Retention;
 use crate::storage::log_store::LogStore;
+use crate::storage::machine_adapter::SnapshotRows;
 use crate::storage::snapshot::Snapshots;
 use crate::support::watch;
 use crate::types::{
@@ -102,8 +102,8 @@ impl Network {
                 snapshots.clone(),
                 settings,
             ),
-            quorum: Arc::new(QuorumCheck::new(settings.id, settings.election.1)),
-            precedence: Arc::new(ElectionOrder::new(settings.id, settings.election.0)),
+            quorum: Arc::new(QuorumCheck::new(settings.id, settings.election.max)),
+            precedence: Arc::new(ElectionOrder::new(settings.id, settings.election.min)),
             heartbeat: settings.heartbeat,
             thrifty: Thrifty::new(
                 settings.id,

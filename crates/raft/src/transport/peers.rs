@@ -10,7 +10,7 @@ use identity::{ClusterId, OwnCluster, ReplicaId};
 use tokio::sync::watch;
 
 use crate::message::{Call, Lane, Message, PeerRequest, PeerResponse, Reply};
-use crate::state_machine::command::Output;
+use crate::types::command::Output;
 
 /// Why a call has no reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -20,11 +20,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::feature_levels::LEVEL_4;
 use crate::message::{Call, Reply, SnapshotChunk, SnapshotReply};
-use crate::state_machine::adapter::SnapshotRows;
 use crate::state_machine::catch_up_limits::CatchUpLimits;
 use crate::state_machine::state::State;
 use crate::storage::compaction::Retention;
 use crate::storage::log::CHUNK_BYTES;
+use crate::storage::machine_adapter::SnapshotRows;
 use crate::storage::snapshot::Snapshots;
 use crate::storage::worker::Worker;
 use crate::types::{LogId, SendError, SnapshotMeta, Vote, unreachable};

@@ -22,7 +22,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
-use crate::state_machine::command::LogCommand;
+use crate::types::command::LogCommand;
 use crate::types::{AppendRequest, Entry, Payload, Request};
 
 /// The total bytes that TTL refreshes in flight may write to a full disk. A larger one runs alone.

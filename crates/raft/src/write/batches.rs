@@ -15,7 +15,7 @@ use super::entries;
 use super::forwarding::{APPLY_TIMEOUT, Attempt, Executed, NotAppended};
 use super::leader::PAUSE;
 use crate::replica::Replica;
-use crate::state_machine::command::{LogCommand, Output};
+use crate::types::command::{LogCommand, Output};
 
 /// A batch is never split across entries, so it is small compared to an entry's limits.
 const MAX_COMMANDS: usize = 64;

@@ -12,12 +12,12 @@ use kv::{Key, MAX_VALUE_BYTES, RequestError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::gathering::Gatherer;
 use super::revocations::Revocations;
 use crate::message::NotLeader;
-use crate::state_machine::command::{LogCommand, Output};
-use crate::state_machine::receipts::WriteId;
 use crate::storage::log::CHUNK_BYTES;
+use crate::support::gathering::Gatherer;
+use crate::types::command::{LogCommand, Output};
+use crate::types::receipts::WriteId;
 
 /// The outcome of a command: `NotLeader` if this replica does not lead, else its output or error.
 pub type Written = Result<Result<Indexed<Output>, RequestError>, NotLeader>;

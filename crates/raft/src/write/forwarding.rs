@@ -16,11 +16,11 @@ use crate::message::{Call, Lane, PeerRequest, Reply};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::serving::peer_calls::{NO_LEADER, unexpected};
-use crate::state_machine::command::{LogCommand, Output};
 use crate::state_machine::forwarded_writes::WriteOutcome;
-use crate::state_machine::receipts::WriteId;
 use crate::state_machine::state::State;
 use crate::transport::peers::RpcError;
+use crate::types::command::{LogCommand, Output};
+use crate::types::receipts::WriteId;
 
 /// How long a follower waits to apply a write that it forwarded. The write is already committed, so
 /// a timeout does not fail it.
@@ -202,7 +202,7 @@ impl Replica {
     /// Resolves after a timeout, if the leader of `term` still sends heartbeats then. This ends the
     /// wait for a write that has neither been applied nor revoked, whose outcome stays unknown.
     async fn term_goes_on(&self, term: u64) {
-        let wait = self.settings.election.1.max(MIN_WAIT);
+        let wait = self.settings.election.max.max(MIN_WAIT);
         loop {
             sleep(wait).await;
             if self.term() == term && self.leader_contact.silence() < wait / 2 {

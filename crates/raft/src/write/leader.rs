@@ -22,9 +22,9 @@ use crate::consensus::Committed;
 use crate::feature_levels::{LEVEL_3, LEVEL_5};
 use crate::message::NotLeader;
 use crate::replica::Replica;
-use crate::state_machine::command::{LogCommand, Output};
-use crate::state_machine::receipts::{Receipts, WriteId};
 use crate::transport::reachability::{DISTANT, is_quorum};
+use crate::types::command::{LogCommand, Output};
+use crate::types::receipts::{Receipts, WriteId};
 use crate::types::{Request, Response};
 
 /// The pause before a request is retried on the leader.
@@ -180,7 +180,7 @@ impl Replica {
     fn max_entry_wait(&self) -> Duration {
         match self.quorum_distance() {
             Some(distance) if distance >= DISTANT => distance / ENTRIES_PER_ROUND_TRIP,
-            _ => self.settings.election.1,
+            _ => self.settings.election.max,
         }
     }
 

@@ -6,7 +6,6 @@ pub mod batch_delay;
 pub mod batches;
 pub mod entries;
 pub mod forwarding;
-pub mod gathering;
 pub mod leader;
 pub mod queues;
 pub mod raise;

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::feature_levels::LEVEL_3;
 use crate::replica::Replica;
-use crate::state_machine::command::{LogCommand, Output, RestoreBatch};
+use crate::types::command::{LogCommand, Output, RestoreBatch};
 
 impl Replica {
     /// Applies a batch of the restore `run`, unless that has finished or been superseded. The

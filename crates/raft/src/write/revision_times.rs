@@ -8,7 +8,7 @@ use super::entries::WaitingWrite;
 use super::queues::Timed;
 use crate::feature_levels::LEVEL_6;
 use crate::replica::Replica;
-use crate::state_machine::command::LogCommand;
+use crate::types::command::LogCommand;
 
 /// The minimum time between timestamps. So a revision's recorded time may be early by this much.
 const INTERVAL: Duration = Duration::from_millis(250);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::planted::ShortcutBug;
-use crate::state_machine::receipts::WriteId;
+use crate::types::receipts::WriteId;
 
 /// The maximum number of senders to track. Each start of a follower is a new sender.
 const MAX_SENDERS: usize = 10_000;

@@ -12,9 +12,9 @@ use tokio::time::{Instant, timeout_at};
 use crate::feature_levels::LEVEL_6;
 use crate::message::{Lane, PeerRequest, PeerResponse};
 use crate::replica::Replica;
-use crate::state_machine::command::LogCommand;
-use crate::state_machine::receipts::{Receipts, WriteId};
 use crate::types::Request;
+use crate::types::command::LogCommand;
+use crate::types::receipts::{Receipts, WriteId};
 
 impl Replica {
     /// On the leader: revokes a follower's write IDs up to `last`, and commits an empty entry.
@@ -54,7 +54,7 @@ impl Replica {
             && Instant::now() < deadline
             && let Some(url) = self.consensus.url_of(leader)
         {
-            let timeout = self.settings.election.1;
+            let timeout = self.settings.election.max;
             let response =
                 self.peers.request(leader, &url, Lane::Forward, request.clone(), timeout).await;
             if let Ok(PeerResponse::Revoked(index)) = response {

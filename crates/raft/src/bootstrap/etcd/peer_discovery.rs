@@ -12,8 +12,8 @@ use identity::start::{Flags, Peers, Responses, Start, choose};
 use identity::{ClusterId, Nonce, ReplicaId};
 use os::address::HttpUrl;
 
-use crate::bootstrap::cluster_match::{InitialCluster, Match, MemberList};
-use crate::bootstrap::etcd::agreement::{Candidate, PeerStatus, RequiredVoters, Statuses, Step};
+use super::agreement::{Candidate, PeerStatus, RequiredVoters, Statuses, Step};
+use crate::cluster_match::{InitialCluster, Match, MemberList};
 
 /// How long a majority waits for a member that is still converting etcd's files. A member that is
 /// left out needs a snapshot later.

@@ -24,9 +24,6 @@ use tokio::time::Instant;
 
 use crate::planted::ShortcutBug;
 
-/// The priority of a member that was given none.
-pub const DEFAULT_PRIORITY: u32 = 1;
-
 /// How long a reason must hold before a transfer, without any backoff.
 const BASE_DELAY: Duration = Duration::from_secs(2);
 /// Members notice the loss of a voter within this many election timeouts of one another.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use identity::ReplicaId;
 use tokio::time::Instant;
 
-use super::policy::DEFAULT_PRIORITY;
+use crate::settings::DEFAULT_PRIORITY;
 
 /// How often a follower repeats a non-default `FollowerReport`, and how long a report stays valid.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);

@@ -14,13 +14,13 @@ use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::handover::{Handover, STEP_TIMEOUT};
-use super::policy::{Advice, DEFAULT_PRIORITY, Policy, Reason, Voter, Voters};
+use super::policy::{Advice, Policy, Reason, Voter, Voters};
 use super::preferences::{FollowerReport, Preferences};
 use crate::consensus::Consensus;
 use crate::feature_levels::{LEVEL_5, LEVEL_6};
 use crate::message::{Call, Lane, LeadershipCall, PeerRequest, Reply};
 use crate::planted::ShortcutBug;
-use crate::replica::settings::Settings;
+use crate::settings::{DEFAULT_PRIORITY, Settings};
 use crate::state_machine::state::State;
 use crate::storage::log::SharedLog;
 use crate::transport::network::Network;
@@ -58,7 +58,7 @@ impl Placement {
         Placement {
             id: settings.id,
             priority,
-            election_timeout: settings.election.1,
+            election_timeout: settings.election.max,
             consensus: consensus.clone(),
             state: network.state.clone(),
             log: log.clone(),
@@ -66,7 +66,11 @@ impl Placement {
             quorum: network.quorum.clone(),
             thrifty: network.thrifty.clone(),
             preferences: Mutex::default(),
-            handover: Handover::new(settings.election.1, consensus.clone(), network.peers.clone()),
+            handover: Handover::new(
+                settings.election.max,
+                consensus.clone(),
+                network.peers.clone(),
+            ),
         }
     }
 

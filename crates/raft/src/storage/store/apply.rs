@@ -5,8 +5,8 @@ use std::vec::IntoIter;
 use kv::v2::Action;
 use storage::{Durability, StoreError};
 
-use super::records::fact;
-use super::{Store, finish_sweep, put_fact};
+use super::records::{fact, put_fact};
+use super::{Store, finish_sweep};
 use crate::planted::{Bug, is_planted};
 use crate::state_machine::apply::Application;
 use crate::state_machine::transaction::Effects;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use storage::{Staged, StoreError, Writes};
 
-use super::records::fact;
-use super::{Store, put_fact};
+use super::Store;
+use super::records::{fact, put_fact};
 use crate::planted::{Bug, is_planted};
 use crate::state_machine::resident::CachedRows;
 use crate::state_machine::rows::restore_mark;

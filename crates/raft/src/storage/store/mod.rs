@@ -42,27 +42,28 @@ use storage::{Disk, DiskView, Durability, Space, StoreError, Writes};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-pub use self::offline::OfflineState;
 use self::records::{decode_entry, fact, index_of, key_of, put_fact, read_fact};
-pub use self::repair_facts::{first_condition, write_doubt, write_superseded};
-pub use self::seeding::StoreBuilder;
 use self::syncer::Staged;
-pub use self::syncer::Syncer;
 use super::job::Job;
 use super::log::{CHUNK_BYTES, LogIndex, SharedLog};
 use super::log_sizes::LogSizes;
 use super::log_tail::LogTail;
 use crate::format::Formatted;
-use crate::membership::generations::{ReplicaGenerations, StoredGeneration};
 use crate::planted::{Bug, is_planted};
-use crate::state_machine::command::Observer;
+use crate::state_machine::observer::Observer;
 use crate::state_machine::resident::CachedRows;
 use crate::state_machine::rows::restore_mark;
 use crate::state_machine::state::{Applied, Members, State, Summary};
 use crate::state_machine::sweep::Sweep;
 use crate::state_machine::v3_rows::{Current, broken};
 use crate::support::clock::Clock;
+use crate::types::generations::{ReplicaGenerations, StoredGeneration};
 use crate::types::{Entry, LogId, Vote, level_of};
+
+pub use self::offline::OfflineState;
+pub use self::repair_facts::{first_condition, write_doubt, write_superseded};
+pub use self::seeding::StoreBuilder;
+pub use self::syncer::Syncer;
 
 /// The writer of a replica's disk.
 pub struct Store {

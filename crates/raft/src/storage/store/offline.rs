@@ -11,10 +11,10 @@ use mvcc::{Error, Rows};
 use storage::{Disk, StoreError};
 
 use super::Store;
-use crate::state_machine::command::{LogCommand, RestoreBatch};
 use crate::state_machine::state::Members;
 use crate::state_machine::v3_rows::{Current, SnapshotView, broken};
 use crate::support::clock::Clock;
+use crate::types::command::{LogCommand, RestoreBatch};
 use crate::types::{LogId, Payload, Request};
 
 /// The contents of a stopped replica.

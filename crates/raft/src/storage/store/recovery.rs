@@ -6,11 +6,11 @@ use identity::{ClusterId, FeatureLevel, Raise, ReplicaId};
 use os::lock;
 use storage::{Durability, StoreError, Writes};
 
-use super::records::fact;
-use super::{Store, put_fact};
+use super::Store;
+use super::records::{fact, put_fact};
 use crate::format::Formatted;
-use crate::state_machine::command::LogCommand;
 use crate::storage::log::{CHUNK_BYTES, ClusterRecord};
+use crate::types::command::LogCommand;
 use crate::types::{Entry, LogId, Membership, Payload, Request};
 
 impl Store {

@@ -4,15 +4,14 @@ use identity::ClusterId;
 use identity::generation::Generation;
 use storage::{Disk, Durability, Space, StoreError, Writes};
 
-use super::records::fact;
-use super::{put_fact, read_fact};
+use super::records::{fact, put_fact, read_fact};
+use crate::condition::cause::Cause;
+use crate::condition::{Condition, InitialCondition, StoredDistrustReason};
 use crate::feature_levels::REPAIR_LEVEL;
-use crate::membership::generations::StoredGeneration;
 use crate::planted::ShortcutBug;
-use crate::repair::cause::Cause;
-use crate::repair::condition::{Condition, InitialCondition, StoredDistrustReason};
-use crate::repair::reports::{Position, SelfRepair};
-use crate::replica::settings::Settings;
+use crate::settings::Settings;
+use crate::types::generations::StoredGeneration;
+use crate::types::reports::{Position, SelfRepair};
 
 /// Determines whether a starting replica trusts its store, whose log ends at `first_last`. A new
 /// reason for distrust, such as a partly written ("torn") end of the store, is made durable.
@@ -91,7 +90,7 @@ mod tests {
     use storage::SimulatedDirectory;
 
     use super::*;
-    use crate::repair::reports::DistrustReason;
+    use crate::types::reports::DistrustReason;
 
     #[test]
     fn a_new_store_whose_log_has_its_admission_counts_as_torn() {

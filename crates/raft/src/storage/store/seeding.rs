@@ -8,8 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use identity::{ClusterId, FeatureLevel, Nonce, ReplicaId};
 use storage::{Disk, Durability, Space, StoreError, Writes};
 
-use super::records::fact;
-use super::{put_fact, read_fact};
+use super::records::{fact, put_fact, read_fact};
 use crate::format::Formatted;
 use crate::state_machine::state::{Applied, Members};
 use crate::state_machine::v3_rows::{Current, add_rows};

@@ -13,8 +13,8 @@ use storage::SimulatedDirectory;
 use tokio::time::advance;
 
 use super::*;
-use crate::state_machine::command::LogCommand;
 use crate::state_machine::transaction::Transaction;
+use crate::types::command::LogCommand;
 use crate::types::{Payload, Request};
 
 /// No commit can be larger.

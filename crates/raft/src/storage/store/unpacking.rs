@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use storage::{Disk, Durability, Space, Staged, StoreError, Writes};
 
-use super::records::fact;
-use super::{Store, put_fact, read_fact};
+use super::Store;
+use super::records::{fact, put_fact, read_fact};
 use crate::state_machine::state::replacing::POLL;
 
 /// How long the readers of the old state get to finish. Slower ones keep it in memory.

@@ -24,8 +24,8 @@ use identity::{ClusterId, ClusterIdBuilder, Nonce, ReplicaId};
 use os::address::HttpUrl;
 use serde::{Deserialize, Serialize};
 
-use crate::bootstrap::cluster_match::MemberList;
-use crate::bootstrap::etcd::origin::{Data, Origin};
+use super::origin::{Data, Origin};
+use crate::cluster_match::MemberList;
 
 /// A round, and the member that leads it.
 pub type Ballot = (u64, ReplicaId);

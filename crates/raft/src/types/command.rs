@@ -2,19 +2,7 @@
 //!
 //! Raft batches, forwards and orders [`LogCommand`]s, and leaves their meaning to the state
 //! machines. It inspects a command only to decide how to carry it: for example its size, the
-//! feature level it needs, and whether it may use a full disk's reserve (`write/admission.rs`).
-//!
-//! A state machine is a pure crate that reaches its rows through traits, which `transaction`
-//! implements for writes and `reads` for reads. It can rely on this:
-//!
-//! - A command may change many rows and clear ranges of any size. Readers and crashes see all
-//!   of it or none.
-//! - Every replica reports every change to its [`Observer`], in index order.
-//! - A read reports an index at which its result was exactly the state.
-//! - Snapshots and the state hash cover every row.
-//!
-//! Another machine adds variants here and in `message/encoding.rs`, takes a two-byte prefix in
-//! `rows`, and gets an arm in `execute` and, if a command frees space, in `write/admission.rs`.
+//! feature level it needs, and whether it may use a full disk's reserve (`capacity/cost.rs`).
 
 use identity::{FeatureLevel, RestoreMark};
 use kv::tree::Countdown;
@@ -22,11 +10,12 @@ use kv::v2::{Error, Event, Failure, Write};
 use kv::{Key, Outcome, Submission};
 use serde::{Deserialize, Serialize};
 
+use super::envelope::Envelope;
 use super::receipts::Receipts;
-use super::rows::TREE_LEVEL;
-use crate::feature_levels::{AUTH_LEVEL, LEVEL_3, LEVEL_5, LEVEL_6, OVERSIZE_LEVEL, REPAIR_LEVEL};
-use crate::message::envelope::Envelope;
-use crate::repair::reports::{RepairCall, RepairReply};
+use super::reports::{RepairCall, RepairReply};
+use crate::feature_levels::{
+    AUTH_LEVEL, LEVEL_3, LEVEL_5, LEVEL_6, OVERSIZE_LEVEL, REPAIR_LEVEL, TREE_LEVEL,
+};
 
 /// The size that each write of a [`LogCommand::Load`] counts for, besides its name and value.
 const LOADED_BYTES: usize = 32;
@@ -207,21 +196,4 @@ pub enum Output {
     Nothing,
     /// The encoded response to a request that came in an envelope.
     Envelope(Envelope),
-}
-
-/// Receives the changes that a replica applies. It runs on the storage thread and must not wait.
-pub trait Observer: Send + Sync {
-    /// Reports v2 changes, in index order, once they have become readable.
-    fn changed(&mut self, events: Vec<Event>);
-
-    /// The changes up to `index` will not be reported: a snapshot or a raised index skipped them.
-    fn skipped_to(&mut self, index: u64);
-
-    /// The v2 index has jumped to `index`, as after a recovery. No change has the skipped indices.
-    fn raised_to(&mut self, index: u64) {
-        self.skipped_to(index);
-    }
-
-    /// Whether the next events must include the node's old state, even if that costs a disk read.
-    fn needs_previous(&mut self) -> bool;
 }

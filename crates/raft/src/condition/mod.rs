@@ -16,13 +16,15 @@
 //! the process exits, or applies the [`Remedy`] and starts again in `Fenced`. The [module](super)
 //! has the safety argument.
 
+pub mod cause;
+
 use identity::ClusterId;
 use identity::start::Response;
 use serde::{Deserialize, Serialize};
 
-use super::cause::Cause;
-use super::reports::{DistrustReason, Position, SelfRepair};
+use self::cause::Cause;
 use crate::planted::ShortcutBug;
+use crate::types::reports::{DistrustReason, Position, SelfRepair};
 
 /// The action that the process must take for a replica that has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,4 +1,12 @@
-//! The types of the Raft log, and this crate's aliases for openraft's types.
+//! The types of the Raft log, and this crate's aliases for openraft's types. The other files have
+//! the values that entries, messages and the store share.
+
+pub mod admission;
+pub mod command;
+pub mod envelope;
+pub mod generations;
+pub mod receipts;
+pub mod reports;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,12 +18,11 @@ use openraft::async_runtime::Instant as _;
 use openraft::type_config::alias;
 use serde::{Deserialize, Serialize};
 
-use super::support::runtime::Runtime;
-use crate::feature_levels::LEARNER_LEVEL;
-use crate::membership::admission::Admission;
-use crate::repair::reports::Position;
-use crate::state_machine::command::{LogCommand, Output};
-use crate::state_machine::rows::TREE_LEVEL;
+use self::admission::Admission;
+use self::command::{LogCommand, Output};
+use self::reports::Position;
+use crate::feature_levels::{LEARNER_LEVEL, TREE_LEVEL};
+use crate::support::runtime::Runtime;
 
 openraft::declare_raft_types!(
     /// The type configuration for openraft.

@@ -5,10 +5,21 @@ use std::time::Duration;
 
 use identity::{ClusterId, ReplicaId};
 
-use crate::leadership::placement::policy::DEFAULT_PRIORITY;
 use crate::planted::Bug;
-use crate::repair::reports::{DistrustReason, SelfRepair};
 use crate::types::Profile;
+use crate::types::reports::{DistrustReason, SelfRepair};
+
+/// The priority of a member that was given none.
+pub const DEFAULT_PRIORITY: u32 = 1;
+
+/// The bounds of the random time that a follower waits for its leader before it campaigns.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ElectionTimeout {
+    /// The shortest timeout.
+    pub min: Duration,
+    /// The longest timeout, which is also the length of a leader's lease.
+    pub max: Duration,
+}
 
 /// The configuration of a replica.
 #[derive(Clone, Debug, Default)]
@@ -25,7 +36,7 @@ pub struct Settings {
     /// The interval between a leader's heartbeats.
     pub heartbeat: Duration,
     /// The shortest and the longest election timeout.
-    pub election: (Duration, Duration),
+    pub election: ElectionTimeout,
     /// A snapshot is made after this many entries.
     pub snapshot_entries: u64,
     /// A snapshot is made when the log has grown by this many bytes.

@@ -2,7 +2,7 @@
 
 use identity::{ClusterId, ReplicaId};
 
-use super::reports::DistrustReason;
+use crate::types::reports::DistrustReason;
 
 /// Why a replica cannot participate with its store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -10,11 +10,11 @@ use openraft::{OptionalSend, RaftSnapshotBuilder};
 use storage::{DiskView, Staged};
 use tokio::sync::oneshot;
 
-use super::state::{State, Summary};
+use super::job::{Job, Jobs};
+use super::log::CHUNK_BYTES;
+use super::snapshot::{Snapshots, stage};
 use crate::message::entry_bytes;
-use crate::storage::job::{Job, Jobs};
-use crate::storage::log::CHUNK_BYTES;
-use crate::storage::snapshot::{Snapshots, stage};
+use crate::state_machine::state::{State, Summary};
 use crate::types::{LogId, SnapshotMeta, StoredMembership, Types};
 
 /// Applies entries, builds snapshots and installs them.
