@@ -113,7 +113,7 @@ pub async fn start_replica(
         let take_turn = async move || spared.can_be_spared().await;
         spawn_background(repair_after_scrubs(context.clone(), disk.corruption.clone(), take_turn));
     }
-    spawn_background(replica.clone().share_token_uses(api.auth_token_ttl));
+    spawn_background(replica.share_token_uses(api.auth_token_ttl));
     let has_tls = peers.schemes != PeerSchemes::Uniform && client::tls_generation().is_some();
     spawn_background(keep_connections(context.clone(), replica.clone(), has_tls));
     if let Some(disk) = disk.opened() {
@@ -123,7 +123,7 @@ pub async fn start_replica(
     let address = mailbox.address();
     let (raft, requests) = RaftLoop::new(replica.clone());
     spawn_background(feed.clone().keep_prompt(replica.clone()));
-    spawn_background(v3_feed.leases.timers.clone().expire(replica.clone()));
+    spawn_background(replica.expire_leases(v3_feed.leases.timers.clone()));
     let keyspace = ReplicaKeyspace {
         context: context.clone(),
         raft: raft.clone(),

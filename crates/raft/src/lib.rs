@@ -15,30 +15,45 @@
 //!
 //! # Where to start
 //!
-//! [`Replica`] is the entry point, and `replica/startup.rs` starts it. To follow a write, read
-//! `serving/clients.rs`, `write/batches.rs`, `write/entries.rs`, `storage/store/mod.rs` and
-//! `state_machine/apply.rs`, in that order.
+//! [`Replica`] is the entry point. It only connects the parts, which `replica/assembly.rs` builds.
+//! To follow a write, read `write/submitter.rs`, `write/leader.rs`, `write/entries.rs`,
+//! `storage/store/mod.rs` and `state_machine/apply.rs`, in that order.
 //!
-//! | module | responsibility |
+//! Each part uses only those that are listed before it. The parts from `core` on make up a running
+//! replica. Each of them owns its state, and holds handles to the parts that it needs.
+//!
+//! | part | responsibility |
 //! |---|---|
-//! | [`types`](Types) | log entries and their responses |
-//! | [`message`] | the messages between replicas, and the bytes of commands and requests |
-//! | `format` | the bytes of openraft's types, on disk and between replicas |
-//! | `consensus` | the only handle on the running openraft instance |
-//! | `storage` | the Raft log, its compaction, snapshots, and the order in which writes become durable |
-//! | `state_machine` | applies entries by the rules of [`kv::tree`] and [`mvcc`], and serves reads |
-//! | `replica` | the handle, its settings and its start |
-//! | `serving` | client requests, read indices, and the validation of peer messages |
-//! | `write` | a write's way into the log: batching, forwarding, admission |
-//! | `replication` | a follower's side: appending entries, installing snapshots, catching up |
-//! | `transport` | the leader's side: pipelining, snapshot streaming, reachability |
-//! | `leadership` | failover, stepping down, priorities and transfers |
-//! | `expiry` | the expiry of TTLs and leases |
-//! | `bootstrap` | how members without data find or form their cluster |
-//! | `membership` | membership changes, detection of stale stores |
-//! | `repair` | detection of forked stores, and how a member that has lost data returns |
-//! | `support` | the deterministic runtime and the TTL clock |
+//! | `support` | the deterministic runtime, the TTL clock and other utilities |
 //! | `planted` | deliberate bugs that the simulator must find |
+//! | [`feature_levels`] | what each feature level enables |
+//! | `types` | log entries, their commands and responses, and the reports about stores |
+//! | `format` | the bytes of openraft's types, on disk and between replicas |
+//! | [`message`] | the messages between replicas, and the bytes of commands and requests |
+//! | `settings` | the configuration of a replica |
+//! | `condition` | the states of a store that may have lost data, and the reasons to stop |
+//! | [`cluster_match`] | whether a cluster that calls an empty member is that member's own |
+//! | `state_machine` | applies entries by the rules of [`kv::tree`] and [`mvcc`], and serves reads |
+//! | `storage` | the Raft log, snapshots, and the order in which writes become durable |
+//! | `transport` | the leader's messages: pipelining, snapshot streaming, reachability |
+//! | `consensus` | the only handle on the running openraft instance |
+//! | `core` | the handles that the later parts share, who leads, and calls to the leader |
+//! | `capacity` | what a replica accepts while it is short of disk space or memory |
+//! | `trust` | whether the replica's own store may be trusted, and the votes that this rules out |
+//! | `discovery` | what the peers know about the cluster, its members and their stores |
+//! | `peer_checks` | the validation of other replicas' messages |
+//! | `tokens` | the last uses of login tokens |
+//! | `replication` | a follower's side: appending entries, installing snapshots |
+//! | `compaction` | frees the space of old entries and versions |
+//! | `reads` | read indices, and whether the replica keeps up |
+//! | `leadership` | elections, failover, stepping down, priorities and transfers |
+//! | `write` | a write's way into the log: batching, forwarding, appending |
+//! | `expiry` | the expiry of TTLs and leases |
+//! | `membership` | membership changes, and what members publish about themselves |
+//! | `rebalancing` | moves the leadership to a better member |
+//! | `repair` | detection of stale and forked stores, and how a member that has lost data returns |
+//! | [`bootstrap`] | how members without data find or form their cluster |
+//! | `replica` | the handle, which starts the parts and passes requests and calls to them |
 //!
 //! Each file begins with a description of its job. Files never import each other in a cycle.
 //!
@@ -65,7 +80,7 @@
 //!    members readmit that member (`repair/mod.rs`).
 //! 6. A replica participates only after a quorum, itself included, has recorded the generation of
 //!    its store, and only if no responding member knows a later generation. This excludes a stale
-//!    copy of the store, which has forgotten votes and entries. `membership/stale_store.rs` lists
+//!    copy of the store, which has forgotten votes and entries. `repair/stale_store.rs` lists
 //!    the stale copies that this check misses.
 //!
 //! # Where we depart from openraft
@@ -80,7 +95,7 @@
 //!    not left that term (§5.3). A read index proves a commit only after an entry of its term has
 //!    been applied. Bugs: `CommitsLaterLog`, `CommitsReadIndex`.
 //! 2. **A read index needs no heartbeat round** if the leader and the requesting follower form a
-//!    quorum (`serving/reads.rs`). The leader is still in its term when it replies, and the
+//!    quorum (`reads/leader.rs`). The leader is still in its term when it replies, and the
 //!    follower checks afterwards that it is in that term too. So no later leader existed when the
 //!    read began. openraft's lease only supplies the index. Bug: `AnyFollowerIsQuorum`.
 //! 3. **The conflict of a pipelined message is withheld** (`transport/pipeline.rs`) if the message
@@ -97,7 +112,7 @@
 //!    (`replication/install_snapshot.rs`). The follower passes openraft a synthetic heartbeat that
 //!    names the snapshot's last entry. If that entry matches, so do all before it (§5.3), and the
 //!    follower keeps its state and its log. Bug: `SkipsSnapshot`.
-//! 7. **A distant leader confirms reads with its own heartbeats** (`serving/reads.rs`). They name
+//! 7. **A distant leader confirms reads with its own heartbeats** (`reads/leader.rs`). They name
 //!    no entry and no commit index, so a follower only compares the vote. A quorum that accepts it
 //!    after the read began shows that no later leader existed then. Bug: `CountsAnyReply`.
 //! 8. **A leader sends the request for a transfer itself** (`placement/handover.rs`). Its own
@@ -112,29 +127,36 @@
 //! Lease-based reads and witness members.
 
 pub mod bootstrap;
+mod capacity;
 pub mod cluster_match;
+mod compaction;
 mod condition;
 mod consensus;
+mod core;
+mod discovery;
 mod expiry;
 pub mod feature_levels;
 mod format;
 mod leadership;
 mod membership;
 pub mod message;
+mod peer_checks;
 mod planted;
+mod reads;
+mod rebalancing;
 mod repair;
 mod replica;
 mod replication;
-mod serving;
 mod settings;
 mod state_machine;
 mod storage;
 mod support;
+mod tokens;
 mod transport;
+mod trust;
 mod types;
 mod write;
 
-pub use bootstrap::single_member::WRONGLY_ALONE;
 pub use condition::Remedy;
 pub use condition::cause::Cause;
 pub use expiry::leases::LeaseTimers;
@@ -149,14 +171,10 @@ pub use mvcc::Reader as V3Reader;
 #[cfg(feature = "planted-bugs")]
 pub use planted::ReplyBug;
 pub use planted::{Bug, ShortcutBug};
+pub use reads::progress::Lag;
 pub use repair::comparison::Comparison;
 pub use replica::Replica;
 pub use replica::startup::StartError;
-pub use replication::progress::Lag;
-pub use serving::clients::to_event;
-pub use serving::peer_calls::to_answer;
-pub use serving::token_uses::TokenUses;
-pub use serving::v3::to_v3_output;
 pub use settings::{ElectionTimeout, Settings};
 pub use state_machine::hash::StateHash;
 pub use state_machine::observer::Observer;
@@ -170,6 +188,7 @@ pub use storage::store::{OfflineState, Store, StoreBuilder, Syncer};
 pub use support::clock::Clock;
 pub use support::gathering::{Gatherer, gather};
 pub use support::runtime::Runtime;
+pub use tokens::uses::TokenUses;
 pub use transport::connections::Connection;
 pub use transport::lag::{ReplicationLag, STALL_TIME};
 pub use transport::peers::{End, OwnPeers, Peers, RpcError};
@@ -182,9 +201,11 @@ pub use types::reports::{
     DistrustReason, KnownMembership, RepairCall, RepairReply, Report, SelfRepair,
 };
 pub use types::{
-    AppendRequest, Entry, LogId, Member, Membership, Payload, Profile, Publication, Published,
-    Request, Response, SnapshotMeta, StoredMembership, TransferRequest, Types, Vote, VoteResponse,
+    AppendRequest, Entry, LogId, MAX_INDEX_FLOOR, Member, Membership, Payload, Profile,
+    Publication, Published, Request, Response, SnapshotMeta, StoredMembership, TransferRequest,
+    Types, Vote, VoteResponse,
 };
 pub use write::batches::CommandBatch;
 pub use write::entries::MAX_ENTRY_BYTES;
-pub use write::raise::MAX_INDEX_FLOOR;
+pub use write::outputs::{to_answer, to_event, to_v3_output};
+pub use write::single_member::WRONGLY_ALONE;

@@ -81,7 +81,7 @@ impl Api {
         let timers = feed.leases.timers.clone();
         let (v3, renewals) = V3::new(raft.clone(), cluster, feed, admitter.clone());
         if has_leases {
-            spawn_local(timers.expire(replica.clone()));
+            spawn_local(replica.expire_leases(timers));
             spawn_local(
                 renewals.flat_map(futures::stream::iter).map(|it| spawn_local(it.run())).count(),
             );

@@ -22,39 +22,33 @@
 //! requests. With self-repair it asks to be readmitted (`repair/mod.rs`) instead.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
 use identity::bootstrap_evidence::{BootstrapObstacle, Observation};
 use identity::start::{Flags, Peers, Responses, Start, choose};
-use identity::{ClusterId, ClusterIdBuilder, FeatureLevel, Nonce, ReplicaId, RestoreMark};
+use identity::{FeatureLevel, ReplicaId};
 use os::lock;
-use storage::encode_at;
-use tokio::time::{Instant, sleep, timeout};
-use xxhash_rust::xxh3::xxh3_64;
+use tokio::time::{sleep, timeout};
 
-use super::discovery::MAX_ASKED;
 use crate::condition::Event;
 use crate::condition::cause::{Cause, replacement};
+use crate::core::Core;
+use crate::discovery::Discovery;
+use crate::membership::publication::Publisher;
 use crate::message::{Call, Identity, Lane, Reply};
-use crate::planted::{Bug, ShortcutBug, is_planted};
-use crate::replica::Replica;
+use crate::repair::fence::Fence;
 use crate::storage::job::Job;
 use crate::storage::log::ClusterRecord;
 use crate::transport::peers::End;
+use crate::trust::Trust;
 use crate::types::reports::SelfRepair;
 use crate::types::{Member, Published};
 
-/// The timeout for asking a replica about its cluster, unless the election timeout is longer.
-const TIMEOUT: Duration = Duration::from_millis(300);
 /// How long the leader may take to record a joining member.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause before the other members are asked again.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
-
-/// How long a replica waits for its configured peers to start. After that, it follows a cluster
-/// that calls it and that lists those peers at other URLs.
-const PEERS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The identity that each other member has reported, or `None` if it did not respond.
 type PeerIdentities = [(ReplicaId, Option<Identity>)];
@@ -80,40 +74,49 @@ struct PeerReports {
     unsure: Option<String>,
 }
 
-impl Replica {
+/// Gives a replica without data its cluster.
+pub struct Bootstrap {
+    pub core: Arc<Core>,
+    pub trust: Arc<Trust>,
+    pub discovery: Arc<Discovery>,
+    pub publisher: Arc<Publisher>,
+    pub fence: Arc<Fence>,
+}
+
+impl Bootstrap {
     /// Determines this replica's cluster. Returns false if the replica has stopped instead.
     pub(crate) async fn belong(&self) -> bool {
-        while self.peers.cluster().get().is_none() && self.doubt().is_none() {
+        while self.core.peers.cluster().get().is_none() && self.trust.doubt().is_none() {
             match self.find_cluster().await {
                 Ok(cluster_record) => {
                     let cluster = cluster_record.cluster;
-                    let kept = self.jobs.run(|done| Job::Belong(cluster_record, done)).await;
+                    let kept = self.core.jobs.run(|done| Job::Belong(cluster_record, done)).await;
                     if kept.is_err() {
                         // The storage thread has stopped, and reports the reason itself.
                         return false;
                     }
-                    log::info!("replica {}: belongs to cluster {cluster}", self.settings.id);
-                    self.repair.turn_to(cluster);
-                    self.peers.cluster().set(cluster);
+                    log::info!("replica {}: belongs to cluster {cluster}", self.core.id);
+                    self.discovery.turn_to(cluster);
+                    self.core.peers.cluster().set(cluster);
                 }
                 Err(NoCluster::Lost) => {
-                    self.repair.handle(Event::Lost);
-                    if let Err(why) = self.try_fence().await {
-                        self.participation.warn(why);
+                    self.trust.handle(Event::Lost);
+                    if let Err(why) = self.fence.try_fence().await {
+                        self.core.participation.warn(why);
                         sleep(RETRY_AFTER).await;
-                        if self.peers.cluster().get().is_none() {
-                            self.repair.handle(Event::LossUnconfirmed);
+                        if self.core.peers.cluster().get().is_none() {
+                            self.trust.handle(Event::LossUnconfirmed);
                         }
                     }
                 }
-                Err(NoCluster::Never(cause)) => self.repair.handle(Event::Rejected(cause)),
-                Err(NoCluster::NotYet(_)) if self.peers.has_ended() => {}
+                Err(NoCluster::Never(cause)) => self.trust.handle(Event::Rejected(cause)),
+                Err(NoCluster::NotYet(_)) if self.core.peers.has_ended() => {}
                 Err(NoCluster::NotYet(why)) => {
-                    self.participation.warn(format!("no cluster yet: {why}"));
+                    self.core.participation.warn(format!("no cluster yet: {why}"));
                     sleep(RETRY_AFTER).await;
                 }
             }
-            if self.peers.has_ended() {
+            if self.core.peers.has_ended() {
                 return false;
             }
         }
@@ -124,10 +127,10 @@ impl Replica {
     /// false if the replica has stopped.
     pub(crate) async fn initialize(&self) -> bool {
         let founders = {
-            let log = lock(&self.log);
+            let log = lock(&self.core.log);
             let is_new = log.vote.is_none() && log.last.is_none() && !log.was_converted;
             let cluster_record =
-                log.cluster_record.as_ref().filter(|_| is_new && !self.settings.joins);
+                log.cluster_record.as_ref().filter(|_| is_new && !self.core.settings.joins);
             cluster_record.map(|cluster_record| cluster_record.founders.clone()).unwrap_or_default()
         };
         if founders.is_empty() {
@@ -138,120 +141,23 @@ impl Replica {
             (*id, Member { peer_url: url.clone(), nonce })
         };
         let members: BTreeMap<ReplicaId, Member> =
-            self.settings.members.iter().map(member).collect();
+            self.core.settings.members.iter().map(member).collect();
         // Bootstrapping starts an election, so a member with priority 0 lets the others go first.
-        if self.settings.priority() == 0 && members.len() > 1 {
-            let has_leader = self.consensus.until_elected(|leader| leader.is_some());
-            let _ = timeout(3 * self.settings.election.max, has_leader).await;
+        if self.core.settings.priority() == 0 && members.len() > 1 {
+            let has_leader = self.core.consensus.until_elected(|leader| leader.is_some());
+            let _ = timeout(3 * self.core.settings.election.max, has_leader).await;
         }
-        let bootstrapped = self.consensus.bootstrap(members).await;
-        bootstrapped.map_err(|error| self.peers.end(End::Broken(error.to_string()))).is_ok()
-    }
-
-    /// This replica's response to `Call::Identify`.
-    pub(crate) fn identity(&self) -> Identity {
-        let (cluster, started_with) =
-            (self.peers.cluster().get(), self.founding(FeatureLevel::NEWEST));
-        let log = lock(&self.log);
-        let founders =
-            log.cluster_record.as_ref().map(|cluster_record| cluster_record.founders.clone());
-        let founders = founders.unwrap_or_default();
-        let mut nonces = founders.clone();
-        nonces.extend(self.state.members().nonces.clone());
-        Identity { cluster, nonce: log.nonce, started_with, founders, nonces }
-    }
-
-    /// The hash of the initial member list, or `None` if this replica joins a running cluster.
-    pub(crate) fn founding(&self, level: FeatureLevel) -> Option<u64> {
-        (!self.settings.joins).then(|| xxh3_64(&encode_at(level, &self.settings.members)))
-    }
-
-    pub(crate) fn forgets_nonces(&self) -> bool {
-        is_planted(self.settings.bug, Bug::EmptiedMemberIsLetIn)
-    }
-
-    pub(crate) fn nonce(&self) -> Nonce {
-        lock(&self.log).nonce
-    }
-
-    /// Learns from a rejected call that names a cluster: that the cluster exists and, from an
-    /// announcement, who its members are. A cluster already found to be unrelated is ignored.
-    pub(crate) fn note_caller(&self, from: ReplicaId, cluster: ClusterId, call: &Call) {
-        if self.settings.awaits_restore
-            || self.discovery.foreign(Instant::now()) == Some(cluster)
-            || ShortcutBug::IgnoresCallers.is_planted()
-        {
-            return;
-        }
-        let own = self.peers.cluster().get();
-        if own.is_none() {
-            self.discovery.observe(from, Observation::Member);
-        }
-        let Call::Announce(announcement) = call else { return };
-        if own.is_some_and(|own| own != cluster) {
-            self.repair.note_other_cluster(cluster, announcement.members.clone());
-        } else if let Some(url) = self.settings.members.get(&self.settings.id)
-            && announcement.members.nodes().any(|(_, member)| member.is_at(url))
-        {
-            self.discovery.note_announcement(cluster, &announcement.members);
-        }
-    }
-
-    /// The configured members, and those that callers have announced.
-    pub(crate) fn seed_members(&self) -> BTreeMap<ReplicaId, String> {
-        self.discovery.seed_members(self.settings.members.clone(), self.peers.cluster().get())
-    }
-
-    /// Asks the [seed members](Self::seed_members) which cluster they belong to.
-    async fn identify_seeds(&self) -> Vec<(ReplicaId, Option<Identity>)> {
-        let (given, announced) = (&self.settings.members, self.discovery.announced());
-        let differ = announced.iter().any(|(id, url)| given.get(id).is_some_and(|it| it != url));
-        let are_outdated = differ
-            && self.started.elapsed() >= PEERS_TIMEOUT
-            && self.identify(given).await.iter().all(|(_, identity)| identity.is_none());
-        let were_outdated = self.discovery.set_flags_outdated(are_outdated);
-        if are_outdated && !were_outdated {
-            log::warn!(
-                "replica {}: no peer responds at {given:?}, so it asks the cluster that calls it, \
-                 at {announced:?}",
-                self.settings.id
-            );
-        }
-        let mut answers = self.identify(&self.seed_members()).await;
-        self.drop_foreign(&mut answers).await;
-        answers
-    }
-
-    /// Whether this replica bootstrapped `cluster` without data, and has restored none since.
-    pub(crate) fn has_bootstrapped_empty(&self, cluster: ClusterId) -> bool {
-        let is_initial =
-            lock(&self.log).cluster_record.as_ref().is_some_and(|own| !own.founders.is_empty());
-        (is_initial || self.settings.empty_cluster == Some(cluster))
-            && self.state.restore_mark() == RestoreMark::default()
-    }
-
-    /// Asks these members, except this replica, which cluster they belong to.
-    pub(crate) async fn identify(
-        &self,
-        members: &BTreeMap<ReplicaId, String>,
-    ) -> Vec<(ReplicaId, Option<Identity>)> {
-        let others = members.iter().filter(|(id, _)| **id != self.settings.id).take(MAX_ASKED);
-        let timeout = TIMEOUT.max(self.settings.election.max);
-        let asked = others.map(async |(id, url)| {
-            let reply = self.peers.call(*id, url, Lane::Control, Call::Identify, timeout).await;
-            let Ok(Reply::Identity(identity)) = reply else { return (*id, None) };
-            (*id, Some(identity))
-        });
-        join_all(asked).await
+        let bootstrapped = self.core.consensus.bootstrap(members).await;
+        bootstrapped.map_err(|error| self.core.peers.end(End::Broken(error.to_string()))).is_ok()
     }
 
     /// Asks the peers about their cluster. Then resumes, joins or bootstraps, as `choose` says.
     async fn find_cluster(&self) -> Result<ClusterRecord, NoCluster> {
-        let me = self.settings.id;
-        let mut answers = match self.settings.joins {
+        let me = self.core.id;
+        let mut answers = match self.core.settings.joins {
             // A joining replica need not ask: the leader checks its nonce when it asks to join.
             true => Vec::new(),
-            false => self.identify_seeds().await,
+            false => self.discovery.identify_seeds().await,
         };
         for (id, identity) in &answers {
             let seen = match identity {
@@ -259,20 +165,20 @@ impl Replica {
                 Some(_) => Observation::Empty,
                 None => Observation::Absent,
             };
-            self.discovery.observe(*id, seen);
+            self.discovery.knowledge.observe(*id, seen);
         }
         let PeerReports { responses, cluster_record, objection, unsure } =
             self.peer_report(&answers);
-        answers.retain(|(id, _)| self.settings.members.contains_key(id));
+        answers.retain(|(id, _)| self.core.settings.members.contains_key(id));
         let flags = Flags {
             self_repair: self.repairs_itself(),
             is_alone: answers.is_empty(),
-            can_be_called: self.settings.can_be_called,
-            joins: self.settings.joins,
-            replaces_cluster: self.settings.awaits_restore,
+            can_be_called: self.core.settings.can_be_called,
+            joins: self.core.settings.joins,
+            replaces_cluster: self.core.settings.awaits_restore,
         };
-        let evidence = self.discovery.evidence();
-        let peers = Peers { responses, evidence: &evidence, listened: self.started.elapsed() };
+        let evidence = self.discovery.knowledge.evidence();
+        let peers = Peers { responses, evidence: &evidence, listened: self.core.started.elapsed() };
         let objection = || objection.expect("a peer objects");
         match (choose(flags, peers), unsure) {
             (Start::Resume, _) => Ok(cluster_record.expect("a peer knows its store")),
@@ -295,7 +201,7 @@ impl Replica {
     /// Asks the initial members again. One round of replies does not show that all were empty at
     /// the same time: between the replies, two may have bootstrapped and one of them lost its disk.
     async fn confirm_members(&self, found: ClusterRecord) -> Result<ClusterRecord, NoCluster> {
-        let again = self.identify(&self.settings.members).await;
+        let again = self.discovery.identify(&self.core.settings.members).await;
         let mut clusters = again.iter().filter_map(|(_, it)| it.as_ref()?.cluster);
         if self.found_with(&again)?.cluster != found.cluster
             || clusters.any(|it| it != found.cluster)
@@ -306,7 +212,7 @@ impl Replica {
     }
 
     fn peer_report(&self, answers: &PeerIdentities) -> PeerReports {
-        let (me, own, mut said) = (self.settings.id, self.nonce(), PeerReports::default());
+        let (me, own, mut said) = (self.core.id, self.core.nonce(), PeerReports::default());
         said.responses.asked = answers.len();
         for (witness, identity) in answers {
             let Some(Identity { cluster: Some(cluster), founders, nonces, .. }) = identity else {
@@ -317,7 +223,7 @@ impl Replica {
                 Some(known)
                     if *known == own
                         && !founders.is_empty()
-                        && self.founding_level(*cluster, founders).is_none() =>
+                        && self.discovery.founding_level(*cluster, founders).is_none() =>
                 {
                     said.unsure = Some(format!(
                         "cluster {cluster} of member {witness} was bootstrapped with a different \
@@ -325,7 +231,7 @@ impl Replica {
                          list (--cluster)"
                     ));
                 }
-                Some(known) if *known == own || self.forgets_nonces() => {
+                Some(known) if *known == own || self.core.forgets_nonces() => {
                     said.responses.know_this_store += 1;
                     let founders = founders.clone();
                     said.cluster_record
@@ -356,7 +262,7 @@ impl Replica {
         let silent: Vec<String> = answers
             .iter()
             .filter(|(_, identity)| identity.is_none())
-            .map(|(id, _)| format!("member {id} at {}", self.settings.members[id]))
+            .map(|(id, _)| format!("member {id} at {}", self.core.settings.members[id]))
             .collect();
         if !silent.is_empty() {
             return Err(NoCluster::NotYet(format!(
@@ -366,9 +272,9 @@ impl Replica {
             )));
         }
         let replies = answers.iter().filter_map(|(id, identity)| Some((*id, identity.as_ref()?)));
-        let mut founders = BTreeMap::from([(self.settings.id, self.nonce())]);
+        let mut founders = BTreeMap::from([(self.core.id, self.core.nonce())]);
         for (id, identity) in replies {
-            if identity.started_with != self.founding(FeatureLevel::NEWEST) {
+            if identity.started_with != self.discovery.founding(FeatureLevel::NEWEST) {
                 return Err(NoCluster::NotYet(format!(
                     "member {id} was started with a different member list, or runs another \
                      release; start all initial members with the same list (--cluster) and release"
@@ -376,58 +282,27 @@ impl Replica {
             }
             founders.insert(id, identity.nonce);
         }
-        Ok(ClusterRecord { cluster: self.id_of(&founders, FeatureLevel::NEWEST), founders })
-    }
-
-    /// The feature level at which these initial members bootstrapped `cluster`, if they did.
-    pub(crate) fn founding_level(
-        &self,
-        cluster: ClusterId,
-        founders: &BTreeMap<ReplicaId, Nonce>,
-    ) -> Option<FeatureLevel> {
-        FeatureLevel::supported().find(|level| self.id_of(founders, *level) == cluster)
-    }
-
-    fn id_of(&self, founders: &BTreeMap<ReplicaId, Nonce>, level: FeatureLevel) -> ClusterId {
-        let mut founding = ClusterIdBuilder::new(self.founding(level).unwrap_or_default());
-        founders.values().for_each(|nonce| founding.add(*nonce));
-        founding.id()
+        Ok(ClusterRecord {
+            cluster: self.discovery.id_of(&founders, FeatureLevel::NEWEST),
+            founders,
+        })
     }
 
     fn repairs_itself(&self) -> bool {
-        self.settings.self_repair == SelfRepair::On
-    }
-
-    /// Returns the cluster of the other members, and the members that reported it.
-    pub(crate) async fn cluster_of_others(&self) -> Result<(ClusterId, Vec<ReplicaId>), String> {
-        let answers = self.identify_seeds().await;
-        let replies = answers.iter().filter_map(|(id, identity)| {
-            let cluster = identity.as_ref()?.cluster?;
-            Some((*id, cluster))
-        });
-        let replies: Vec<(ReplicaId, ClusterId)> = replies.collect();
-        let Some((witness, cluster)) = replies.first().copied() else {
-            return Err("no member of the cluster answers; start one".into());
-        };
-        if let Some((other, held)) = replies.iter().find(|(_, held)| *held != cluster) {
-            return Err(format!(
-                "member {witness} belongs to cluster {cluster}, and member {other} to cluster \
-                 {held}; one of them has the data of another cluster"
-            ));
-        }
-        Ok((cluster, replies.into_iter().map(|(id, _)| id).collect()))
+        self.core.settings.self_repair == SelfRepair::On
     }
 
     /// Asks a running member to record that this replica has joined.
     async fn join(&self) -> Result<ClusterRecord, NoCluster> {
-        let id = self.settings.id;
-        let (cluster, witnesses) = self.cluster_of_others().await.map_err(NoCluster::NotYet)?;
+        let id = self.core.id;
+        let (cluster, witnesses) =
+            self.discovery.cluster_of_others().await.map_err(NoCluster::NotYet)?;
         for witness in witnesses {
             // The call names the cluster, because the witness may belong to another cluster by now.
-            let Some(url) = self.seed_members().remove(&witness) else { continue };
+            let Some(url) = self.discovery.seed_members().remove(&witness) else { continue };
             let (meant, to) = (Some(cluster), (witness, url.as_str()));
-            let call = Call::Join(self.publication());
-            let joined = self.peers.call_in(meant, to, Lane::Members, call, JOIN_TIMEOUT);
+            let call = Call::Join(self.publisher.publication());
+            let joined = self.core.peers.call_in(meant, to, Lane::Members, call, JOIN_TIMEOUT);
             match joined.await {
                 Ok(Reply::Joined(Published::Noted)) => {
                     return Ok(ClusterRecord { cluster, founders: BTreeMap::new() });
@@ -442,7 +317,7 @@ impl Replica {
                     return Err(NoCluster::NotYet(format!(
                         "cluster {cluster} has no member {id} yet; add it: curl -X POST \
                          http://A-MEMBER/{id} -d {}",
-                        self.settings.members.get(&id).map_or("ITS-PEER-URL", String::as_str)
+                        self.core.settings.members.get(&id).map_or("ITS-PEER-URL", String::as_str)
                     )));
                 }
                 _ => {}

@@ -4,8 +4,5 @@
 //! `gryadka-etcd` need only a majority, as etcd's do (`etcd`). For both, `cluster_match.rs`
 //! distinguishes a member's own cluster from another that used its URL.
 
-pub mod all_members;
-pub mod discovery;
+pub(crate) mod all_members;
 pub mod etcd;
-pub mod single_member;
-mod unknown_callers;

@@ -13,7 +13,7 @@
 //! A *fenced* replica may have lost data, and a `DistrustReason` says why. Its *floor* is the log
 //! position that it must reach to be trusted again. Only an intact replica campaigns. A fenced or
 //! stopped one neither votes nor acknowledges entries, and serves no client. `Stopped` is final:
-//! the process exits, or applies the [`Remedy`] and starts again in `Fenced`. The [module](super)
+//! the process exits, or applies the [`Remedy`] and starts again in `Fenced`. The [repair](crate::repair)
 //! has the safety argument.
 
 pub mod cause;

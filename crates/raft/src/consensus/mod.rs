@@ -1,6 +1,6 @@
 //! The running Raft algorithm. All calls into openraft go through [`Consensus`].
 //!
-//! openraft calls back through three adapters: `storage/log_store.rs`, `state_machine/adapter.rs`
+//! openraft calls back through three adapters: `storage/log_store.rs`, `storage/machine_adapter.rs`
 //! and `transport/network.rs`.
 
 mod config;

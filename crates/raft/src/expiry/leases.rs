@@ -9,7 +9,7 @@ use mvcc::{Command, CountDown, Lease, Lessor};
 use os::lock;
 use tokio::time::{Instant, sleep};
 
-use crate::replica::Replica;
+use super::Expiry;
 use crate::support::clock::Clock;
 
 /// The longest pause after a round with nothing to do. New leases do not wake the task.
@@ -26,7 +26,8 @@ pub struct LeaseTimers {
 }
 
 impl LeaseTimers {
-    /// Wraps the lease tracker `lessor`. Leases start to count down once `expire` runs.
+    /// Wraps the lease tracker `lessor`. Leases start to count down once
+    /// [`Replica::expire_leases`](crate::Replica::expire_leases) runs.
     pub fn new(lessor: Lessor, clock: Clock) -> Self {
         LeaseTimers { lessor: Arc::new(Mutex::new(lessor)), clock }
     }
@@ -59,16 +60,16 @@ impl LeaseTimers {
     }
 
     /// Counts leases down and expires them. Runs forever.
-    pub fn expire(self, replica: Replica) -> LocalBoxFuture<'static, ()> {
+    pub(crate) fn expire(self, expiry: Arc<Expiry>) -> LocalBoxFuture<'static, ()> {
         // A healthy replica hears from a quorum within every election timeout.
-        let max_gap = replica.election_timeout() + 2 * IDLE_INTERVAL;
+        let max_gap = expiry.core.settings.election.max + 2 * IDLE_INTERVAL;
         self.with(|lessor, now| {
             *lessor = std::mem::take(lessor).skipping_outages(max_gap);
             // Restarts the leases loaded so far, whose deadlines refer to the lessor's old clock.
             lessor.restart(now);
         });
         Box::pin(async move {
-            join(self.confirm_quorum(&replica), self.propose_expiries(&replica)).await;
+            join(self.confirm_quorum(&expiry), self.propose_expiries(&expiry)).await;
         })
     }
 
@@ -79,10 +80,10 @@ impl LeaseTimers {
     }
 
     /// Keeps confirming the quorum to the lessor, which counts leases down only while there is one.
-    async fn confirm_quorum(&self, replica: &Replica) {
+    async fn confirm_quorum(&self, expiry: &Expiry) {
         loop {
             let asked = Instant::now();
-            let Some(ago) = replica.since_quorum() else {
+            let Some(ago) = expiry.core.since_quorum() else {
                 // Poll often, or the lessor could miss a brief leader and count that as an outage.
                 sleep(Lessor::ROUND_INTERVAL).await;
                 continue;
@@ -94,27 +95,28 @@ impl LeaseTimers {
 
     /// Proposes expiries and checkpoints whenever this replica leads. Clients cannot renew during
     /// a restore, so its leases only start to count once it ends.
-    async fn propose_expiries(&self, replica: &Replica) {
+    async fn propose_expiries(&self, expiry: &Expiry) {
         let (mut has_failed, mut was_restoring) = (false, false);
-        let mut restarts = 0;
+        let (state, mut restarts) = (&expiry.core.state, 0);
         loop {
-            let is_restoring = replica.state.restore_mark().unfinished().is_some();
-            let before = std::mem::replace(&mut restarts, replica.state.countdown_restarts());
+            let is_restoring = state.restore_mark().unfinished().is_some();
+            let before = std::mem::replace(&mut restarts, state.countdown_restarts());
             if std::mem::replace(&mut was_restoring, is_restoring) && !is_restoring
                 || before != restarts
             {
                 self.with(Lessor::restart);
             }
             // As in etcd, nothing is deleted from data that may be corrupt.
-            let may_expire = !is_restoring && !replica.state.pin_v3().alarms().is_corrupt();
-            let leads = may_expire && !has_failed && replica.leader() == Some(replica.settings.id);
+            let may_expire = !is_restoring && !state.pin_v3().alarms().is_corrupt();
+            let leads = may_expire && !has_failed && expiry.core.leads();
             let mut due = self.with(|lessor, now| lessor.round(leads, now));
             if !due.is_empty()
-                && let Ok(reader) = replica.state.try_v3()
+                && let Ok(reader) = state.try_v3()
             {
                 bound_by_keys(&mut due, |id| reader.iter_lease_keys(id));
             }
-            if due.iter().any(|it| it.remaining_ms == 0) && !replica.may_expire().await {
+            if due.iter().any(|it| it.remaining_ms == 0) && !expiry.expiry_guard.may_expire().await
+            {
                 sleep(Lessor::ROUND_INTERVAL).await;
                 continue;
             }
@@ -123,7 +125,8 @@ impl LeaseTimers {
                 false => Lessor::ROUND_INTERVAL,
             };
             let deadline = Instant::now() + ROUND_TIMEOUT;
-            let propose = async |due| replica.execute_v3(&Command::CountDown(due), deadline).await;
+            let propose =
+                async |due| expiry.submitter.execute_v3(&Command::CountDown(due), deadline).await;
             has_failed = join_all(due.into_iter().map(propose)).await.iter().any(Result::is_err);
             sleep(pause).await;
         }

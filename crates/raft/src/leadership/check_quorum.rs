@@ -24,6 +24,7 @@
 //! has a majority. A follower that lets the others campaign first stands itself after two rounds,
 //! because it may be the only member with all committed entries.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -31,11 +32,15 @@ use identity::ReplicaId;
 use os::lock;
 use tokio::time::Instant;
 
+use super::callbacks::ExpiryGuard;
 use super::flapping::QuorumLosses;
+use super::placement::transfers::Placement;
+use crate::capacity::Capacity;
+use crate::core::Core;
 use crate::message::{Call, Lane, Probed, Reply};
 use crate::planted::{Bug, ShortcutBug, is_planted};
-use crate::replica::Replica;
 use crate::transport::reachability::{UNREACHED_ELECTIONS, is_quorum};
+use crate::trust::Trust;
 use crate::types::{Metrics, elapsed_since};
 
 /// The state that the quorum check keeps from one tick to the next.
@@ -53,11 +58,20 @@ struct CheckState {
     is_stalled: bool,
 }
 
-impl Replica {
+/// Probes the other voters, and runs the two checks.
+pub struct QuorumMonitor {
+    pub core: Arc<Core>,
+    pub capacity: Arc<Capacity>,
+    pub trust: Arc<Trust>,
+    pub placement: Arc<Placement>,
+    pub expiry_guard: Arc<ExpiryGuard>,
+}
+
+impl QuorumMonitor {
     /// Checks the quorum periodically until the replica stops.
-    pub(crate) async fn check_quorum(self) {
+    pub(crate) async fn check_quorum(self: Arc<Self>) {
         let now = Instant::now();
-        let mut looks = CheckState {
+        let mut state = CheckState {
             leads: None,
             outages: QuorumLosses::default(),
             probed: None,
@@ -67,57 +81,59 @@ impl Replica {
             is_stalled: false,
         };
         loop {
-            let leads = self.consensus.elected() == Some(self.settings.id);
-            self.tick(self.settings.heartbeat * if leads { 1 } else { 2 }).await;
-            let metrics = self.metrics();
+            let leads = self.core.consensus.elected() == Some(self.core.id);
+            self.core.tick(self.core.settings.heartbeat * if leads { 1 } else { 2 }).await;
+            let metrics = self.core.metrics();
             if metrics.running_state.is_err() {
                 return;
             }
-            if let Some(leader) = self.leader().filter(|leader| looks.leader != Some(*leader)) {
-                looks.leader = Some(leader);
-                self.quorum.leader_changes.fetch_add(1, Ordering::Relaxed);
+            if let Some(leader) = self.core.leader().filter(|leader| state.leader != Some(*leader))
+            {
+                state.leader = Some(leader);
+                self.core.quorum.leader_changes.fetch_add(1, Ordering::Relaxed);
             }
             let now = Instant::now();
-            looks.is_stalled = self.check_stall(now, &metrics, looks.is_stalled);
+            state.is_stalled = self.check_stall(now, &metrics, state.is_stalled);
             let voters = metrics.membership_config.membership().voter_ids();
             let voters: Vec<ReplicaId> = voters.collect();
             // A replica that is being removed may lead until its removal is committed.
-            let me = self.settings.id;
+            let me = self.core.id;
             if !voters.contains(&me) && metrics.current_leader != Some(me) {
                 continue;
             }
             let is_due = |(at, index)| now >= at + self.probe_interval(&metrics, index);
-            if looks.probed.is_none_or(is_due) {
-                looks.probed = Some((now, metrics.last_log_index));
+            if state.probed.is_none_or(is_due) {
+                state.probed = Some((now, metrics.last_log_index));
                 self.probe(now, &voters);
             }
-            self.check_responses(now, &metrics, &mut looks);
-            self.check_callable(now, &metrics, &mut looks).await;
+            self.check_responses(now, &metrics, &mut state);
+            self.check_callable(now, &metrics, &mut state).await;
         }
     }
 
     /// The time between probes. It is longer if all is healthy and the log has not grown since.
     fn probe_interval(&self, metrics: &Metrics, probed_index: Option<u64>) -> Duration {
-        let (me, election) = (self.settings.id, self.settings.election);
+        let (me, election) = (self.core.id, self.core.settings.election);
         let mut voters = metrics.membership_config.membership().voter_ids();
         let is_idle = metrics.last_log_index == probed_index
-            && (self.leader() == Some(me) || self.leader_contact.silence() < election.min)
-            && voters.all(|id| id == me || self.quorum.reachability.is_healthy(id));
+            && (self.core.leader() == Some(me)
+                || self.core.leader_contact.silence() < election.min)
+            && voters.all(|id| id == me || self.core.quorum.reachability.is_healthy(id));
         if is_idle { 2 * election.max } else { election.max / 2 }
     }
 
     /// Probes all other voters.
     fn probe(&self, now: Instant, voters: &[ReplicaId]) {
-        for id in voters.iter().copied().filter(|id| *id != self.settings.id) {
-            let Some(url) = self.consensus.url_of(id) else { continue };
+        for id in voters.iter().copied().filter(|id| *id != self.core.id) {
+            let Some(url) = self.core.consensus.url_of(id) else { continue };
             // A probe may have to connect first.
-            let timeout = 2 * self.settings.election.max;
-            let reply = self.peers.call(id, &url, Lane::Control, Call::Probe, timeout);
-            self.quorum.reachability.note_sent(now, id);
-            let replica = self.clone();
+            let timeout = 2 * self.core.settings.election.max;
+            let reply = self.core.peers.call(id, &url, Lane::Control, Call::Probe, timeout);
+            self.core.quorum.reachability.note_sent(now, id);
+            let quorum = self.core.quorum.clone();
             tokio::task::spawn_local(async move {
                 if let Ok(Reply::Probed(said)) = reply.await {
-                    replica.quorum.reachability.note_answer(now, id, said);
+                    quorum.reachability.note_answer(now, id, said);
                 }
             });
         }
@@ -125,16 +141,16 @@ impl Replica {
 
     /// Responds to another voter's probe.
     pub(crate) fn answer_probe(&self, from: ReplicaId) -> Reply {
-        let (now, reachability) = (Instant::now(), &self.quorum.reachability);
-        let account = self.state.disk().account();
+        let (now, reachability) = (Instant::now(), &self.core.quorum.reachability);
+        let account = self.core.state.disk().account();
         let is_full = account.shortage().is_some();
         Reply::Probed(Probed {
             reaches_prober: reachability.reaches(now, from),
-            is_eligible: (!is_full || self.frees_enough(&account))
-                && !self.disk_hangs()
-                && !self.is_displaced()
-                && self.doubt().is_none()
-                && self.consensus.with_membership(|it| reachability.is_eligible(now, it)),
+            is_eligible: (!is_full || self.capacity.frees_enough(&account))
+                && !self.capacity.disk_hangs()
+                && !self.capacity.is_displaced()
+                && self.trust.doubt().is_none()
+                && self.core.consensus.with_membership(|it| reachability.is_eligible(now, it)),
             is_full,
         })
     }
@@ -142,40 +158,41 @@ impl Replica {
     /// Checks that a quorum responds to this leader, and that its disk completes writes. Without
     /// acknowledgements the quorum `is_lost`. The leader also withholds heartbeats (`is_silent`) if
     /// no quorum responds to its probes either, or if its disk hangs.
-    fn check_responses(&self, now: Instant, metrics: &Metrics, looks: &mut CheckState) {
-        if is_planted(self.settings.bug, Bug::HeartbeatsWithoutQuorum) {
+    fn check_responses(&self, now: Instant, metrics: &Metrics, state: &mut CheckState) {
+        if is_planted(self.core.settings.bug, Bug::HeartbeatsWithoutQuorum) {
             return;
         }
-        let (me, longest) = (self.settings.id, self.settings.election.max);
+        let (me, longest) = (self.core.id, self.core.settings.election.max);
         let term = metrics.current_term;
-        looks.leads = match looks.leads {
+        state.leads = match state.leads {
             _ if metrics.current_leader != Some(me) => None,
             Some((known, since)) if known == term => Some((term, since)),
             Some(_) | None => Some((term, now)),
         };
         let membership = metrics.membership_config.membership();
         let is_alone = is_quorum(&[me].into(), membership);
-        let leads = looks.leads.filter(|_| !is_alone);
+        let leads = state.leads.filter(|_| !is_alone);
         let silence = leads.map_or(Duration::ZERO, |(_, since)| {
             let leading = now.duration_since(since);
             metrics.last_quorum_acked.map_or(leading, |acked| elapsed_since(acked).min(leading))
         });
-        let writing_since = lock(&self.log).waiting_since().filter(|_| leads.is_some());
+        let writing_since = lock(&self.core.log).waiting_since().filter(|_| leads.is_some());
         let writing = writing_since.map_or(Duration::ZERO, |since| now.duration_since(since));
         // Allow one more round trip, because `silence` starts when a heartbeat is sent.
         let distance = self.placement.quorum_round_trip();
         let is_lost = silence > longest + distance;
         let hangs = writing > UNREACHED_ELECTIONS * longest;
-        let answers = self.quorum.reachability.reaches_quorum(now - longest - distance, membership);
+        let answers =
+            self.core.quorum.reachability.reaches_quorum(now - longest - distance, membership);
         match leads {
-            Some(_) => self.check_outages(now, silence, distance, looks),
+            Some(_) => self.check_outages(now, silence, distance, state),
             None => {
-                looks.outages.note_following(metrics.current_leader.is_some());
-                looks.silent_until = None;
+                state.outages.note_following(metrics.current_leader.is_some());
+                state.silent_until = None;
             }
         }
-        let is_silent = hangs || (is_lost && !answers) || looks.silent_until > Some(now);
-        let was_silent = self.quorum.set(is_lost || is_silent, is_silent);
+        let is_silent = hangs || (is_lost && !answers) || state.silent_until > Some(now);
+        let was_silent = self.core.quorum.set(is_lost || is_silent, is_silent);
         if is_silent && !was_silent {
             let (why, time) = match hangs {
                 true => ("its disk has not completed a write", writing),
@@ -200,48 +217,49 @@ impl Replica {
         now: Instant,
         silence: Duration,
         distance: Duration,
-        looks: &mut CheckState,
+        state: &mut CheckState,
     ) {
-        let longest = self.settings.election.max;
+        let longest = self.core.settings.election.max;
         if ShortcutBug::FallsSilentForNobody.is_planted() {
             // A long outage counts again only while a quorum responds to probes.
-            let is_counted = || !self.quorum.is_silent();
-            if looks.outages.makes_way(now, silence, distance, longest, is_counted) {
-                looks.silent_until = Some(now + 8 * longest);
+            let is_counted = || !self.core.quorum.is_silent();
+            if state.outages.makes_way(now, silence, distance, longest, is_counted) {
+                state.silent_until = Some(now + 8 * longest);
             }
             return;
         }
         let has_replacement = || self.placement.replacement().is_some();
-        if looks.outages.makes_way(now, silence, distance, longest, has_replacement) {
-            let (replica, deadline) = (self.clone(), now + self.transfer_time());
-            tokio::task::spawn_local(async move { replica.placement.make_way(deadline).await });
+        if state.outages.makes_way(now, silence, distance, longest, has_replacement) {
+            let (placement, deadline) =
+                (self.placement.clone(), now + self.placement.transfer_time());
+            tokio::task::spawn_local(async move { placement.make_way(deadline).await });
         }
     }
 
     /// Checks that a quorum can call this replica, and that it can store data. If not, and another
     /// voter can lead, this replica lets the others campaign first, and hands over if it leads.
-    async fn check_callable(&self, now: Instant, metrics: &Metrics, looks: &mut CheckState) {
-        if is_planted(self.settings.bug, Bug::LeadsUnreachable) {
+    async fn check_callable(&self, now: Instant, metrics: &Metrics, state: &mut CheckState) {
+        if is_planted(self.core.settings.bug, Bug::LeadsUnreachable) {
             return;
         }
-        let (me, longest) = (self.settings.id, self.settings.election.max);
+        let (me, longest) = (self.core.id, self.core.settings.election.max);
         let membership = metrics.membership_config.membership();
-        let reachability = &self.quorum.reachability;
+        let reachability = &self.core.quorum.reachability;
         let (cut_off, eligible) = (reachability.cut_off(now), reachability.eligible(now));
         let is_uncalled = !cut_off.is_empty() && !reachability.is_eligible(now, membership);
-        let why_unwritable = self.why_unwritable();
+        let why_unwritable = self.capacity.why_unwritable();
         let yields = (is_uncalled || why_unwritable.is_some()) && !eligible.is_empty();
-        self.quorum.allow_campaigns(!yields);
+        self.core.quorum.allow_campaigns(!yields);
         // Waits for the successor to catch up: it would otherwise reject the transfer.
         let may_hand_over = is_uncalled || self.placement.is_successor_caught_up();
-        if yields && self.leader() == Some(me) && now >= looks.hands_over_at && may_hand_over {
-            looks.hands_over_at = now + UNREACHED_ELECTIONS * longest;
+        if yields && self.core.leader() == Some(me) && now >= state.hands_over_at && may_hand_over {
+            state.hands_over_at = now + UNREACHED_ELECTIONS * longest;
             match is_uncalled {
                 true => log::warn!(
                     "replica {me}: transferring leadership because no majority can connect to it \
                      (failing: {cut_off:?}); check that {:?} is its peer address and that no \
                      firewall blocks it",
-                    self.consensus.url_of(me).unwrap_or_default()
+                    self.core.consensus.url_of(me).unwrap_or_default()
                 ),
                 false => log::warn!(
                     "replica {me}: transferring leadership because {}",
@@ -249,12 +267,12 @@ impl Replica {
                 ),
             }
             if is_uncalled {
-                self.restart_all_countdowns().await;
+                self.expiry_guard.restart_all_countdowns().await;
             }
             // The checks continue while the successor catches up.
-            let replica = self.clone();
-            let deadline = looks.hands_over_at;
-            tokio::task::spawn_local(async move { replica.hand_over(deadline).await });
+            let placement = self.placement.clone();
+            let deadline = state.hands_over_at;
+            tokio::task::spawn_local(async move { placement.hand_over(deadline).await });
         }
     }
 }

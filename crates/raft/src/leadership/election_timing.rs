@@ -4,16 +4,18 @@
 //! failover time, and it gives a heartbeat only one interval to return, which excludes distant
 //! members. No safety rule depends on timing.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use identity::ReplicaId;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::consensus::ElectionState;
-use crate::replica::Replica;
+use crate::core::Core;
 use crate::settings::ElectionTimeout;
+use crate::trust::Trust;
 
 /// A member skips this many campaigns if its priority is 0, its disk or memory is full, or no
 /// quorum can call it. Then it campaigns anyway, since the others' logs may lack entries (§5.4.1).
@@ -41,33 +43,31 @@ impl ElectionState {
     }
 }
 
-impl Replica {
-    /// Sleeps until the next multiple of `period`, so that periodic tasks share wakeups.
-    /// That works for periods that are multiples of one another.
-    pub(crate) async fn tick(&self, period: Duration) {
-        let now = Instant::now();
-        let elapsed = (now - self.started).as_nanos() % period.as_nanos().max(1);
-        sleep_until(now + period - Duration::from_nanos(elapsed as u64)).await;
-    }
+/// Starts heartbeats and campaigns.
+pub struct ElectionTimer {
+    pub core: Arc<Core>,
+    pub trust: Arc<Trust>,
+}
 
+impl ElectionTimer {
     /// Sends heartbeats or campaigns until the replica stops.
-    pub(crate) async fn keep_time(self) {
-        let (me, heartbeat) = (self.settings.id, self.settings.heartbeat);
-        let mut random_source = SmallRng::seed_from_u64(self.settings.seed);
+    pub(crate) async fn keep_time(self: Arc<Self>) {
+        let (me, heartbeat) = (self.core.id, self.core.settings.heartbeat);
+        let mut random_source = SmallRng::seed_from_u64(self.core.settings.seed);
         let (mut random, mut retry_at) = (random_source.random(), Instant::now());
         // How many campaigns it has skipped since it last heard from a leader or voted.
         let mut skipped = 0;
-        while let Ok(standing) = self.consensus.election_state().await {
+        while let Ok(standing) = self.core.consensus.election_state().await {
             if standing.is_leading {
                 self.send_heartbeats().await;
                 continue;
             }
             // Voters with converted data start before any term, so they have no leader to wait for.
-            let election = match self.term() == 0 && standing.voters.contains(&me) {
+            let election = match self.core.term() == 0 && standing.voters.contains(&me) {
                 true => ElectionTimeout { min: heartbeat / 2, max: heartbeat * 3 / 2 },
-                false => self.settings.election,
+                false => self.core.settings.election,
             };
-            let mut rivals = self.contacts();
+            let mut rivals = self.core.contacts();
             rivals.retain(|id, _| Some(*id) != standing.leader);
             let round_trip = rivals.values().map(|it| it.round_trip).min().unwrap_or_default();
             let is_alone = standing.voters == [me];
@@ -75,7 +75,7 @@ impl Replica {
                 true => Duration::ZERO,
                 false => standing.timeout(me, election, round_trip, random),
             };
-            let first_due = standing.since.unwrap_or(self.started) + timeout;
+            let first_due = standing.since.unwrap_or(self.core.started) + timeout;
             let due = retry_at.max(first_due);
             if Instant::now() < first_due {
                 skipped = 0;
@@ -85,15 +85,16 @@ impl Replica {
                 continue;
             }
             let is_waiting_for_disk = is_alone && standing.is_candidate;
-            let is_reluctant = self.settings.priority() == 0 || !self.quorum.may_campaign();
+            let is_reluctant =
+                self.core.settings.priority() == 0 || !self.core.quorum.may_campaign();
             if is_reluctant && !is_alone && skipped < SKIPPED_CAMPAIGNS {
                 // Keep `random`: a new one could postpone `first_due`, which would reset `skipped`.
-                skipped += u32::from(self.takes_part());
+                skipped += u32::from(self.core.takes_part());
             } else {
                 if !is_waiting_for_disk
-                    && self.prepare_campaign(standing.voters.contains(&me)).await
+                    && self.trust.prepare_campaign(standing.voters.contains(&me)).await
                 {
-                    self.consensus.campaign(!is_alone).await;
+                    self.core.consensus.campaign(!is_alone).await;
                 }
                 random = random_source.random();
             }
@@ -105,8 +106,10 @@ impl Replica {
 
     async fn send_heartbeats(&self) {
         loop {
-            self.tick(self.settings.heartbeat).await;
-            if !self.consensus.is_leading() || self.consensus.send_heartbeats().await.is_err() {
+            self.core.tick(self.core.settings.heartbeat).await;
+            if !self.core.consensus.is_leading()
+                || self.core.consensus.send_heartbeats().await.is_err()
+            {
                 return;
             }
         }
@@ -114,10 +117,11 @@ impl Replica {
 
     /// Waits until `due`, unless this replica becomes leader first.
     async fn follow_until(&self, due: Instant) {
-        let leads = self.consensus.until_leading();
+        let leads = self.core.consensus.until_leading();
         // If the process was stalled past `due`, sleep so that it reads the waiting heartbeats.
-        if timeout_at(due, leads).await.is_err() && due.elapsed() > self.settings.heartbeat / 2 {
-            sleep(self.settings.heartbeat).await;
+        if timeout_at(due, leads).await.is_err() && due.elapsed() > self.core.settings.heartbeat / 2
+        {
+            sleep(self.core.settings.heartbeat).await;
         }
     }
 }

@@ -18,11 +18,12 @@ use identity::ReplicaId;
 use os::lock;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::leader_contact::LeaderContact;
 use crate::consensus::{Consensus, Stopped};
+use crate::core::Core;
+use crate::core::leader_contact::LeaderContact;
 use crate::message::{Call, Lane, VoteRequest};
 use crate::planted::ShortcutBug;
-use crate::settings::{ElectionTimeout, Settings};
+use crate::settings::ElectionTimeout;
 use crate::storage::log::SharedLog;
 use crate::transport::connections::{Connection, Connections};
 use crate::transport::election_order::ElectionOrder;
@@ -63,18 +64,12 @@ struct Memory {
 }
 
 impl Failover {
-    pub fn new(
-        settings: &Settings,
-        priority: u32,
-        consensus: &Consensus,
-        network: &Network,
-        log: &SharedLog,
-        leader_contact: &Arc<LeaderContact>,
-    ) -> Failover {
+    pub fn new(core: &Core, network: &Network) -> Failover {
+        let Core { settings, consensus, log, leader_contact, .. } = core;
         Failover {
             id: settings.id,
             election: settings.election,
-            priority,
+            priority: settings.priority(),
             consensus: consensus.clone(),
             peers: network.peers.clone(),
             quorum: network.quorum.clone(),

@@ -7,22 +7,22 @@
 //! peers, and learns of its removal from one that has applied it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use identity::ReplicaId;
 use kv::RequestError;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::core::Core;
 use crate::feature_levels::{LEARNER_LEVEL, TREE_LEVEL};
+use crate::leadership::placement::transfers::Placement;
 use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, NotLeader, Reply};
-use crate::replica::Replica;
+use crate::reads::Reads;
 use crate::state_machine::state::Members;
 use crate::transport::peers::RpcError;
 use crate::types::admission::{Admission, MAX_LEARNERS, MemberRequest};
 use crate::types::{Member, Membership, MembershipChange, Metrics, elapsed_since};
-
-/// The outcome of a membership change. The outer error means that this replica does not lead.
-type ChangeResult = Result<Result<Changed, ChangeError>, NotLeader>;
 
 /// How often to check whether a member has caught up or responds.
 const TICK: Duration = Duration::from_millis(100);
@@ -31,7 +31,28 @@ const NEWCOMER_TIMEOUT: Duration = Duration::from_secs(1);
 /// A learner counts as caught up if it lacks at most this many entries, which are quick to send.
 const CAUGHT_UP_ENTRIES: u64 = 200;
 
-impl Replica {
+/// The outcome of a membership change. The outer error means that this replica does not lead.
+type ChangeResult = Result<Result<Changed, ChangeError>, NotLeader>;
+
+/// The leader's side of a membership change.
+pub struct MemberChanges {
+    core: Arc<Core>,
+    reads: Arc<Reads>,
+    placement: Arc<Placement>,
+    /// Held during a membership change, so that only one runs at a time.
+    changing: tokio::sync::Mutex<()>,
+}
+
+impl MemberChanges {
+    pub(crate) fn new(core: Arc<Core>, reads: Arc<Reads>, placement: Arc<Placement>) -> Self {
+        MemberChanges { core, reads, placement, changing: Default::default() }
+    }
+
+    /// Whether this replica is changing the members.
+    pub(crate) fn is_in_progress(&self) -> bool {
+        self.changing.try_lock().is_err()
+    }
+
     /// Adds, removes or moves a member, on the leader.
     pub(crate) async fn change_members(
         &self,
@@ -57,7 +78,7 @@ impl Replica {
         deadline: Instant,
     ) -> ChangeResult {
         self.in_turn(deadline, async |members| {
-            if let Err(too_low) = self.state.feature_level().require(LEARNER_LEVEL) {
+            if let Err(too_low) = self.core.state.feature_level().require(LEARNER_LEVEL) {
                 return conflict(&too_low.to_string());
             }
             match request {
@@ -81,21 +102,21 @@ impl Replica {
             return conflict("another membership change is in progress; try again later");
         };
         // The changes that earlier leaders committed must be applied here first.
-        let Ok(position) = timeout_at(deadline, self.confirm_leadership()).await else {
+        let Ok(position) = timeout_at(deadline, self.reads.confirm_leadership()).await else {
             return Err(NotLeader(None));
         };
         let position = position?;
-        if timeout_at(deadline, self.state.applied(position.index)).await.is_err() {
+        if timeout_at(deadline, self.core.state.applied(position.index)).await.is_err() {
             let why = "timed out reading the current membership; try again";
             return Ok(Err(RequestError::Failed(why.into()).into()));
         }
-        if is_joint(self.state.members().membership.membership())
+        if is_joint(self.core.state.members().membership.membership())
             && self.finish_change(deadline).await?.is_err()
         {
             return conflict("an earlier membership change is in progress; try again later");
         }
-        let members = self.state.members();
-        if members.url(self.settings.id).is_none() {
+        let members = self.core.state.members();
+        if members.url(self.core.id).is_none() {
             // The earlier change removed this replica, so it no longer leads.
             return Err(NotLeader(None));
         }
@@ -171,14 +192,14 @@ impl Replica {
     /// Waits for a new learner to catch up, and promotes it. Returns early if it does not respond.
     async fn promote_newcomer(&self, id: ReplicaId, peer_url: &str, deadline: Instant) -> Changed {
         let timeout = NEWCOMER_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
-        let hello = self.peers.call(id, peer_url, Lane::Control, Call::Hello, timeout).await;
+        let hello = self.core.peers.call(id, peer_url, Lane::Control, Call::Hello, timeout).await;
         if let Err(RpcError::NotSent(why) | RpcError::MaybeDelivered(why)) = hello {
             return Changed::Learner {
                 why: format!("{why}; start it with --join, it votes when it has caught up"),
             };
         }
         loop {
-            if caught_up(&self.metrics()).contains(&id) && self.promote(id, deadline).await {
+            if caught_up(&self.core.metrics()).contains(&id) && self.promote(id, deadline).await {
                 return Changed::Done;
             }
             if Instant::now() + TICK >= deadline {
@@ -222,10 +243,10 @@ impl Replica {
                 rest.len()
             ));
         }
-        if id == self.settings.id {
+        if id == self.core.id {
             // A successor removes this replica, so that the cluster is not left without a leader.
-            self.hand_over(deadline.min(Instant::now() + self.transfer_time())).await;
-            if let Some(leader) = self.leader().filter(|leader| *leader != id) {
+            self.step_down(deadline).await;
+            if let Some(leader) = self.core.leader().filter(|leader| *leader != id) {
                 return Err(NotLeader(Some(leader)));
             }
         }
@@ -248,15 +269,21 @@ impl Replica {
         self.commit_change(MembershipChange::RemoveVoters(BTreeSet::from([id])), deadline).await
     }
 
+    async fn step_down(&self, deadline: Instant) {
+        let deadline = deadline.min(Instant::now() + self.placement.transfer_time());
+        Box::pin(self.placement.hand_over(deadline)).await;
+    }
+
     async fn responds_at(&self, id: ReplicaId, url: &str) -> bool {
-        let reply = self.peers.call(id, url, Lane::Control, Call::Probe, NEWCOMER_TIMEOUT).await;
+        let reply =
+            self.core.peers.call(id, url, Lane::Control, Call::Probe, NEWCOMER_TIMEOUT).await;
         matches!(reply, Ok(Reply::Probed(_)))
     }
 
     /// How many of these members respond at the URLs that the member list has for them.
     async fn count_at_their_urls(&self, ids: &BTreeSet<ReplicaId>) -> usize {
-        let responds = async |id: &ReplicaId| match self.consensus.url_of(*id) {
-            Some(url) => *id == self.settings.id || self.responds_at(*id, &url).await,
+        let responds = async |id: &ReplicaId| match self.core.consensus.url_of(*id) {
+            Some(url) => *id == self.core.id || self.responds_at(*id, &url).await,
             None => false,
         };
         let responses = futures::future::join_all(ids.iter().map(responds)).await;
@@ -273,7 +300,7 @@ impl Replica {
         members: &Members,
         deadline: Instant,
     ) -> ChangeResult {
-        if let Err(too_low) = self.state.feature_level().require(TREE_LEVEL) {
+        if let Err(too_low) = self.core.state.feature_level().require(TREE_LEVEL) {
             return conflict(&too_low.to_string());
         }
         let membership = members.membership.membership();
@@ -287,7 +314,7 @@ impl Replica {
             Some(_) if member.peer_url == peer_url => return Ok(Ok(Changed::Done)),
             Some(_) | None => {}
         }
-        let must_learn_it = !self.settings.ignores_address && members.nonces.contains_key(&id);
+        let must_learn_it = !self.core.settings.ignores_address && members.nonces.contains_key(&id);
         // A member whose URL was mistyped gets no entries, so also probe it at the new URL.
         if must_learn_it
             && self.count_alive(&[id].into(), deadline).await == 0
@@ -303,7 +330,7 @@ impl Replica {
         // With two voters, moving either loses the quorum, and etcd's procedure accepts that
         // outage. The change itself commits, because the leader uses the old address until a call
         // fails.
-        let is_pair = self.settings.ignores_address && voters == 2 && rest.len() == 1;
+        let is_pair = self.core.settings.ignores_address && voters == 2 && rest.len() == 1;
         let needed = if is_pair { membership.voter_ids().collect() } else { rest };
         // A member that has just been given a new URL still gets entries at the previous one, so it
         // looks alive even if it has yet to move. Hence the members are also probed at their URLs.
@@ -313,9 +340,9 @@ impl Replica {
         {
             return conflict(&format!("the cluster would have no quorum while member {id} moves"));
         }
-        if id == self.settings.id {
-            self.hand_over(deadline.min(Instant::now() + self.transfer_time())).await;
-            if let Some(leader) = self.leader().filter(|leader| *leader != id) {
+        if id == self.core.id {
+            self.step_down(deadline).await;
+            if let Some(leader) = self.core.leader().filter(|leader| *leader != id) {
                 return Err(NotLeader(Some(leader)));
             }
         }
@@ -334,8 +361,8 @@ impl Replica {
 
     /// Waits until a member has all entries that are applied here; false at the deadline.
     async fn receives_applied(&self, id: ReplicaId, deadline: Instant) -> bool {
-        let applied = self.state.summary().applied.last;
-        let matched = || self.metrics().replication?.get(&id).copied().flatten();
+        let applied = self.core.state.summary().applied.last;
+        let matched = || self.core.metrics().replication?.get(&id).copied().flatten();
         while matched() < applied && Instant::now() + TICK < deadline {
             sleep(TICK).await;
         }
@@ -358,16 +385,16 @@ impl Replica {
     /// The members that have responded to this leader within an election timeout, and could accept
     /// its next entry. So a member that is out of space counts only if it has the whole log.
     fn alive(&self) -> BTreeSet<ReplicaId> {
-        let metrics = self.metrics();
-        let full = self.quorum.reachability.full(Instant::now());
+        let metrics = self.core.metrics();
+        let full = self.core.quorum.reachability.full(Instant::now());
         let heard = metrics.heartbeat.clone().unwrap_or_default();
         let answers = heard.into_iter().filter(|(id, last)| {
             let last = last.map(elapsed_since);
             let may_lack = if full.contains(id) { 0 } else { CAUGHT_UP_ENTRIES };
-            last.is_some_and(|silence| silence < self.settings.election.max)
+            last.is_some_and(|silence| silence < self.core.settings.election.max)
                 && has_log(&metrics, *id, may_lack)
         });
-        answers.map(|(id, _)| id).chain([self.settings.id]).collect()
+        answers.map(|(id, _)| id).chain([self.core.id]).collect()
     }
 
     /// Leaves joint consensus, completing a change whose leader died after entering it.
@@ -377,7 +404,7 @@ impl Replica {
 
     async fn commit_change(&self, change: MembershipChange, deadline: Instant) -> ChangeResult {
         let _in_flight = self.placement.handover.admit_entry_by(deadline).await?;
-        Ok(match self.consensus.change_members(change, deadline).await? {
+        Ok(match self.core.consensus.change_members(change, deadline).await? {
             Ok(_) => Ok(Changed::Done),
             Err(RequestError::Failed(why)) => Err(ChangeError::Conflict(why)),
             Err(rejection) => Err(rejection.into()),

@@ -2,6 +2,9 @@
 //! nonce, the random number that identifies its store. Before the first publication, the leader
 //! commits the feature level at which the cluster was bootstrapped.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use identity::{FeatureLevel, Raise};
 use kv::RequestError;
 use os::lock;
@@ -9,42 +12,64 @@ use tokio::time::Instant;
 
 use crate::condition::Event;
 use crate::condition::cause::Cause;
-use crate::message::NotLeader;
+use crate::core::Core;
+use crate::core::leader_calls::unexpected;
+use crate::discovery::Discovery;
+use crate::leadership::placement::transfers::Placement;
+use crate::message::{Call, Lane, NotLeader, Reply};
 use crate::planted::ShortcutBug;
-use crate::replica::Replica;
 use crate::storage::log::ClusterRecord;
+use crate::trust::Trust;
 use crate::types::{Publication, Published, Request, Response};
+use crate::write::leader::Appender;
 
-impl Replica {
+/// How long the leader may take to commit a publication.
+pub const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the leader may take to record a member's profile, and this replica to apply that.
+pub const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Gets publications into the Raft log.
+pub struct Publisher {
+    pub core: Arc<Core>,
+    pub trust: Arc<Trust>,
+    pub discovery: Arc<Discovery>,
+    pub placement: Arc<Placement>,
+    pub appender: Arc<Appender>,
+}
+
+impl Publisher {
     pub(crate) fn publication(&self) -> Publication {
-        let (id, profile) = (self.settings.id, self.settings.profile.clone());
-        Publication { id, nonce: self.nonce(), profile }
+        let (id, profile) = (self.core.id, self.core.settings.profile.clone());
+        Publication { id, nonce: self.core.nonce(), profile }
     }
 
     /// The feature level at which the cluster was bootstrapped, if the applied state is below it.
-    pub fn level_due(&self) -> Option<FeatureLevel> {
-        let ClusterRecord { cluster, founders } = lock(&self.log).cluster_record.clone()?;
-        self.founding_level(cluster, &founders).filter(|level| *level > self.state.feature_level())
+    pub(crate) fn level_due(&self) -> Option<FeatureLevel> {
+        let ClusterRecord { cluster, founders } = lock(&self.core.log).cluster_record.clone()?;
+        self.discovery
+            .founding_level(cluster, &founders)
+            .filter(|level| *level > self.core.state.feature_level())
     }
 
     /// Appends a member's publication, on the leader. `NotLeader` means that nothing was appended,
     /// `RequestError` that the append failed or may have, and `Published` whether the nonce is
     /// accepted.
-    pub(crate) async fn publish(
+    async fn publish(
         &self,
         publication: Publication,
         deadline: Instant,
     ) -> Result<Result<Published, RequestError>, NotLeader> {
-        if let Some(rejection) = self.state.members().rejection_of(&publication) {
+        if let Some(rejection) = self.core.state.members().rejection_of(&publication) {
             return Ok(Ok(rejection));
         }
         if let Some(level) = self.level_due()
-            && let Err(error) = self.append_raise(Raise::FeatureLevel(level), deadline).await?
+            && let Err(error) =
+                self.appender.append_raise(Raise::FeatureLevel(level), deadline).await?
         {
             return Ok(Err(RequestError::Failed(error.to_string())));
         }
         let _in_flight = self.placement.handover.admit_entry_by(deadline).await?;
-        let written = self.consensus.propose(Request::Publish(publication), deadline).await?;
+        let written = self.core.consensus.propose(Request::Publish(publication), deadline).await?;
         Ok(written.map(|written| match written.response {
             Response::Published(published) => published,
             Response::Applied(_) | Response::Executed(_) | Response::Nothing => {
@@ -53,19 +78,65 @@ impl Replica {
         }))
     }
 
+    /// Responds to a member's request that this replica, as the leader, record its publication.
+    pub(crate) async fn answer_publication(&self, publication: Publication) -> Reply {
+        match self.publish(publication, Instant::now() + APPEND_TIMEOUT).await {
+            Ok(Ok(published)) => Reply::Published(published),
+            Ok(Err(error)) => Reply::Refused(error.to_string()),
+            Err(not_leader) => not_leader.into(),
+        }
+    }
+
     /// Whether the applied membership has this replica's current nonce and profile.
-    pub fn is_published(&self) -> bool {
-        let (id, members) = (self.settings.id, self.state.members());
+    pub(crate) fn is_published(&self) -> bool {
+        let (id, members) = (self.core.id, self.core.state.members());
         members.url(id).is_some()
-            && members.nonces.get(&id) == Some(&self.nonce())
-            && members.profiles.get(&id) == Some(&self.settings.profile)
+            && members.nonces.get(&id) == Some(&self.core.nonce())
+            && members.profiles.get(&id) == Some(&self.core.settings.profile)
     }
 
     /// Stops this replica because the log has another nonce for its ID, so it has lost its data.
-    pub(crate) fn end_as_forgotten(&self) {
-        if !self.forgets_nonces() && !ShortcutBug::CountsOldVote.is_planted() {
-            let witness = self.leader().unwrap_or(self.settings.id);
-            self.repair.handle(Event::Diverged(Cause::DataLost { witness }));
+    fn end_as_forgotten(&self) {
+        if !self.core.forgets_nonces() && !ShortcutBug::CountsOldVote.is_planted() {
+            let witness = self.core.leader().unwrap_or(self.core.id);
+            self.trust.handle(Event::Diverged(Cause::DataLost { witness }));
+        }
+    }
+
+    /// Asks the leader to record a member's publication. An unknown member, or one with another
+    /// store, is rejected here without an entry, so that non-members cannot fill the Raft log. That
+    /// rejection may rest on outdated state, in which case the member asks again.
+    pub(crate) async fn request_publication(
+        &self,
+        publication: Publication,
+        deadline: Instant,
+    ) -> Result<Published, RequestError> {
+        if let Some(rejection) = self.core.state.members().rejection_of(&publication) {
+            return Ok(rejection);
+        }
+        let call = |_| Call::Publish(publication.clone());
+        let serve = async |_| self.answer_publication(publication.clone()).await;
+        match self.core.at_leader(deadline, Lane::Forward, call, serve).await? {
+            Reply::Published(published) => Ok(published),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Asks the leader to record this replica's profile. Returns false to retry without a pause.
+    pub(crate) async fn publish_itself(&self) -> bool {
+        if self.core.state.members().url(self.core.id).is_none() {
+            return false;
+        }
+        match self.request_publication(self.publication(), Instant::now() + PUBLISH_TIMEOUT).await {
+            Ok(Published::Noted | Published::NotMember) => true,
+            Ok(Published::OtherNonce) => {
+                self.end_as_forgotten();
+                true
+            }
+            Err(rejection) => {
+                log::debug!("the others were not told of this replica yet: {rejection}");
+                false
+            }
         }
     }
 }

@@ -3,37 +3,67 @@
 //!
 //! The member still serves, and its repair will read all of the leader's data. If that is corrupt
 //! too, a second member would be lost. So the member leaves only as a follower, after a clean scrub
-//! of the leader, and with the leader's permission (the [turn](super::permits)).
+//! of the leader, and with the leader's permission (the [turn](crate::trust::permits)).
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use identity::ReplicaId;
+use os::lock;
 use tokio::time::Instant;
 
-use super::fence::{LEADER_TIMEOUT, REPORT_TIMEOUT};
-use crate::replica::Replica;
+use crate::core::Core;
+use crate::core::repair_calls::{LEADER_TIMEOUT, REPORT_TIMEOUT};
+use crate::discovery::reports::Reporter;
+use crate::leadership::placement::transfers::Placement;
 use crate::types::reports::{KnownMembership, RepairCall, Reports};
 
-impl Replica {
-    /// Records the status of the store's scrub, which is reported to the other members.
-    pub fn note_scrub(&self, is_running: bool, has_found_damage: bool) {
-        self.repair.note_scrub(is_running, has_found_damage);
+/// The minimum time between a corrupt leader's handover attempts, because each delays writes.
+const HANDOVER_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Prepares a corrupt member to leave.
+pub struct Departure {
+    core: Arc<Core>,
+    reporter: Arc<Reporter>,
+    placement: Arc<Placement>,
+    /// The run ID (`Report::life`) of the leader that this replica has asked to scrub its store.
+    asked_to_scrub: Mutex<Option<u64>>,
+    handed_over_at: Mutex<Option<Instant>>,
+}
+
+impl Departure {
+    pub(crate) fn new(core: Arc<Core>, reporter: Arc<Reporter>, placement: Arc<Placement>) -> Self {
+        Departure {
+            core,
+            reporter,
+            placement,
+            asked_to_scrub: Mutex::default(),
+            handed_over_at: Mutex::default(),
+        }
     }
 
-    /// Resolves when another member waits for a scrub of this one's store.
-    pub async fn scrub_wanted(&self) {
-        self.repair.scrub_wanted().await;
+    /// Whether this corrupt leader may try a handover now. If so, records the attempt.
+    fn take_handover_attempt(&self, now: Instant) -> bool {
+        let handed_over_at = &mut *lock(&self.handed_over_at);
+        let is_due = handed_over_at.is_none_or(|at| now - at > HANDOVER_INTERVAL);
+        if is_due {
+            *handed_over_at = Some(now);
+        }
+        is_due
     }
 
     /// Returns whether this corrupt member may leave for its repair now. If not, it takes the next
     /// step: it hands over leadership, or asks the leader for a scrub.
-    pub fn can_be_spared(&self) -> LocalBoxFuture<'_, bool> {
+    pub(crate) fn can_be_spared(&self) -> LocalBoxFuture<'_, bool> {
         Box::pin(async move { self.try_to_be_spared().await.unwrap_or(false) })
     }
 
     async fn try_to_be_spared(&self) -> Option<bool> {
-        let (me, cluster) = (self.settings.id, self.peers.cluster().get()?);
-        let (member_list, reports) = self.gather_reports_within(cluster, REPORT_TIMEOUT).await;
-        let leader = self.leader()?;
+        let (me, cluster) = (self.core.id, self.core.peers.cluster().get()?);
+        let (member_list, reports) =
+            self.reporter.gather_reports_within(cluster, REPORT_TIMEOUT).await;
+        let leader = self.core.leader()?;
         if leader == me {
             self.hand_over_to_intact(&member_list, &reports).await;
             return None;
@@ -41,40 +71,40 @@ impl Replica {
         let serves = |id: &ReplicaId| *id != me && reports.get(id).is_some_and(|it| it.takes_part);
         if reports.values().any(|it| it.doubt.is_some()) || !member_list.is_quorum(serves) {
             // Forget the requested scrub: after a long wait, its result would be too old.
-            self.repair.set_asked_to_scrub(None);
+            *lock(&self.asked_to_scrub) = None;
             return None;
         }
         let report = reports.get(&leader).filter(|it| it.is_intact())?;
         let to = (leader, member_list.urls.get(&leader)?.as_str());
-        if self.repair.asked_to_scrub() != Some(report.life) {
-            self.ask(cluster, to, RepairCall::Scrub, REPORT_TIMEOUT).await.ok()?;
-            self.repair.set_asked_to_scrub(Some(report.life));
+        if *lock(&self.asked_to_scrub) != Some(report.life) {
+            self.core.ask(cluster, to, RepairCall::Scrub, REPORT_TIMEOUT).await.ok()?;
+            *lock(&self.asked_to_scrub) = Some(report.life);
             return None;
         }
-        let (term, timeout) = (self.term(), LEADER_TIMEOUT + self.report_timeout());
-        self.ask(cluster, to, RepairCall::Confirm(me), timeout).await.ok()?;
+        let (term, timeout) = (self.core.term(), LEADER_TIMEOUT + self.core.report_timeout());
+        self.core.ask(cluster, to, RepairCall::Confirm(me), timeout).await.ok()?;
         // The permission is valid only in this term, because the next leader does not know of it.
-        Some(self.term() == term)
+        Some(self.core.term() == term)
     }
 
-    pub(super) async fn hand_over_to_intact(
+    pub(crate) async fn hand_over_to_intact(
         &self,
         member_list: &KnownMembership,
         reports: &Reports,
     ) {
-        let (now, applied) = (Instant::now(), reports[&self.settings.id].applied);
-        let eligible = self.quorum.reachability.eligible(now);
+        let (now, applied) = (Instant::now(), reports[&self.core.id].applied);
+        let eligible = self.core.quorum.reachability.eligible(now);
         let can_lead = |id: &&ReplicaId| {
             reports.get(id).is_some_and(|it| it.is_intact() && it.takes_part && it.last >= applied)
         };
         if let Some(to) = member_list.all_voters().intersection(&eligible).find(can_lead)
-            && self.repair.take_handover_attempt(now)
+            && self.take_handover_attempt(now)
         {
             log::info!(
                 "replica {}: handing leadership to replica {to}, whose store is intact",
-                self.settings.id
+                self.core.id
             );
-            self.placement.transfer_to(*to, now + self.transfer_time()).await;
+            self.placement.transfer_to(*to, now + self.placement.transfer_time()).await;
         }
     }
 }

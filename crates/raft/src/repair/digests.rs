@@ -2,22 +2,21 @@
 //! entry, and compare these *digests*.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures::future::LocalBoxFuture;
-use kv::RequestError;
+use os::lock;
 use tokio::time::{Instant, sleep};
 
 use super::comparison::{Comparison, comparison};
 use crate::condition::Event;
 use crate::condition::cause::Cause;
-use crate::feature_levels::REPAIR_LEVEL;
-use crate::message::{Call, Lane, PeerRequest, Reply};
-use crate::replica::Replica;
-use crate::serving::peer_calls::unexpected;
+use crate::core::Core;
+use crate::discovery::reports::Reporter;
 use crate::storage::snapshot::Blocking;
-use crate::types::reports::{RepairCall, SelfRepair};
+use crate::trust::Trust;
+use crate::trust::scrubs::Scrubber;
+use crate::types::reports::SelfRepair;
 
 /// The shortest and the longest pause between requests for the other members' digests.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
@@ -26,42 +25,41 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(1800);
 /// Hashing pauses for a millisecond after this many bytes, which leaves the disk to clients.
 const BYTES_PER_MS: usize = 128 << 10;
 
-impl Replica {
-    /// Makes all members compare their states. Returns the log index at which they compare.
-    pub fn start_comparison(
-        &self,
-        deadline: Instant,
-    ) -> LocalBoxFuture<'_, Result<u64, RequestError>> {
-        Box::pin(async move {
-            let level = self.state.feature_level().require(REPAIR_LEVEL);
-            level.map_err(|too_low| RequestError::Blocked(too_low.to_string()))?;
-            let call = |timeout_ms| Call::Execute {
-                request: PeerRequest::Repair(RepairCall::Compare),
-                timeout_ms,
-            };
-            match self.at_leader(deadline, Lane::Members, call).await? {
-                Reply::Executed(done) => Ok(done?.position.map_or(0, |at| at.index)),
-                other => Err(unexpected(&other)),
-            }
-        })
+/// Hashes this replica's state when that is due, and compares the result.
+pub struct Digests {
+    core: Arc<Core>,
+    trust: Arc<Trust>,
+    scrubber: Arc<Scrubber>,
+    reporter: Arc<Reporter>,
+    comparison: Mutex<Option<(u64, Comparison)>>,
+}
+
+impl Digests {
+    pub(crate) fn new(
+        core: Arc<Core>,
+        trust: Arc<Trust>,
+        scrubber: Arc<Scrubber>,
+        reporter: Arc<Reporter>,
+    ) -> Self {
+        Digests { core, trust, scrubber, reporter, comparison: Mutex::default() }
     }
 
     /// The index of the latest comparison that had a result here, and that result.
-    pub fn comparison(&self) -> Option<(u64, Comparison)> {
-        self.repair.comparison()
+    pub(crate) fn comparison(&self) -> Option<(u64, Comparison)> {
+        *lock(&self.comparison)
     }
 
     /// Computes each digest that is due, and compares it with the other members' digests.
-    pub(crate) async fn compare_digests(self) {
-        let mut next = self.state.next_capture().await;
+    pub(crate) async fn compare_digests(self: Arc<Self>) {
+        let mut next = self.core.state.next_capture().await;
         loop {
             // Skips the digest: reading corrupt data would stop a member that the others may need.
-            if self.repair.has_found_damage() {
+            if self.scrubber.has_found_damage() {
                 drop(next);
-                next = self.state.next_capture().await;
+                next = self.core.state.next_capture().await;
                 continue;
             }
-            let (waits, mut bytes) = (matches!(self.blocking, Blocking::OnThreads), 0);
+            let (waits, mut bytes) = (matches!(self.core.blocking, Blocking::OnThreads), 0);
             let pace = move |more| {
                 bytes += more;
                 if waits && bytes >= BYTES_PER_MS {
@@ -75,28 +73,33 @@ impl Replica {
             let weak_task = Arc::downgrade(&task);
             let is_wanted = move || weak_task.strong_count() > 0;
             // No error is reported here: an unreadable store makes the process exit anyway.
-            let hash =
-                self.blocking.run(move || next.hash(&is_wanted, pace).map_err(io::Error::other));
+            let hash = self
+                .core
+                .blocking
+                .run(move || next.hash(&is_wanted, pace).map_err(io::Error::other));
             let Ok(hash) = hash.await else { return };
             let digest = (hash.applied.index().unwrap_or(0), hash.hash);
-            self.repair.set_digest(digest);
+            self.reporter.set_digest(digest);
             next = tokio::select! {
                 biased;
-                next = self.state.next_capture() => next,
-                () = self.compare(digest) => self.state.next_capture().await,
+                next = self.core.state.next_capture() => next,
+                () = self.compare(digest) => self.core.state.next_capture().await,
             };
         }
     }
 
     async fn compare(&self, digest @ (index, _): (u64, u64)) {
-        let (Some(cluster), began) = (self.peers.cluster().get(), Instant::now()) else { return };
+        let (Some(cluster), began) = (self.core.peers.cluster().get(), Instant::now()) else {
+            return;
+        };
         while began.elapsed() < RETRY_TIMEOUT {
-            let (member_list, reports) = self.gather_reports(cluster).await;
+            let (member_list, reports) = self.reporter.gather_reports(cluster).await;
             if let Some(result) = comparison(digest, &member_list, &reports) {
-                if result == Comparison::Differs && self.settings.self_repair == SelfRepair::On {
-                    return self.repair.handle(Event::Diverged(Cause::StateDiffers { index }));
+                if result == Comparison::Differs && self.core.settings.self_repair == SelfRepair::On
+                {
+                    return self.trust.handle(Event::Diverged(Cause::StateDiffers { index }));
                 }
-                self.repair.set_comparison(index, result);
+                *lock(&self.comparison) = Some((index, result));
                 return;
             }
             sleep((began.elapsed() / 4).clamp(PAUSES.0, PAUSES.1)).await;

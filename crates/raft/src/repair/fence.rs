@@ -4,40 +4,37 @@
 //! [module](super) has the safety argument. A store's *generation* has a `count` that grows as the
 //! store is used, so a stale copy has a lower count than its peers remember.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
 use identity::generation::Generation;
 use identity::{ClusterId, ReplicaId};
 use kv::LogPosition;
 use os::lock;
 use tokio::time::{Instant, sleep};
 
-use super::history::unused_term;
+use super::divergence::Divergence;
 use super::resumption::{Resumption, SKIPPED_GENERATIONS, resumption, would_overwrite};
 use crate::condition::cause::Cause;
-use crate::condition::{Condition, Event, Remedy, StoredDistrustReason};
-use crate::message::{Call, Lane, PeerRequest, Reply, VoteRequest};
+use crate::condition::{Condition, Event, StoredDistrustReason};
+use crate::core::Core;
+use crate::core::repair_calls::{LEADER_TIMEOUT, REPORT_TIMEOUT};
+use crate::discovery::Discovery;
+use crate::discovery::reports::Reporter;
 use crate::planted::ShortcutBug;
-use crate::replica::Replica;
 use crate::storage::job::Job;
 use crate::storage::log::ClusterRecord;
 use crate::storage::store::write_doubt;
-use crate::types::command::Output;
+use crate::trust::Trust;
+use crate::trust::history::unused_term;
+use crate::types::position_of;
 use crate::types::reports::{
-    DistrustReason, KnownMembership, Position, RepairCall, RepairReply, Report, Reports, SelfRepair,
+    DistrustReason, KnownMembership, Position, RepairCall, RepairReply, Reports, SelfRepair,
 };
-use crate::types::{Vote, position_of};
 
 const RETRY_AFTER: Duration = Duration::from_millis(200);
-/// How long a member may take to report, unless the election timeout is longer.
-pub(super) const REPORT_TIMEOUT: Duration = Duration::from_millis(300);
-/// How long the leader may take to serve a repair call, excluding the time to collect reports.
-pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a member that is catching up checks that some voter's log still reaches its floor.
 const FLOOR_INTERVAL: Duration = Duration::from_secs(1);
-/// Voting for this ID uses up the replica's vote in a term.
-const NOBODY: ReplicaId = ReplicaId::MAX;
 const OWN_ENTRIES: &str = "it may hold writes that the most complete copy lacks; see \
                            docs/run/disasters.md for how to choose between them";
 const ACCEPT_TORN_TAIL: &str = ". If that cannot be mended, restart this member with \
@@ -45,35 +42,25 @@ const ACCEPT_TORN_TAIL: &str = ". If that cannot be mended, restart this member 
                                 acknowledged. With the package, set ETCD_SELF_REPAIR=false instead \
                                 (docs/run/disasters.md#after-a-power-cut)";
 
-impl Replica {
-    /// Returns why this replica's store is distrusted, if it is. While the replica is fenced, the
-    /// string says what it is waiting for.
-    pub fn doubt(&self) -> Option<(DistrustReason, Option<String>)> {
-        let condition = self.repair.condition();
-        let waits = !condition.may_take_part();
-        Some((condition.doubt()?, waits.then(|| self.participation.reason())))
-    }
+/// The side of the member that is being repaired.
+pub struct Fence {
+    pub core: Arc<Core>,
+    pub trust: Arc<Trust>,
+    pub discovery: Arc<Discovery>,
+    pub reporter: Arc<Reporter>,
+    pub divergence: Arc<Divergence>,
+}
 
-    /// Whether a new store has been admitted since the last call.
-    pub fn take_admission(&self) -> bool {
-        self.repair.take_admission()
-    }
-
-    /// Why the replica has [ended](Replica::ended) with a rejection, and what the process must do.
-    pub fn rejection(&self) -> Option<(Cause, Option<Remedy>)> {
-        let Condition::Stopped { cause, remedy } = self.repair.condition() else { return None };
-        Some((cause, remedy))
-    }
-
+impl Fence {
     /// Waits until the replica is no longer fenced. Returns false if it has stopped.
     pub(crate) async fn pass_fence(&self) -> bool {
-        while !self.peers.has_ended() && self.doubt().is_some_and(|(_, why)| why.is_some()) {
+        while !self.core.peers.has_ended() && self.trust.is_fenced() {
             if let Err(why) = self.try_fence().await {
-                self.participation.warn(why);
+                self.core.participation.warn(why);
                 sleep(RETRY_AFTER).await;
             }
         }
-        !self.peers.has_ended()
+        !self.core.peers.has_ended()
     }
 
     /// Makes one attempt to let this replica rejoin. The error says what it is waiting for. With a
@@ -81,29 +68,29 @@ impl Replica {
     /// first tries to resume, unless the store is stale and may hold entries that the most complete
     /// copy lacks. Otherwise it asks a leader to admit it.
     pub(crate) async fn try_fence(&self) -> Result<(), String> {
-        let Condition::Fenced(doubt) = self.repair.condition() else { return Ok(()) };
+        let Condition::Fenced(doubt) = self.trust.condition() else { return Ok(()) };
         let what = doubt.describe();
         let waits = |why: String| {
             format!("its store {what}, so it waits for a quorum of the other members: {why}")
         };
-        let cluster = match self.peers.cluster().get() {
+        let cluster = match self.core.peers.cluster().get() {
             Some(cluster) => cluster,
-            None => self.cluster_of_others().await.map_err(waits)?.0,
+            None => self.discovery.cluster_of_others().await.map_err(waits)?.0,
         };
         if ShortcutBug::VotesBeforeAdmission.is_planted() && doubt == DistrustReason::Emptied {
             return self.open_fence(cluster, doubt, (0, None), Some(1 << 10)).await;
         }
-        let (member_list, reports) = self.gather_reports(cluster).await;
+        let (member_list, reports) = self.reporter.gather_reports(cluster).await;
         let count = reports.values().map(|it| it.known_count).max().unwrap_or(0);
         let keeps_store = matches!(doubt, DistrustReason::Torn | DistrustReason::Stale);
-        if let Some(url) = member_list.urls.get(&self.settings.id).filter(|_| keeps_store) {
-            let at_url = self.report_of(cluster, (self.settings.id, url), REPORT_TIMEOUT).await;
-            self.check_identity(at_url, &member_list, &reports)?;
+        if let Some(url) = member_list.urls.get(&self.core.id).filter(|_| keeps_store) {
+            let at_url = self.core.report_of(cluster, (self.core.id, url), REPORT_TIMEOUT).await;
+            self.divergence.check_identity(at_url, &member_list, &reports)?;
         }
         let mut reasons = Vec::new();
-        match keeps_store.then(|| resumption(self.settings.id, &member_list, &reports)) {
+        match keeps_store.then(|| resumption(self.core.id, &member_list, &reports)) {
             Some(Ok(_))
-                if would_overwrite(self.settings.id, self.generations().own.count, &reports) =>
+                if would_overwrite(self.core.id, self.core.generations().own.count, &reports) =>
             {
                 reasons.push(OWN_ENTRIES.into());
             }
@@ -112,15 +99,15 @@ impl Replica {
                     log::warn!(
                         "replica {}: the members have come back from copies of their data; going \
                          on from the most complete one. Later writes are lost",
-                        self.settings.id
+                        self.core.id
                     );
-                    self.repair.note_resumption(&reports);
+                    self.trust.note_resumption(&reports);
                 }
                 let count = (doubt == DistrustReason::Stale).then_some(count);
                 // When resuming from copies, skip terms if no log has changed since its process
                 // started (`has_served`): the original stores may have used the next ones.
                 let skips = is_from_copies && reports.values().all(|it| !it.has_served);
-                let term = if skips { unused_term(term, self.settings.seed) } else { term };
+                let term = if skips { unused_term(term, self.core.settings.seed) } else { term };
                 // A stale store continues as `Torn`, the only doubt that lets a replica vote while
                 // it catches up. Otherwise members that all resume could elect no leader.
                 return self.open_fence(cluster, DistrustReason::Torn, (term, floor), count).await;
@@ -128,7 +115,7 @@ impl Replica {
             Some(Err(why)) => reasons.push(why),
             None => {}
         }
-        let admitted = match choose_helper(self.settings.id, &member_list, &reports) {
+        let admitted = match choose_helper(self.core.id, &member_list, &reports) {
             Some(helper) => self.seek_admission(cluster, helper, doubt, count).await,
             None => Err(format!("no intact member of cluster {cluster} responds")),
         };
@@ -150,24 +137,24 @@ impl Replica {
         doubt: DistrustReason,
         count: u64,
     ) -> Result<(), String> {
-        let (id, nonce) = (self.settings.id, lock(&self.log).nonce);
-        let timeout = LEADER_TIMEOUT + self.report_timeout();
-        let confirmed = self.ask(cluster, helper, RepairCall::Confirm(id), timeout).await;
+        let (id, nonce) = (self.core.id, lock(&self.core.log).nonce);
+        let timeout = LEADER_TIMEOUT + self.core.report_timeout();
+        let confirmed = self.core.ask(cluster, helper, RepairCall::Confirm(id), timeout).await;
         let discards = matches!(doubt, DistrustReason::Stale | DistrustReason::Damaged);
         if discards && (confirmed.is_ok() || ShortcutBug::DiscardsLastCopy.is_planted()) {
-            self.repair.handle(Event::QuorumConfirmed);
+            self.trust.handle(Event::QuorumConfirmed);
             return Ok(());
         }
         let (RepairReply::Confirmed(replaces, known_count), _) = confirmed? else {
             return Err("the leader gave an unexpected response".into());
         };
         if doubt == DistrustReason::Torn && replaces.is_some_and(|known| known != nonce) {
-            self.repair.handle(Event::Stale(Cause::Replaced));
+            self.trust.handle(Event::Stale(Cause::Replaced));
             return Ok(());
         }
         let call = RepairCall::Admit { id, replaces, nonce };
         let (RepairReply::Applied(true), Some(LogPosition { index, term })) =
-            self.ask(cluster, helper, call, timeout).await?
+            self.core.ask(cluster, helper, call, timeout).await?
         else {
             return Err("another admission came first".into());
         };
@@ -188,44 +175,30 @@ impl Replica {
         (term, floor): (u64, Option<Position>),
         count: Option<u64>,
     ) -> Result<(), String> {
-        let own = lock(&self.log).generations.own;
+        let own = lock(&self.core.log).generations.own;
         let skip = |count: u64| count.max(own.count).saturating_add(SKIPPED_GENERATIONS);
         let generation =
-            count.map(|count| Generation { count: skip(count), tag: self.settings.seed });
+            count.map(|count| Generation { count: skip(count), tag: self.core.settings.seed });
         let admission = floor.filter(|_| doubt == DistrustReason::Emptied);
         self.store_doubt(Some(doubt), generation, admission).await?;
-        if lock(&self.log).cluster_record.is_none() {
+        if lock(&self.core.log).cluster_record.is_none() {
             let cluster_record = ClusterRecord { cluster, founders: Default::default() };
-            self.jobs
+            self.core
+                .jobs
                 .run(|done| Job::Belong(cluster_record, done))
                 .await
                 .map_err(|it| it.to_string())?;
         }
-        self.peers.cluster().set(cluster);
-        while !self.enter_term(term).await? {
-            sleep(self.settings.heartbeat).await;
+        self.core.peers.cluster().set(cluster);
+        while !self.trust.enter_term(term).await? {
+            sleep(self.core.settings.heartbeat).await;
         }
-        assert!(self.durable_term() >= term, "the fence opens only once the term is durable");
-        self.repair.handle(Event::Admitted { doubt, floor });
+        assert!(self.trust.durable_term() >= term, "the fence opens only once the term is durable");
+        self.trust.handle(Event::Admitted { doubt, floor });
         if let Some(entry) = admission {
-            self.repair.note_admission(entry);
+            self.trust.note_admission(entry);
         }
         Ok(())
-    }
-
-    fn durable_term(&self) -> u64 {
-        lock(&self.log).vote.map_or(0, |vote| vote.leader_id.term)
-    }
-
-    /// Enters a term and uses up this replica's vote in it. Returns false if the vote is rejected,
-    /// as it is while the lease of an earlier leader lasts.
-    pub(super) async fn enter_term(&self, term: u64) -> Result<bool, String> {
-        if self.durable_term() < term {
-            let request = VoteRequest::new(Vote::new(term, NOBODY), lock(&self.log).last);
-            let response = self.consensus.request_vote(request).await;
-            return Ok(response.map_err(|error| error.to_string())?.vote_granted);
-        }
-        Ok(true)
     }
 
     async fn store_doubt(
@@ -235,118 +208,52 @@ impl Replica {
         admission: Option<Position>,
     ) -> Result<(), String> {
         // Waits, with an empty job, until the storage thread has finished its queued jobs.
-        self.jobs.run(|done| Job::Note(Vec::new(), done)).await.map_err(|it| it.to_string())?;
-        let disk = self.state.disk().clone();
-        let doubt = doubt.map(|doubt| match (doubt, self.settings.self_repair) {
+        self.core
+            .jobs
+            .run(|done| Job::Note(Vec::new(), done))
+            .await
+            .map_err(|it| it.to_string())?;
+        let disk = self.core.state.disk().clone();
+        let doubt = doubt.map(|doubt| match (doubt, self.core.settings.self_repair) {
             (DistrustReason::Emptied, _) => StoredDistrustReason::Emptied,
             (_, SelfRepair::Copies) => StoredDistrustReason::Resumed,
             (_, _) => StoredDistrustReason::Torn,
         });
         let write =
             move || write_doubt(&disk, doubt, generation, admission).map_err(std::io::Error::other);
-        self.blocking.run(write).await.map_err(|it| it.to_string())?;
+        self.core.blocking.run(write).await.map_err(|it| it.to_string())?;
         if let Some(generation) = generation {
-            lock(&self.log).generations.own = generation;
+            lock(&self.core.log).generations.own = generation;
         }
         Ok(())
     }
 
     /// Trusts the store again once the log reaches `floor`, the position required to campaign.
-    pub(crate) async fn reach_floor(self) {
+    pub(crate) async fn reach_floor(self: Arc<Self>) {
         let mut asks_at = Instant::now() + FLOOR_INTERVAL;
-        while let Condition::CatchingUp { doubt, floor } = self.repair.condition() {
+        while let Condition::CatchingUp { doubt, floor } = self.trust.condition() {
             let reached = match doubt {
-                DistrustReason::Torn => lock(&self.log).last,
-                _ => self.state.summary().applied.last,
+                DistrustReason::Torn => lock(&self.core.log).last,
+                _ => self.core.state.summary().applied.last,
             };
             if reached.map(position_of) >= floor {
                 if self.store_doubt(None, None, None).await.is_ok() {
-                    self.repair.handle(Event::FloorReached);
+                    self.trust.handle(Event::FloorReached);
                 }
                 return;
             }
             // The voter whose log set `floor` may have lost those entries since, so ask again.
-            if let (DistrustReason::Torn, Some(cluster)) = (doubt, self.peers.cluster().get())
+            if let (DistrustReason::Torn, Some(cluster)) = (doubt, self.core.peers.cluster().get())
                 && Instant::now() >= asks_at
             {
-                let (member_list, reports) = self.gather_reports(cluster).await;
-                if let Ok(now) = resumption(self.settings.id, &member_list, &reports) {
-                    self.repair.handle(Event::FloorLowered(now.floor));
+                let (member_list, reports) = self.reporter.gather_reports(cluster).await;
+                if let Ok(now) = resumption(self.core.id, &member_list, &reports) {
+                    self.trust.handle(Event::FloorLowered(now.floor));
                 }
                 asks_at = Instant::now() + FLOOR_INTERVAL;
             }
-            sleep(self.settings.heartbeat).await;
+            sleep(self.core.settings.heartbeat).await;
         }
-    }
-
-    pub(crate) fn report_timeout(&self) -> Duration {
-        REPORT_TIMEOUT.max(self.settings.election.max)
-    }
-
-    /// Returns the newest known membership, and the reports of this replica and responding peers.
-    pub(crate) async fn gather_reports(&self, cluster: ClusterId) -> (KnownMembership, Reports) {
-        self.gather_reports_within(cluster, self.report_timeout()).await
-    }
-
-    pub(super) async fn gather_reports_within(
-        &self,
-        cluster: ClusterId,
-        timeout: Duration,
-    ) -> (KnownMembership, Reports) {
-        self.repair.turn_to(cluster);
-        let (me, own) = (self.settings.id, self.report(self.settings.id).await);
-        let mut urls = self.seed_members();
-        if own.member_list.since.is_some() {
-            // Only a distrusted replica also asks the configured members: they may be long gone,
-            // but may also be the only ones left.
-            urls.retain(|_, _| own.doubt.is_some());
-            urls.extend(own.member_list.urls.clone());
-        }
-        urls.remove(&me);
-        let asked = urls.iter().map(async |(id, url)| {
-            Some((*id, self.report_of(cluster, (*id, url), timeout).await?))
-        });
-        let mut reports = Reports::from_iter(join_all(asked).await.into_iter().flatten());
-        let mut member_list = own.member_list.clone();
-        reports.insert(me, own);
-        for report in reports.values() {
-            if report.member_list.since > member_list.since {
-                member_list = report.member_list.clone();
-            }
-        }
-        self.repair.set_member_list(member_list.clone());
-        (member_list, reports)
-    }
-
-    pub(crate) async fn report_of(
-        &self,
-        cluster: ClusterId,
-        member: (ReplicaId, &str),
-        timeout: Duration,
-    ) -> Option<Report> {
-        let call = call_of(RepairCall::Report, timeout);
-        match self.peers.call_in(Some(cluster), member, Lane::Control, call, timeout).await.ok()? {
-            Reply::OtherCluster { held: None } => {
-                Some(Report { doubt: Some(DistrustReason::Emptied), ..Report::default() })
-            }
-            reply => match reply_of(reply).ok()? {
-                (RepairReply::Report(report), _) => Some(*report),
-                _ => None,
-            },
-        }
-    }
-
-    pub(crate) async fn ask(
-        &self,
-        cluster: ClusterId,
-        to: (ReplicaId, &str),
-        call: RepairCall,
-        timeout: Duration,
-    ) -> Result<(RepairReply, Option<LogPosition>), String> {
-        let call = call_of(call, timeout);
-        let reply =
-            self.peers.call_in(Some(cluster), to, Lane::Members, call, timeout + RETRY_AFTER);
-        reply_of(reply.await.map_err(|error| error.to_string())?)
     }
 }
 
@@ -364,25 +271,10 @@ fn choose_helper<'r>(
     Some((id, url))
 }
 
-fn call_of(call: RepairCall, timeout: Duration) -> Call {
-    Call::Execute { request: PeerRequest::Repair(call), timeout_ms: timeout.as_millis() as u32 }
-}
-
-fn reply_of(reply: Reply) -> Result<(RepairReply, Option<LogPosition>), String> {
-    match reply {
-        Reply::Executed(Ok(done)) => match done.value {
-            Output::Repair(reply) => Ok((reply, done.position)),
-            other => Err(format!("unexpected response {other:?}")),
-        },
-        Reply::Executed(Err(rejection)) => Err(rejection.to_string()),
-        Reply::Refused(why) => Err(why),
-        other => Err(format!("unexpected response {other:?}")),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::reports::Report;
 
     #[test]
     fn the_helper_has_the_highest_term_among_the_members_of_the_roster() {

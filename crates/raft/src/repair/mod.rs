@@ -1,7 +1,8 @@
 //! How a member whose store may have lost data returns under its old ID.
 //!
-//! Read this safety argument first, and then the `Condition` state machine in `condition.rs`.
-//! `fence.rs` is the member's side of a repair, and `readmission.rs` is the side of the others.
+//! Read this safety argument first, and then the `Condition` state machine in `condition/mod.rs`.
+//! `stale_store.rs`, `divergence.rs` and `digests.rs` detect that a store needs a repair. `fence.rs`
+//! is the member's side of the repair, and `readmission.rs` is the side of the others.
 //!
 //! The member's *previous incarnation* may have voted and acknowledged entries that it no longer
 //! knows of, and those messages may still be in flight. So it is *fenced*: it neither votes nor
@@ -28,7 +29,7 @@
 //! 5. An admission names the nonce that it replaces, so a delayed one changes nothing.
 //!
 //! A corrupt or stale store is set aside only after a leader has confirmed a quorum without the
-//! member. The leader gives one such member at a time the [turn](permits). A corrupt store is
+//! member. The leader gives one such member at a time the [turn](crate::trust::permits). A corrupt store is
 //! deleted once the new one has A. A stale or forked one is kept, because the quorum may itself run
 //! on copies. A member that truncated a *torn tail* (an incomplete last write) keeps its store.
 //!
@@ -54,8 +55,6 @@ pub mod departure;
 pub mod digests;
 pub mod divergence;
 pub mod fence;
-pub mod history;
-pub mod permits;
 pub mod readmission;
 pub mod resumption;
-pub mod state;
+pub mod stale_store;

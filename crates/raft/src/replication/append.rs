@@ -5,11 +5,10 @@ use std::time::Duration;
 use os::lock;
 use tokio::time::timeout;
 
+use super::Follower;
 use crate::consensus::Stopped;
 use crate::message::AppendResponse;
-use crate::replica::Replica;
 use crate::storage::log_tail::count_fitting;
-use crate::transport::reachability::UNREACHED_ELECTIONS;
 use crate::types::AppendRequest;
 
 /// How long entries wait for earlier ones that they have overtaken.
@@ -43,24 +42,25 @@ fn split_off_step(request: &mut AppendRequest, max_bytes: u64) -> Option<AppendR
     Some(AppendRequest { vote, prev_log_id, entries, leader_commit })
 }
 
-impl Replica {
+impl Follower {
     /// One message to a follower that catches up can add more keys than its memory has room for.
     /// Such a follower applies the message in steps, and rechecks its memory usage after each.
     pub(crate) async fn append_in_steps(
         &self,
         mut request: AppendRequest,
     ) -> Result<AppendResponse, AppendError> {
-        let mut step_bytes = self.account_for(&request).step_bytes();
+        let mut step_bytes = self.capacity.account_for(&request).step_bytes();
         while let Some(step) = split_off_step(&mut request, step_bytes) {
             let last = step.last_log_id().map_or(0, |id| id.index);
             let response = Box::pin(self.append_entries(step)).await?;
             if !response.is_success() {
                 return Ok(response);
             }
-            let applied = timeout(self.settings.election.max, self.state.applied(last)).await;
+            let applied =
+                timeout(self.core.settings.election.max, self.core.state.applied(last)).await;
             applied.map_err(|_| AppendError::StillApplying)?;
-            let account = self.recounted_account();
-            if !self.has_room_for(&request, &account) {
+            let account = self.capacity.recounted_account();
+            if !self.capacity.has_room_for(&request, &account) {
                 return Err(AppendError::PartFits);
             }
             step_bytes = account.step_bytes();
@@ -75,13 +75,13 @@ impl Replica {
         if !is_heartbeat {
             self.await_predecessor(&request).await;
         }
-        let response = self.consensus.append_entries(request).await?;
+        let response = self.core.consensus.append_entries(request).await?;
         // A heartbeat does not wait for the disk. But a follower that can store nothing must not
         // count towards its leader's quorum.
         if is_heartbeat && response.is_success() && self.is_log_stuck() {
             return Err(AppendError::DiskHangs);
         }
-        self.leader_contact.note_response(vote, last, &response);
+        self.core.leader_contact.note_response(vote, last, &response);
         Ok(response)
     }
 
@@ -89,9 +89,9 @@ impl Replica {
     /// another, and a rejection would cost a round trip. There is no wait if the log has nothing
     /// from this leader yet, because the leader needs the rejection to find where the logs match.
     async fn await_predecessor(&self, request: &AppendRequest) {
-        let Some((prev, last)) = request.prev_log_id.zip(lock(&self.log).last) else { return };
+        let Some((prev, last)) = request.prev_log_id.zip(lock(&self.core.log).last) else { return };
         if last.index < prev.index && **last.committed_leader_id() == request.vote.leader_id.term {
-            let mut appended = self.appended.subscribe();
+            let mut appended = self.core.appended.subscribe();
             let arrival = appended.wait_until(|last| *last >= Some(prev.index));
             let _ = timeout(REORDER_TIMEOUT, arrival).await;
         }
@@ -99,14 +99,9 @@ impl Replica {
 
     /// Whether entries wait for a disk that has not completed a write for a long time.
     fn is_log_stuck(&self) -> bool {
-        self.disk_hangs()
-            && self.appended.get() > self.leader_contact.acknowledged().and_then(|it| it.index)
-    }
-
-    /// Whether its disk has not completed a write for a long time.
-    pub(crate) fn disk_hangs(&self) -> bool {
-        let limit = UNREACHED_ELECTIONS * self.settings.election.max;
-        lock(&self.log).waiting_since().is_some_and(|since| since.elapsed() > limit)
+        self.capacity.disk_hangs()
+            && self.core.appended.get()
+                > self.core.leader_contact.acknowledged().and_then(|it| it.index)
     }
 }
 

@@ -2,28 +2,31 @@
 
 use os::lock;
 
+use super::Follower;
 use crate::message::{AppendResponse, SnapshotChunk, SnapshotReply};
 use crate::planted::{Bug, ShortcutBug, is_planted};
-use crate::replica::Replica;
 use crate::storage::incoming::Received;
 use crate::storage::job::Job;
 use crate::storage::machine_adapter::SnapshotRows;
 use crate::types::{AppendRequest, SnapshotMeta, Vote};
 
-impl Replica {
+impl Follower {
     /// Accepts a chunk of a snapshot, and installs the snapshot after the last chunk.
-    pub(crate) async fn take(&self, chunk: SnapshotChunk) -> Result<SnapshotReply, String> {
-        let known = lock(&self.log).vote;
+    pub(crate) async fn receive_snapshot(
+        &self,
+        chunk: SnapshotChunk,
+    ) -> Result<SnapshotReply, String> {
+        let known = lock(&self.core.log).vote;
         if let Some(vote) = known.filter(|vote| *vote > chunk.vote) {
             return Ok(SnapshotReply::HigherVote { vote });
         }
         let (vote, meta) = (chunk.vote, chunk.meta.clone());
-        let has_bug = is_planted(self.settings.bug, Bug::SnapshotOverNewerState);
+        let has_bug = is_planted(self.core.settings.bug, Bug::SnapshotOverNewerState);
         // A leader that asks where to continue may have missed the response to the last chunk.
         let is_question = chunk.offset > 0 && chunk.data.is_empty();
         if is_question
-            && vote.leader_id.voted_for != self.settings.id
-            && self.state.summary().applied.last >= meta.last_log_id
+            && vote.leader_id.voted_for != self.core.id
+            && self.core.state.summary().applied.last >= meta.last_log_id
             && !has_bug
             && let Some(reply) = self.commit_upto(vote, &meta).await?
         {
@@ -31,32 +34,32 @@ impl Replica {
         }
         let (is_first, megabytes) = (chunk.offset == 0, chunk.total_bytes.div_ceil(1_000_000));
         let received = self.incoming.take(chunk).await.map_err(|error| {
-            if self.warnings.snapshot.is_due("") {
+            if self.snapshot_warning.is_due("") {
                 log::warn!(
                     "replica {}: cannot receive the leader's snapshot: {error}. This replica \
                      stays behind until it can; the leader will retry",
-                    self.settings.id
+                    self.core.id
                 );
             }
             error.to_string()
         })?;
         if is_first {
-            log::info!("replica {}: receiving a snapshot of {megabytes} MB", self.settings.id);
+            log::info!("replica {}: receiving a snapshot of {megabytes} MB", self.core.id);
         }
         let snapshot = match received {
             Received::Next(next_offset) => return Ok(SnapshotReply::Taken { next_offset }),
             Received::Whole(snapshot) => snapshot,
         };
-        if has_bug && meta.last_log_id < self.state.summary().applied.last {
+        if has_bug && meta.last_log_id < self.core.state.summary().applied.last {
             let (meta, snapshot) = (meta.clone(), snapshot.clone());
-            let install = self.jobs.run(|done| Job::Install(meta, snapshot, done)).await;
+            let install = self.core.jobs.run(|done| Job::Install(meta, snapshot, done)).await;
             install.map_err(|error| error.to_string())?;
         }
         if let Some(reply) = self.commit_upto(vote, &meta).await? {
             return Ok(reply);
         }
         let installed =
-            self.consensus.install_snapshot(vote, meta, SnapshotRows::Received(snapshot));
+            self.core.consensus.install_snapshot(vote, meta, SnapshotRows::Received(snapshot));
         let vote = installed.await.map_err(|error| error.to_string())?;
         Ok(SnapshotReply::Installed { vote })
     }
@@ -75,7 +78,13 @@ impl Replica {
             leader_commit: meta.last_log_id,
         };
         Ok(
-            match self.consensus.append_entries(commit).await.map_err(|error| error.to_string())? {
+            match self
+                .core
+                .consensus
+                .append_entries(commit)
+                .await
+                .map_err(|error| error.to_string())?
+            {
                 AppendResponse::Success | AppendResponse::PartialSuccess(_) => {
                     Some(SnapshotReply::Installed { vote })
                 }

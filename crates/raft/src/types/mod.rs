@@ -24,6 +24,9 @@ use self::reports::Position;
 use crate::feature_levels::{LEARNER_LEVEL, TREE_LEVEL};
 use crate::support::runtime::Runtime;
 
+/// The highest floor for v2 indices. It leaves half of the 2^53 integers that are exact in JSON.
+pub const MAX_INDEX_FLOOR: u64 = 1 << 52;
+
 openraft::declare_raft_types!(
     /// The type configuration for openraft.
     pub Types:

@@ -3,6 +3,7 @@
 //! The leader's reply usually has the outcome. Without a reply, it is derived from this replica's
 //! own log, by the rules of [`forwarded_writes`](crate::state_machine::forwarded_writes).
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use identity::ReplicaId;
@@ -11,11 +12,13 @@ use kv::{KeyResponse, LogPosition, RequestError};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::entries::admitted;
+use crate::capacity::Capacity;
+use crate::core::Core;
+use crate::core::leader_calls::{NO_LEADER, unexpected};
 use crate::feature_levels::LEVEL_5;
 use crate::message::{Call, Lane, PeerRequest, Reply};
 use crate::planted::ShortcutBug;
-use crate::replica::Replica;
-use crate::serving::peer_calls::{NO_LEADER, unexpected};
+use crate::replication::Follower;
 use crate::state_machine::forwarded_writes::WriteOutcome;
 use crate::state_machine::state::State;
 use crate::transport::peers::RpcError;
@@ -31,6 +34,7 @@ const LOST: &str = "the write was lost before the leader had committed it";
 
 /// The output of a command, or an error that says whether it may have taken effect.
 pub type Executed = Result<Indexed<Output>, RequestError>;
+
 /// The result of offering a command to one leader. `Err` means that it may be sent again.
 pub type Attempt = Result<Executed, NotAppended>;
 
@@ -74,11 +78,18 @@ impl Drop for WriteIds<'_> {
     }
 }
 
-impl Replica {
+/// A follower's side of a write.
+pub struct Forwarder {
+    pub core: Arc<Core>,
+    pub capacity: Arc<Capacity>,
+    pub follower: Arc<Follower>,
+}
+
+impl Forwarder {
     /// Sends commands to the leader, then waits until local reads show their effects. If the
     /// commands carry write IDs, a missing reply is resolved from the Raft log. Without IDs the
     /// outcome stays unknown, and only keep-alives may be sent again.
-    pub(super) async fn forward_all(
+    pub(crate) async fn forward_all(
         &self,
         leader: ReplicaId,
         commands: Vec<LogCommand>,
@@ -86,18 +97,18 @@ impl Replica {
         deadline: Instant,
     ) -> Vec<Attempt> {
         let count = commands.len();
-        let Some(url) = self.consensus.url_of(leader) else {
+        let Some(url) = self.core.consensus.url_of(leader) else {
             let why = format!("member {leader} is the leader, but its address is not known yet");
             return vec![Err(NotAppended::because(None, why)); count];
         };
         // A keep-alive need not be applied here first, because only linearizable reads see it.
         let is_visible = !commands.iter().all(LogCommand::is_keep_alive);
         let needs_ids =
-            self.state.feature_level() >= LEVEL_5 && commands.iter().all(LogCommand::needs_id);
+            self.core.state.feature_level() >= LEVEL_5 && commands.iter().all(LogCommand::needs_id);
         let ids = match needs_ids {
             false => None,
             true => match self.term_of((leader, &url), deadline).await {
-                Ok(term) => Some(WriteIds::open(&self.state, term, count)),
+                Ok(term) => Some(WriteIds::open(&self.core.state, term, count)),
                 Err(rejected) => return vec![Err(rejected); count],
             },
         };
@@ -117,13 +128,13 @@ impl Replica {
                 }
             }
         });
-        let replies = self.peers.forward_all((leader, &url), calls.collect(), timeout);
+        let replies = self.core.peers.forward_all((leader, &url), calls.collect(), timeout);
         let replies = match &ids {
-            None => self.while_it_leads(leader, async { Ok(replies.await) }).await,
+            None => self.core.while_it_leads(leader, async { Ok(replies.await) }).await,
             Some(WriteIds { first, .. }) => tokio::select! {
                 biased;
                 replies = replies => Ok(replies),
-                () = self.state.term_ended(first.term) => Err(RpcError::deposed(leader)),
+                () = self.core.state.term_ended(first.term) => Err(RpcError::deposed(leader)),
             },
         };
         let replies = replies.unwrap_or_else(|error| vec![Err(error); count]);
@@ -152,13 +163,13 @@ impl Replica {
         (leader, url): (ReplicaId, &str),
         deadline: Instant,
     ) -> Result<u64, NotAppended> {
-        let vote = self.consensus.vote();
+        let vote = self.core.consensus.vote();
         if vote.committed && vote.leader_id.voted_for == leader {
             return Ok(vote.leader_id.term);
         }
         let timeout = deadline.saturating_duration_since(Instant::now());
-        let reply = self.peers.call(leader, url, Lane::Read, Call::ReadIndex, timeout);
-        match Box::pin(self.while_it_leads(leader, reply)).await {
+        let reply = self.core.peers.call(leader, url, Lane::Read, Call::ReadIndex, timeout);
+        match Box::pin(self.core.while_it_leads(leader, reply)).await {
             Ok(Reply::ReadIndex(position)) => Ok(position.term),
             Ok(Reply::NotLeader { leader }) => Err(NotAppended::no_leader(leader)),
             Ok(_) | Err(_) => Err(NotAppended::no_leader(None)),
@@ -175,24 +186,24 @@ impl Replica {
     ) {
         let open = Vec::from_iter((0..attempts.len()).filter(|at| is_unknown(&attempts[*at])));
         let are_settled = || {
-            let writes = self.state.forwarded_writes();
+            let writes = self.core.state.forwarded_writes();
             open.iter().all(|offset| writes.is_settled(first, *offset))
         };
         if !ShortcutBug::ResendsEarly.is_planted() {
             tokio::select! {
                 biased;
-                _ = timeout_at(deadline, self.state.applied_until(are_settled)) => {}
+                _ = timeout_at(deadline, self.core.state.applied_until(are_settled)) => {}
                 () = self.settle(leader, (first, attempts.len()), deadline) => {}
                 () = self.term_goes_on(first.term) => {}
             }
         }
         for offset in open {
-            let outcome = self.state.forwarded_writes().take(first, offset);
+            let outcome = self.core.state.forwarded_writes().take(first, offset);
             match outcome {
                 WriteOutcome::Applied(output) => attempts[offset] = Ok(admitted(*output)),
                 // With this hint, the retry skips its pause if the leader has changed.
                 WriteOutcome::Lost => {
-                    attempts[offset] = Err(NotAppended::because(self.leader(), LOST.into()));
+                    attempts[offset] = Err(NotAppended::because(self.core.leader(), LOST.into()));
                 }
                 WriteOutcome::Unknown => {}
             }
@@ -202,10 +213,10 @@ impl Replica {
     /// Resolves after a timeout, if the leader of `term` still sends heartbeats then. This ends the
     /// wait for a write that has neither been applied nor revoked, whose outcome stays unknown.
     async fn term_goes_on(&self, term: u64) {
-        let wait = self.settings.election.max.max(MIN_WAIT);
+        let wait = self.core.settings.election.max.max(MIN_WAIT);
         loop {
             sleep(wait).await;
-            if self.term() == term && self.leader_contact.silence() < wait / 2 {
+            if self.core.term() == term && self.core.leader_contact.silence() < wait / 2 {
                 return;
             }
         }
@@ -213,9 +224,11 @@ impl Replica {
 
     /// Waits until local reads show a forwarded write, unless a full disk keeps its entry out.
     async fn await_own_write(&self, position: LogPosition, deadline: Instant) {
-        if !self.rejects_entries() {
+        if !self.capacity.rejects_entries() {
             let deadline = deadline.min(Instant::now() + APPLY_TIMEOUT);
-            let applied = self.unless_left_behind(position.index, self.apply_committed(position));
+            let applied = self
+                .capacity
+                .unless_left_behind(position.index, self.follower.apply_committed(position));
             let _ = timeout_at(deadline, applied).await;
         }
     }

@@ -4,12 +4,11 @@
 //! TTLs have their own queue, so that they do not wait behind other commands. One task per queue
 //! groups the waiting commands, and `append` turns each group into one entry.
 
-use std::collections::BTreeSet;
 use std::iter::repeat;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use identity::ReplicaId;
 use kv::RequestError;
 use kv::v2::Indexed;
 use os::lock;
@@ -17,18 +16,19 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 use super::entries::{InFlight, WaitingWrite, Written, admitted, append_groups};
-use super::queues::WriteQueue;
+use super::queues::{Queues, Receivers, WriteQueue};
+use crate::capacity::Capacity;
 use crate::consensus::Committed;
+use crate::core::Core;
 use crate::feature_levels::{LEVEL_3, LEVEL_5};
+use crate::leadership::placement::transfers::Placement;
 use crate::message::NotLeader;
-use crate::replica::Replica;
-use crate::transport::reachability::{DISTANT, is_quorum};
+use crate::reads::Reads;
+use crate::transport::reachability::DISTANT;
+use crate::transport::thrifty::Thrifty;
 use crate::types::command::{LogCommand, Output};
 use crate::types::receipts::{Receipts, WriteId};
-use crate::types::{Request, Response};
-
-/// The pause before a request is retried on the leader.
-pub const PAUSE: Duration = Duration::from_millis(20);
+use crate::types::{Request, Response, elapsed_since};
 
 /// How many entries go to a distant quorum per round trip, if commands keep coming.
 const ENTRIES_PER_ROUND_TRIP: u32 = 10;
@@ -36,7 +36,55 @@ const ENTRIES_PER_ROUND_TRIP: u32 = 10;
 /// The channel of a waiting writer, and its number of commands.
 type Writer = (oneshot::Sender<Vec<Written>>, usize);
 
-impl Replica {
+/// The leader's side of a write.
+pub struct Appender {
+    pub(super) core: Arc<Core>,
+    capacity: Arc<Capacity>,
+    reads: Arc<Reads>,
+    pub(super) placement: Arc<Placement>,
+    thrifty: Arc<Thrifty>,
+    pub(super) queues: Queues,
+}
+
+impl Appender {
+    /// Also returns the queues for [`Appender::append_writes`] and [`Appender::append_renewals`].
+    pub(crate) fn new(
+        core: Arc<Core>,
+        capacity: Arc<Capacity>,
+        reads: Arc<Reads>,
+        placement: Arc<Placement>,
+        thrifty: Arc<Thrifty>,
+    ) -> (Self, Receivers) {
+        let (queues, receivers) = Queues::new();
+        (Appender { core, capacity, reads, placement, thrifty, queues }, receivers)
+    }
+
+    /// Holds a forwarded write until openraft takes entries, or until its rejection is due.
+    ///
+    /// openraft's lease lasts one election timeout from when an acknowledged message was sent. If the
+    /// round trip is more than half of that, the lease lapses between acknowledgements. A rejected
+    /// write would return a round trip later, and could miss the lease again and again.
+    pub(crate) async fn await_lease(&self, deadline: Instant) {
+        let (lease, round_trip) =
+            (self.core.settings.election.max, self.placement.quorum_round_trip());
+        while round_trip > lease / 2
+            && Instant::now() + 2 * round_trip < deadline
+            && self.core.leads()
+            && self.core.metrics().last_quorum_acked.map(elapsed_since) >= Some(lease)
+        {
+            Box::pin(self.core.pause(deadline)).await;
+        }
+    }
+
+    /// The outcome of a command that reaches a displaced replica as the leader. If another member
+    /// leads or is about to, the sender tries again there.
+    fn reject_while_displaced(&self) -> Written {
+        match self.core.leads() && !self.capacity.has_successor_with_room() {
+            true => Ok(Err(RequestError::displaced())),
+            false => Err(NotLeader(None)),
+        }
+    }
+
     /// Appends a command on the leader, and waits until it is applied. A forwarded one has an `id`.
     pub(crate) async fn write(
         &self,
@@ -46,29 +94,32 @@ impl Replica {
     ) -> Written {
         let unknown = |why: &str| Ok(Err(RequestError::Unknown(why.into())));
         let level = command.feature_level();
-        if let Err(too_low) = self.state.feature_level().require(level) {
+        if let Err(too_low) = self.core.state.feature_level().require(level) {
             // A new leader may not have applied the entry that raised the level.
             let confirmed = timeout_at(deadline, async {
-                self.state.applied(Box::pin(self.confirm_leadership()).await?.index).await;
+                self.core
+                    .state
+                    .applied(Box::pin(self.reads.confirm_leadership()).await?.index)
+                    .await;
                 Ok(())
             });
             confirmed.await.unwrap_or(Err(NotLeader(None)))?;
-            if self.state.feature_level() < level {
+            if self.core.state.feature_level() < level {
                 return Ok(Err(RequestError::Blocked(too_low.to_string())));
             }
         }
-        let _share = match self.share_for(&command, deadline).await {
+        let _share = match self.capacity.share_for(&command, deadline).await {
             Ok(share) => share,
             Err(rejection) => return Ok(Err(rejection)),
         };
-        let queue = if self.is_small_renewal(&command) {
+        let queue = if self.capacity.is_small_renewal(&command) {
             WriteQueue::Renewals
         } else {
             WriteQueue::Commands
         };
         // Below level 3, applying an entry does not check whether a restore blocks clients. So the
         // leader checks that itself, both before and after the write.
-        let unchecked = (self.state.feature_level() < LEVEL_3).then(|| command.clone());
+        let unchecked = (self.core.state.feature_level() < LEVEL_3).then(|| command.clone());
         let hold = || unchecked.as_ref().and_then(|command| self.check_hold(command).err());
         if let Some(why) = hold() {
             return Ok(Err(RequestError::Blocked(why)));
@@ -79,7 +130,7 @@ impl Replica {
         }
     }
 
-    /// As [`Replica::write`] for each command. If none needs a check of its own, they share one
+    /// As [`Self::write`] for each command. If none needs a check of its own, they share one
     /// timer and one channel. There are as many `ids` as commands, or none.
     pub(crate) async fn write_all(
         &self,
@@ -87,12 +138,14 @@ impl Replica {
         ids: Vec<Option<WriteId>>,
         deadline: Instant,
     ) -> Vec<Written> {
-        let level = self.state.feature_level();
+        let level = self.core.state.feature_level();
         let are_keep_alives = commands.iter().all(LogCommand::is_keep_alive);
         let is_plain = |command: &LogCommand| {
             command.feature_level() <= level && (are_keep_alives || !command.is_renewal())
         };
-        if level >= LEVEL_3 && commands.iter().all(is_plain) && self.shortage_as_leader().is_none()
+        if level >= LEVEL_3
+            && commands.iter().all(is_plain)
+            && self.capacity.shortage_as_leader().is_none()
         {
             let queue = if are_keep_alives { WriteQueue::Renewals } else { WriteQueue::Commands };
             return self.enqueue(queue, commands, ids, deadline).await;
@@ -108,7 +161,7 @@ impl Replica {
         ids: Vec<Option<WriteId>>,
         deadline: Instant,
     ) -> Vec<Written> {
-        if self.is_displaced_for(&commands) {
+        if self.capacity.is_displaced_for(&commands) {
             return vec![self.reject_while_displaced(); commands.len()];
         }
         self.thrifty.note_queued(true);
@@ -122,42 +175,17 @@ impl Replica {
         vec![Ok(Err(RequestError::Unknown(why.into()))); count]
     }
 
-    /// The replicas without space for entries, if the others are not a quorum. The leader then
-    /// accepts only deletes. On the leader, unreachable voters do not count towards that quorum. On
-    /// a follower they do, because they may still serve the leader.
-    pub(crate) fn full_quorum(&self) -> Option<BTreeSet<ReplicaId>> {
-        self.full_quorum_among(|id| {
-            self.leader() != Some(self.settings.id)
-                || self.quorum.reachability.reaches(Instant::now(), id)
-        })
-    }
-
-    /// Like `full_quorum`, but only voters for which `runs` is true count towards the quorum.
-    pub(crate) fn full_quorum_among(
-        &self,
-        runs: impl Fn(ReplicaId) -> bool,
-    ) -> Option<BTreeSet<ReplicaId>> {
-        let mut full = self.quorum.reachability.full(Instant::now());
-        if self.state.disk().rejects_growth() {
-            full.insert(self.settings.id);
-        }
-        if full.is_empty() {
-            return None;
-        }
-        let membership = self.consensus.with_membership(Clone::clone);
-        let with_room = membership.voter_ids().filter(|id| !full.contains(id) && runs(*id));
-        let has_quorum = is_quorum(&with_room.collect(), &membership);
-        (!has_quorum).then_some(full)
-    }
-
     /// Appends the queued commands, one entry after another.
-    pub(crate) async fn append_writes(self, queue: mpsc::UnboundedReceiver<WaitingWrite>) {
+    pub(crate) async fn append_writes(
+        self: Arc<Self>,
+        queue: mpsc::UnboundedReceiver<WaitingWrite>,
+    ) {
         let append = |group| {
-            let (replica, began) = (self.clone(), Instant::now());
+            let (appender, began) = (self.clone(), Instant::now());
             async move {
-                let answered = replica.append(group).await;
-                let answered = if lock(&replica.log).has_slow_disk() { answered } else { 0 };
-                replica.queues.note_answers(answered, began.elapsed());
+                let answered = appender.append(group).await;
+                let answered = if lock(&appender.core.log).has_slow_disk() { answered } else { 0 };
+                appender.queues.note_answers(answered, began.elapsed());
             }
         };
         let delay_until = || self.queues.delay_until();
@@ -166,10 +194,13 @@ impl Replica {
     }
 
     /// Appends the queued renewals of leases and TTLs. Their entries do not wait for one another.
-    pub(crate) async fn append_renewals(self, queue: mpsc::UnboundedReceiver<WaitingWrite>) {
+    pub(crate) async fn append_renewals(
+        self: Arc<Self>,
+        queue: mpsc::UnboundedReceiver<WaitingWrite>,
+    ) {
         let append = |group| {
-            let replica = self.clone();
-            async move { _ = replica.append(group).await }
+            let appender = self.clone();
+            async move { _ = appender.append(group).await }
         };
         append_groups(queue, InFlight::RENEWALS, || self.max_entry_wait(), || None, append).await;
     }
@@ -178,20 +209,9 @@ impl Replica {
     /// that is an election timeout, since the entry may be stuck after a change of leader. With a
     /// distant quorum it is a fraction of the round trip, so as not to double the latency.
     fn max_entry_wait(&self) -> Duration {
-        match self.quorum_distance() {
+        match self.core.quorum_distance() {
             Some(distance) if distance >= DISTANT => distance / ENTRIES_PER_ROUND_TRIP,
-            _ => self.settings.election.max,
-        }
-    }
-
-    /// The round-trip time within which a majority responds, if one does.
-    pub(crate) fn quorum_distance(&self) -> Option<Duration> {
-        let members = self.state.members();
-        let (reachability, now) = (&self.quorum.reachability, Instant::now());
-        match &members.membership.membership().get_joint_config()[..] {
-            // Avoids `voter_ids` in the common case, because that copies the set.
-            [voters] => reachability.quorum_distance(now, voters.iter().copied()),
-            _ => reachability.quorum_distance(now, members.membership.voter_ids()),
+            _ => self.core.settings.election.max,
         }
     }
 
@@ -202,12 +222,12 @@ impl Replica {
         self.thrifty.note_queued(false);
         let _in_flight = self.placement.handover.admit_entry().await;
         // Write IDs need level 5. Below it `term` is `None`, so writes with IDs are rejected.
-        let term = (self.state.feature_level() >= LEVEL_5).then(|| self.term());
+        let term = (self.core.state.feature_level() >= LEVEL_5).then(|| self.core.term());
         for expired in
             group.extract_if(.., |waiting| !waiting.is_valid(term, &self.queues.revocations()))
         {
             let writer = (expired.written, expired.commands.len());
-            respond(vec![writer], repeat(Err(NotLeader(self.consensus.elected()))));
+            respond(vec![writer], repeat(Err(NotLeader(self.core.consensus.elected()))));
         }
         let Some(deadline) = group.iter().map(|waiting| waiting.deadline).max() else { return 0 };
         let count = group.iter().map(|it| it.commands.len()).sum();
@@ -228,8 +248,8 @@ impl Replica {
         commands.extend(term.map(|_| LogCommand::Receipts(receipts)));
         let request = Request::of(commands);
         let proposed = match term {
-            Some(term) => self.consensus.propose_in(term, request, deadline).await,
-            None => self.consensus.propose(request, deadline).await,
+            Some(term) => self.core.consensus.propose_in(term, request, deadline).await,
+            None => self.core.consensus.propose(request, deadline).await,
         };
         match proposed {
             Ok(Ok(response)) => {
@@ -241,34 +261,6 @@ impl Replica {
             Err(not_leader) => respond(writers, repeat(Err(not_leader))),
         }
         0
-    }
-
-    /// Waits a little, or until another leader is known, but not beyond the deadline.
-    pub(crate) async fn pause(&self, deadline: Instant) {
-        self.pause_for(PAUSE, deadline).await;
-    }
-
-    /// Chooses the replica to ask after `asked` has rejected a request. Returns `hint` immediately
-    /// if it names a third replica. Otherwise pauses, and returns the known leader.
-    pub(crate) async fn next_leader(
-        &self,
-        asked: Option<ReplicaId>,
-        hint: Option<ReplicaId>,
-        pause: Duration,
-        deadline: Instant,
-    ) -> Option<ReplicaId> {
-        if hint.is_some() && hint != asked && hint != Some(self.settings.id) {
-            return hint;
-        }
-        self.pause_for(pause, deadline).await;
-        self.leader()
-    }
-
-    async fn pause_for(&self, pause: Duration, deadline: Instant) {
-        let before = self.consensus.elected();
-        let changed = self.consensus.until_elected(|leader| leader != before);
-        // Both a new leader and the timeout end the pause.
-        let _ = timeout_at(deadline.min(Instant::now() + pause), changed).await;
     }
 }
 

@@ -1,19 +1,15 @@
-//! The queues in which reads and writes wait to be batched.
+//! The queues in which writes wait to be batched.
 
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use kv::{LogPosition, RequestError};
 use os::lock;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::batch_delay::BatchDelay;
 use super::entries::WaitingWrite;
 use super::revocations::Revocations;
-
-/// The channel on which a read waits for its read index.
-pub type WaitingRead = oneshot::Sender<Result<LogPosition, RequestError>>;
 
 /// The queue that a write waits in.
 #[derive(Clone, Copy)]
@@ -31,7 +27,6 @@ pub struct Timed(pub u64, pub Instant);
 /// The sending ends of the queues. Once the replica has stopped, queued requests are dropped, which
 /// closes their response channels.
 pub struct Queues {
-    reads: mpsc::UnboundedSender<WaitingRead>,
     commands: mpsc::UnboundedSender<WaitingWrite>,
     renewals: mpsc::UnboundedSender<WaitingWrite>,
     delay: Mutex<BatchDelay>,
@@ -41,30 +36,23 @@ pub struct Queues {
 
 /// The receiving ends, each for a task of its own.
 pub struct Receivers {
-    pub reads: mpsc::UnboundedReceiver<WaitingRead>,
     pub commands: mpsc::UnboundedReceiver<WaitingWrite>,
     pub renewals: mpsc::UnboundedReceiver<WaitingWrite>,
 }
 
 impl Queues {
     pub fn new() -> (Queues, Receivers) {
-        let (reads, read_receiver) = mpsc::unbounded_channel();
         let (commands, command_receiver) = mpsc::unbounded_channel();
         let (renewals, renewal_receiver) = mpsc::unbounded_channel();
         (
             Queues {
-                reads,
                 commands,
                 renewals,
                 delay: Mutex::default(),
                 revocations: Mutex::default(),
                 last_time: Mutex::default(),
             },
-            Receivers {
-                reads: read_receiver,
-                commands: command_receiver,
-                renewals: renewal_receiver,
-            },
+            Receivers { commands: command_receiver, renewals: renewal_receiver },
         )
     }
 
@@ -81,10 +69,6 @@ impl Queues {
     pub(crate) fn note_time(&self, committed: Timed) {
         let last = &mut *lock(&self.last_time);
         *last = Some(committed).max(*last);
-    }
-
-    pub(crate) fn push_read(&self, read: WaitingRead) {
-        let _ = self.reads.send(read);
     }
 
     pub(crate) fn push_write(&self, queue: WriteQueue, write: WaitingWrite) {

@@ -4,14 +4,11 @@
 use identity::Raise;
 use tokio::time::Instant;
 
+use super::leader::Appender;
 use crate::message::{ChangeError, Changed, NotLeader};
-use crate::replica::Replica;
-use crate::types::Request;
+use crate::types::{MAX_INDEX_FLOOR, Request};
 
-/// The highest floor for v2 indices. It leaves half of the 2^53 integers that are exact in JSON.
-pub const MAX_INDEX_FLOOR: u64 = 1 << 52;
-
-impl Replica {
+impl Appender {
     /// Appends the entry, unless the number is high enough already.
     pub(crate) async fn append_raise(
         &self,
@@ -21,7 +18,7 @@ impl Replica {
         if let Err(why) = raise.check(MAX_INDEX_FLOOR) {
             return Ok(Err(ChangeError::Conflict(why)));
         }
-        let summary = self.state.summary();
+        let summary = self.core.state.summary();
         if summary.level >= raise.level()
             && summary.applied.changes >= raise.index_floor()
             && summary.restore >= raise.restore_mark()
@@ -29,7 +26,7 @@ impl Replica {
             return Ok(Ok(Changed::Done));
         }
         let _in_flight = self.placement.handover.admit_entry_by(deadline).await?;
-        let written = self.consensus.propose(Request::Raise(raise), deadline).await?;
+        let written = self.core.consensus.propose(Request::Raise(raise), deadline).await?;
         Ok(written.map(|_| Changed::Done).map_err(ChangeError::from))
     }
 }

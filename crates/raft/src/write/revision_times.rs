@@ -5,24 +5,24 @@ use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 
 use super::entries::WaitingWrite;
+use super::leader::Appender;
 use super::queues::Timed;
 use crate::feature_levels::LEVEL_6;
-use crate::replica::Replica;
 use crate::types::command::LogCommand;
 
 /// The minimum time between timestamps. So a revision's recorded time may be early by this much.
 const INTERVAL: Duration = Duration::from_millis(250);
 
-impl Replica {
+impl Appender {
     /// The timestamp command to put before `group`, the commands of one entry, if one is due.
-    pub(super) fn time_for(&self, group: &[WaitingWrite]) -> Option<(LogCommand, Timed)> {
-        let now = Timed(self.term(), Instant::now());
+    pub(crate) fn time_for(&self, group: &[WaitingWrite]) -> Option<(LogCommand, Timed)> {
+        let now = Timed(self.core.term(), Instant::now());
         let is_recent = |last: Timed| last.0 == now.0 && now.1 < last.1 + INTERVAL;
         let is_due = group.iter().flat_map(|it| &it.commands).any(LogCommand::may_add_revision)
-            && self.state.feature_level() >= LEVEL_6
+            && self.core.state.feature_level() >= LEVEL_6
             && !self.queues.last_time().is_some_and(is_recent);
         is_due.then(|| {
-            let time = self.settings.fixed_time.unwrap_or_else(SystemTime::now);
+            let time = self.core.settings.fixed_time.unwrap_or_else(SystemTime::now);
             let time_ms =
                 time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis();
             let time = mvcc::Command::Time(time_ms as i64);

@@ -9,14 +9,15 @@
 use identity::ReplicaId;
 use tokio::time::{Instant, timeout_at};
 
+use super::forwarding::Forwarder;
+use super::leader::Appender;
 use crate::feature_levels::LEVEL_6;
 use crate::message::{Lane, PeerRequest, PeerResponse};
-use crate::replica::Replica;
 use crate::types::Request;
 use crate::types::command::LogCommand;
 use crate::types::receipts::{Receipts, WriteId};
 
-impl Replica {
+impl Appender {
     /// On the leader: revokes a follower's write IDs up to `last`, and commits an empty entry.
     /// Returns that entry's index. A revoked write that is in no earlier entry is lost.
     pub(crate) async fn revoke_writes(
@@ -24,7 +25,7 @@ impl Replica {
         last: WriteId,
         deadline: Instant,
     ) -> Result<u64, &str> {
-        let leads = self.term() == last.term && self.leader() == Some(self.settings.id);
+        let leads = self.core.term() == last.term && self.core.leads();
         if !leads || !self.queues.revocations().revoke(last) {
             return Err("this replica cannot revoke the writes of that term");
         }
@@ -33,12 +34,14 @@ impl Replica {
         let nothing = Request::of(vec![LogCommand::Receipts(Receipts::default())]);
         let admitted = self.placement.handover.admit_entry_by(deadline).await;
         let _in_flight = admitted.map_err(|_| "new entries are being delayed")?;
-        match self.consensus.propose_in(last.term, nothing, deadline).await {
+        match self.core.consensus.propose_in(last.term, nothing, deadline).await {
             Ok(Ok(committed)) => Ok(committed.position.index),
             Ok(Err(_)) | Err(_) => Err("no quorum has confirmed the revocation"),
         }
     }
+}
 
+impl Forwarder {
     /// On the follower: asks the leader to revoke `count` write IDs, and resolves once the log
     /// shows their outcomes. It never resolves if the revocation fails.
     pub(crate) async fn settle(
@@ -49,19 +52,22 @@ impl Replica {
     ) {
         let request =
             PeerRequest::Revoke(WriteId { number: first.number + count as u64 - 1, ..first });
-        while self.state.feature_level() >= LEVEL_6
-            && self.term() <= first.term
+        while self.core.state.feature_level() >= LEVEL_6
+            && self.core.term() <= first.term
             && Instant::now() < deadline
-            && let Some(url) = self.consensus.url_of(leader)
+            && let Some(url) = self.core.consensus.url_of(leader)
         {
-            let timeout = self.settings.election.max;
-            let response =
-                self.peers.request(leader, &url, Lane::Forward, request.clone(), timeout).await;
+            let timeout = self.core.settings.election.max;
+            let response = self
+                .core
+                .peers
+                .request(leader, &url, Lane::Forward, request.clone(), timeout)
+                .await;
             if let Ok(PeerResponse::Revoked(index)) = response {
-                self.state.applied(index).await;
-                return self.state.forwarded_writes().note_revoked(first);
+                self.core.state.applied(index).await;
+                return self.core.state.forwarded_writes().note_revoked(first);
             }
-            self.pause(deadline).await;
+            self.core.pause(deadline).await;
         }
         std::future::pending().await
     }

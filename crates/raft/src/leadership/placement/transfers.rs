@@ -17,10 +17,11 @@ use super::handover::{Handover, STEP_TIMEOUT};
 use super::policy::{Advice, Policy, Reason, Voter, Voters};
 use super::preferences::{FollowerReport, Preferences};
 use crate::consensus::Consensus;
+use crate::core::Core;
 use crate::feature_levels::{LEVEL_5, LEVEL_6};
 use crate::message::{Call, Lane, LeadershipCall, PeerRequest, Reply};
 use crate::planted::ShortcutBug;
-use crate::settings::{DEFAULT_PRIORITY, Settings};
+use crate::settings::DEFAULT_PRIORITY;
 use crate::state_machine::state::State;
 use crate::storage::log::SharedLog;
 use crate::transport::network::Network;
@@ -48,16 +49,11 @@ pub struct Placement {
 }
 
 impl Placement {
-    pub fn new(
-        settings: &Settings,
-        priority: u32,
-        consensus: &Consensus,
-        network: &Network,
-        log: &SharedLog,
-    ) -> Placement {
+    pub fn new(core: &Core, network: &Network) -> Placement {
+        let Core { settings, consensus, log, .. } = core;
         Placement {
             id: settings.id,
-            priority,
+            priority: settings.priority(),
             election_timeout: settings.election.max,
             consensus: consensus.clone(),
             state: network.state.clone(),
@@ -122,6 +118,13 @@ impl Placement {
             log::warn!("replica {to} did not take leadership over in time; it may be lagging");
         }
         has_moved
+    }
+
+    /// How long to wait for a transfer of leadership to a member that keeps up.
+    pub(crate) fn transfer_time(&self) -> Duration {
+        /// The round trips for catching up, draining entries, the request, votes and a heartbeat.
+        const ROUND_TRIPS: u32 = 6;
+        STEP_TIMEOUT + ROUND_TRIPS * self.quorum_round_trip()
     }
 
     /// The round trip to the nearest majority, at most an election timeout; zero if none responds.

@@ -1,0 +1,128 @@
+//! What every part of a running replica works with: openraft, the log, the applied state and the
+//! links to the peers. [`Core`] holds the handles to them, and answers who leads and whether this
+//! replica participates. `leader_calls.rs` sends a call to whichever member leads.
+
+mod contacts;
+pub mod leader_calls;
+pub mod leader_contact;
+pub mod participation;
+pub mod repair_calls;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use identity::{Nonce, ReplicaId};
+use kv::RequestError;
+use os::lock;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use self::leader_contact::LeaderContact;
+use self::participation::Participation;
+use crate::consensus::Consensus;
+use crate::planted::{Bug, is_planted};
+use crate::settings::Settings;
+use crate::state_machine::state::State;
+use crate::storage::job::Jobs;
+use crate::storage::log::SharedLog;
+use crate::storage::snapshot::Blocking;
+use crate::support::watch;
+use crate::transport::peers::OwnPeers;
+use crate::transport::reachability::QuorumCheck;
+use crate::types::generations::ReplicaGenerations;
+use crate::types::reports::Position;
+use crate::types::{Metrics, position_of};
+
+/// The handles that the parts of a replica share. A part keeps its own state to itself.
+pub struct Core {
+    pub id: ReplicaId,
+    pub settings: Settings,
+    pub started: Instant,
+    pub consensus: Consensus,
+    pub state: State,
+    pub log: SharedLog,
+    /// The index of the entry that was appended last, durable or not.
+    pub appended: watch::Sender<Option<u64>>,
+    pub jobs: Jobs,
+    pub blocking: Blocking,
+    pub peers: OwnPeers,
+    pub quorum: Arc<QuorumCheck>,
+    pub leader_contact: Arc<LeaderContact>,
+    pub participation: Participation,
+}
+
+impl Core {
+    /// Whether this replica is the leader, participates and has a quorum.
+    pub(crate) fn leads(&self) -> bool {
+        self.leader() == Some(self.id)
+    }
+
+    /// The leader, as far as this replica knows. It is `None` until this replica participates, and
+    /// on a leader that has lost its quorum.
+    pub(crate) fn leader(&self) -> Option<ReplicaId> {
+        let elected = self.consensus.elected().filter(|_| self.takes_part());
+        elected.filter(|leader| *leader != self.id || !self.quorum.is_lost())
+    }
+
+    /// A copy of openraft's metrics.
+    pub(crate) fn metrics(&self) -> Metrics {
+        self.consensus.metrics()
+    }
+
+    /// The current term. Unlike [`Self::metrics`], it is cheap enough for every response.
+    pub(crate) fn term(&self) -> u64 {
+        self.consensus.term()
+    }
+
+    /// The generations (versions that expose stale copies) of this store and of the other members'.
+    pub(crate) fn generations(&self) -> ReplicaGenerations {
+        lock(&self.log).generations.clone()
+    }
+
+    /// Whether a quorum has confirmed that this replica's data is current. Only then does it vote,
+    /// acknowledge entries and serve clients.
+    pub(crate) fn takes_part(&self) -> bool {
+        self.peers.is_confirmed()
+    }
+
+    /// Waits until the replica participates.
+    pub(crate) async fn wait_until_confirmed(&self, deadline: Instant) -> Result<(), RequestError> {
+        while !self.takes_part() {
+            if Instant::now() >= deadline {
+                return Err(RequestError::Failed(self.participation.reason()));
+            }
+            sleep(Duration::from_millis(20)).await;
+        }
+        Ok(())
+    }
+
+    /// Sleeps until the next multiple of `period`, so that periodic tasks share wakeups.
+    /// That works for periods that are multiples of one another.
+    pub(crate) async fn tick(&self, period: Duration) {
+        let now = Instant::now();
+        let elapsed = (now - self.started).as_nanos() % period.as_nanos().max(1);
+        sleep_until(now + period - Duration::from_nanos(elapsed as u64)).await;
+    }
+
+    pub(crate) fn is_let_in_anyway(&self) -> bool {
+        let bugs = [Bug::OldCopyIsLetIn, Bug::EmptiedMemberIsLetIn];
+        bugs.iter().any(|bug| is_planted(self.settings.bug, *bug))
+    }
+
+    pub(crate) fn applied_position(&self) -> Option<Position> {
+        self.state.summary().applied.last.map(position_of)
+    }
+
+    pub(crate) fn forgets_nonces(&self) -> bool {
+        is_planted(self.settings.bug, Bug::EmptiedMemberIsLetIn)
+    }
+
+    pub(crate) fn nonce(&self) -> Nonce {
+        lock(&self.log).nonce
+    }
+
+    /// Whether this replica has voted, or followed a leader, in a later term. Checking the durable
+    /// vote is enough, because no other member learns of a vote before it is durable.
+    pub(crate) fn has_left_term(&self, term: u64) -> bool {
+        lock(&self.log).vote.is_some_and(|vote| vote.leader_id.term > term)
+    }
+}

@@ -1,0 +1,126 @@
+//! Builds a replica's *report*, which describes its store and its log, and collects those of its
+//! peers.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures::future::join_all;
+use identity::{ClusterId, ReplicaId};
+use os::lock;
+
+use super::Discovery;
+use crate::core::Core;
+use crate::trust::Trust;
+use crate::trust::scrubs::Scrubber;
+use crate::types::reports::{KnownMembership, Report, Reports};
+use crate::types::{StoredMembership, position_of};
+
+/// Writes and collects reports.
+pub struct Reporter {
+    core: Arc<Core>,
+    trust: Arc<Trust>,
+    scrubber: Arc<Scrubber>,
+    discovery: Arc<Discovery>,
+    digest: Mutex<Option<(u64, u64)>>,
+}
+
+impl Reporter {
+    pub(crate) fn new(
+        core: Arc<Core>,
+        trust: Arc<Trust>,
+        scrubber: Arc<Scrubber>,
+        discovery: Arc<Discovery>,
+    ) -> Self {
+        Reporter { core, trust, scrubber, discovery, digest: Mutex::default() }
+    }
+
+    /// The index of the latest digest of its state, and that digest.
+    fn digest(&self) -> Option<(u64, u64)> {
+        *lock(&self.digest)
+    }
+
+    pub(crate) fn set_digest(&self, digest: (u64, u64)) {
+        *lock(&self.digest) = Some(digest);
+    }
+
+    /// Builds this replica's report for member `to`.
+    pub(crate) async fn report(&self, to: ReplicaId) -> Report {
+        let members = self.discovery.newest_members().await.unwrap_or_default();
+        let member_list = KnownMembership {
+            since: members.log_id().map(position_of),
+            voters: members.membership().get_joint_config().clone(),
+            urls: members.nodes().map(|(id, it)| (*id, it.peer_url.clone())).collect(),
+        };
+        // Read in this order, so that the reported log includes the applied entry.
+        let applied = self.core.state.summary().applied;
+        let term_ends = self.core.consensus.term_ends().await.unwrap_or_default();
+        let term = self.core.metrics().current_term;
+        let last_applied = self.core.state.summary().applied.last;
+        let reported = self.discovery.member_list();
+        let log = lock(&self.core.log);
+        Report {
+            doubt: self.trust.doubt(),
+            takes_part: self.core.takes_part(),
+            is_suspect: self.scrubber.is_suspect(),
+            life: self.core.settings.seed,
+            has_served: self.trust.has_served(log.last.map(position_of)),
+            term: log.vote.map_or(0, |vote| vote.leader_id.term).max(term),
+            last: log.last.max(last_applied).map(position_of),
+            applied: applied.last.map(position_of),
+            term_ends,
+            member_list: if reported.since > member_list.since { reported } else { member_list },
+            known_count: log.generations.of(to).count,
+            resumed_with: self.trust.resumed_with(),
+            digest: self.digest(),
+        }
+    }
+
+    /// Returns this replica's report and the peer's report, if the peer responds in time.
+    pub(crate) async fn reports_with(
+        &self,
+        peer: ReplicaId,
+        members: &StoredMembership,
+        timeout: Duration,
+    ) -> Option<(Report, Report)> {
+        let member =
+            members.membership().get_node(&peer).filter(|_| self.trust.has_repair_level())?;
+        let cluster = self.core.peers.cluster().get()?;
+        let other = self.core.report_of(cluster, (peer, &member.peer_url), timeout).await?;
+        Some((self.report(peer).await, other))
+    }
+
+    /// Returns the newest known membership, and the reports of this replica and responding peers.
+    pub(crate) async fn gather_reports(&self, cluster: ClusterId) -> (KnownMembership, Reports) {
+        self.gather_reports_within(cluster, self.core.report_timeout()).await
+    }
+
+    pub(crate) async fn gather_reports_within(
+        &self,
+        cluster: ClusterId,
+        timeout: Duration,
+    ) -> (KnownMembership, Reports) {
+        self.discovery.turn_to(cluster);
+        let (me, own) = (self.core.id, self.report(self.core.id).await);
+        let mut urls = self.discovery.seed_members();
+        if own.member_list.since.is_some() {
+            // Only a distrusted replica also asks the configured members: they may be long gone,
+            // but may also be the only ones left.
+            urls.retain(|_, _| own.doubt.is_some());
+            urls.extend(own.member_list.urls.clone());
+        }
+        urls.remove(&me);
+        let asked = urls.iter().map(async |(id, url)| {
+            Some((*id, self.core.report_of(cluster, (*id, url), timeout).await?))
+        });
+        let mut reports = Reports::from_iter(join_all(asked).await.into_iter().flatten());
+        let mut member_list = own.member_list.clone();
+        reports.insert(me, own);
+        for report in reports.values() {
+            if report.member_list.since > member_list.since {
+                member_list = report.member_list.clone();
+            }
+        }
+        self.discovery.set_member_list(member_list.clone());
+        (member_list, reports)
+    }
+}
