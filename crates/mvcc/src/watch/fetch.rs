@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-
 use etcd_proto::Error;
 
 use super::response::{Encoded, encode_all};
