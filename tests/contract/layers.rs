@@ -1,5 +1,6 @@
 //! The layers of `docs/internals/architecture.md`: no crate or folder imports from a later one in
-//! its tables, and no files import each other in a circle.
+//! its tables, and no files import each other in a circle. The large crates list their own parts in
+//! `lib.rs`, under the same rule.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -193,4 +194,52 @@ fn leads_to(from: &str, to: &str, imports: &BTreeMap<&str, BTreeSet<&str>>) -> b
         }
     }
     seen.contains(to)
+}
+
+/// What breaks the order of the table in a crate's `lib.rs`.
+fn disorder(table: &str, modules: &Modules) -> BTreeSet<String> {
+    let cells = table.lines().filter_map(|line| line.strip_prefix("//! | ")?.split('|').next());
+    let parts = Vec::from_iter(cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)));
+    let rank = |part: &String| parts.iter().position(|listed| listed == part);
+    let mut wrong = BTreeSet::new();
+    for (module, Module { file, uses, .. }) in modules {
+        let Some(own) = module.get(1) else { continue };
+        if rank(own).is_none() {
+            wrong.insert(format!("the table lacks {own}"));
+        }
+        let used = uses.iter().filter_map(|path| home(path, modules)?.get(1));
+        for other in used.filter(|other| rank(other) > rank(own)) {
+            wrong.insert(format!("{file} imports from {other}, which stands after {own}"));
+        }
+    }
+    let exists = |part: &str| modules.keys().any(|it| it.get(1).is_some_and(|own| own == part));
+    wrong.extend(parts.iter().filter(|it| !exists(it)).map(|it| format!("there is no {it}")));
+    wrong
+}
+
+/// Returns a crate's `lib.rs` and its modules.
+fn read_crate(name: &str) -> (String, Modules) {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("crates").join(name).join("src");
+    let mut modules = Modules::new();
+    read(&source, &vec![name.into()], &mut modules);
+    (fs::read_to_string(source.join("lib.rs")).expect("a library"), modules)
+}
+
+#[test]
+fn the_parts_of_a_large_crate_import_only_from_earlier_ones() {
+    let wrong = Vec::from_iter(["raft", "caspaxos", "cli", "mvcc"].into_iter().flat_map(|name| {
+        let (table, modules) = read_crate(name);
+        disorder(&table, &modules).into_iter().map(move |why| format!("{name}: {why}"))
+    }));
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn an_import_from_a_later_part_is_found_even_through_the_root() {
+    let (table, mut modules) = read_crate("raft");
+    let path = ["raft", "storage", "log"].map(String::from).to_vec();
+    note_uses("use crate::Replica;", &path, modules.get_mut(&path).expect("the module exists"));
+    let expected =
+        "crates/raft/src/storage/log.rs imports from replica, which stands after storage";
+    assert_eq!(disorder(&table, &modules), BTreeSet::from([expected.into()]));
 }
