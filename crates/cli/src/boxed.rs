@@ -52,14 +52,14 @@ boxed! {
         -> Done = AcceptorControl::list;
     wipe(control: &'a AcceptorControl, acceptor: &'a str) -> Done = AcceptorControl::wipe;
     back_up(cluster: &'a ClusterHandle, path: &'a Path) -> Counted = crate::backup::back_up;
-    back_up_listed(endpoint: &'a Endpoint, path: &'a Path) -> Counted = crate::back_up_listed;
+    back_up_listed(endpoint: &'a Endpoint, path: &'a Path) -> Counted = crate::backup::back_up_listed;
     export_etcd(cluster: &'a ClusterHandle, path: &'a Path)
         -> Result<i64, ControlError> = crate::backup::export_etcd;
     restore(path: &'a Path, are_lines: bool, at: Option<When>, cluster: &'a ClusterHandle,
         options: RestoreOptions) -> Counted = crate::restore::restorer::restore;
     follow(cluster: &'a ClusterHandle, path: &'a Path, retention: Retention, health: &'a ArchiveHealth)
         -> Done = crate::archive::recorder::follow;
-    compare(operands: [crate::Operand; 2], prefix: Bytes, revision: Option<i64>, is_v3_only: bool)
+    compare(operands: [crate::compare::Operand; 2], prefix: Bytes, revision: Option<i64>, is_v3_only: bool)
         -> Result<bool, String> = crate::compare::compare;
     abort_restore(cluster: &'a ClusterHandle) -> Done = crate::restore::hold::abort_restore;
     import(import: Import, cluster: &'a ClusterHandle, timeout: Duration) -> Done = Import::perform;
@@ -68,13 +68,13 @@ boxed! {
     back_up_etcd(source: &'a EtcdSource, path: &'a Path) -> Counted = EtcdSource::back_up;
     import_etcd(source: &'a EtcdSource, cluster: &'a ClusterHandle, options: RestoreOptions)
         -> Counted = EtcdSource::import_into;
-    show_status_at(nodes: &'a [Endpoint], options: StatusOptions) -> Done = crate::show_status_at;
-    show_status_of(cluster: &'a Cluster, options: StatusOptions) -> Done = crate::show_status_of;
+    show_status_at(nodes: &'a [Endpoint], options: StatusOptions) -> Done = crate::status::show_status_at;
+    show_status_of(cluster: &'a Cluster, options: StatusOptions) -> Done = crate::status::show_status_of;
     show_top_at(cluster: &'a ClusterHandle, every: Duration, count: Option<u64>)
         -> Done = crate::status::top::show_top_at;
     show_top_of(admins: &'a ClusterHandle, every: Duration, count: Option<u64>)
         -> Done = crate::status::top::show_top_of;
-    show_clients(cluster: &'a ClusterHandle, most: usize, format: crate::Format)
+    show_clients(cluster: &'a ClusterHandle, most: usize, format: crate::acceptors::dump::Format)
         -> Done = crate::status::clients::show_clients;
     disconnect_clients(cluster: &'a ClusterHandle, user: Option<&'a str>, address: Option<std::net::IpAddr>)
         -> Done = crate::status::clients::disconnect_clients;
@@ -91,7 +91,7 @@ boxed! {
         -> KeyDone = crate::status::debug::debug;
     perform(cluster: &'a ClusterHandle, command: KeyCommand, format: KeyFormat, ttl: Option<Duration>)
         -> KeyDone = crate::short_commands::perform;
-    watch(cluster: &'a ClusterHandle, command: crate::WatchCommand)
+    watch(cluster: &'a ClusterHandle, command: crate::short_commands::WatchCommand)
         -> KeyDone = crate::short_commands::watch;
     observe(cluster: &'a ClusterHandle, name: String, is_v3: bool)
         -> KeyDone = crate::lock::v3::observe;

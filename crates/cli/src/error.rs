@@ -6,8 +6,8 @@ use client::OperatorError;
 use config::ConfigError;
 use kv::floor::WrongClock;
 
-use super::acceptors::plan::PlanError;
-use super::cluster::login_errors::is_denied;
+use crate::acceptors::plan::PlanError;
+use crate::cluster::login_errors::is_denied;
 
 /// Why an operator command failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

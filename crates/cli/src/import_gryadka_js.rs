@@ -14,11 +14,11 @@ use kv::{Key, MAX_VALUE_BYTES};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::ControlError;
-use super::cluster::ClusterHandle;
-use super::cluster::login_errors::explain_v2;
-use super::output::say;
-use super::restore::missing_keys::MissingKeys;
+use crate::cluster::ClusterHandle;
+use crate::cluster::login_errors::explain_v2;
+use crate::error::ControlError;
+use crate::output::say;
+use crate::restore::missing_keys::MissingKeys;
 
 /// The parameters of an import from Gryadka JS.
 pub struct Import {

@@ -6,11 +6,11 @@ use client::{Operator, OperatorError};
 use futures::future::join_all;
 use health::status::{Repair, read};
 
-use super::ControlError;
-use super::cluster::{ClusterHandle, Node};
-use super::output::say;
-use super::status::repair::trouble;
-use super::status::{Report, endpoint, summary};
+use crate::cluster::{ClusterHandle, Node};
+use crate::error::ControlError;
+use crate::output::say;
+use crate::status::repair::trouble;
+use crate::status::{Report, endpoint, summary};
 
 const PATH: &str = "/v2/admin/scrub";
 /// The text of the error from a node that has no store to scrub. Nodes send it with the

@@ -6,7 +6,7 @@ use caspaxos::acceptor::Register;
 use kv::Record;
 use storage::{OpenError, Space, StoppedStore, decode};
 
-use super::output::say;
+use crate::output::say;
 
 /// How much of a value is shown when all keys are listed.
 const SHOWN_CHARS: usize = 40;

@@ -5,9 +5,9 @@ use client::{Operator, OperatorError};
 use identity::FeatureLevel;
 use serde_json::json;
 
-use super::ControlError;
-use super::cluster::{ClusterHandle, Node, REQUEST_TIMEOUT};
-use super::output::say;
+use crate::cluster::{ClusterHandle, Node, REQUEST_TIMEOUT};
+use crate::error::ControlError;
+use crate::output::say;
 
 pub(crate) const UPGRADE: &str = "/v2/admin/upgrade";
 

@@ -9,12 +9,12 @@ use client::OperatorError;
 use serde_json::{Value, json};
 
 use super::configurations::{Survey, parse};
+use super::layout::{Layout, ProposerAt};
 use super::plan::{self, Lists, Next, NextLists, Operation, listed};
 use super::single_step::{SingleStep, describe};
 use crate::cluster::ClusterHandle;
-use crate::error::final_if_denied;
+use crate::error::{ControlError, final_if_denied};
 use crate::output::say;
-use crate::{ControlError, Layout, ProposerAt};
 
 /// The proposer through which a step is made.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -8,11 +8,11 @@ use futures::future::join_all;
 use os::terminal::escaped;
 use serde_json::{Value, json};
 
-use super::change::{at, is_unknown_place};
+use super::change::{AcceptorControl, at, is_unknown_place};
 use super::configurations::Survey;
 use super::plan::{Lists, listed};
+use crate::error::ControlError;
 use crate::output::say;
-use crate::{AcceptorControl, ControlError};
 
 /// An output format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -8,7 +8,7 @@ use client::{ClusterPin, Operator};
 use config::{AcceptorLocation, Cluster};
 use serde_json::{Value, json};
 
-use crate::ControlError;
+use crate::error::ControlError;
 
 /// A proposer and its admin listener.
 #[derive(Clone)]

@@ -9,12 +9,12 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde::Deserialize;
 use serde_json::json;
 
+use super::change::{AcceptorControl, RescanRate};
 use super::configurations::Survey;
 use super::plan::{Lists, NextLists};
 use crate::cluster::{ClusterHandle, Node};
-use crate::error::final_if_denied;
+use crate::error::{ControlError, final_if_denied};
 use crate::output::say;
-use crate::{AcceptorControl, ControlError, RescanRate};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -9,8 +9,8 @@ use super::increments::{Doubt, Overlay, Sequence};
 use super::name::FileName;
 use super::output::Output;
 use super::users::{ChainEvidence, Point, StatedVersion, version_in};
-use crate::ControlError;
 use crate::backup::input::{Input, unspooled};
+use crate::error::ControlError;
 use crate::v3_data::selection::Selection;
 use crate::v3_data::when::{Time, When};
 

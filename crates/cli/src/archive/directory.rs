@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 
 use super::name::FileName;
 use super::pack::{Packs, Round, write_pack};
-use crate::ControlError;
 use crate::backup::output::{COMPRESSION, unwritten};
+use crate::error::ControlError;
 
 /// The file that identifies a directory as an archive, and contains its format version.
 const MARKER: &str = "archive.json";

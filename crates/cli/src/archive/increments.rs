@@ -12,7 +12,7 @@ use kv::Key;
 use super::catalog::{Chain, V2_PRECISION};
 use super::choice::count_until;
 use super::name::FileName;
-use crate::ControlError;
+use crate::error::ControlError;
 use crate::v3_data::when::{Time, When};
 
 pub type ReadIncrement<'a> = &'a dyn Fn(&FileName) -> Result<Increment, ControlError>;

@@ -7,9 +7,9 @@ use std::io::{self, Write};
 use backup::{Entry, Format, Writer};
 
 use super::increments::{Overlay, name_of};
-use crate::ControlError;
 use crate::backup::input::{Input, unspooled};
 use crate::backup::output::COMPRESSION;
+use crate::error::ControlError;
 use crate::v3_data::sorter::Sorter;
 
 /// The TTL for a lease that ended before the archive could record its real TTL.

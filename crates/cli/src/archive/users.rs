@@ -15,8 +15,8 @@ use backup::Entry;
 use super::catalog::Chain;
 use super::directory::Directory;
 use super::name::{FileName, Kind};
-use crate::ControlError;
 use crate::backup::input::Input;
+use crate::error::ControlError;
 use crate::v3_data::when::Time;
 
 /// Combines etcd's auth revision with the one change that does not raise it. A new cluster has 0.

@@ -12,8 +12,8 @@ use etcd_proto::KeyValue;
 use super::Archive;
 use super::catalog::{BlindSpan, Chain};
 use super::name::{FileName, Kind};
-use crate::ControlError;
 use crate::backup::input::{reading_progress, unspooled};
+use crate::error::ControlError;
 use crate::output::say;
 use crate::v3_data::selection::Selection;
 

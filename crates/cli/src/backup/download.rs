@@ -7,8 +7,8 @@ use std::time::Duration;
 use client::{Operator, OperatorError};
 
 use super::pending_file::PendingFile;
-use crate::ControlError;
 use crate::cluster::{ClusterHandle, Node};
+use crate::error::ControlError;
 use crate::output::spinner;
 use crate::restore::writes::TIMEOUT;
 

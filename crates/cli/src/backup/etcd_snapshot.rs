@@ -11,7 +11,7 @@ use futures::TryStreamExt;
 use os::terminal::warn;
 
 use super::output::{COMPRESSION, unwritten};
-use crate::ControlError;
+use crate::error::ControlError;
 use crate::v3_data::spool::explain;
 
 const PART_BYTES: usize = 128 << 10;

@@ -14,8 +14,8 @@ use os::terminal::warn;
 
 use super::download::{ROUTE, node_error_first};
 use super::output::unwritten;
-use crate::ControlError;
 use crate::cluster::{ClusterHandle, Node};
+use crate::error::ControlError;
 use crate::restore::writes::TIMEOUT;
 
 const MAX_HEADING_BYTES: usize = 4096;

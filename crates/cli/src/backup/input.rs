@@ -10,7 +10,7 @@ use indicatif::ProgressBar;
 
 use super::etcd_snapshot::to_backup;
 use super::output::TEMPORARY_COMPRESSION;
-use crate::ControlError;
+use crate::error::ControlError;
 use crate::output::spinner;
 use crate::v3_data::selection::Selection;
 use crate::v3_data::sorter::Sorter;

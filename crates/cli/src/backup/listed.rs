@@ -10,9 +10,9 @@ use os::terminal::warn;
 
 use super::download::download;
 use super::pending_file::PendingFile;
-use crate::ControlError;
 use crate::cluster::check_release;
 use crate::cluster::login_errors::{explain, is_denied_call};
+use crate::error::ControlError;
 use crate::restore::access::V2_AUTH_ROUTE;
 use crate::restore::writes::TIMEOUT;
 use crate::upgrade::reached_index;

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use crate::ControlError;
+use crate::error::ControlError;
 
 /// Zstandard's fastest regular level.
 pub const COMPRESSION: i32 = 1;

@@ -9,7 +9,7 @@ use backup::replace::commit_backup;
 use os::files::Replacement;
 
 use super::output::{COMPRESSION, unwritten};
-use crate::ControlError;
+use crate::error::ControlError;
 
 /// A compressed file that gets its name only once it is complete and was read back.
 pub struct PendingFile {

@@ -5,9 +5,9 @@ use etcd_proto::MemberListRequest;
 use futures::stream::{FuturesUnordered, StreamExt};
 use os::terminal::warn;
 
-use crate::cluster::{Node, may_pass};
+use crate::cluster::{ClusterHandle, Node, may_pass};
 use crate::short_commands::v2_states;
-use crate::{ClusterHandle, KeyError};
+use crate::v2_keys::KeyError;
 
 /// How often in a row gRPC must fail at a ready address to prove that it has none. One failure may
 /// come from a restart, or from one dead member behind a load balancer.

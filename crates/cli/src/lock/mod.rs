@@ -20,7 +20,6 @@ use std::time::Duration;
 use std::{io, process};
 
 use client::{Lease, LeaseKeeper, LockLost};
-pub use command::LockCommand;
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt, stream};
 use guard::{EXIT_LOST, Guard};
@@ -28,13 +27,15 @@ use named::NamedLock;
 use nix::sys::signal::Signal;
 use os::terminal::warn;
 use processes::{Exit, is_in_foreground};
-pub use signals::pass_on_ctrl_c;
 use signals::{Signals, die_of};
 use tokio::time::{sleep, timeout};
 use witness::Witness;
 
-use super::output::say;
-use super::{ClusterHandle, KeyError};
+use crate::cluster::ClusterHandle;
+use crate::output::say;
+use crate::v2_keys::KeyError;
+pub use command::LockCommand;
+pub use signals::pass_on_ctrl_c;
 
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a sender such as systemd may take to signal the processes one by one.
@@ -78,7 +79,7 @@ pub fn hold_lock(
     // Never drop the runtime, because that would wait for any DNS lookup still in progress.
     let system = std::mem::ManuallyDrop::new(actix::System::new());
     let exit = system.block_on(async {
-        actix::spawn(crate::reload_certificates());
+        actix::spawn(crate::cluster::certificates::reload_certificates());
         let lock = tokio::select! {
             lock = async { NamedLock::new(&cluster.await, lock).await } => lock?,
             signal = signals.next() => {

@@ -26,10 +26,10 @@ use super::keyspaces::{Queue, keyspaces};
 use crate::cluster::ClusterHandle;
 use crate::cluster::login_errors::{is_denied_call, is_denied_v2};
 use crate::output::{is_output_closed, say};
-use crate::v2_keys::watch;
+use crate::v2_keys::listing::KeyFormat;
+use crate::v2_keys::{KeyError, Keys, watch};
 use crate::v3_data::nodes::Nodes;
 use crate::v3_keys::format::text;
-use crate::{KeyError, KeyFormat, Keys};
 
 /// An observer reads again after this long, in case its node has hung.
 const OBSERVER_INTERVAL: Duration = Duration::from_secs(5);

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::ControlError;
+use crate::error::ControlError;
 
 /// How much of a file is inspected: enough for a configuration file or a first compressed block.
 const START_BYTES: u64 = 1 << 20;

@@ -7,8 +7,8 @@ use kv::Key;
 use super::plan::Plan;
 use super::run::Run;
 use super::writes::{Merge, Progress, how_to_go_on};
-use crate::ControlError;
 use crate::backup::input::Input;
+use crate::error::ControlError;
 
 /// Sends entries in order, one batch at a time.
 pub struct Loader<'a> {

@@ -6,10 +6,10 @@ use etcd_proto::KeyValue;
 use super::comparison::compare;
 use super::plan::Plan;
 use super::writes::{Merge, connect_v3};
-use crate::ControlError;
 use crate::backup::input::Input;
 use crate::capacity::{Growth, Members};
 use crate::cluster::ClusterHandle;
+use crate::error::ControlError;
 
 /// How much of the existing history fits alongside the restored keys.
 #[derive(Clone, Copy, PartialEq)]

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use crate::ControlError;
 use crate::cluster::ClusterHandle;
+use crate::error::ControlError;
 
 const MAX_SKEW: Duration = Duration::from_mins(3);
 

@@ -5,8 +5,8 @@ use std::iter::Peekable;
 use client::v3::{Pager, Status};
 use etcd_proto::KeyValue;
 
-use crate::ControlError;
 use crate::backup::input::{Input, unspooled};
+use crate::error::ControlError;
 use crate::v3_data::nodes::Nodes;
 use crate::v3_data::selection::Selection;
 use crate::v3_data::sorter::{Keys, Sorter};

@@ -6,8 +6,8 @@ use etcd_proto::RangeRequest;
 use futures::future::try_join_all;
 
 use super::writes::{connect, connect_v3, is_misfit};
-use crate::ControlError;
 use crate::cluster::ClusterHandle;
+use crate::error::ControlError;
 use crate::v3_data::nodes::Nodes;
 
 const READERS: usize = 16;

@@ -13,9 +13,9 @@ use tokio::time::timeout;
 
 use super::saved_keys::{self, Draft};
 use super::writes::{connect_v3, unread_id};
-use crate::ControlError;
 use crate::archive::parse_id;
 use crate::cluster::ClusterHandle;
+use crate::error::ControlError;
 use crate::v3_data::changes::{EVENT_TIMEOUT, WatchEnd};
 use crate::v3_data::fragments::{Fragment, Fragments};
 use crate::v3_data::nodes::Nodes;

@@ -7,7 +7,7 @@ use os::terminal::warn;
 
 use super::plan::Plan;
 use super::writes::{Merge, is_misfit, retrying, stopped};
-use crate::ControlError;
+use crate::error::ControlError;
 
 /// Removes from the plan, with a warning, the directories whose names are taken. An existing
 /// directory is never given a TTL, which would also delete keys that are not in the backup.

@@ -14,8 +14,8 @@ use serde_json::Value;
 use super::deleted_keys::DeletedKeys;
 use super::run::{ROUTE, Run};
 use super::users::Authentication;
-use crate::ControlError;
 use crate::cluster::ClusterHandle;
+use crate::error::ControlError;
 use crate::output::say;
 
 /// Whether a restore keeps the cluster's v3 history.

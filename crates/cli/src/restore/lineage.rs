@@ -15,9 +15,9 @@ use super::comparison::compare;
 use super::hold::Merges;
 use super::plan::Plan;
 use super::writes::{connect_v3, unread_id};
-use crate::ControlError;
 use crate::backup::input::Input;
 use crate::cluster::ClusterHandle;
+use crate::error::ControlError;
 use crate::v3_data::selection::Selection;
 
 /// The placeholder cluster ID of a backup that was converted from an etcd snapshot.

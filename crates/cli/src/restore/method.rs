@@ -4,9 +4,9 @@ use super::hold::{History, Ids, Status};
 use super::plan::Plan;
 use super::writes::Merge;
 use super::{lineage, one_by_one};
-use crate::ControlError;
 use crate::backup::input::Input;
 use crate::cluster::ClusterHandle;
+use crate::error::ControlError;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Method {

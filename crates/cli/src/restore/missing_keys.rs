@@ -7,8 +7,8 @@ use super::batched::Loader;
 use super::hold;
 use super::run::Run;
 use super::writes::Merge;
-use crate::ControlError;
 use crate::cluster::ClusterHandle;
+use crate::error::ControlError;
 
 /// A restore run (see `run.rs`) that keeps existing keys.
 pub struct MissingKeys(Run);

@@ -12,9 +12,9 @@ use super::plan::Plan;
 use super::writes::{
     Merge, Progress, START_TIMEOUT, TIMEOUT, connect, is_misfit, retrying, stopped,
 };
-use crate::ControlError;
 use crate::backup::input::Input;
 use crate::cluster::{ClusterHandle, Node};
+use crate::error::ControlError;
 
 /// How many keys are written concurrently.
 const WRITERS: usize = 32;

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use crate::ControlError;
 use crate::archive::users::{is_enabled_in, version_in};
 use crate::archive::{Archive, parse_id};
 use crate::backup::input::{Input, unspooled};
+use crate::error::ControlError;
 use crate::v3_data::selection::Selection;
 use crate::v3_data::sorter::{Keys, Sorter};
 use crate::v3_data::when::When;

@@ -9,10 +9,10 @@ use kv::v2::MAX_TTL_SECONDS;
 use os::terminal::warn;
 
 use super::users::Users;
-use crate::ControlError;
 use crate::backup::input::Input;
 use crate::capacity::Growth;
 use crate::cluster::ClusterHandle;
+use crate::error::ControlError;
 use crate::upgrade::{Server, identify};
 use crate::v3_data::selection::Selection;
 

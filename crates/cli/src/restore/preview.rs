@@ -5,8 +5,8 @@ use backup::{Batch, Entry};
 use super::current_keys::{CurrentKey, Lookup};
 use super::plan::Plan;
 use super::writes::Merge;
-use crate::ControlError;
 use crate::backup::input::Input;
+use crate::error::ControlError;
 use crate::output::say;
 
 #[derive(Default)]

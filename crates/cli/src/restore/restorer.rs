@@ -22,10 +22,10 @@ use super::run::Preserve;
 use super::users::Authentication;
 use super::writes::{Merge, Progress, connect, unread_id};
 use super::{access, clock_check, directories, lineage, one_by_one};
-use crate::ControlError;
 use crate::archive::Archive;
 use crate::backup::input::{HighWaterMark, Input};
 use crate::cluster::ClusterHandle;
+use crate::error::ControlError;
 use crate::upgrade::raise_index_floor;
 use crate::v3_data::when::When;
 

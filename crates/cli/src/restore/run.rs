@@ -12,9 +12,10 @@ use identity::{RestoreMark, RestoreStep};
 use serde_json::{Value, json};
 
 use super::writes::TIMEOUT;
+use crate::cluster;
 use crate::cluster::login_errors::is_denied;
 use crate::cluster::{ClusterHandle, Node, REQUEST_TIMEOUT, may_pass};
-use crate::{ControlError, cluster};
+use crate::error::ControlError;
 
 pub const ROUTE: &str = "/v2/admin/restore";
 

@@ -7,7 +7,7 @@ use backup::Entry;
 use os::terminal::warn;
 use serde::Deserialize;
 
-use crate::ControlError;
+use crate::error::ControlError;
 
 /// The maximum total size of users and roles that a cluster can store.
 const MAX_BYTES: usize = 8 << 20;

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use client::{ClientError, Connection, ErrorKind, Retries};
 use indicatif::ProgressBar;
 
-use crate::ControlError;
 use crate::cluster::ClusterHandle;
 use crate::cluster::login_errors::explain_v2;
+use crate::error::ControlError;
 use crate::output::{key_bar, say};
 use crate::v3_data::nodes::Nodes;
 

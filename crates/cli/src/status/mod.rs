@@ -23,11 +23,11 @@ use health::{Cause, Health};
 use serde_json::{Value, json};
 
 pub(crate) use self::report::Report;
-use super::ControlError;
-use super::acceptors::dump::Format;
-use super::cluster::etcd_id;
-use super::cluster::login_errors::explain;
-use super::output::{is_output_closed, redraw, say};
+use crate::acceptors::dump::Format;
+use crate::cluster::etcd_id;
+use crate::cluster::login_errors::explain;
+use crate::error::ControlError;
+use crate::output::{is_output_closed, redraw, say};
 
 const POLL: Duration = Duration::from_millis(200);
 /// How many more times `--wait` polls when all nodes are ready but some still report problems.

@@ -13,10 +13,11 @@ use bytes::Bytes;
 use client::{ClientError, Connection, Entry, Expected, KeyNode, Retries, Watcher, Written};
 use tokio::time::Instant;
 
-use super::KeyFormat;
-use super::cluster::ClusterHandle;
-use super::cluster::login_errors::explain_v2;
-use super::output::{print, print_value, say};
+use self::listing::KeyFormat;
+use crate::cluster::ClusterHandle;
+use crate::cluster::login_errors::explain_v2;
+use crate::error::ControlError;
+use crate::output::{print, print_value, say};
 
 /// Why a key command failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -54,13 +55,11 @@ impl KeyError {
     }
 }
 
-impl From<crate::ControlError> for KeyError {
+impl From<ControlError> for KeyError {
     /// Use this only if the command has changed nothing, because `Failed` says so to the user.
-    fn from(error: crate::ControlError) -> Self {
+    fn from(error: ControlError) -> Self {
         match error {
-            crate::ControlError::NotNow(why) | crate::ControlError::DiskFull(why) => {
-                KeyError::Failed(why)
-            }
+            ControlError::NotNow(why) | ControlError::DiskFull(why) => KeyError::Failed(why),
             other => KeyError::Arguments(other.to_string()),
         }
     }

@@ -4,9 +4,9 @@ use client::{Change, ChangeKind, ClientError, Entry, Leader, Watcher};
 use os::terminal::warn;
 use serde_json::json;
 
-use super::listing::to_json;
+use super::KeyError;
+use super::listing::{KeyFormat, to_json};
 use crate::output::{is_output_closed, say};
-use crate::{KeyError, KeyFormat};
 
 /// Prints `count` changes, or all until the output closes. With `initial`, the existing keys
 /// come first, as if they had just been set.

@@ -18,11 +18,11 @@ use super::watch::Watch;
 use crate::cluster::ClusterHandle;
 use crate::output::{is_output_closed, print, print_value, say};
 use crate::v2_keys::directory::confirm;
-use crate::v2_keys::save;
+use crate::v2_keys::listing::KeyFormat;
+use crate::v2_keys::{KeyError, save};
 use crate::v3_data::nodes::Nodes;
 use crate::v3_data::times::resolve;
 use crate::v3_data::when::When;
-use crate::{KeyError, KeyFormat};
 
 const KEYS_PER_PAGE: u64 = 10_000;
 const VALUES_PER_PAGE: u64 = 200;

@@ -20,11 +20,12 @@ use super::format::text;
 use crate::archive::Archive;
 use crate::other_keyspace::explain_no_match;
 use crate::output::{is_output_closed, say};
+use crate::v2_keys::KeyError;
+use crate::v2_keys::listing::KeyFormat;
 use crate::v3_data::changes::{Changes, EVENT_TIMEOUT, WatchEnd, event_of, state_after};
 use crate::v3_data::nodes::Nodes;
 use crate::v3_data::times::{self, TimeCursor};
 use crate::v3_data::when::{Time, When};
-use crate::{KeyError, KeyFormat};
 
 /// How much of a value a line shows.
 const SHOWN_BYTES: usize = 60;

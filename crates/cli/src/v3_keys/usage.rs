@@ -11,12 +11,12 @@ use mvcc::Tally;
 use serde_json::{Value, json};
 
 use super::format::text;
-use crate::acceptors::dump::{aligned, row};
+use crate::acceptors::dump::{Format, aligned, row};
 use crate::cluster::ClusterHandle;
 use crate::output::say;
+use crate::v2_keys::KeyError;
 use crate::v2_keys::scan::{path_of, rooted, scan_prefix};
 use crate::v3_data::nodes::Nodes;
-use crate::{Format, KeyError};
 
 /// Reads the space of the v3 keys. CASPaxos has none, and no revision.
 async fn read_v3(cluster: &ClusterHandle, prefix: &Bytes) -> Result<UsageResponse, KeyError> {

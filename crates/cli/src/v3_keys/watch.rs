@@ -6,8 +6,9 @@ use os::terminal::warn;
 
 use super::format::show_event;
 use crate::output::is_output_closed;
+use crate::v2_keys::KeyError;
+use crate::v2_keys::listing::KeyFormat;
 use crate::v3_data::nodes::Nodes;
-use crate::{KeyError, KeyFormat};
 
 pub(super) struct Watch {
     /// The watch request. Its start revision is the first that has not been printed.

@@ -12,7 +12,7 @@ use etcd_proto::times::TimeMark;
 
 use super::catalog::Chain;
 use super::name::FileName;
-use crate::ControlError;
+use crate::error::ControlError;
 use crate::v3_data::marks::{Ambiguous, RevisionAtTime, Search};
 use crate::v3_data::when::{Time, When};
 

@@ -15,7 +15,6 @@ use super::recording::{Full, Recording};
 use super::stop::Stop;
 use super::summary::Summary;
 use super::{Follower, HOUSEKEEPING, RETRY_AFTER};
-use crate::ControlError;
 use crate::archive::catalog::Chain;
 use crate::archive::name::{FileName, Kind};
 use crate::archive::{origin, parse_id};
@@ -23,6 +22,7 @@ use crate::backup::download::back_up;
 use crate::backup::input::unspooled;
 use crate::backup::output::unwritten;
 use crate::cluster::ClusterHandle;
+use crate::error::ControlError;
 use crate::v3_data::when::Time;
 
 /// The pause after a failed full backup, unless only the regular interval asks for one.

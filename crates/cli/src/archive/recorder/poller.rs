@@ -18,7 +18,6 @@ use tokio::time::{Instant, sleep_until};
 use super::source::Source;
 use super::stop::Stop;
 use super::tracker::Tracker;
-use crate::ControlError;
 use crate::archive::catalog::Chain;
 use crate::archive::directory::Directory;
 use crate::archive::users::version_in;
@@ -26,6 +25,7 @@ use crate::backup::download::ROUTE;
 use crate::backup::etcd_snapshot;
 use crate::backup::input::{Input, unspooled};
 use crate::cluster::REQUEST_TIMEOUT;
+use crate::error::ControlError;
 use crate::restore::writes::TIMEOUT;
 use crate::upgrade::UPGRADE;
 

@@ -6,11 +6,11 @@ use etcd_proto::{Error, KeyValue, RangeRequest};
 
 use super::stop::Stop;
 use super::summary::Summary;
-use crate::ControlError;
 use crate::archive::catalog::Chain;
 use crate::archive::directory::Directory;
 use crate::archive::fingerprint;
 use crate::archive::name::{FileName, Kind, Link};
+use crate::error::ControlError;
 use crate::v3_data::spool::detached;
 use crate::v3_data::times::TimeCursor;
 use crate::v3_data::when::Time;

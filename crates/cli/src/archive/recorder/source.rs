@@ -5,10 +5,10 @@ use std::path::Path;
 use client::v3::Client;
 
 use super::summary::Summary;
-use crate::ControlError;
 use crate::backup::download::back_up;
 use crate::backup::etcd_snapshot;
 use crate::cluster::ClusterHandle;
+use crate::error::ControlError;
 
 pub struct Source<'a> {
     pub url: &'a str,

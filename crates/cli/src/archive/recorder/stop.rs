@@ -3,7 +3,7 @@
 use client::OperatorError;
 use client::v3::Status;
 
-use crate::ControlError;
+use crate::error::ControlError;
 use crate::v3_data::changes::WatchEnd;
 
 #[derive(derive_more::From)]

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use backup::Entry;
 
-use crate::ControlError;
 use crate::archive::{fingerprint, parse_id};
 use crate::backup::input::Input;
+use crate::error::ControlError;
 
 #[derive(Default)]
 pub struct Summary {

@@ -18,10 +18,10 @@ use os::terminal::warn;
 
 use self::source::Source;
 use self::steps::{Counts, Plan};
-use crate::KeyError;
 use crate::capacity::{Members, history};
 use crate::other_keyspace::explain_no_match;
 use crate::output::{say, spinner};
+use crate::v2_keys::KeyError;
 use crate::v3_data::nodes::Nodes;
 use crate::v3_data::selection::Selection;
 use crate::v3_data::sorter::Sorter;
