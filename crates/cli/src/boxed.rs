@@ -18,12 +18,12 @@ use crate::acceptors::single_step::SingleStep;
 use crate::archive::recorder::{ArchiveHealth, Retention};
 use crate::backup::EtcdSource;
 use crate::cluster::ClusterHandle;
-use crate::error::ControlError;
+use crate::error::{ControlError, KeyError};
 use crate::import_gryadka_js::Import;
 use crate::restore::restorer::RestoreOptions;
 use crate::status::StatusOptions;
+use crate::v2_keys::KeyCommand;
 use crate::v2_keys::listing::KeyFormat;
-use crate::v2_keys::{KeyCommand, KeyError};
 use crate::v3_data::when::When;
 use crate::v3_keys::{HistoryQuery, Revert, V3Keys};
 

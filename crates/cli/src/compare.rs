@@ -20,7 +20,7 @@ use serde_json::Value;
 
 use crate::backup::input::{Input, open_file, reading_progress};
 use crate::cluster::ClusterHandle;
-use crate::cluster::login_errors::explain_call;
+use crate::error::login::explain_call;
 use crate::output::say;
 use crate::v2_keys::scan::{path_of, rooted, scan_prefix};
 use crate::v3_data::selection::Selection;

@@ -15,8 +15,8 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::cluster::ClusterHandle;
-use crate::cluster::login_errors::explain_v2;
 use crate::error::ControlError;
+use crate::error::login::explain_v2;
 use crate::output::say;
 use crate::restore::missing_keys::MissingKeys;
 

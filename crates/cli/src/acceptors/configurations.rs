@@ -8,9 +8,9 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::plan::Lists;
-use crate::cluster::login_errors::is_denied;
 use crate::cluster::{ClusterHandle, Node, mismatch_in};
 use crate::error::ControlError;
+use crate::error::login::is_denied;
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the responding proposers may take to agree.

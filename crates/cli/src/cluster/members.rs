@@ -7,9 +7,9 @@ use futures::future::join_all;
 use serde_json::Value;
 
 use super::identity::members_over_grpc;
-use super::login_errors::explain;
 use super::{ClusterHandle, Node};
 use crate::error::ControlError;
+use crate::error::login::explain;
 
 /// The members that a report leaves out: each one's name, and the reason.
 #[derive(Default)]

@@ -6,7 +6,6 @@
 pub(crate) mod certificates;
 mod identity;
 mod listener;
-pub mod login_errors;
 pub(crate) mod members;
 mod node;
 mod release;
@@ -24,8 +23,8 @@ use tokio::time::{Instant, sleep};
 pub(crate) use self::identity::{cluster_id_at, etcd_id};
 pub(crate) use self::node::Node;
 pub use self::release::check_release;
-use crate::cluster::login_errors::is_denied;
 use crate::error::ControlError;
+use crate::error::login::is_denied;
 
 pub(crate) const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// The default request timeout. It is longer than a node spends on any one request.

@@ -8,7 +8,7 @@ use client::{ClusterPin, Operator, OperatorError};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::cluster::login_errors;
+use crate::error::login;
 
 /// A node whose request fails faster than this is not treated as hung.
 const QUICK_FAILURE: Duration = Duration::from_secs(1);
@@ -111,7 +111,7 @@ impl Node {
             Err(OperatorError::Silent { .. }) => drop(self.contact.replace(Contact::None)),
             Ok(_) | Err(_) => drop(self.contact.replace(Contact::Responded)),
         }
-        result.map_err(login_errors::explain)
+        result.map_err(login::explain)
     }
 }
 

@@ -32,8 +32,9 @@ use tokio::time::{sleep, timeout};
 use witness::Witness;
 
 use crate::cluster::ClusterHandle;
+use crate::error::KeyError;
 use crate::output::say;
-use crate::v2_keys::KeyError;
+
 pub use command::LockCommand;
 pub use signals::pass_on_ctrl_c;
 

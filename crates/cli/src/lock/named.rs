@@ -14,10 +14,11 @@ use super::command::LockCommand;
 use super::keyspaces::{Queue, keyspaces};
 use super::v3::V3Lock;
 use crate::cluster::ClusterHandle;
-use crate::cluster::login_errors::is_denied_v2;
+use crate::error::KeyError;
+use crate::error::login::is_denied_v2;
+use crate::v2_keys::Keys;
 use crate::v2_keys::listing::KeyFormat;
 use crate::v2_keys::watch::tolerate_outage;
-use crate::v2_keys::{KeyError, Keys};
 
 /// One contender. It has at least one of the two locks, and drops one that its user is denied.
 pub(super) struct NamedLock<'a> {

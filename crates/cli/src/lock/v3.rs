@@ -24,10 +24,11 @@ use tokio::time::{sleep, sleep_until, timeout};
 use super::command::LockCommand;
 use super::keyspaces::{Queue, keyspaces};
 use crate::cluster::ClusterHandle;
-use crate::cluster::login_errors::{is_denied_call, is_denied_v2};
+use crate::error::KeyError;
+use crate::error::login::{is_denied_call, is_denied_v2};
 use crate::output::{is_output_closed, say};
 use crate::v2_keys::listing::KeyFormat;
-use crate::v2_keys::{KeyError, Keys, watch};
+use crate::v2_keys::{Keys, watch};
 use crate::v3_data::nodes::Nodes;
 use crate::v3_keys::format::text;
 

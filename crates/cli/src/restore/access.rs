@@ -7,9 +7,9 @@ use etcd_proto::AuthStatusRequest;
 
 use super::run::ROUTE;
 use super::writes::START_TIMEOUT;
-use crate::cluster::login_errors::{is_denied, is_denied_call};
 use crate::cluster::{ClusterHandle, Node, REQUEST_TIMEOUT};
 use crate::error::ControlError;
+use crate::error::login::{is_denied, is_denied_call};
 
 /// The route at which etcd says whether its v2 API requires logins.
 pub const V2_AUTH_ROUTE: &str = "/v2/auth/enable";

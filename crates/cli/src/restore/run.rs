@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 
 use super::writes::TIMEOUT;
 use crate::cluster;
-use crate::cluster::login_errors::is_denied;
 use crate::cluster::{ClusterHandle, Node, REQUEST_TIMEOUT, may_pass};
 use crate::error::ControlError;
+use crate::error::login::is_denied;
 
 pub const ROUTE: &str = "/v2/admin/restore";
 

@@ -8,8 +8,8 @@ use client::{ClientError, Connection, ErrorKind, Retries};
 use indicatif::ProgressBar;
 
 use crate::cluster::ClusterHandle;
-use crate::cluster::login_errors::explain_v2;
 use crate::error::ControlError;
+use crate::error::login::explain_v2;
 use crate::output::{key_bar, say};
 use crate::v3_data::nodes::Nodes;
 

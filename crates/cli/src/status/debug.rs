@@ -7,8 +7,8 @@ use serde_json::{Map, Value};
 
 use crate::cluster::members::Skipped;
 use crate::cluster::{ClusterHandle, Node};
+use crate::error::KeyError;
 use crate::output::say;
-use crate::v2_keys::KeyError;
 
 /// Prints `path` of the first node that responds. With `merges`, combines all nodes' JSON fields,
 /// and fails afterwards if a node is left out.

@@ -25,8 +25,8 @@ use serde_json::{Value, json};
 pub(crate) use self::report::Report;
 use crate::acceptors::dump::Format;
 use crate::cluster::etcd_id;
-use crate::cluster::login_errors::explain;
 use crate::error::ControlError;
+use crate::error::login::explain;
 use crate::output::{is_output_closed, redraw, say};
 
 const POLL: Duration = Duration::from_millis(200);

@@ -9,8 +9,9 @@ use futures::future::join_all;
 use os::terminal::warn;
 use tokio::time::Instant;
 
-use super::{KeyError, Keys};
-use crate::cluster::login_errors::explain_v2;
+use super::Keys;
+use crate::error::KeyError;
+use crate::error::login::explain_v2;
 use crate::output::{is_output_closed, say};
 use crate::v2_keys::listing;
 use crate::v2_keys::listing::{ImpliedDirectories, KeyFormat};

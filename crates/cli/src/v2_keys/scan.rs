@@ -8,8 +8,8 @@ use kv::Key;
 use os::terminal::warn;
 
 use super::listing::ImpliedDirectories;
-use crate::cluster::login_errors::explain_v2;
 use crate::error::ControlError;
+use crate::error::login::explain_v2;
 use crate::restore::writes::is_misfit;
 
 /// A listing of a directory, without the subdirectories that their contents imply.

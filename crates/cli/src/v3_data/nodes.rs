@@ -10,9 +10,9 @@ use etcd_proto::{Error, RangeRequest, RangeResponse, ResponseHeader};
 use tokio::time::{Instant, timeout_at};
 
 use super::changes::header;
-use crate::cluster::login_errors::explain_call;
 use crate::cluster::{ClusterHandle, RETRY_AFTER};
-use crate::v2_keys::KeyError;
+use crate::error::KeyError;
+use crate::error::login::explain_call;
 
 #[derive(Clone)]
 pub struct Nodes {

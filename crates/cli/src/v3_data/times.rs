@@ -9,7 +9,7 @@ use super::changes::header;
 use super::marks::{RevisionAtTime, Search};
 use super::nodes::Nodes;
 use super::when::{Time, When};
-use crate::v2_keys::KeyError;
+use crate::error::KeyError;
 
 const NO_TIMES: &str = "this cluster has no times for its revisions; etcd keeps none, and gryadka \
                         starts at feature level 6. Give a revision instead";

@@ -4,7 +4,7 @@ use client::v3::{etcd_error, prefix_range};
 use etcd_proto::{CompactionRequest, CompactionResponse, Error};
 use os::terminal::warn;
 
-use crate::v2_keys::KeyError;
+use crate::error::KeyError;
 use crate::v3_data::nodes::Nodes;
 use crate::v3_data::times::resolve;
 use crate::v3_data::when::When;

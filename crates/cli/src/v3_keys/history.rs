@@ -18,9 +18,9 @@ use tokio::time::{Instant, timeout};
 
 use super::format::text;
 use crate::archive::Archive;
+use crate::error::KeyError;
 use crate::other_keyspace::explain_no_match;
 use crate::output::{is_output_closed, say};
-use crate::v2_keys::KeyError;
 use crate::v2_keys::listing::KeyFormat;
 use crate::v3_data::changes::{Changes, EVENT_TIMEOUT, WatchEnd, event_of, state_after};
 use crate::v3_data::nodes::Nodes;

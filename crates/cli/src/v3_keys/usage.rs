@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 use super::format::text;
 use crate::acceptors::dump::{Format, aligned, row};
 use crate::cluster::ClusterHandle;
+use crate::error::KeyError;
 use crate::output::say;
-use crate::v2_keys::KeyError;
 use crate::v2_keys::scan::{path_of, rooted, scan_prefix};
 use crate::v3_data::nodes::Nodes;
 

@@ -5,8 +5,8 @@ use etcd_proto::WatchCreateRequest;
 use os::terminal::warn;
 
 use super::format::show_event;
+use crate::error::KeyError;
 use crate::output::is_output_closed;
-use crate::v2_keys::KeyError;
 use crate::v2_keys::listing::KeyFormat;
 use crate::v3_data::nodes::Nodes;
 

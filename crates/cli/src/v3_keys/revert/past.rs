@@ -8,10 +8,10 @@ use os::terminal::warn;
 
 use super::source::{Origin, Source};
 use super::{Revert, unspooled};
+use crate::error::KeyError;
 use crate::restore::access::is_v3_protected;
 use crate::restore::past_keys::{PastKeys, read_keys};
 use crate::restore::revert_source::RevertSource;
-use crate::v2_keys::KeyError;
 use crate::v3_data::nodes::Nodes;
 use crate::v3_data::preview;
 use crate::v3_data::sorter::Keys;

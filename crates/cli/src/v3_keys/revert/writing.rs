@@ -18,8 +18,8 @@ use futures::{StreamExt, future, stream};
 use indicatif::ProgressBar;
 use tokio::time::Instant;
 
+use crate::error::KeyError;
 use crate::output::{key_bar, say};
-use crate::v2_keys::KeyError;
 use crate::v3_data::nodes::{Nodes, is_rejection};
 use crate::v3_data::sorter::Keys;
 use crate::v3_data::spool::{detached, explain, size_bytes};

@@ -2,12 +2,12 @@
 
 use std::io;
 
+use caspaxos::configuration::plan::PlanError;
 use client::OperatorError;
 use config::ConfigError;
 use kv::floor::WrongClock;
 
-use crate::acceptors::plan::PlanError;
-use crate::cluster::login_errors::is_denied;
+use super::login::is_denied;
 
 /// Why an operator command failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -51,7 +51,7 @@ impl ControlError {
 }
 
 /// Converts a request's error. A 401 or 403 becomes `Refused`, so that it is not retried.
-pub(super) fn final_if_denied(error: OperatorError) -> ControlError {
+pub(crate) fn final_if_denied(error: OperatorError) -> ControlError {
     if is_denied(&error) { ControlError::Refused(error.to_string()) } else { error.into() }
 }
 
