@@ -12,7 +12,6 @@ use config::Cluster;
 use futures::future::LocalBoxFuture;
 
 use crate::acceptors::change::{AcceptorControl, ProposerChoice, RescanRate};
-use crate::acceptors::dump::Format;
 use crate::acceptors::plan::Operation;
 use crate::acceptors::single_step::SingleStep;
 use crate::archive::recorder::{ArchiveHealth, Retention};
@@ -20,10 +19,10 @@ use crate::backup::EtcdSource;
 use crate::cluster::ClusterHandle;
 use crate::error::{ControlError, KeyError};
 use crate::import_gryadka_js::Import;
+use crate::output::format::{Format, KeyFormat};
 use crate::restore::restorer::RestoreOptions;
 use crate::status::StatusOptions;
 use crate::v2_keys::KeyCommand;
-use crate::v2_keys::listing::KeyFormat;
 use crate::v3_data::when::When;
 use crate::v3_keys::{HistoryQuery, Revert, V3Keys};
 
@@ -74,7 +73,7 @@ boxed! {
         -> Done = crate::status::top::show_top_at;
     show_top_of(admins: &'a ClusterHandle, every: Duration, count: Option<u64>)
         -> Done = crate::status::top::show_top_of;
-    show_clients(cluster: &'a ClusterHandle, most: usize, format: crate::acceptors::dump::Format)
+    show_clients(cluster: &'a ClusterHandle, most: usize, format: crate::output::format::Format)
         -> Done = crate::status::clients::show_clients;
     disconnect_clients(cluster: &'a ClusterHandle, user: Option<&'a str>, address: Option<std::net::IpAddr>)
         -> Done = crate::status::clients::disconnect_clients;

@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::{ClusterHandle, Node, RETRY_AFTER, may_pass};
 use crate::error::KeyError;
-use crate::v2_keys::listing::KeyFormat;
+use crate::output::format::KeyFormat;
 use crate::v2_keys::watch::show_changes;
 use crate::v2_keys::{KeyCommand, Keys, needs_v3};
 use crate::v3_keys::V3Keys;

@@ -1,44 +1,18 @@
 //! Shows every proposer's configuration and every acceptor's status.
 
 use std::collections::BTreeSet;
-use std::str::FromStr;
 
 use caspaxos::AcceptorId;
 use futures::future::join_all;
-use os::terminal::escaped;
 use serde_json::{Value, json};
 
 use super::change::{AcceptorControl, at, is_unknown_place};
 use super::configurations::Survey;
 use super::plan::{Lists, listed};
 use crate::error::ControlError;
+use crate::output::format::Format;
 use crate::output::say;
-
-/// An output format.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Format {
-    /// A human-readable table.
-    Table,
-    /// Machine-readable JSON.
-    Json,
-}
-
-/// The error for an unknown format name.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("there is no format \"{0}\"; choose table or json")]
-pub struct UnknownFormat(String);
-
-impl FromStr for Format {
-    type Err = UnknownFormat;
-
-    fn from_str(text: &str) -> Result<Format, UnknownFormat> {
-        match text {
-            "table" => Ok(Format::Table),
-            "json" => Ok(Format::Json),
-            unknown => Err(UnknownFormat(unknown.to_owned())),
-        }
-    }
-}
+use crate::output::table::{aligned, row};
 
 impl AcceptorControl {
     /// Prints all proposers and acceptors. Unresponsive nodes are marked as such.
@@ -165,26 +139,6 @@ fn acceptor_table(acceptors: &[Value]) -> Vec<Vec<String>> {
         table.push(cells);
     }
     table
-}
-
-pub(crate) fn row<const N: usize>(cells: [&str; N]) -> Vec<String> {
-    cells.map(str::to_owned).to_vec()
-}
-
-/// Formats a table as lines with left-aligned columns.
-pub(crate) fn aligned(table: &[Vec<String>]) -> Vec<String> {
-    let width = |column: usize| {
-        let cells = table.iter().filter(|row| row.len() > column + 1).map(|row| &row[column]);
-        cells.map(|cell| escaped(cell).chars().count()).max().unwrap_or(0)
-    };
-    let columns = table.iter().map(Vec::len).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..columns).map(width).collect();
-    let line = |row: &Vec<String>| {
-        let cells = row.iter().map(|cell| escaped(cell)).enumerate();
-        let line = cells.map(|(at, cell)| format!("{cell:<width$}  ", width = widths[at]));
-        line.collect::<String>().trim_end().to_owned()
-    };
-    table.iter().map(line).collect()
 }
 
 #[cfg(test)]

@@ -1,12 +1,18 @@
-//! Writes to standard output without panicking, and shows progress.
+//! Writes results to standard output, without panicking, or to a file. Also shows progress.
 
 pub(crate) mod destination;
+pub(crate) mod format;
+pub(crate) mod prompt;
+pub(crate) mod table;
 
 use std::io::{self, IsTerminal, Write};
+use std::path::Path;
 use std::sync::{LazyLock, OnceLock};
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use os::terminal::for_terminal;
+
+use crate::error::KeyError;
 
 static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
 
@@ -72,4 +78,10 @@ pub(super) fn key_bar(keys: u64) -> ProgressBar {
 fn styled(bar: ProgressBar, template: &'static str) -> ProgressBar {
     let style = ProgressStyle::with_template(template).expect("a constant");
     bar.with_style(style).with_finish(ProgressFinish::AndClear)
+}
+
+/// Writes the value of a key to a file, which it replaces.
+pub(crate) fn save(path: &Path, value: &[u8]) -> Result<(), KeyError> {
+    let failed = |error| KeyError::Silent(format!("{}: {error}", path.display()));
+    std::fs::write(path, value).map_err(failed)
 }

@@ -9,11 +9,12 @@ use health::status::{CLIENT_METRICS, CLIENTS_PATH, client_metric, merge_clients}
 use os::terminal::warn;
 use serde_json::{Value, json};
 
-use crate::acceptors::dump::{Format, aligned, row};
 use crate::cluster::ClusterHandle;
 use crate::cluster::members::Skipped;
 use crate::error::ControlError;
+use crate::output::format::Format;
 use crate::output::say;
+use crate::output::table::{aligned, row};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Gets the client report of each member, with the connection to it.

@@ -23,10 +23,10 @@ use health::{Cause, Health};
 use serde_json::{Value, json};
 
 pub(crate) use self::report::Report;
-use crate::acceptors::dump::Format;
 use crate::cluster::etcd_id;
 use crate::error::ControlError;
 use crate::error::login::explain;
+use crate::output::format::Format;
 use crate::output::{is_output_closed, redraw, say};
 
 const POLL: Duration = Duration::from_millis(200);

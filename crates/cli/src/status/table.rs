@@ -4,7 +4,8 @@ use health::status::NodeStatus;
 use serde_json::Value;
 
 use super::{Report, summary};
-use crate::acceptors::dump::{Format, aligned, row};
+use crate::output::format::Format;
+use crate::output::table::{aligned, row};
 
 pub(super) fn render(statuses: &[Report], format: Format, has_summary: bool) -> Vec<String> {
     if matches!(format, Format::Json) {

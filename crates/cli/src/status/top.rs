@@ -7,10 +7,10 @@ use health::{Timings, slow_parts};
 
 use super::endpoint::timings;
 use super::metrics::Metrics;
-use crate::acceptors::dump::{aligned, row};
 use crate::cluster::members::Skipped;
 use crate::cluster::{ClusterHandle, Node};
 use crate::error::ControlError;
+use crate::output::table::{aligned, row};
 use crate::output::{is_output_closed, redraw};
 
 /// The metrics of one node.

@@ -1,8 +1,6 @@
 //! Lists and deletes directories page by page. The timeout applies to each step.
 
 use std::cell::{Cell, OnceCell, RefCell};
-use std::fs::File;
-use std::io::{IsTerminal, Write, stderr, stdin};
 
 use client::{Entry, Pages, Written};
 use futures::future::join_all;
@@ -12,9 +10,11 @@ use tokio::time::Instant;
 use super::Keys;
 use crate::error::KeyError;
 use crate::error::login::explain_v2;
+use crate::output::format::KeyFormat;
+use crate::output::prompt::confirm;
 use crate::output::{is_output_closed, say};
 use crate::v2_keys::listing;
-use crate::v2_keys::listing::{ImpliedDirectories, KeyFormat};
+use crate::v2_keys::listing::ImpliedDirectories;
 
 /// How many keys are deleted concurrently.
 const DELETERS: usize = 64;
@@ -178,28 +178,4 @@ fn names(directory: &str) -> Pages {
 fn keys_inside<'a>(name: &'a str, entries: &'a [Entry]) -> impl Iterator<Item = &'a str> {
     let keys = entries.iter().filter(|entry| !entry.is_directory && entry.is_inside(name));
     keys.map(|entry| entry.key.as_str())
-}
-
-/// Asks for confirmation on the terminal. Fails unless the user answers yes.
-pub async fn confirm(question: String) -> Result<(), KeyError> {
-    let refused = |why: &str| Err(KeyError::Arguments(format!("{question} {why}")));
-    if !stdin().is_terminal() {
-        return refused("stdin is not a terminal; pass --yes to confirm");
-    }
-    let asked = question.clone();
-    // Read on another thread, so that Ctrl-C is still noticed.
-    let answer = tokio::task::spawn_blocking(move || {
-        let mut answer = String::new();
-        // Write to the terminal, so that the question is seen even if stderr is redirected.
-        let mut terminal: Box<dyn Write> = match File::options().write(true).open("/dev/tty") {
-            Ok(terminal) if !stderr().is_terminal() => Box::new(terminal),
-            Ok(_) | Err(_) => Box::new(stderr()),
-        };
-        write!(terminal, "{asked} [y/N] ").and_then(|()| stdin().read_line(&mut answer))?;
-        std::io::Result::Ok(answer)
-    });
-    match answer.await {
-        Ok(Ok(answer)) if ["y", "Y", "yes"].contains(&answer.trim()) => Ok(()),
-        _ => refused("cancelled; nothing was changed"),
-    }
 }

@@ -4,37 +4,9 @@ use client::Entry;
 use os::terminal::{escaped, warn};
 use serde_json::{Value, json};
 
-use crate::acceptors::dump::{aligned, row};
+use crate::output::format::KeyFormat;
+use crate::output::table::{aligned, row};
 use crate::output::{print, say};
-
-/// The output format of key commands.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum KeyFormat {
-    /// The value, followed by a newline if it is text.
-    Simple,
-    /// The value, and nothing else.
-    Raw,
-    /// A JSON object.
-    Json,
-    /// A table that includes the indices.
-    Table,
-}
-
-impl std::str::FromStr for KeyFormat {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<KeyFormat, String> {
-        match text {
-            "simple" => Ok(KeyFormat::Simple),
-            "raw" => Ok(KeyFormat::Raw),
-            "json" => Ok(KeyFormat::Json),
-            "table" => Ok(KeyFormat::Table),
-            unknown => {
-                Err(format!("there is no format \"{unknown}\"; choose simple, raw, json or table"))
-            }
-        }
-    }
-}
 
 /// Drops from a listing the directories that their contents imply: non-empty ones without a TTL.
 #[derive(Default)]

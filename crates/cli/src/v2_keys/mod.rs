@@ -6,17 +6,17 @@ pub(crate) mod listing;
 pub(crate) mod scan;
 pub(crate) mod watch;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
 use client::{Connection, Entry, Expected, KeyNode, Retries, Watcher, Written};
 use tokio::time::Instant;
 
-use self::listing::KeyFormat;
 use crate::cluster::ClusterHandle;
 use crate::error::{AttemptError, KeyError};
-use crate::output::{print, print_value, say};
+use crate::output::format::KeyFormat;
+use crate::output::{print, print_value, save, say};
 
 pub(crate) fn needs_v3<T>(command: &str) -> Result<T, KeyError> {
     Err(KeyError::Arguments(format!(
@@ -254,11 +254,6 @@ impl Keys {
             }
         }
     }
-}
-
-pub(crate) fn save(path: &Path, value: &[u8]) -> Result<(), KeyError> {
-    let failed = |error| KeyError::Silent(format!("{}: {error}", path.display()));
-    std::fs::write(path, value).map_err(failed)
 }
 
 fn done(key: &str, written: Written) -> Result<KeyNode, KeyError> {

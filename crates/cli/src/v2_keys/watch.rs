@@ -4,8 +4,9 @@ use client::{Change, ChangeKind, ClientError, Entry, Leader, Watcher};
 use os::terminal::warn;
 use serde_json::json;
 
-use super::listing::{KeyFormat, to_json};
+use super::listing::to_json;
 use crate::error::KeyError;
+use crate::output::format::KeyFormat;
 use crate::output::{is_output_closed, say};
 
 /// Prints `count` changes, or all until the output closes. With `initial`, the existing keys

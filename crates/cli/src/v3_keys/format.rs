@@ -5,9 +5,9 @@ use etcd_proto::{Event, KeyValue};
 use os::terminal::escaped;
 use serde::Serialize;
 
-use crate::acceptors::dump::{aligned, row};
+use crate::output::format::KeyFormat;
+use crate::output::table::{aligned, row};
 use crate::output::{print, say};
-use crate::v2_keys::listing::KeyFormat;
 
 pub(super) fn show_keys(keys: &[KeyValue], format: KeyFormat) {
     match format {

@@ -11,10 +11,11 @@ use mvcc::Tally;
 use serde_json::{Value, json};
 
 use super::format::text;
-use crate::acceptors::dump::{Format, aligned, row};
 use crate::cluster::ClusterHandle;
 use crate::error::KeyError;
+use crate::output::format::Format;
 use crate::output::say;
+use crate::output::table::{aligned, row};
 use crate::v2_keys::scan::{path_of, rooted, scan_prefix};
 use crate::v3_data::nodes::Nodes;
 

@@ -6,8 +6,8 @@ use os::terminal::warn;
 
 use super::format::show_event;
 use crate::error::KeyError;
+use crate::output::format::KeyFormat;
 use crate::output::is_output_closed;
-use crate::v2_keys::listing::KeyFormat;
 use crate::v3_data::nodes::Nodes;
 
 pub(super) struct Watch {
