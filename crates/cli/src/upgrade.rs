@@ -5,31 +5,11 @@ use client::{Operator, OperatorError};
 use identity::FeatureLevel;
 use serde_json::json;
 
+use crate::cluster::routes::UPGRADE_ROUTE;
+use crate::cluster::server::{Release, releases};
 use crate::cluster::{ClusterHandle, Node, REQUEST_TIMEOUT};
 use crate::error::ControlError;
 use crate::output::say;
-
-pub(crate) const UPGRADE: &str = "/v2/admin/upgrade";
-
-/// What `/version` says about a node.
-struct Release {
-    version: String,
-    supports: FeatureLevel,
-}
-
-async fn releases(cluster: &ClusterHandle) -> Vec<Result<Release, String>> {
-    let versions = cluster.ask_all(async |node| node.get("/version", REQUEST_TIMEOUT).await).await;
-    let releases = versions.into_iter().map(|shown| {
-        let shown = shown.map_err(|error| error.to_string())?;
-        let wire = shown["wire"].as_u64().and_then(|wire| wire.try_into().ok());
-        let (version, wire) = shown["gryadka"].as_str().zip(wire).ok_or("not a gryadka node")?;
-        Ok(Release {
-            version: version.escape_debug().to_string(),
-            supports: FeatureLevel::of_wire_version(wire),
-        })
-    });
-    releases.collect()
-}
 
 /// Prints the release of each node and the feature level of the cluster.
 pub(super) async fn show(cluster: &ClusterHandle) -> Result<(), ControlError> {
@@ -44,7 +24,7 @@ pub(super) async fn show(cluster: &ClusterHandle) -> Result<(), ControlError> {
         }
     }
     if releases.iter().any(Result::is_ok) {
-        let shown = cluster.ask(UPGRADE, None).await?;
+        let shown = cluster.ask(UPGRADE_ROUTE, None).await?;
         say(&format!("the cluster is at feature level {}", shown["featureLevel"]));
     }
     skipped.require_none()?;
@@ -67,14 +47,14 @@ pub(super) async fn finish(cluster: &ClusterHandle) -> Result<(), ControlError> 
             )));
         }
     }
-    let shown = cluster.ask(UPGRADE, Some(json!({ "featureLevel": level }))).await?;
+    let shown = cluster.ask(UPGRADE_ROUTE, Some(json!({ "featureLevel": level }))).await?;
     say(&format!("the cluster is at feature level {}", shown["featureLevel"]));
     Ok(())
 }
 
 /// The v2 index that a server has reached. It can exceed the index of every live key.
 pub(super) async fn reached_index(server: &Operator) -> Result<Option<u64>, OperatorError> {
-    match server.get(UPGRADE, REQUEST_TIMEOUT).await {
+    match server.get(UPGRADE_ROUTE, REQUEST_TIMEOUT).await {
         Ok(shown) => Ok(shown["index"].as_u64()),
         Err(OperatorError::Refused { status: 401..=404, .. }) => {
             server.etcd_index(REQUEST_TIMEOUT).await
@@ -110,28 +90,4 @@ pub(super) async fn raise_index_floor(
         }
         Err(error) => Err(error.into()),
     }
-}
-
-/// A kind of server, by what it can store.
-pub(super) enum Server {
-    Etcd,
-    Raft,
-    /// CASPaxos, which cannot store explicit directories.
-    Caspaxos,
-    /// Either protocol at feature level 1: no explicit directories and no TTLs.
-    BaseLevel,
-}
-
-pub(super) async fn identify(cluster: &ClusterHandle) -> Result<Server, ControlError> {
-    let version = cluster.ask("/version", None).await?;
-    if version.get("gryadka").is_none() {
-        return Ok(Server::Etcd);
-    }
-    let level = cluster.request(UPGRADE, None).await?["featureLevel"].as_u64();
-    let is_raised = level > Some(FeatureLevel::BASE.number().into());
-    Ok(match (is_raised, version["protocol"] == "raft") {
-        (false, _) => Server::BaseLevel,
-        (true, true) => Server::Raft,
-        (true, false) => Server::Caspaxos,
-    })
 }

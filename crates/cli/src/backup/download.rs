@@ -7,13 +7,10 @@ use std::time::Duration;
 use client::{Operator, OperatorError};
 
 use super::pending_file::PendingFile;
-use crate::cluster::{ClusterHandle, Node};
+use crate::cluster::routes::BACKUP_ROUTE;
+use crate::cluster::{ClusterHandle, Node, STALL_TIMEOUT};
 use crate::error::ControlError;
 use crate::output::spinner;
-use crate::restore::writes::TIMEOUT;
-
-/// The backup route on client and admin listeners.
-pub const ROUTE: &str = "/v2/admin/backup";
 
 /// Saves all keys to a file, from the first of the cluster's listeners that provides
 /// them. Returns the number of keys.
@@ -67,6 +64,6 @@ pub async fn download(
         written = backup.write(bytes);
         written.clone().map_err(|_| ErrorKind::Other.into())
     };
-    let sent = node.download(ROUTE, TIMEOUT, take).await;
+    let sent = node.download(BACKUP_ROUTE, STALL_TIMEOUT, take).await;
     written.map(|()| sent)
 }

@@ -12,11 +12,11 @@ use client::{Operator, OperatorError};
 use os::files::Replacement;
 use os::terminal::warn;
 
-use super::download::{ROUTE, node_error_first};
+use super::download::node_error_first;
 use super::output::unwritten;
-use crate::cluster::{ClusterHandle, Node};
+use crate::cluster::routes::BACKUP_ROUTE;
+use crate::cluster::{ClusterHandle, Node, STALL_TIMEOUT};
 use crate::error::ControlError;
-use crate::restore::writes::TIMEOUT;
 
 const MAX_HEADING_BYTES: usize = 4096;
 
@@ -71,8 +71,9 @@ async fn download(
         written = file.write_all(bytes);
         if is_foreign || written.is_err() { Err(ErrorKind::Other.into()) } else { Ok(()) }
     };
-    let route = format!("{ROUTE}?format={}", if accepts_stale { "etcd-stale" } else { "etcd" });
-    let sent = node.download(&route, TIMEOUT, take).await;
+    let route =
+        format!("{BACKUP_ROUTE}?format={}", if accepts_stale { "etcd-stale" } else { "etcd" });
+    let sent = node.download(&route, STALL_TIMEOUT, take).await;
     written.and_then(|()| file.flush())?;
     let url = node.url();
     if is_foreign {

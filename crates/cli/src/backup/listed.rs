@@ -10,11 +10,10 @@ use os::terminal::warn;
 
 use super::download::download;
 use super::pending_file::PendingFile;
-use crate::cluster::check_release;
+use crate::cluster::routes::V2_AUTH_ROUTE;
+use crate::cluster::{STALL_TIMEOUT, check_release};
 use crate::error::ControlError;
 use crate::error::login::{explain, is_denied_call};
-use crate::restore::access::V2_AUTH_ROUTE;
-use crate::restore::writes::TIMEOUT;
 use crate::upgrade::reached_index;
 use crate::v2_keys::scan::Scan;
 
@@ -27,7 +26,7 @@ use crate::v2_keys::scan::Scan;
 pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, ControlError> {
     let mut backup = PendingFile::new(path)?;
     let server = Operator::new(endpoint.url());
-    let version = server.get("/version", TIMEOUT).await?;
+    let version = server.get("/version", STALL_TIMEOUT).await?;
     check_release(server.url(), &version).map_err(ControlError::Refused)?;
     let is_gryadka = version["gryadka"].is_string();
     let is_protected = if is_gryadka {
@@ -43,17 +42,17 @@ pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, Con
         }
     } else {
         warn("warning: etcd does not list hidden keys (_name) or v3 keys; they are not saved");
-        match server.get(V2_AUTH_ROUTE, TIMEOUT).await {
+        match server.get(V2_AUTH_ROUTE, STALL_TIMEOUT).await {
             Err(OperatorError::Refused { status, .. }) => matches!(status, 401 | 403),
             shown => shown?["enabled"] == true,
         }
     };
-    let mut listing = Scan::new(Connection::new(endpoint.url(), TIMEOUT), "", is_gryadka);
+    let mut listing = Scan::new(Connection::new(endpoint.url(), STALL_TIMEOUT), "", is_gryadka);
     let first = listing.next().await?.unwrap_or_default();
     // The header is written before later pages are read, so its format must allow for any key.
     let least = if listing.is_finished() { Format::Plain } else { Format::Extended };
     let format = first.iter().map(Item::format).fold(least, Format::max);
-    let cluster_id = server.cluster_id(TIMEOUT).await?.unwrap_or_default();
+    let cluster_id = server.cluster_id(STALL_TIMEOUT).await?.unwrap_or_default();
     let index = reached_index(&server).await?;
     let (mut writer, first_line) =
         Writer::begin(endpoint.name(), cluster_id, "etcd", index, format, is_protected);

@@ -5,7 +5,7 @@ use health::capacity::{Limit, Resource, kept_bytes};
 use indicatif::HumanBytes;
 
 use super::growth::Growth;
-use crate::status::metrics::Metrics;
+use crate::cluster::metrics::Metrics;
 
 pub struct Member(pub Metrics);
 

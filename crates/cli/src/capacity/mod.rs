@@ -13,7 +13,7 @@ pub use self::growth::Growth;
 use self::member::Member;
 use crate::cluster::ClusterHandle;
 use crate::cluster::members::Skipped;
-use crate::status::metrics::Metrics;
+use crate::cluster::metrics::Metrics;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -7,8 +7,11 @@ pub(crate) mod certificates;
 mod identity;
 mod listener;
 pub(crate) mod members;
+pub(crate) mod metrics;
 mod node;
 mod release;
+pub(crate) mod routes;
+pub(crate) mod server;
 
 use std::cell::{Cell, OnceCell};
 use std::collections::BTreeSet;
@@ -29,6 +32,8 @@ use crate::error::login::is_denied;
 pub(crate) const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// The default request timeout. It is longer than a node spends on any one request.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a node may send no data before a transfer of keys fails.
+pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The code of [`OperatorError::Refused`] for a node that a command must not use: it belongs to
 /// another cluster, or its release is too old.
 const OTHER_CLUSTER: &str = "OtherCluster";

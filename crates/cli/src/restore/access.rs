@@ -1,33 +1,17 @@
-//! Who can read the keys, at the source of a backup and at the target of a restore. A store is
-//! *protected* if it requires logins, and *open* otherwise.
+//! Who can read the keys at the target of a restore. A store is *protected* if it requires logins,
+//! and *open* otherwise.
 
 use client::OperatorError;
-use client::v3::{Client, Code, Status};
-use etcd_proto::AuthStatusRequest;
 
-use super::run::ROUTE;
 use super::writes::START_TIMEOUT;
+use crate::cluster::routes::{RESTORE_ROUTE, V2_AUTH_ROUTE};
 use crate::cluster::{ClusterHandle, Node, REQUEST_TIMEOUT};
 use crate::error::ControlError;
-use crate::error::login::{is_denied, is_denied_call};
-
-/// The route at which etcd says whether its v2 API requires logins.
-pub const V2_AUTH_ROUTE: &str = "/v2/auth/enable";
-
-/// Whether a server's v3 API requires logins.
-pub async fn is_v3_protected(client: &Client) -> Result<bool, Status> {
-    match client.call(AuthStatusRequest {}).await {
-        Ok(status) => Ok(status.enabled),
-        // etcd 3.5 responds only to root, unless authentication is off.
-        Err(status) if is_denied_call(&status) => Ok(true),
-        Err(status) if status.code() == Code::Unimplemented => client.rejects_empty_login().await,
-        Err(status) => Err(status),
-    }
-}
+use crate::error::login::is_denied;
 
 /// Whether the target of a restore is known to require logins.
 pub async fn is_protected(target: &ClusterHandle) -> Result<bool, ControlError> {
-    let response = match target.request(ROUTE, None).await {
+    let response = match target.request(RESTORE_ROUTE, None).await {
         Err(OperatorError::Refused { status: 404, .. }) => {
             target.request(V2_AUTH_ROUTE, None).await
         }

@@ -12,9 +12,10 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::deleted_keys::DeletedKeys;
-use super::run::{ROUTE, Run};
+use super::run::Run;
 use super::users::Authentication;
 use crate::cluster::ClusterHandle;
+use crate::cluster::routes::RESTORE_ROUTE;
 use crate::error::ControlError;
 use crate::output::say;
 
@@ -107,7 +108,7 @@ impl Status {
         let (mut empty, mut next) = (self.empty, self.next.clone());
         while let Some(key) = &next {
             let after: String = form_urlencoded::byte_serialize(key.as_bytes()).collect();
-            let path = format!("{ROUTE}?after={after}");
+            let path = format!("{RESTORE_ROUTE}?after={after}");
             Status { empty, next, .. } = Status::parse(target.ask(&path, None).await?)?;
         }
         Ok(empty)
@@ -124,7 +125,7 @@ impl Status {
 pub async fn status(
     target: &ClusterHandle,
 ) -> Result<Result<Status, Option<String>>, ControlError> {
-    match target.request(ROUTE, None).await {
+    match target.request(RESTORE_ROUTE, None).await {
         Err(OperatorError::Refused { status: 404, .. }) => Ok(Err(None)),
         Err(OperatorError::Refused { status: 403 | 409, code, message, .. }) if code.is_empty() => {
             Ok(Err(Some(message)))
@@ -148,7 +149,7 @@ pub async fn begin(
     deleted: Option<DeletedKeys>,
 ) -> Result<Run, ControlError> {
     run.start(Some(ids.checking)).await?;
-    let status = Status::parse(target.ask(ROUTE, None).await?)?;
+    let status = Status::parse(target.ask(RESTORE_ROUTE, None).await?)?;
     let checked = match (status.finds_no_key(target).await?, deleted.zip(status.merges)) {
         (false, _) => Err(ControlError::Refused("the cluster is no longer empty".into())),
         // A client may have written and deleted a key since the deleted keys were last saved.
@@ -164,7 +165,7 @@ pub async fn begin(
 /// Aborts an unfinished restore, merge or import. None of its batches takes effect afterwards, and
 /// the cluster serves clients with the keys written so far.
 pub async fn abort_restore(target: &ClusterHandle) -> Result<(), ControlError> {
-    let status = Status::parse(target.ask(ROUTE, None).await?)?;
+    let status = Status::parse(target.ask(RESTORE_ROUTE, None).await?)?;
     status.run(target).abort().await?;
     say(match status.holds_clients() {
         true => "the restore is aborted; the cluster serves the keys that were written",

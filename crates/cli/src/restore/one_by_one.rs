@@ -9,11 +9,9 @@ use futures::future::try_join_all;
 
 use super::directories;
 use super::plan::Plan;
-use super::writes::{
-    Merge, Progress, START_TIMEOUT, TIMEOUT, connect, is_misfit, retrying, stopped,
-};
+use super::writes::{Merge, Progress, START_TIMEOUT, connect, is_misfit, retrying, stopped};
 use crate::backup::input::Input;
-use crate::cluster::{ClusterHandle, Node};
+use crate::cluster::{ClusterHandle, Node, STALL_TIMEOUT};
 use crate::error::ControlError;
 
 /// How many keys are written concurrently.
@@ -124,7 +122,7 @@ pub async fn is_empty(target: &ClusterHandle) -> Result<bool, ControlError> {
         !matches!(error, OperatorError::Refused { status: 400..429 | 507, .. })
     };
     for path in [&format!("{all}&limit=1"), all] {
-        let list = async |node: &Node| node.get(path, TIMEOUT).await;
+        let list = async |node: &Node| node.get(path, STALL_TIMEOUT).await;
         let answer = match target.ask_any(START_TIMEOUT, may_pass, list).await {
             // The cluster has more keys than fit in one listing.
             Err(OperatorError::Refused { status: 413 | 507, .. }) => return Ok(false),

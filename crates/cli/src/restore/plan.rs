@@ -12,8 +12,8 @@ use super::users::Users;
 use crate::backup::input::Input;
 use crate::capacity::Growth;
 use crate::cluster::ClusterHandle;
+use crate::cluster::server::{Server, identify};
 use crate::error::ControlError;
-use crate::upgrade::{Server, identify};
 use crate::v3_data::selection::Selection;
 
 const MAX_TTL: Duration = Duration::from_secs(MAX_TTL_SECONDS as u64);

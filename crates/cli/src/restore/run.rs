@@ -11,13 +11,12 @@ use client::OperatorError;
 use identity::{RestoreMark, RestoreStep};
 use serde_json::{Value, json};
 
-use super::writes::TIMEOUT;
+use super::writes::RETRY_TIMEOUT;
 use crate::cluster;
+use crate::cluster::routes::RESTORE_ROUTE;
 use crate::cluster::{ClusterHandle, Node, REQUEST_TIMEOUT, may_pass};
 use crate::error::ControlError;
 use crate::error::login::is_denied;
-
-pub const ROUTE: &str = "/v2/admin/restore";
 
 const STILL_HELD: &str = "another restore has begun and still holds clients off; let it finish, \
                           or run `gryadkactl abort-restore`";
@@ -104,7 +103,7 @@ impl Run {
             is_unknown = sent.as_ref().is_err_and(cluster::is_unknown);
             sent.map(Ok)
         };
-        let loaded = target.ask_any(TIMEOUT, may_pass, send).await;
+        let loaded = target.ask_any(RETRY_TIMEOUT, may_pass, send).await;
         match loaded.unwrap_or_else(|error| Err(error.into())) {
             Err(ControlError::NotNow(why)) if is_unknown => Err(ControlError::NotNow(format!(
                 "{why}; the last batch may still take effect, until the command is run again or \
@@ -120,7 +119,7 @@ impl Run {
             Some(Preserve::History) => "&preserve=history",
             None => "",
         };
-        format!("{ROUTE}/keys?keep={keep}&run={}{preserve}", u64::from(self.mark))
+        format!("{RESTORE_ROUTE}/keys?keep={keep}&run={}{preserve}", u64::from(self.mark))
     }
 
     /// Changes the mark, so that a batch whose outcome is unknown can no longer take effect. On
@@ -148,10 +147,10 @@ impl Run {
     async fn post_step(&mut self, step: Value) -> Result<Value, ControlError> {
         let mut may_be_made = false;
         let post = async |node: &Node| {
-            let response = node.post(ROUTE, &step, REQUEST_TIMEOUT).await;
+            let response = node.post(RESTORE_ROUTE, &step, REQUEST_TIMEOUT).await;
             response.inspect_err(|error| may_be_made |= cluster::is_unknown(error))
         };
-        match self.target.ask_any(TIMEOUT, may_pass, post).await {
+        match self.target.ask_any(RETRY_TIMEOUT, may_pass, post).await {
             Ok(response) => Ok(response),
             Err(error) if self.ends_own_access && may_be_made && is_denied(&error) => {
                 Ok(json!({ "mark": RestoreMark::default() }))

@@ -16,8 +16,8 @@ use crate::v3_data::nodes::Nodes;
 /// The pause before a rejected write is retried.
 pub const RETRY_AFTER: Duration = Duration::from_millis(50);
 
-/// How long a node may send no data before the request fails.
-pub const TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a restore retries one request.
+pub const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a cluster that was just started may take to serve.
 pub const START_TIMEOUT: Duration = Duration::from_secs(5);
@@ -58,7 +58,9 @@ pub async fn retrying<T>(
     let began = Instant::now();
     loop {
         match request().await {
-            Err(error) if !error.is_unknown() && error.may_pass() && began.elapsed() < TIMEOUT => {
+            Err(error)
+                if !error.is_unknown() && error.may_pass() && began.elapsed() < RETRY_TIMEOUT =>
+            {
                 tokio::time::sleep(RETRY_AFTER).await;
             }
             done => return done.map_err(explain_v2),
@@ -93,13 +95,13 @@ pub fn unread_id() -> ControlError {
 
 /// Connects to the target cluster's v3 API.
 pub async fn connect_v3(target: &ClusterHandle) -> Result<Nodes, ControlError> {
-    Nodes::new(target, TIMEOUT).await.map_err(|it| ControlError::NotNow(it.to_string()))
+    Nodes::new(target, RETRY_TIMEOUT).await.map_err(|it| ControlError::NotNow(it.to_string()))
 }
 
 /// Opens a v2 connection. `number` picks the first node to try, which spreads the connections.
 pub fn connect(target: &ClusterHandle, number: usize) -> Connection {
     let connection = target.connect(number, Duration::from_secs(5)).with_pin(target.pin());
-    connection.with_retries(Some(Retries { tries: u32::MAX, within: TIMEOUT }))
+    connection.with_retries(Some(Retries { tries: u32::MAX, within: RETRY_TIMEOUT }))
 }
 
 /// Counts written and skipped keys, and shows a progress bar.

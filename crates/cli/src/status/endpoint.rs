@@ -7,7 +7,7 @@ use client::{Operator, OperatorError};
 use health::status::{Alarms, Capacity, Member, MemoryUse, NodeStatus, Redundancy, V3Status};
 use health::{Cause, Finding, Timings};
 
-use crate::status::metrics::{Metrics, Sample};
+use crate::cluster::metrics::{Metrics, Sample};
 
 /// Reconstructs parts of the admin listener's `/debug` from routes of the client listener.
 pub async fn describe(node: &Operator, timeout: Duration) -> Result<NodeStatus, OperatorError> {

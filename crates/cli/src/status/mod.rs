@@ -4,7 +4,6 @@ pub(crate) mod clients;
 pub(crate) mod debug;
 pub(crate) mod endpoint;
 mod links;
-pub(crate) mod metrics;
 pub(crate) mod repair;
 mod report;
 pub(crate) mod summary;

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use health::{Timings, slow_parts};
 
 use super::endpoint::timings;
-use super::metrics::Metrics;
 use crate::cluster::members::Skipped;
+use crate::cluster::metrics::Metrics;
 use crate::cluster::{ClusterHandle, Node};
 use crate::error::ControlError;
 use crate::output::table::{aligned, row};

@@ -51,9 +51,10 @@ use super::directory::Directory;
 use super::name::FileName;
 use super::{origin, parse_id};
 use crate::cluster::ClusterHandle;
+use crate::cluster::routes::RESTORE_ROUTE;
+use crate::cluster::server::{Server, identify};
 use crate::error::ControlError;
 use crate::error::login::{is_denied, is_denied_call};
-use crate::upgrade::{Server, identify};
 use crate::v3_data::changes::header;
 use crate::v3_data::nodes::Nodes;
 use crate::v3_data::when::Time;
@@ -236,7 +237,7 @@ impl Follower<'_> {
     /// Detects the kind of server, and checks that the user may take backups.
     async fn identify(&self, cluster: &ClusterHandle) -> Result<Server, Stop> {
         let cluster = &cluster.with_new_pin();
-        match cluster.request(crate::restore::run::ROUTE, None).await {
+        match cluster.request(RESTORE_ROUTE, None).await {
             Err(error) if is_denied(&error) => Err(Stop::Denied(error.to_string())),
             Err(error @ OperatorError::Silent { .. }) => Err(Stop::Other(error.to_string())),
             Ok(_) | Err(_) => Ok(identify(cluster).await?),

@@ -21,13 +21,11 @@ use super::tracker::Tracker;
 use crate::archive::catalog::Chain;
 use crate::archive::directory::Directory;
 use crate::archive::users::version_in;
-use crate::backup::download::ROUTE;
 use crate::backup::etcd_snapshot;
 use crate::backup::input::{Input, unspooled};
-use crate::cluster::REQUEST_TIMEOUT;
+use crate::cluster::routes::{BACKUP_ROUTE, UPGRADE_ROUTE};
+use crate::cluster::{REQUEST_TIMEOUT, STALL_TIMEOUT};
 use crate::error::ControlError;
-use crate::restore::writes::TIMEOUT;
-use crate::upgrade::UPGRADE;
 
 /// The pause after a listing lasts this many times as long as the listing, to spare the node.
 const PAUSE_FACTOR: u32 = 4;
@@ -85,7 +83,7 @@ impl<'a> Poller<'a> {
         if self.source.etcd.is_some() {
             return Ok(0);
         }
-        let shown = self.node.get(UPGRADE, REQUEST_TIMEOUT).await?;
+        let shown = self.node.get(UPGRADE_ROUTE, REQUEST_TIMEOUT).await?;
         shown["index"].as_u64().ok_or_else(|| self.node.silent("it has not reported its index"))
     }
 
@@ -94,9 +92,9 @@ impl<'a> Poller<'a> {
         if !self.has_same_history {
             return Ok(false);
         }
-        let path = format!("{ROUTE}?format=changes&after={}", tracker.index);
+        let path = format!("{BACKUP_ROUTE}?format=changes&after={}", tracker.index);
         let mut bytes = Vec::new();
-        match self.node.download(&path, TIMEOUT, |chunk| bytes.write_all(chunk)).await {
+        match self.node.download(&path, STALL_TIMEOUT, |chunk| bytes.write_all(chunk)).await {
             // The node has dropped these events, or is too old to know the format.
             Err(OperatorError::Refused { status: 400 | 404, .. }) => return Ok(false),
             downloaded => downloaded?,
@@ -122,7 +120,7 @@ impl<'a> Poller<'a> {
             // The start of the second line shows that the first is complete.
             if v3_lines < 2 { Ok(()) } else { Err(io::ErrorKind::Interrupted.into()) }
         };
-        match self.node.download(ROUTE, TIMEOUT, take).await {
+        match self.node.download(BACKUP_ROUTE, STALL_TIMEOUT, take).await {
             Err(error) if v3_lines < 2 => Err(error.into()),
             Ok(()) | Err(_) => Ok(staged),
         }

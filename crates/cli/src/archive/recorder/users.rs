@@ -9,7 +9,7 @@ use etcd_proto::AuthStatusRequest;
 
 use crate::archive::users::version;
 use crate::cluster::REQUEST_TIMEOUT;
-use crate::restore::access::is_v3_protected;
+use crate::cluster::server::is_v3_protected;
 
 const AUTH_REVISION: &str = "etcd_debugging_auth_revision ";
 

@@ -8,8 +8,8 @@ use os::terminal::warn;
 
 use super::source::{Origin, Source};
 use super::{Revert, unspooled};
+use crate::cluster::server::is_v3_protected;
 use crate::error::KeyError;
-use crate::restore::access::is_v3_protected;
 use crate::restore::past_keys::{PastKeys, read_keys};
 use crate::restore::revert_source::RevertSource;
 use crate::v3_data::nodes::Nodes;
