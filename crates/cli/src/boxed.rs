@@ -19,11 +19,11 @@ use crate::backup::EtcdSource;
 use crate::cluster::ClusterHandle;
 use crate::error::{ControlError, KeyError};
 use crate::import_gryadka_js::Import;
+use crate::keyspace::v3::when::When;
 use crate::output::format::{Format, KeyFormat};
 use crate::restore::restorer::RestoreOptions;
 use crate::status::StatusOptions;
 use crate::v2_keys::KeyCommand;
-use crate::v3_data::when::When;
 use crate::v3_keys::{HistoryQuery, Revert, V3Keys};
 
 type Done = Result<(), ControlError>;
@@ -96,8 +96,8 @@ boxed! {
         -> KeyDone = crate::lock::v3::observe;
     show_usage(cluster: &'a ClusterHandle, prefix: Bytes, is_v3_only: bool, format: Format)
         -> KeyDone = crate::v3_keys::usage::show;
-    hint_at_v2(cluster: &'a ClusterHandle, key: &'a str) -> Option<String> = crate::other_keyspace::hint_at_v2;
-    hint_at_v3(cluster: &'a ClusterHandle, key: &'a str) -> Option<String> = crate::other_keyspace::hint_at_v3;
+    hint_at_v2(cluster: &'a ClusterHandle, key: &'a str) -> Option<String> = crate::keyspace::hints::hint_at_v2;
+    hint_at_v3(cluster: &'a ClusterHandle, key: &'a str) -> Option<String> = crate::keyspace::hints::hint_at_v3;
     v3_keys(cluster: &'a ClusterHandle, format: KeyFormat)
         -> Result<V3Keys, KeyError> = V3Keys::new;
     v3_resolve(keys: &'a mut V3Keys, prefix: Bytes, when: When)

@@ -21,11 +21,11 @@ use serde_json::Value;
 use crate::backup::input::{Input, open_file, reading_progress};
 use crate::cluster::ClusterHandle;
 use crate::error::login::explain_call;
+use crate::keyspace::v2::scan::{path_of, rooted, scan_prefix};
+use crate::keyspace::v3::selection::Selection;
+use crate::keyspace::v3::sorter::Sorter;
+use crate::keyspace::v3::spool::explain;
 use crate::output::say;
-use crate::v2_keys::scan::{path_of, rooted, scan_prefix};
-use crate::v3_data::selection::Selection;
-use crate::v3_data::sorter::Sorter;
-use crate::v3_data::spool::explain;
 
 /// A side of a comparison, as the user has named it.
 pub enum Operand {

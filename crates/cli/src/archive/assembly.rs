@@ -11,8 +11,8 @@ use super::output::Output;
 use super::users::{ChainEvidence, Point, StatedVersion, version_in};
 use crate::backup::input::{Input, unspooled};
 use crate::error::ControlError;
-use crate::v3_data::selection::Selection;
-use crate::v3_data::when::{Time, When};
+use crate::keyspace::v3::selection::Selection;
+use crate::keyspace::v3::when::{Time, When};
 
 impl Archive {
     /// Builds a backup of all data as of `when`. With `needs_users`, it fails unless the archive

@@ -15,7 +15,7 @@ use std::fmt;
 use std::time::Duration;
 
 use super::name::{FileName, Kind, Link};
-use crate::v3_data::when::{CLOCK_SKEW, Time};
+use crate::keyspace::v3::when::{CLOCK_SKEW, Time};
 
 /// How much older than the requested time the v2 keys of a restore may be.
 pub const V2_PRECISION: Duration = Duration::from_secs(60);

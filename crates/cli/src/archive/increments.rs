@@ -13,7 +13,7 @@ use super::catalog::{Chain, V2_PRECISION};
 use super::choice::count_until;
 use super::name::FileName;
 use crate::error::ControlError;
-use crate::v3_data::when::{Time, When};
+use crate::keyspace::v3::when::{Time, When};
 
 pub type ReadIncrement<'a> = &'a dyn Fn(&FileName) -> Result<Increment, ControlError>;
 

@@ -29,10 +29,10 @@ use self::users::{is_enabled_in, version_in};
 pub use self::verification::{fingerprint, verify_archive};
 use crate::backup::input::{HighWaterMark, Input, reading_progress, unspooled};
 use crate::error::ControlError;
-use crate::v3_data::preview;
-use crate::v3_data::selection::Selection;
-use crate::v3_data::sorter::Sorter;
-use crate::v3_data::when::{CLOCK_SKEW, Time, When};
+use crate::keyspace::v3::preview;
+use crate::keyspace::v3::selection::Selection;
+use crate::keyspace::v3::sorter::Sorter;
+use crate::keyspace::v3::when::{CLOCK_SKEW, Time, When};
 
 pub struct Archive {
     directory: Directory,

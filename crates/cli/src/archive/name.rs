@@ -20,7 +20,7 @@
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-use crate::v3_data::when::Time;
+use crate::keyspace::v3::when::Time;
 
 /// An ID has twelve hexadecimal digits.
 const ID_MASK: u64 = (1 << 48) - 1;

@@ -10,7 +10,7 @@ use super::increments::{Overlay, name_of};
 use crate::backup::input::{Input, unspooled};
 use crate::backup::output::COMPRESSION;
 use crate::error::ControlError;
-use crate::v3_data::sorter::Sorter;
+use crate::keyspace::v3::sorter::Sorter;
 
 /// The TTL for a lease that ended before the archive could record its real TTL.
 const UNKNOWN_TTL_SECONDS: i64 = 60;

@@ -123,7 +123,7 @@ fn read_table(pack: &Arc<Path>) -> io::Result<Vec<(FileName, Place)>> {
 mod tests {
     use super::*;
     use crate::archive::name::{Kind, Link};
-    use crate::v3_data::when::Time;
+    use crate::keyspace::v3::when::Time;
 
     #[test]
     fn a_pack_is_deleted_only_with_its_last_file() {

@@ -17,7 +17,7 @@ use super::directory::Directory;
 use super::name::{FileName, Kind};
 use crate::backup::input::Input;
 use crate::error::ControlError;
-use crate::v3_data::when::Time;
+use crate::keyspace::v3::when::Time;
 
 /// Combines etcd's auth revision with the one change that does not raise it. A new cluster has 0.
 pub fn version(auth_revision: u64, is_enabled: bool) -> u64 {

@@ -14,8 +14,8 @@ use super::catalog::{BlindSpan, Chain};
 use super::name::{FileName, Kind};
 use crate::backup::input::{reading_progress, unspooled};
 use crate::error::ControlError;
+use crate::keyspace::v3::selection::Selection;
 use crate::output::say;
-use crate::v3_data::selection::Selection;
 
 /// Hashes a key-value pair. The XOR of all hashes identifies a keyspace, within one process only.
 pub fn fingerprint(pair: &KeyValue) -> u64 {

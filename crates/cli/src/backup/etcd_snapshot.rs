@@ -12,7 +12,7 @@ use os::terminal::warn;
 
 use super::output::{COMPRESSION, unwritten};
 use crate::error::ControlError;
-use crate::v3_data::spool::explain;
+use crate::keyspace::v3::spool::explain;
 
 const PART_BYTES: usize = 128 << 10;
 

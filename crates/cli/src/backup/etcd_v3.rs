@@ -23,10 +23,10 @@ use super::pending_file::PendingFile;
 use crate::cluster::ClusterHandle;
 use crate::cluster::server::is_v3_protected;
 use crate::error::ControlError;
+use crate::keyspace::v3::changes::{Changes, EVENT_TIMEOUT, WatchEnd, header, state_after};
+use crate::keyspace::v3::sorter::Sorter;
+use crate::keyspace::v3::spool::explain;
 use crate::restore::restorer::{RestoreOptions, restore_input};
-use crate::v3_data::changes::{Changes, EVENT_TIMEOUT, WatchEnd, header, state_after};
-use crate::v3_data::sorter::Sorter;
-use crate::v3_data::spool::explain;
 
 /// The maximum number of keys between two checksums of the backup.
 const PART_KEYS: usize = 1000;

@@ -11,10 +11,10 @@ use indicatif::ProgressBar;
 use super::etcd_snapshot::to_backup;
 use super::output::TEMPORARY_COMPRESSION;
 use crate::error::ControlError;
+use crate::keyspace::v3::selection::Selection;
+use crate::keyspace::v3::sorter::Sorter;
+use crate::keyspace::v3::spool::explain;
 use crate::output::spinner;
-use crate::v3_data::selection::Selection;
-use crate::v3_data::sorter::Sorter;
-use crate::v3_data::spool::explain;
 
 /// The highest v2 index and v3 revision that a backup's source is known to have reached, even
 /// after the backup was taken.

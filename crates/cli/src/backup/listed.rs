@@ -14,8 +14,8 @@ use crate::cluster::routes::V2_AUTH_ROUTE;
 use crate::cluster::{STALL_TIMEOUT, check_release};
 use crate::error::ControlError;
 use crate::error::login::{explain, is_denied_call};
-use crate::upgrade::reached_index;
-use crate::v2_keys::scan::Scan;
+use crate::keyspace::v2::index::reached_index;
+use crate::keyspace::v2::scan::Scan;
 
 /// Saves the keys of a server through its client listener, and returns their number.
 ///

@@ -5,9 +5,9 @@ use etcd_proto::event::EventType;
 use tokio::time::timeout;
 
 use super::Growth;
-use crate::v3_data::changes::{EVENT_TIMEOUT, WatchEnd};
-use crate::v3_data::fragments::Fragments;
-use crate::v3_data::nodes::Nodes;
+use crate::keyspace::v3::changes::{EVENT_TIMEOUT, WatchEnd};
+use crate::keyspace::v3::fragments::Fragments;
+use crate::keyspace::v3::nodes::Nodes;
 
 /// Measures the changes after the revision `after`, up to `last`.
 pub async fn since(nodes: &mut Nodes, after: i64, last: i64) -> Result<Growth, Status> {

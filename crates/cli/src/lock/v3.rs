@@ -26,10 +26,10 @@ use super::keyspaces::{Queue, keyspaces};
 use crate::cluster::ClusterHandle;
 use crate::error::KeyError;
 use crate::error::login::{is_denied_call, is_denied_v2};
+use crate::keyspace::v3::nodes::Nodes;
 use crate::output::format::KeyFormat;
 use crate::output::{is_output_closed, say};
 use crate::v2_keys::{Keys, watch};
-use crate::v3_data::nodes::Nodes;
 use crate::v3_keys::format::text;
 
 /// An observer reads again after this long, in case its node has hung.

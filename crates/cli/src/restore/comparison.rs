@@ -7,9 +7,9 @@ use etcd_proto::KeyValue;
 
 use crate::backup::input::{Input, unspooled};
 use crate::error::ControlError;
-use crate::v3_data::nodes::Nodes;
-use crate::v3_data::selection::Selection;
-use crate::v3_data::sorter::{Keys, Sorter};
+use crate::keyspace::v3::nodes::Nodes;
+use crate::keyspace::v3::selection::Selection;
+use crate::keyspace::v3::sorter::{Keys, Sorter};
 
 /// A callback that receives a key as the backup has it and as the cluster has it (`None`: absent).
 type Visit<'a> = &'a mut dyn FnMut(Option<&KeyValue>, Option<&KeyValue>);

@@ -5,10 +5,11 @@ use client::Connection;
 use etcd_proto::RangeRequest;
 use futures::future::try_join_all;
 
-use super::writes::{connect, connect_v3, is_misfit};
+use super::writes::{connect, connect_v3};
 use crate::cluster::ClusterHandle;
 use crate::error::ControlError;
-use crate::v3_data::nodes::Nodes;
+use crate::keyspace::v2::is_misfit;
+use crate::keyspace::v3::nodes::Nodes;
 
 const READERS: usize = 16;
 

@@ -16,12 +16,12 @@ use super::writes::{connect_v3, unread_id};
 use crate::archive::parse_id;
 use crate::cluster::ClusterHandle;
 use crate::error::ControlError;
-use crate::v3_data::changes::{EVENT_TIMEOUT, WatchEnd};
-use crate::v3_data::fragments::{Fragment, Fragments};
-use crate::v3_data::nodes::Nodes;
-use crate::v3_data::sorter::Sorter;
-use crate::v3_data::spool::explain;
-use crate::v3_data::when::Time;
+use crate::keyspace::v3::changes::{EVENT_TIMEOUT, WatchEnd};
+use crate::keyspace::v3::fragments::{Fragment, Fragments};
+use crate::keyspace::v3::nodes::Nodes;
+use crate::keyspace::v3::sorter::Sorter;
+use crate::keyspace::v3::spool::explain;
+use crate::keyspace::v3::when::Time;
 
 pub struct DeletedKeys {
     target: ClusterHandle,

@@ -6,8 +6,9 @@ use client::Connection;
 use os::terminal::warn;
 
 use super::plan::Plan;
-use super::writes::{Merge, is_misfit, retrying, stopped};
+use super::writes::{Merge, retrying, stopped};
 use crate::error::ControlError;
+use crate::keyspace::v2::is_misfit;
 
 /// Removes from the plan, with a warning, the directories whose names are taken. An existing
 /// directory is never given a TTL, which would also delete keys that are not in the backup.

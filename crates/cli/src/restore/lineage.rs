@@ -18,7 +18,7 @@ use super::writes::{connect_v3, unread_id};
 use crate::backup::input::Input;
 use crate::cluster::ClusterHandle;
 use crate::error::ControlError;
-use crate::v3_data::selection::Selection;
+use crate::keyspace::v3::selection::Selection;
 
 /// The placeholder cluster ID of a backup that was converted from an etcd snapshot.
 const SNAPSHOT_ID: &str = "etcd";

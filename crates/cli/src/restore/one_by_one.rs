@@ -9,10 +9,11 @@ use futures::future::try_join_all;
 
 use super::directories;
 use super::plan::Plan;
-use super::writes::{Merge, Progress, START_TIMEOUT, connect, is_misfit, retrying, stopped};
+use super::writes::{Merge, Progress, START_TIMEOUT, connect, retrying, stopped};
 use crate::backup::input::Input;
 use crate::cluster::{ClusterHandle, Node, STALL_TIMEOUT};
 use crate::error::ControlError;
+use crate::keyspace::v2::is_misfit;
 
 /// How many keys are written concurrently.
 const WRITERS: usize = 32;

@@ -6,9 +6,9 @@ use crate::archive::users::{is_enabled_in, version_in};
 use crate::archive::{Archive, parse_id};
 use crate::backup::input::{Input, unspooled};
 use crate::error::ControlError;
-use crate::v3_data::selection::Selection;
-use crate::v3_data::sorter::{Keys, Sorter};
-use crate::v3_data::when::When;
+use crate::keyspace::v3::selection::Selection;
+use crate::keyspace::v3::sorter::{Keys, Sorter};
+use crate::keyspace::v3::when::When;
 
 pub struct PastKeys {
     pub revision: i64,

@@ -14,7 +14,7 @@ use crate::capacity::Growth;
 use crate::cluster::ClusterHandle;
 use crate::cluster::server::{Server, identify};
 use crate::error::ControlError;
-use crate::v3_data::selection::Selection;
+use crate::keyspace::v3::selection::Selection;
 
 const MAX_TTL: Duration = Duration::from_secs(MAX_TTL_SECONDS as u64);
 

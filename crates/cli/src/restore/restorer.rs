@@ -26,8 +26,8 @@ use crate::archive::Archive;
 use crate::backup::input::{HighWaterMark, Input};
 use crate::cluster::ClusterHandle;
 use crate::error::ControlError;
-use crate::upgrade::raise_index_floor;
-use crate::v3_data::when::When;
+use crate::keyspace::v2::index::raise_index_floor;
+use crate::keyspace::v3::when::When;
 
 /// What a restore writes, and how.
 #[derive(Default)]

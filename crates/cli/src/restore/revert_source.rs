@@ -15,10 +15,10 @@ use super::lineage::contradicts;
 use super::saved_keys::{self, Draft};
 use crate::backup::input::Input;
 use crate::error::ControlError;
-use crate::v3_data::nodes::Nodes;
-use crate::v3_data::selection::Selection;
-use crate::v3_data::spool::explain;
-use crate::v3_data::when::{Time, When};
+use crate::keyspace::v3::nodes::Nodes;
+use crate::keyspace::v3::selection::Selection;
+use crate::keyspace::v3::spool::explain;
+use crate::keyspace::v3::when::{Time, When};
 
 /// The file in which a revert saves the selected keys of its target revision. It need not exist.
 pub struct RevertSource {

@@ -11,7 +11,7 @@ use backup::{Entry, Format, Writer};
 use etcd_proto::KeyValue;
 
 use crate::backup::output::COMPRESSION;
-use crate::v3_data::spool::{detached, explain, size_bytes};
+use crate::keyspace::v3::spool::{detached, explain, size_bytes};
 
 const PART_BYTES: usize = 128 << 10;
 

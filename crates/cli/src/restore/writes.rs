@@ -4,14 +4,14 @@ use std::cell::Cell;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
-use client::{ClientError, Connection, ErrorKind, Retries};
+use client::{ClientError, Connection, Retries};
 use indicatif::ProgressBar;
 
 use crate::cluster::ClusterHandle;
 use crate::error::ControlError;
 use crate::error::login::explain_v2;
+use crate::keyspace::v3::nodes::Nodes;
 use crate::output::{key_bar, say};
-use crate::v3_data::nodes::Nodes;
 
 /// The pause before a rejected write is retried.
 pub const RETRY_AFTER: Duration = Duration::from_millis(50);
@@ -65,20 +65,6 @@ pub async fn retrying<T>(
             }
             done => return done.map_err(explain_v2),
         }
-    }
-}
-
-/// Whether the cluster will never accept the key: its value is too large, or its path conflicts
-/// with another key or directory (etcd cannot store both `a` and `a/b`).
-pub fn is_misfit(error: &ClientError) -> bool {
-    const NOT_A_FILE: u16 = 102;
-    const NOT_A_DIRECTORY: u16 = 104;
-    match &error.kind {
-        ErrorKind::Status { status, error_code, .. } => {
-            *status == 413 || matches!(error_code, Some(NOT_A_FILE | NOT_A_DIRECTORY))
-        }
-        ErrorKind::IsDirectory => true,
-        _ => false,
     }
 }
 

@@ -6,7 +6,7 @@ use health::status::Redundancy;
 use serde_json::json;
 
 use super::Report;
-use crate::v3_data::when::Time;
+use crate::keyspace::v3::when::Time;
 
 /// The text that follows a member's name when a node reports that member as unresponsive.
 pub const SILENCE: &str = " has not answered it for ";

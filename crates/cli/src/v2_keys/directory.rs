@@ -10,11 +10,11 @@ use tokio::time::Instant;
 use super::Keys;
 use crate::error::KeyError;
 use crate::error::login::explain_v2;
+use crate::keyspace::v2::scan::ImpliedDirectories;
 use crate::output::format::KeyFormat;
 use crate::output::prompt::confirm;
 use crate::output::{is_output_closed, say};
 use crate::v2_keys::listing;
-use crate::v2_keys::listing::ImpliedDirectories;
 
 /// How many keys are deleted concurrently.
 const DELETERS: usize = 64;

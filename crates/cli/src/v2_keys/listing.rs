@@ -8,29 +8,6 @@ use crate::output::format::KeyFormat;
 use crate::output::table::{aligned, row};
 use crate::output::{print, say};
 
-/// Drops from a listing the directories that their contents imply: non-empty ones without a TTL.
-#[derive(Default)]
-pub struct ImpliedDirectories {
-    /// A directory whose contents may follow on the next page.
-    undecided: Option<Entry>,
-}
-
-impl ImpliedDirectories {
-    /// Filters the next page. Each directory must be followed by its contents.
-    pub fn remove(&mut self, entries: Vec<Entry>, is_last: bool) -> Vec<Entry> {
-        let mut kept = Vec::with_capacity(entries.len());
-        for entry in entries {
-            kept.extend(self.undecided.take().filter(|last| !entry.is_inside(&last.key)));
-            match entry.is_directory && entry.ttl.is_none() {
-                true => self.undecided = Some(entry),
-                false => kept.push(entry),
-            }
-        }
-        kept.extend(self.undecided.take_if(|_| is_last));
-        kept
-    }
-}
-
 /// Prints one line per entry. Names of directories end with a slash, except in JSON.
 pub fn show(entries: &[Entry], format: KeyFormat) {
     let lines: Vec<String> = match format {

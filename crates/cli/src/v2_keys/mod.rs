@@ -3,7 +3,6 @@
 
 pub(crate) mod directory;
 pub(crate) mod listing;
-pub(crate) mod scan;
 pub(crate) mod watch;
 
 use std::path::PathBuf;

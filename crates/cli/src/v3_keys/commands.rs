@@ -17,12 +17,12 @@ use super::revert::Revert;
 use super::watch::Watch;
 use crate::cluster::ClusterHandle;
 use crate::error::KeyError;
+use crate::keyspace::v3::nodes::Nodes;
+use crate::keyspace::v3::times::resolve;
+use crate::keyspace::v3::when::When;
 use crate::output::format::KeyFormat;
 use crate::output::prompt::confirm;
 use crate::output::{is_output_closed, print, print_value, save, say};
-use crate::v3_data::nodes::Nodes;
-use crate::v3_data::times::resolve;
-use crate::v3_data::when::When;
 
 const KEYS_PER_PAGE: u64 = 10_000;
 const VALUES_PER_PAGE: u64 = 200;

@@ -5,9 +5,9 @@ use etcd_proto::{CompactionRequest, CompactionResponse, Error};
 use os::terminal::warn;
 
 use crate::error::KeyError;
-use crate::v3_data::nodes::Nodes;
-use crate::v3_data::times::resolve;
-use crate::v3_data::when::When;
+use crate::keyspace::v3::nodes::Nodes;
+use crate::keyspace::v3::times::resolve;
+use crate::keyspace::v3::when::When;
 
 /// How often `all` tries its write. A member with a full quota accepts the write only after
 /// reclaiming the compacted versions, and each attempt waits for that at the member.

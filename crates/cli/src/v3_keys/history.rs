@@ -19,13 +19,13 @@ use tokio::time::{Instant, timeout};
 use super::format::text;
 use crate::archive::Archive;
 use crate::error::KeyError;
-use crate::other_keyspace::explain_no_match;
+use crate::keyspace::hints::explain_no_match;
+use crate::keyspace::v3::changes::{Changes, EVENT_TIMEOUT, WatchEnd, event_of, state_after};
+use crate::keyspace::v3::nodes::Nodes;
+use crate::keyspace::v3::times::{self, TimeCursor};
+use crate::keyspace::v3::when::{Time, When};
 use crate::output::format::KeyFormat;
 use crate::output::{is_output_closed, say};
-use crate::v3_data::changes::{Changes, EVENT_TIMEOUT, WatchEnd, event_of, state_after};
-use crate::v3_data::nodes::Nodes;
-use crate::v3_data::times::{self, TimeCursor};
-use crate::v3_data::when::{Time, When};
 
 /// How much of a value a line shows.
 const SHOWN_BYTES: usize = 60;

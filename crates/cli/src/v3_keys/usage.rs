@@ -13,11 +13,11 @@ use serde_json::{Value, json};
 use super::format::text;
 use crate::cluster::ClusterHandle;
 use crate::error::KeyError;
+use crate::keyspace::v2::scan::{path_of, rooted, scan_prefix};
+use crate::keyspace::v3::nodes::Nodes;
 use crate::output::format::Format;
 use crate::output::say;
 use crate::output::table::{aligned, row};
-use crate::v2_keys::scan::{path_of, rooted, scan_prefix};
-use crate::v3_data::nodes::Nodes;
 
 /// Reads the space of the v3 keys. CASPaxos has none, and no revision.
 async fn read_v3(cluster: &ClusterHandle, prefix: &Bytes) -> Result<UsageResponse, KeyError> {

@@ -6,9 +6,9 @@ use os::terminal::warn;
 
 use super::format::show_event;
 use crate::error::KeyError;
+use crate::keyspace::v3::nodes::Nodes;
 use crate::output::format::KeyFormat;
 use crate::output::is_output_closed;
-use crate::v3_data::nodes::Nodes;
 
 pub(super) struct Watch {
     /// The watch request. Its start revision is the first that has not been printed.

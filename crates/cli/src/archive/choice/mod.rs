@@ -13,8 +13,8 @@ use etcd_proto::times::TimeMark;
 use super::catalog::Chain;
 use super::name::FileName;
 use crate::error::ControlError;
-use crate::v3_data::marks::{Ambiguous, RevisionAtTime, Search};
-use crate::v3_data::when::{Time, When};
+use crate::keyspace::v3::marks::{Ambiguous, RevisionAtTime, Search};
+use crate::keyspace::v3::when::{Time, When};
 
 /// The longest expected delay until a change reaches a connected `backup --follow` (the follower).
 const MAX_LAG: Duration = Duration::from_secs(2);

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use crate::v3_data::when::Time;
+use crate::keyspace::v3::when::Time;
 
 pub struct CautiousClock {
     delay: Duration,

@@ -12,7 +12,7 @@ use os::terminal::warn;
 
 use super::cautious_clock::CautiousClock;
 use crate::cluster::ClusterHandle;
-use crate::v3_data::when::Time;
+use crate::keyspace::v3::when::Time;
 
 /// The timeout for reading a member's clock, so that a hung member does not delay the archive.
 const TIMEOUT: Duration = Duration::from_secs(2);

@@ -14,9 +14,9 @@ use tempfile::TempPath;
 use super::stop::Stop;
 use crate::archive::directory::Directory;
 use crate::backup::output::{COMPRESSION, unwritten};
-use crate::v3_data::spool::size_bytes;
-use crate::v3_data::times::TimeCursor;
-use crate::v3_data::when::Time;
+use crate::keyspace::v3::spool::size_bytes;
+use crate::keyspace::v3::times::TimeCursor;
+use crate::keyspace::v3::when::Time;
 
 const PART_BYTES: usize = 1 << 20;
 /// Changes that arrive within this time share one timestamp, if the cluster stores no times.

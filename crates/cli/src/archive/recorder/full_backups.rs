@@ -23,7 +23,7 @@ use crate::backup::input::unspooled;
 use crate::backup::output::unwritten;
 use crate::cluster::ClusterHandle;
 use crate::error::ControlError;
-use crate::v3_data::when::Time;
+use crate::keyspace::v3::when::Time;
 
 /// The pause after a failed full backup, unless only the regular interval asks for one.
 const FIRST_FULL_PAUSE: Duration = Duration::from_secs(3);

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicI64};
 use std::time::{Duration, Instant};
 
-use crate::v3_data::when::Time;
+use crate::keyspace::v3::when::Time;
 
 /// The lag of an archive and of its next full backup. Clones share the values. Times are stored as
 /// milliseconds since `origin`, so that jumps of the wall clock do not move them.

@@ -55,9 +55,9 @@ use crate::cluster::routes::RESTORE_ROUTE;
 use crate::cluster::server::{Server, identify};
 use crate::error::ControlError;
 use crate::error::login::{is_denied, is_denied_call};
-use crate::v3_data::changes::header;
-use crate::v3_data::nodes::Nodes;
-use crate::v3_data::when::Time;
+use crate::keyspace::v3::changes::header;
+use crate::keyspace::v3::nodes::Nodes;
+use crate::keyspace::v3::when::Time;
 
 /// The timeout of one request, including its retries at other nodes.
 const TIMEOUT: Duration = Duration::from_secs(9);

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
     use crate::archive::name::{FileName, Kind, Link};
     use crate::archive::pack::Round;
-    use crate::v3_data::when::Time;
+    use crate::keyspace::v3::when::Time;
 
     fn name(second: i64, kind: Kind) -> FileName {
         let (after, link) = (second - i64::from(kind == Kind::Segment), Some(Link::start(1, 1)));

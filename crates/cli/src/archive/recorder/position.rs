@@ -11,9 +11,9 @@ use crate::archive::directory::Directory;
 use crate::archive::fingerprint;
 use crate::archive::name::{FileName, Kind, Link};
 use crate::error::ControlError;
-use crate::v3_data::spool::detached;
-use crate::v3_data::times::TimeCursor;
-use crate::v3_data::when::Time;
+use crate::keyspace::v3::spool::detached;
+use crate::keyspace::v3::times::TimeCursor;
+use crate::keyspace::v3::when::Time;
 
 /// The end of a timeline (one unbroken history in the archive), which the next file continues.
 #[derive(Clone, Copy, Default)]

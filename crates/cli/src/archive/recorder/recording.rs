@@ -29,9 +29,9 @@ use super::users::UserWatch;
 use crate::archive::directory::Directory;
 use crate::archive::name::{FileName, Kind};
 use crate::error::ControlError;
-use crate::v3_data::changes::{EVENT_TIMEOUT, WatchEnd, header};
-use crate::v3_data::fragments::{Fragment, Fragments};
-use crate::v3_data::when::Time;
+use crate::keyspace::v3::changes::{EVENT_TIMEOUT, WatchEnd, header};
+use crate::keyspace::v3::fragments::{Fragment, Fragments};
+use crate::keyspace::v3::when::Time;
 
 /// A segment is written this long after its first change arrived, or at `SEGMENT_BYTES`.
 const SEGMENT_TIME: Duration = Duration::from_secs(1);

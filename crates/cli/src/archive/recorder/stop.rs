@@ -4,7 +4,7 @@ use client::OperatorError;
 use client::v3::Status;
 
 use crate::error::ControlError;
-use crate::v3_data::changes::WatchEnd;
+use crate::keyspace::v3::changes::WatchEnd;
 
 #[derive(derive_more::From)]
 pub enum Stop {

@@ -20,14 +20,14 @@ use self::source::Source;
 use self::steps::{Counts, Plan};
 use crate::capacity::{Members, history};
 use crate::error::KeyError;
-use crate::other_keyspace::explain_no_match;
+use crate::keyspace::hints::explain_no_match;
+use crate::keyspace::v3::nodes::Nodes;
+use crate::keyspace::v3::selection::Selection;
+use crate::keyspace::v3::sorter::Sorter;
+use crate::keyspace::v3::spool::explain;
+use crate::keyspace::v3::times::describe_start;
+use crate::keyspace::v3::when::When;
 use crate::output::{say, spinner};
-use crate::v3_data::nodes::Nodes;
-use crate::v3_data::selection::Selection;
-use crate::v3_data::sorter::Sorter;
-use crate::v3_data::spool::explain;
-use crate::v3_data::times::describe_start;
-use crate::v3_data::when::When;
 
 const NO_SHARE: &str = "the keys do not fit into your share of the quota, whose rest is kept for \
     other users. Run the command as the user root, raise the quota, or select fewer keys";

@@ -10,14 +10,14 @@ use super::source::{Origin, Source};
 use super::{Revert, unspooled};
 use crate::cluster::server::is_v3_protected;
 use crate::error::KeyError;
+use crate::keyspace::v3::nodes::Nodes;
+use crate::keyspace::v3::preview;
+use crate::keyspace::v3::sorter::Keys;
+use crate::keyspace::v3::spool::Spool;
+use crate::keyspace::v3::times::{find, resolve};
+use crate::keyspace::v3::when::When;
 use crate::restore::past_keys::{PastKeys, read_keys};
 use crate::restore::revert_source::RevertSource;
-use crate::v3_data::nodes::Nodes;
-use crate::v3_data::preview;
-use crate::v3_data::sorter::Keys;
-use crate::v3_data::spool::Spool;
-use crate::v3_data::times::{find, resolve};
-use crate::v3_data::when::When;
 
 const ADVICE: &str = ". For an earlier state, pass --from with an archive, a backup or a snapshot";
 

@@ -5,9 +5,9 @@ use std::io;
 use etcd_proto::ResponseHeader;
 use os::terminal::warn;
 
+use crate::keyspace::v3::when::When;
 use crate::restore::revert_source::RevertSource;
 use crate::restore::saved_keys::Draft;
-use crate::v3_data::when::When;
 
 pub struct Source {
     pub revision: i64,

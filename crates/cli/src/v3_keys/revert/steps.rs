@@ -6,8 +6,8 @@ use std::iter::Peekable;
 use etcd_proto::KeyValue;
 
 use crate::capacity::Growth;
+use crate::keyspace::v3::sorter::{Keys, Sorter};
 use crate::output::say;
-use crate::v3_data::sorter::{Keys, Sorter};
 use crate::v3_keys::format::text;
 
 #[derive(Default)]

@@ -19,10 +19,10 @@ use indicatif::ProgressBar;
 use tokio::time::Instant;
 
 use crate::error::KeyError;
+use crate::keyspace::v3::nodes::{Nodes, is_rejection};
+use crate::keyspace::v3::sorter::Keys;
+use crate::keyspace::v3::spool::{detached, explain, size_bytes};
 use crate::output::{key_bar, say};
-use crate::v3_data::nodes::{Nodes, is_rejection};
-use crate::v3_data::sorter::Keys;
-use crate::v3_data::spool::{detached, explain, size_bytes};
 use crate::v3_keys::format::text;
 
 const CONCURRENT_WRITES: usize = 128;

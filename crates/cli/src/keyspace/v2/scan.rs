@@ -7,10 +7,9 @@ use client::{ClientError, Connection, Entry, ErrorKind, Pages};
 use kv::Key;
 use os::terminal::warn;
 
-use super::listing::ImpliedDirectories;
+use super::is_misfit;
 use crate::error::ControlError;
 use crate::error::login::explain_v2;
-use crate::restore::writes::is_misfit;
 
 /// A listing of a directory, without the subdirectories that their contents imply.
 pub(crate) struct Scan {
@@ -135,4 +134,27 @@ fn item_of(entry: Entry) -> Result<Item, ControlError> {
     item.created_index = created_index;
     item.modified_index = modified_index;
     Ok(item)
+}
+
+/// Drops from a listing the directories that their contents imply: non-empty ones without a TTL.
+#[derive(Default)]
+pub struct ImpliedDirectories {
+    /// A directory whose contents may follow on the next page.
+    undecided: Option<Entry>,
+}
+
+impl ImpliedDirectories {
+    /// Filters the next page. Each directory must be followed by its contents.
+    pub fn remove(&mut self, entries: Vec<Entry>, is_last: bool) -> Vec<Entry> {
+        let mut kept = Vec::with_capacity(entries.len());
+        for entry in entries {
+            kept.extend(self.undecided.take().filter(|last| !entry.is_inside(&last.key)));
+            match entry.is_directory && entry.ttl.is_none() {
+                true => self.undecided = Some(entry),
+                false => kept.push(entry),
+            }
+        }
+        kept.extend(self.undecided.take_if(|_| is_last));
+        kept
+    }
 }
