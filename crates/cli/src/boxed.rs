@@ -15,16 +15,16 @@ use crate::acceptors::change::{AcceptorControl, ProposerChoice, RescanRate};
 use crate::acceptors::plan::Operation;
 use crate::acceptors::single_step::SingleStep;
 use crate::archive::recorder::{ArchiveHealth, Retention};
-use crate::backup::EtcdSource;
 use crate::cluster::ClusterHandle;
 use crate::error::{ControlError, KeyError};
+use crate::etcd_commands::import::EtcdSource;
+use crate::etcd_commands::v3_keys::{HistoryQuery, Revert, V3Keys};
 use crate::import_gryadka_js::Import;
 use crate::keyspace::v3::when::When;
 use crate::output::format::{Format, KeyFormat};
 use crate::restore::restorer::RestoreOptions;
 use crate::status::StatusOptions;
 use crate::v2_keys::KeyCommand;
-use crate::v3_keys::{HistoryQuery, Revert, V3Keys};
 
 type Done = Result<(), ControlError>;
 type Counted = Result<u64, ControlError>;
@@ -53,7 +53,7 @@ boxed! {
     back_up(cluster: &'a ClusterHandle, path: &'a Path) -> Counted = crate::backup::back_up;
     back_up_listed(endpoint: &'a Endpoint, path: &'a Path) -> Counted = crate::backup::back_up_listed;
     export_etcd(cluster: &'a ClusterHandle, path: &'a Path)
-        -> Result<i64, ControlError> = crate::backup::export_etcd;
+        -> Result<i64, ControlError> = crate::etcd_commands::export::export_etcd;
     restore(path: &'a Path, are_lines: bool, at: Option<When>, cluster: &'a ClusterHandle,
         options: RestoreOptions) -> Counted = crate::restore::restorer::restore;
     follow(cluster: &'a ClusterHandle, path: &'a Path, retention: Retention, health: &'a ArchiveHealth)
@@ -95,7 +95,7 @@ boxed! {
     observe(cluster: &'a ClusterHandle, name: String, is_v3: bool)
         -> KeyDone = crate::lock::v3::observe;
     show_usage(cluster: &'a ClusterHandle, prefix: Bytes, is_v3_only: bool, format: Format)
-        -> KeyDone = crate::v3_keys::usage::show;
+        -> KeyDone = crate::etcd_commands::v3_keys::usage::show;
     hint_at_v2(cluster: &'a ClusterHandle, key: &'a str) -> Option<String> = crate::keyspace::hints::hint_at_v2;
     hint_at_v3(cluster: &'a ClusterHandle, key: &'a str) -> Option<String> = crate::keyspace::hints::hint_at_v3;
     v3_keys(cluster: &'a ClusterHandle, format: KeyFormat)

@@ -1,4 +1,4 @@
-//! Copies the v3 keyspace of a running etcd.
+//! `gryadkactl import-etcd`: copies the v3 keyspace of a running etcd.
 //!
 //! The keys are read at one revision, and then brought up to date by watching until the writers
 //! have stopped. A copy succeeds only if no client has written by the time that it is complete.
@@ -17,9 +17,9 @@ use futures::{StreamExt, stream};
 use os::terminal::warn;
 use tokio::time::timeout;
 
-use super::input::{HighWaterMark, Input};
-use super::output::{TEMPORARY_COMPRESSION, unwritten};
-use super::pending_file::PendingFile;
+use crate::backup::input::{HighWaterMark, Input};
+use crate::backup::output::{TEMPORARY_COMPRESSION, unwritten};
+use crate::backup::pending_file::PendingFile;
 use crate::cluster::ClusterHandle;
 use crate::cluster::server::is_v3_protected;
 use crate::error::ControlError;

@@ -19,11 +19,11 @@ use indicatif::ProgressBar;
 use tokio::time::Instant;
 
 use crate::error::KeyError;
+use crate::etcd_commands::v3_keys::format::text;
 use crate::keyspace::v3::nodes::{Nodes, is_rejection};
 use crate::keyspace::v3::sorter::Keys;
 use crate::keyspace::v3::spool::{detached, explain, size_bytes};
 use crate::output::{key_bar, say};
-use crate::v3_keys::format::text;
 
 const CONCURRENT_WRITES: usize = 128;
 const PAGE_BYTES: usize = 1 << 20;

@@ -6,9 +6,9 @@ use std::iter::Peekable;
 use etcd_proto::KeyValue;
 
 use crate::capacity::Growth;
+use crate::etcd_commands::v3_keys::format::text;
 use crate::keyspace::v3::sorter::{Keys, Sorter};
 use crate::output::say;
-use crate::v3_keys::format::text;
 
 #[derive(Default)]
 pub struct Counts {

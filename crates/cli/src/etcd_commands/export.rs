@@ -1,4 +1,4 @@
-//! Saves the v3 data of a Raft cluster as a snapshot for etcd.
+//! `gryadkactl export-etcd`: saves the v3 data of a Raft cluster as a snapshot for etcd.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
@@ -12,8 +12,8 @@ use client::{Operator, OperatorError};
 use os::files::Replacement;
 use os::terminal::warn;
 
-use super::download::node_error_first;
-use super::output::unwritten;
+use crate::backup::download::node_error_first;
+use crate::backup::output::unwritten;
 use crate::cluster::routes::BACKUP_ROUTE;
 use crate::cluster::{ClusterHandle, Node, STALL_TIMEOUT};
 use crate::error::ControlError;
