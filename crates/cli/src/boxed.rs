@@ -11,20 +11,20 @@ use client::{Endpoint, Security};
 use config::Cluster;
 use futures::future::LocalBoxFuture;
 
-use crate::acceptors::change::{AcceptorControl, ProposerChoice, RescanRate};
-use crate::acceptors::plan::Operation;
-use crate::acceptors::single_step::SingleStep;
 use crate::archive::recorder::{ArchiveHealth, Retention};
 use crate::cluster::ClusterHandle;
 use crate::error::{ControlError, KeyError};
 use crate::etcd_commands::import::EtcdSource;
 use crate::etcd_commands::v3_keys::{HistoryQuery, Revert, V3Keys};
-use crate::import_gryadka_js::Import;
+use crate::gryadka_commands::acceptors::change::{AcceptorControl, ProposerChoice, RescanRate};
+use crate::gryadka_commands::acceptors::plan::Operation;
+use crate::gryadka_commands::acceptors::single_step::SingleStep;
+use crate::gryadka_commands::import_js::Import;
+use crate::gryadka_commands::v2_keys::KeyCommand;
 use crate::keyspace::v3::when::When;
 use crate::output::format::{Format, KeyFormat};
 use crate::restore::restorer::RestoreOptions;
 use crate::status::StatusOptions;
-use crate::v2_keys::KeyCommand;
 
 type Done = Result<(), ControlError>;
 type Counted = Result<u64, ControlError>;

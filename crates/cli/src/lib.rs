@@ -14,7 +14,6 @@
 //! | `acceptors` | changes the members of a CASPaxos cluster |
 //! | `helm_rollout` | plans the steps of the Helm chart's hooks |
 
-pub mod acceptors;
 mod archive;
 pub mod backup;
 pub mod boxed;
@@ -23,8 +22,8 @@ pub mod cluster;
 mod compare;
 mod error;
 mod etcd_commands;
+mod gryadka_commands;
 pub mod helm_rollout;
-mod import_gryadka_js;
 mod keyspace;
 mod lock;
 mod output;
@@ -34,10 +33,7 @@ mod short_commands;
 mod status;
 mod store_dump;
 mod upgrade;
-mod v2_keys;
 
-pub use acceptors::change::{AcceptorControl, ProposerChoice, RescanRate};
-pub use acceptors::layout::{Layout, ProposerAt};
 pub use archive::recorder::{ArchiveHealth, Retention};
 pub use archive::verify_archive;
 pub use backup::{back_up_listed, verify as verify_backup};
@@ -48,7 +44,11 @@ pub use error::login::{explain as explain_login, lacked_login};
 pub use error::{ControlError, KeyError};
 pub use etcd_commands::import::EtcdSource;
 pub use etcd_commands::v3_keys::{HistoryQuery, Revert, V3Keys};
-pub use import_gryadka_js::Import;
+pub use gryadka_commands::acceptors;
+pub use gryadka_commands::acceptors::change::{AcceptorControl, ProposerChoice, RescanRate};
+pub use gryadka_commands::acceptors::layout::{Layout, ProposerAt};
+pub use gryadka_commands::import_js::Import;
+pub use gryadka_commands::v2_keys::{KeyCommand, Keys};
 pub use keyspace::v3::selection::Selection;
 pub use keyspace::v3::when::When;
 pub use lock::{LockCommand, hold_lock, pass_on_ctrl_c, run_if_lock_guard};
@@ -60,4 +60,3 @@ pub use restore::writes::{Merge, how_to_go_on};
 pub use short_commands::WatchCommand;
 pub use status::{StatusOptions, show_status_at, show_status_of};
 pub use store_dump::show_store;
-pub use v2_keys::{KeyCommand, Keys};

@@ -8,9 +8,9 @@ use tokio::time::{Instant, sleep};
 use crate::cluster::{ClusterHandle, Node, RETRY_AFTER, may_pass};
 use crate::error::KeyError;
 use crate::etcd_commands::v3_keys::V3Keys;
+use crate::gryadka_commands::v2_keys::watch::show_changes;
+use crate::gryadka_commands::v2_keys::{KeyCommand, Keys, needs_v3};
 use crate::output::format::KeyFormat;
-use crate::v2_keys::watch::show_changes;
-use crate::v2_keys::{KeyCommand, Keys, needs_v3};
 
 /// Whether the nodes serve v2 keys. They must agree, or else the node would decide the keyspace.
 pub async fn serves_v2(cluster: &ClusterHandle) -> Result<bool, KeyError> {

@@ -16,9 +16,9 @@ use super::v3::V3Lock;
 use crate::cluster::ClusterHandle;
 use crate::error::KeyError;
 use crate::error::login::is_denied_v2;
+use crate::gryadka_commands::v2_keys::Keys;
+use crate::gryadka_commands::v2_keys::watch::tolerate_outage;
 use crate::output::format::KeyFormat;
-use crate::v2_keys::Keys;
-use crate::v2_keys::watch::tolerate_outage;
 
 /// One contender. It has at least one of the two locks, and drops one that its user is denied.
 pub(super) struct NamedLock<'a> {

@@ -27,10 +27,10 @@ use crate::cluster::ClusterHandle;
 use crate::error::KeyError;
 use crate::error::login::{is_denied_call, is_denied_v2};
 use crate::etcd_commands::v3_keys::format::text;
+use crate::gryadka_commands::v2_keys::{Keys, watch};
 use crate::keyspace::v3::nodes::Nodes;
 use crate::output::format::KeyFormat;
 use crate::output::{is_output_closed, say};
-use crate::v2_keys::{Keys, watch};
 
 /// An observer reads again after this long, in case its node has hung.
 const OBSERVER_INTERVAL: Duration = Duration::from_secs(5);

@@ -71,7 +71,7 @@ type Found = BTreeMap<Vec<u8>, Result<String, Skipped>>;
 
 impl Import {
     /// Reads the source, writes to the nodes, and prints the skipped keys and a summary.
-    pub(super) async fn perform(
+    pub(crate) async fn perform(
         self,
         cluster: &ClusterHandle,
         timeout: Duration,

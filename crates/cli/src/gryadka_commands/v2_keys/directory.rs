@@ -7,14 +7,13 @@ use futures::future::join_all;
 use os::terminal::warn;
 use tokio::time::Instant;
 
-use super::Keys;
+use super::{Keys, listing};
 use crate::error::KeyError;
 use crate::error::login::explain_v2;
 use crate::keyspace::v2::scan::ImpliedDirectories;
 use crate::output::format::KeyFormat;
 use crate::output::prompt::confirm;
 use crate::output::{is_output_closed, say};
-use crate::v2_keys::listing;
 
 /// How many keys are deleted concurrently.
 const DELETERS: usize = 64;
