@@ -13,6 +13,7 @@ use futures::future::LocalBoxFuture;
 
 use crate::archive::recorder::{ArchiveHealth, Retention};
 use crate::cluster::ClusterHandle;
+use crate::common_commands::status::StatusOptions;
 use crate::error::{ControlError, KeyError};
 use crate::etcd_commands::import::EtcdSource;
 use crate::etcd_commands::v3_keys::{HistoryQuery, Revert, V3Keys};
@@ -24,7 +25,6 @@ use crate::gryadka_commands::v2_keys::KeyCommand;
 use crate::keyspace::v3::when::When;
 use crate::output::format::{Format, KeyFormat};
 use crate::restore::restorer::RestoreOptions;
-use crate::status::StatusOptions;
 
 type Done = Result<(), ControlError>;
 type Counted = Result<u64, ControlError>;
@@ -58,8 +58,8 @@ boxed! {
         options: RestoreOptions) -> Counted = crate::restore::restorer::restore;
     follow(cluster: &'a ClusterHandle, path: &'a Path, retention: Retention, health: &'a ArchiveHealth)
         -> Done = crate::archive::recorder::follow;
-    compare(operands: [crate::compare::Operand; 2], prefix: Bytes, revision: Option<i64>, is_v3_only: bool)
-        -> Result<bool, String> = crate::compare::compare;
+    compare(operands: [crate::common_commands::compare::Operand; 2], prefix: Bytes, revision: Option<i64>, is_v3_only: bool)
+        -> Result<bool, String> = crate::common_commands::compare::compare;
     abort_restore(cluster: &'a ClusterHandle) -> Done = crate::restore::hold::abort_restore;
     import(import: Import, cluster: &'a ClusterHandle, timeout: Duration) -> Done = Import::perform;
     connect_to_etcd(endpoint: &'a Endpoint, security: &'a Security, login: Option<(&'a str,
@@ -67,19 +67,19 @@ boxed! {
     back_up_etcd(source: &'a EtcdSource, path: &'a Path) -> Counted = EtcdSource::back_up;
     import_etcd(source: &'a EtcdSource, cluster: &'a ClusterHandle, options: RestoreOptions)
         -> Counted = EtcdSource::import_into;
-    show_status_at(nodes: &'a [Endpoint], options: StatusOptions) -> Done = crate::status::show_status_at;
-    show_status_of(cluster: &'a Cluster, options: StatusOptions) -> Done = crate::status::show_status_of;
+    show_status_at(nodes: &'a [Endpoint], options: StatusOptions) -> Done = crate::common_commands::status::show_status_at;
+    show_status_of(cluster: &'a Cluster, options: StatusOptions) -> Done = crate::common_commands::status::show_status_of;
     show_top_at(cluster: &'a ClusterHandle, every: Duration, count: Option<u64>)
-        -> Done = crate::status::top::show_top_at;
+        -> Done = crate::common_commands::status::top::show_top_at;
     show_top_of(admins: &'a ClusterHandle, every: Duration, count: Option<u64>)
-        -> Done = crate::status::top::show_top_of;
+        -> Done = crate::common_commands::status::top::show_top_of;
     show_clients(cluster: &'a ClusterHandle, most: usize, format: crate::output::format::Format)
-        -> Done = crate::status::clients::show_clients;
+        -> Done = crate::common_commands::status::clients::show_clients;
     disconnect_clients(cluster: &'a ClusterHandle, user: Option<&'a str>, address: Option<std::net::IpAddr>)
-        -> Done = crate::status::clients::disconnect_clients;
-    scrub(cluster: &'a ClusterHandle) -> Done = crate::scrub::scrub;
-    show_upgrade(cluster: &'a ClusterHandle) -> Done = crate::upgrade::show;
-    finish_upgrade(cluster: &'a ClusterHandle) -> Done = crate::upgrade::finish;
+        -> Done = crate::common_commands::status::clients::disconnect_clients;
+    scrub(cluster: &'a ClusterHandle) -> Done = crate::common_commands::scrub::scrub;
+    show_upgrade(cluster: &'a ClusterHandle) -> Done = crate::common_commands::upgrade::show;
+    finish_upgrade(cluster: &'a ClusterHandle) -> Done = crate::common_commands::upgrade::finish;
     check(cluster: &'a ClusterHandle) -> Result<(), String> = ClusterHandle::check;
     cluster_id(cluster: &'a ClusterHandle) -> Option<String> = ClusterHandle::id;
     cluster_id_at(url: &'a str, security: &'a Security, timeout: Duration)
@@ -87,15 +87,15 @@ boxed! {
     find_wrong_listener(cluster: &'a ClusterHandle, kind: &'a str)
         -> Option<String> = ClusterHandle::find_wrong_listener;
     debug(cluster: &'a ClusterHandle, path: &'a str, merges: bool)
-        -> KeyDone = crate::status::debug::debug;
+        -> KeyDone = crate::common_commands::status::debug::debug;
     perform(cluster: &'a ClusterHandle, command: KeyCommand, format: KeyFormat, ttl: Option<Duration>)
-        -> KeyDone = crate::short_commands::perform;
-    watch(cluster: &'a ClusterHandle, command: crate::short_commands::WatchCommand)
-        -> KeyDone = crate::short_commands::watch;
+        -> KeyDone = crate::common_commands::short_commands::perform;
+    watch(cluster: &'a ClusterHandle, command: crate::common_commands::short_commands::WatchCommand)
+        -> KeyDone = crate::common_commands::short_commands::watch;
     observe(cluster: &'a ClusterHandle, name: String, is_v3: bool)
-        -> KeyDone = crate::lock::v3::observe;
+        -> KeyDone = crate::common_commands::lock::v3::observe;
     show_usage(cluster: &'a ClusterHandle, prefix: Bytes, is_v3_only: bool, format: Format)
-        -> KeyDone = crate::etcd_commands::v3_keys::usage::show;
+        -> KeyDone = crate::common_commands::usage::show;
     hint_at_v2(cluster: &'a ClusterHandle, key: &'a str) -> Option<String> = crate::keyspace::hints::hint_at_v2;
     hint_at_v3(cluster: &'a ClusterHandle, key: &'a str) -> Option<String> = crate::keyspace::hints::hint_at_v3;
     v3_keys(cluster: &'a ClusterHandle, format: KeyFormat)

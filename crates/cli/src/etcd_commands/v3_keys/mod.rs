@@ -6,7 +6,6 @@ mod compact;
 pub(crate) mod format;
 mod history;
 mod revert;
-pub(crate) mod usage;
 mod watch;
 
 pub use commands::V3Keys;

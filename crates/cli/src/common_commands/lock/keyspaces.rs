@@ -6,8 +6,8 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use os::terminal::warn;
 
 use crate::cluster::{ClusterHandle, Node, may_pass};
+use crate::common_commands::short_commands::v2_states;
 use crate::error::KeyError;
-use crate::short_commands::v2_states;
 
 /// How often in a row gRPC must fail at a ready address to prove that it has none. One failure may
 /// come from a restart, or from one dead member behind a load balancer.

@@ -7,10 +7,10 @@ use futures::future::join_all;
 use health::status::{Repair, read};
 
 use crate::cluster::{ClusterHandle, Node};
+use crate::common_commands::status::repair::trouble;
+use crate::common_commands::status::{Report, endpoint, summary};
 use crate::error::ControlError;
 use crate::output::say;
-use crate::status::repair::trouble;
-use crate::status::{Report, endpoint, summary};
 
 const PATH: &str = "/v2/admin/scrub";
 /// The text of the error from a node that has no store to scrub. Nodes send it with the

@@ -10,9 +10,9 @@ use indicatif::DecimalBytes;
 use mvcc::Tally;
 use serde_json::{Value, json};
 
-use super::format::text;
 use crate::cluster::ClusterHandle;
 use crate::error::KeyError;
+use crate::etcd_commands::v3_keys::format::text;
 use crate::keyspace::v2::scan::{path_of, rooted, scan_prefix};
 use crate::keyspace::v3::nodes::Nodes;
 use crate::output::format::Format;

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{Report, status_at};
 use crate::cluster::members::Skipped;
 use crate::cluster::{ClusterHandle, Timeouts};
-use crate::etcd_commands::v3_keys::usage;
+use crate::common_commands::usage;
 
 /// Returns the reports that `read_given` yields, followed by those of the other members. All are
 /// read together once the members are known, because a later one would make the others seem to lag.

@@ -10,7 +10,7 @@ use crate::error::ControlError;
 use crate::output::say;
 
 /// Prints the release of each node and the feature level of the cluster.
-pub(super) async fn show(cluster: &ClusterHandle) -> Result<(), ControlError> {
+pub async fn show(cluster: &ClusterHandle) -> Result<(), ControlError> {
     let (cluster, skipped) = &cluster.with_all_members().await;
     let releases = releases(cluster).await;
     for (name, release) in cluster.nodes().iter().map(Node::name).zip(&releases) {
@@ -32,7 +32,7 @@ pub(super) async fn show(cluster: &ClusterHandle) -> Result<(), ControlError> {
 
 /// Raises the feature level to the newest of this release, if every node supports it. The
 /// cluster checks its members too, but it does not know the nodes that only run a proposer.
-pub(super) async fn finish(cluster: &ClusterHandle) -> Result<(), ControlError> {
+pub async fn finish(cluster: &ClusterHandle) -> Result<(), ControlError> {
     let level = FeatureLevel::NEWEST;
     for (name, release) in cluster.nodes().iter().map(Node::name).zip(releases(cluster).await) {
         let Release { version, supports } = release.map_err(|why| {
