@@ -15,7 +15,8 @@ use crate::cluster::ClusterHandle;
 use crate::cluster::members::Skipped;
 use crate::cluster::metrics::Metrics;
 
-const TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a member may take to send its metrics.
+const METRICS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The members that have reported their free space, with their URLs.
 pub struct Members(Vec<(String, Member)>);
@@ -26,7 +27,7 @@ impl Members {
         for (name, why) in skipped {
             warn(format!("note: the free space of {name} was not checked: {why}"));
         }
-        let reads = cluster.ask_all(async |node| Metrics::read(node, TIMEOUT).await).await;
+        let reads = cluster.ask_all(async |node| Metrics::read(node, METRICS_TIMEOUT).await).await;
         let mut members = Vec::new();
         for (url, metrics) in cluster.urls().into_iter().zip(reads) {
             match metrics {

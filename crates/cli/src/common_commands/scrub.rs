@@ -17,7 +17,8 @@ const PATH: &str = "/v2/admin/scrub";
 /// same status as for an unknown route, so only the text distinguishes the two.
 const NO_STORE: &str = "no store of its own";
 const ACCEPTORS_SERVE: &str = "it has no store of its own to verify, and all acceptors serve";
-const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a node may take for one request. The scrub itself may take longer.
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(200);
 /// How long the members may take to compare states, on top of twice the scrub's duration.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -28,7 +29,7 @@ pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
     let nodes = cluster.nodes();
     // A node closes the connection after a body that it does not read. Behind a load balancer, the
     // next connection would lead to another node.
-    let started = cluster.ask_all(async |node| node.post_text(PATH, "", TIMEOUT).await).await;
+    let started = cluster.ask_all(async |node| node.post_text(PATH, "", CALL_TIMEOUT).await).await;
     let scrubs = nodes.iter().zip(started).map(async |(node, started)| match started {
         Ok(_) => wait(node, None, Duration::ZERO).await.map(Some),
         Err(OperatorError::Refused { message, .. }) if message.contains(NO_STORE) => {
@@ -40,7 +41,8 @@ pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
     let mut results = join_all(scrubs).await;
     // Compare only intact stores: reading corrupt values would stop a member.
     if results.iter().all(Result::is_ok) {
-        let started = nodes.iter().map(|node| node.post_text("/v2/admin/compare", "", TIMEOUT));
+        let started =
+            nodes.iter().map(|node| node.post_text("/v2/admin/compare", "", CALL_TIMEOUT));
         let started = join_all(started).await;
         let index = started.iter().filter_map(|it| it.as_ref().ok()?["comparesAt"].as_u64()).max();
         let timeout = 2 * began.elapsed() + COMPARE_TIMEOUT;
@@ -69,7 +71,7 @@ pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
 
 /// Checks that a node's acceptors serve. That is the only check for a node without a store (Redis).
 async fn check_acceptors(node: &Operator) -> Result<(), String> {
-    let status = endpoint::describe(node, TIMEOUT).await.map_err(|error| error.to_string())?;
+    let status = endpoint::describe(node, CALL_TIMEOUT).await.map_err(|error| error.to_string())?;
     match summary::problems(&[Report { status, ..Report::default() }]).first() {
         Some((member, _, problem)) => Err(format!("{member} {problem}")),
         None => Ok(()),
@@ -81,7 +83,7 @@ async fn check_acceptors(node: &Operator) -> Result<(), String> {
 async fn wait(node: &Operator, index: Option<u64>, timeout: Duration) -> Result<String, String> {
     let began = Instant::now();
     loop {
-        let body = node.get(PATH, TIMEOUT).await.map_err(|error| error.to_string())?;
+        let body = node.get(PATH, CALL_TIMEOUT).await.map_err(|error| error.to_string())?;
         let mut state: Repair = read(&body);
         if !state.scrub.is_running {
             let is_compared = state.compared_index >= index;

@@ -12,7 +12,8 @@ use kv::Key;
 
 use crate::cluster::ClusterHandle;
 
-const TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the search for a hint may delay an error message.
+const HINT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns a hint if a missing v2 key or directory exists in v3, with or without a leading slash.
 pub async fn hint_at_v3(cluster: &ClusterHandle, key: &str) -> Option<String> {
@@ -22,7 +23,7 @@ pub async fn hint_at_v3(cluster: &ClusterHandle, key: &str) -> Option<String> {
         [format!("{bare}/"), format!("/{bare}/")],
     );
     ask(cluster, async |url| {
-        if Operator::new(url).get("/version", TIMEOUT).await.ok()?["protocol"] == "caspaxos" {
+        if Operator::new(url).get("/version", HINT_TIMEOUT).await.ok()?["protocol"] == "caspaxos" {
             return Some(None);
         }
         let client = Client::connect(url).await.ok()?;
@@ -52,7 +53,7 @@ pub async fn hint_at_v3(cluster: &ClusterHandle, key: &str) -> Option<String> {
 pub async fn hint_at_v2(cluster: &ClusterHandle, key: &str) -> Option<String> {
     let name = Some(key.trim_matches('/')).filter(|name| !name.is_empty())?;
     ask(cluster, async |url| {
-        let found = Connection::new(url, TIMEOUT).entry(name).await.ok()?;
+        let found = Connection::new(url, HINT_TIMEOUT).entry(name).await.ok()?;
         Some(found.map(|entry| match entry.is_directory {
             true => format!("the v2 directory {name:?} does; see `gryadkactl ls`"),
             false => format!("the v2 key {name:?} does; see `gryadkactl get`"),
@@ -69,7 +70,7 @@ pub(crate) async fn explain_no_match(
     is_prefix: bool,
 ) -> String {
     let found = ask(cluster, async |url| {
-        let mut connection = Connection::new(url, TIMEOUT);
+        let mut connection = Connection::new(url, HINT_TIMEOUT);
         for name in names {
             let v2 = str::from_utf8(name).ok().map(|it| it.trim_start_matches('/'));
             let redis = redis_commands::escape_key(name).ok();
@@ -110,5 +111,5 @@ async fn ask(
     look: impl AsyncFn(&str) -> Option<Option<String>>,
 ) -> Option<String> {
     let looks = cluster.nodes().iter().map(|it| Box::pin(async { look(it.url()).await.ok_or(()) }));
-    tokio::time::timeout(TIMEOUT, select_ok(looks)).await.ok()?.ok()?.0
+    tokio::time::timeout(HINT_TIMEOUT, select_ok(looks)).await.ok()?.ok()?.0
 }

@@ -15,7 +15,7 @@ use crate::cluster::ClusterHandle;
 use crate::keyspace::v3::when::Time;
 
 /// The timeout for reading a member's clock, so that a hung member does not delay the archive.
-const TIMEOUT: Duration = Duration::from_secs(2);
+const CLOCK_READ_TIMEOUT: Duration = Duration::from_secs(2);
 const READ_INTERVAL: Duration = Duration::from_secs(10);
 /// How far a `Date` header may lag the real time: it is rounded down, and servers cache it.
 const DATE_LAG: Duration = Duration::from_secs(2);
@@ -118,7 +118,7 @@ impl Clock {
 
 async fn read(node: &Operator) -> Option<Reading> {
     let asked = Instant::now();
-    let date = node.date(TIMEOUT).await?;
+    let date = node.date(CLOCK_READ_TIMEOUT).await?;
     let earliest = Time(date.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_millis() as i64);
     Some(Reading { instant: Instant::now(), earliest, error: DATE_LAG + asked.elapsed() })
 }

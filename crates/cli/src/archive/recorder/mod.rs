@@ -60,7 +60,7 @@ use crate::keyspace::v3::nodes::Nodes;
 use crate::keyspace::v3::when::Time;
 
 /// The timeout of one request, including its retries at other nodes.
-const TIMEOUT: Duration = Duration::from_secs(9);
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(9);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// How often old files are removed, and a failure is reported again.
 const HOUSEKEEPING: Duration = Duration::from_secs(60);
@@ -97,8 +97,9 @@ pub async fn follow(
     retention: Retention,
     health: &ArchiveHealth,
 ) -> Result<(), ControlError> {
-    let mut nodes =
-        Nodes::new(cluster, TIMEOUT).await.map_err(|it| ControlError::Refused(it.to_string()))?;
+    let mut nodes = Nodes::new(cluster, FAILOVER_TIMEOUT)
+        .await
+        .map_err(|it| ControlError::Refused(it.to_string()))?;
     let (directory, _lock) = Directory::open_for_writing(path)?;
     directory.remove_temporary_files()?;
     let clock = Clock::new(cluster, retention.keep);
@@ -161,7 +162,9 @@ async fn run_sessions(follower: &Follower<'_>, nodes: &mut Nodes) -> Result<(), 
         {
             return Err(ControlError::NotNow(why));
         }
-        if started.elapsed() >= TIMEOUT || warned.is_none_or(|at| at.elapsed() >= HOUSEKEEPING) {
+        if started.elapsed() >= FAILOVER_TIMEOUT
+            || warned.is_none_or(|at| at.elapsed() >= HOUSEKEEPING)
+        {
             warn(format!("warning: {why}; retrying"));
             warned = Some(Instant::now());
         }
@@ -210,8 +213,10 @@ impl Follower<'_> {
         drop(chain);
         *is_broken = false;
         let calls = client.clone().with_timeout(nodes.share());
-        let source =
-            Source { url: nodes.url(), etcd: is_etcd.then(|| client.with_timeout(TIMEOUT)) };
+        let source = Source {
+            url: nodes.url(),
+            etcd: is_etcd.then(|| client.with_timeout(FAILOVER_TIMEOUT)),
+        };
         let start = position.unwrap_or((fresh, None));
         let recording = Recording::new(&self.directory, &self.clock, &source, calls, bulk, start);
         let fulls = self.take_fulls(&recording);

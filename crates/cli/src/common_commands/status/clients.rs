@@ -16,11 +16,12 @@ use crate::output::format::Format;
 use crate::output::say;
 use crate::output::table::{aligned, row};
 
-const TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a member may take to list or disconnect its clients.
+const CLIENTS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Gets the client report of each member, with the connection to it.
 async fn ask_all(cluster: &ClusterHandle) -> Vec<(String, Result<(Operator, Value), String>)> {
     let (cluster, Skipped(skipped)) = cluster.with_all_members().await;
-    let reports = cluster.ask_all(async |node| node.get(CLIENTS_PATH, TIMEOUT).await).await;
+    let reports = cluster.ask_all(async |node| node.get(CLIENTS_PATH, CLIENTS_TIMEOUT).await).await;
     let mut all = Vec::from_iter(cluster.nodes().iter().zip(reports).map(|(node, report)| {
         let name = report.as_ref().ok().and_then(|it| it["node"].as_str()).unwrap_or(node.name());
         (name.to_owned(), report.map(|it| (Operator::clone(node), it)).map_err(|it| it.to_string()))
@@ -133,7 +134,7 @@ pub async fn disconnect_clients(
     for (name, report) in ask_all(cluster).await {
         let closed = match report {
             Ok((node, _)) => {
-                node.post(&path, &body, TIMEOUT).await.map_err(|error| error.to_string())
+                node.post(&path, &body, CLIENTS_TIMEOUT).await.map_err(|error| error.to_string())
             }
             Err(error) => Err(error),
         };

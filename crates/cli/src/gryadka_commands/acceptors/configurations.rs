@@ -12,7 +12,8 @@ use crate::cluster::{ClusterHandle, Node, mismatch_in};
 use crate::error::ControlError;
 use crate::error::login::is_denied;
 
-const TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a proposer may take for each request of a survey.
+const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the responding proposers may take to agree.
 const AGREE_WITHIN: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(50);
@@ -63,12 +64,12 @@ impl Survey {
     pub async fn of(proposers: &ClusterHandle) -> Survey {
         let answers = proposers.ask_all(async |proposer| {
             // Without a quorum this returns an error, but the configuration is still useful.
-            let read = proposer.get("/readyz", TIMEOUT).await;
+            let read = proposer.get("/readyz", SURVEY_TIMEOUT).await;
             if let Err(silent @ OperatorError::Silent { .. }) = read {
                 return Err(silent);
             }
-            proposer.cluster_id(TIMEOUT).await?;
-            let answer = proposer.get("/configuration", TIMEOUT).await?;
+            proposer.cluster_id(SURVEY_TIMEOUT).await?;
+            let answer = proposer.get("/configuration", SURVEY_TIMEOUT).await?;
             let why = "unexpected response to GET /configuration; is this a CASPaxos node?";
             let lists = parse(&answer).ok_or_else(|| proposer.silent(why))?;
             Ok((lists, answer))
