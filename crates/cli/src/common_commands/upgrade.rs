@@ -27,7 +27,7 @@ pub async fn show(cluster: &ClusterHandle) -> Result<(), ControlError> {
     }
     skipped.require_none()?;
     let is_complete = releases.iter().all(Result::is_ok);
-    is_complete.then_some(()).ok_or(ControlError::NotNow("not all nodes responded".into()))
+    is_complete.ok_or(ControlError::NotNow("not all nodes responded".into()))
 }
 
 /// Raises the feature level to the newest of this release, if every node supports it. The

@@ -304,6 +304,8 @@ fn check_name(name: &[u8]) -> Result<(), Skipped> {
 mod tests {
     use acceptor_store::OriginalBallot;
 
+    use std::assert_matches;
+
     use super::*;
 
     fn register(counter: u64, id: &str, value: &str) -> OriginalRegister {
@@ -346,7 +348,7 @@ mod tests {
             assert_eq!(convert(null.as_bytes()), Err(Skipped::Null));
         }
         for bad in ["", "7", r#"{"value":1"#, r#"{"value":1,"more":2}"#] {
-            assert!(matches!(convert(bad.as_bytes()), Err(Skipped::Value(_))), "{bad}");
+            assert_matches!(convert(bad.as_bytes()), Err(Skipped::Value(_)), "{bad}");
         }
     }
 
@@ -356,7 +358,7 @@ mod tests {
             assert_eq!(check_name(name.as_bytes()), Ok(()));
         }
         for name in [&b""[..], b"/a", b"a//b", b"a/../b", b"a/", b"\xff"] {
-            assert!(matches!(check_name(name), Err(Skipped::Name(_))), "{name:?}");
+            assert_matches!(check_name(name), Err(Skipped::Name(_)), "{name:?}");
         }
     }
 }

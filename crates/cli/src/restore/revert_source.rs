@@ -105,7 +105,7 @@ impl RevertSource {
     /// Describes the saved file and its age, for a message.
     pub fn describe(path: &Path) -> String {
         let age = fs::metadata(path).and_then(|it| it.modified()).ok();
-        let age = age.and_then(|it| it.elapsed().ok()).map_or(String::new(), |age| {
+        let age = age.and_then(|it| it.elapsed().ok()).map_or_default(|age| {
             format!(", {} ago", humantime::format_duration(Duration::from_secs(age.as_secs())))
         });
         format!("the keys that an unfinished revert has saved in {}{age}", path.display())

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 
 fn wanted(is_raft: bool, replicas: Ordinal) -> DesiredState {
@@ -158,7 +160,7 @@ fn nothing_is_done_to_the_pods_of_two_clusters() {
     let wanted = wanted(true, 1);
     let mut facts = facts(&wanted, "mmm");
     (facts.pods[0].cluster, facts.pods[1].cluster) = (Some("new".into()), Some("old".into()));
-    assert!(matches!(next_step(&wanted, &facts, &AttemptedSteps::new()), Step::Fail(_)));
+    assert_matches!(next_step(&wanted, &facts, &AttemptedSteps::new()), Step::Fail(_));
 }
 
 #[test]
@@ -172,7 +174,7 @@ fn no_pod_is_replaced_by_one_of_another_kind() {
         let facts = facts(&DesiredState { kind: running, ..wanted(true, 3) }, "ooo");
         let step =
             next_step(&DesiredState { kind, ..wanted(true, 3) }, &facts, &AttemptedSteps::new());
-        assert!(matches!(&step, Step::Fail(why) if why.contains(sign)), "{step:?}");
+        assert_matches!(&step, Step::Fail(why) if why.contains(sign));
     }
 }
 

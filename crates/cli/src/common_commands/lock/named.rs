@@ -105,7 +105,7 @@ impl<'a> NamedLock<'a> {
 
     /// Additional environment variables for the command.
     pub(super) fn variables(&self) -> Vec<(&'static str, String)> {
-        self.v3.as_ref().map(V3Lock::variables).unwrap_or_default()
+        self.v3.as_ref().map_or_default(V3Lock::variables)
     }
 
     /// Releases the lock. Returns whether it was still held, or `None` if that is unconfirmed.

@@ -283,7 +283,7 @@ impl AcceptorControl {
         id: &AcceptorId,
     ) -> Result<(), ControlError> {
         let all = proposer.admin.get("/acceptors", Self::STATUS_TIMEOUT).await?;
-        let all = all.as_array().map(Vec::as_slice).unwrap_or_default();
+        let all = all.as_array().map_or_default(Vec::as_slice);
         // A non-member has lost its data only if others are members: before bootstrap, none is.
         let has_members = all.iter().any(|it| it["status"]["isMember"] == true);
         let is_lost = |it: &Value| it["id"] == json!(id) && it["status"]["isMember"] == false;

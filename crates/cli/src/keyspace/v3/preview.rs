@@ -18,7 +18,7 @@ const EVENT_WAIT: Duration = Duration::from_secs(2);
 pub fn show(selected: i64, revision: i64, time: Option<Time>, change: Option<&KeyValue>) {
     let role =
         if revision <= selected { "last change that stays" } else { "first change that is undone" };
-    let time = time.map(|time| format!(", at {}", time.exact())).unwrap_or_default();
+    let time = time.map_or_default(|time| format!(", at {}", time.exact()));
     let change = change.map(|change| {
         let action = if change.version == 0 { "delete" } else { "set" };
         format!(": {action} {}", String::from_utf8_lossy(&change.key).escape_debug())

@@ -106,7 +106,7 @@ pub async fn describe_start(nodes: &mut Nodes) -> Option<String> {
     let earliest = |first: &TimeMark| {
         format!(", and the earliest time is {}", Time(first.time_ms).rounded_up())
     };
-    let earliest = times.marks.first().map(earliest).unwrap_or_default();
+    let earliest = times.marks.first().map_or_default(earliest);
     Some(format!("; the oldest revision is {}{earliest}", times.compacted))
 }
 
