@@ -5,7 +5,7 @@ use health::slow_parts;
 use health::status::Redundancy;
 use serde_json::json;
 
-use super::Report;
+use super::report::Report;
 use crate::keyspace::v3::when::Time;
 
 /// The text that follows a member's name when a node reports that member as unresponsive.

@@ -7,7 +7,8 @@ use futures::future::join_all;
 use health::Cause;
 use serde_json::json;
 
-use super::{Report, status_at};
+use super::Report;
+use super::probe::status_at;
 use crate::cluster::members::Skipped;
 use crate::cluster::{ClusterHandle, Timeouts};
 use crate::common_commands::usage;
