@@ -70,7 +70,7 @@ impl InquiryClient {
         self.ask(ROOM_PATH, (), self.timeout()).await.ok()?
     }
 
-    /// Fetches the peer's name and timings. A peer of release 0.9.0 has none.
+    /// Fetches the peer's name and timings.
     pub async fn timings(&self) -> Option<(String, Timings)> {
         self.ask(TIMINGS_PATH, (), self.timeout()).await.ok()?
     }

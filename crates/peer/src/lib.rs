@@ -36,9 +36,8 @@ pub use acceptor::{
 };
 pub use batch::{
     BATCH_BYTES, BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, BatchReplies, BatchReservation,
-    FORMER_WIRE_VERSION, MAX_BATCH_CALLS, MAX_OVERSIZED_BYTES, MAX_REPLY_BYTES, MAX_REQUEST_BYTES,
-    WIRE_HEADER, WIRE_VERSION, WireError, check_peer, decode, decode_batch, encode, encode_in,
-    encode_replies,
+    MAX_BATCH_CALLS, MAX_OVERSIZED_BYTES, MAX_REPLY_BYTES, MAX_REQUEST_BYTES, WIRE_HEADER,
+    WIRE_VERSION, WireError, decode, decode_batch, encode, encode_in, encode_replies,
 };
 pub use discovery::{DiscoveryClient, FOUNDING_PATH, MEMBERS_PATH, discover};
 pub use inquiries::{

@@ -49,8 +49,6 @@ pub async fn status(request: HttpRequest, state: State) -> ApiResult {
     status["unfinished"] = json!(backup_of(mark));
     status["awaited"] = json!(state.with_awaited(mark) == RestoreMark::AWAITED);
     status["mark"] = json!(mark);
-    // Without this field, `gryadkactl` 0.9.0 takes the server for an older one.
-    status["canPreserve"] = json!(true);
     if let Some(v3) = state.service.v3() {
         let can_skip = state.upgrader().known_level() >= LEVEL_6;
         status["merges"] = json!({ "revision": v3.status().revision, "compacted": v3.status().compacted, "canSkip": can_skip });

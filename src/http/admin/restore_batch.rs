@@ -26,9 +26,6 @@ struct Options {
     keep: bool,
     /// The restore mark that this restore set when it began. The batch fails if the mark differs.
     run: RestoreMark,
-    /// Unused, but `gryadkactl` 0.9.0 sends it.
-    #[serde(default, rename = "merge")]
-    _merge: bool,
     preserve: Option<Preserve>,
 }
 

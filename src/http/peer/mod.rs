@@ -1,23 +1,23 @@
-//! The peer API: batches of calls from other nodes. Start at `batch`. The submodules deduplicate
-//! resent batches, track replicas' connections, and serve inquiries outside the protocols.
+//! The peer API: batches of calls from other nodes. Start at `batch`. The submodules decode and
+//! deduplicate batches, track replicas' connections, and serve inquiries outside the protocols.
 
 pub(crate) mod connections;
+mod decoding;
 pub(crate) mod inquiries;
 mod once;
 pub(crate) mod way_back;
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::future::pending;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::Ipv4Addr;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use actix::Recipient;
 use actix_web::http::StatusCode;
 use actix_web::http::header::HeaderName;
-use actix_web::web::{self, Bytes};
+use actix_web::web;
 use actix_web::{HttpRequest, HttpResponse, ResponseError};
 use caspaxos::AcceptorId;
 use futures::FutureExt;
@@ -26,29 +26,21 @@ use net::chaos::Chaos;
 use net::tls::Caller;
 use peer::{
     Batch, BatchCalls, BatchReplies, BatchReservation, MAX_OVERSIZED_BYTES, MAX_REQUEST_BYTES,
-    ServeAcceptor, ServeReplica, TRAFFIC, WIRE_VERSION, WRONG_NODE_HEADER, WireError, check_peer,
-    decode_batch, encode_replies,
+    ServeAcceptor, ServeReplica, TRAFFIC, WIRE_VERSION, WRONG_NODE_HEADER, encode_replies,
 };
 use raft::{Message, ReplicaId};
 use service::clients::{Grant, Holder};
 use service::node::clocks;
 use service::node::context::Context;
 use storage::Disk;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::task::spawn_local;
 
 use crate::actors::overhear;
 use crate::frontend::body;
 use crate::operations::AcceptorAdmin;
 
-/// A batch up to this size is decoded inline. A larger one may hold enough items to stall the event
-/// loop, so it is decoded on another thread.
-const SMALL_BYTES: usize = 64 << 10;
-
 const NOT_A_NODE: &str = "not a node certificate: it needs serverAuth in extendedKeyUsage and at least two entries in \
      subjectAltName, such as the node's name and address, and must not name a current or removed user\n";
-
-static DECODER: Decoder = Decoder::new();
 
 /// The parts of a node that the peer API uses.
 #[derive(Clone)]
@@ -93,7 +85,7 @@ pub async fn batch(
     // Any batch that can be decoded starts with its wire version.
     let version = body.first().copied().unwrap_or_default();
     let from = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
-    let (batch, held) = match decoded(body, held, from).await {
+    let (batch, held) = match decoding::decode(body, held, from).await {
         Ok(decoded) => decoded,
         Err(error) => return HttpResponse::BadRequest().body(format!("{error}\n")),
     };
@@ -101,23 +93,12 @@ pub async fn batch(
         let why = "its certificate does not name this node";
         return HttpResponse::Forbidden().body(format!("node {}: {why}\n", batch.sender));
     }
-    if let Err(why) = check_release(&request, version) {
+    if let Err(why) = check_level(&request, version) {
         return HttpResponse::BadRequest().body(format!("{why}\n"));
     }
     let clock = request.headers().get(clocks::HEADER);
     let reading = clock.and_then(|it| clocks::ClockReading::parse(it.as_bytes(), None));
-    if let BatchCalls::Replica { from, to, .. } = &batch.calls
-        && from != to
-        && batch.cluster == state.cluster
-        && state.replica.as_ref().is_some_and(|(own, _)| own == to)
-    {
-        connections::note_caller(&request, *from);
-        state.context.is_called.store(true, Relaxed);
-        // A follower seldom calls its leader, so take the sender's clock from incoming batches.
-        if let Some(reading) = reading {
-            state.context.clocks.note(clocks::replica_name(*from), reading);
-        }
-    }
+    note_calling_replica(&request, &state, &batch, reading);
     let mut response =
         once::respond(&request, process(request.clone(), state.clone(), version, batch, held))
             .await;
@@ -135,6 +116,28 @@ pub async fn batch(
     response
 }
 
+/// Records the connection and the clock of another replica that calls this one.
+fn note_calling_replica(
+    request: &HttpRequest,
+    state: &PeerState,
+    batch: &Batch,
+    reading: Option<clocks::ClockReading>,
+) {
+    if let BatchCalls::Replica { from, to, .. } = &batch.calls
+        && from != to
+        && batch.cluster == state.cluster
+        && state.replica.as_ref().is_some_and(|(own, _)| own == to)
+    {
+        connections::note_caller(request, *from);
+        state.context.is_called.store(true, Relaxed);
+        // A follower seldom calls its leader, so take the sender's clock from incoming batches.
+        if let Some(reading) = reading {
+            state.context.clocks.note(clocks::replica_name(*from), reading);
+        }
+    }
+}
+
+/// Serves a batch within its timeout, and encodes the replies.
 async fn process(
     request: HttpRequest,
     state: SharedState,
@@ -150,7 +153,7 @@ async fn process(
         silent_if_dead(&state.chaos).await;
         // Check again, because the feature level may have risen meanwhile. A sender that does not
         // support the new level must not act on the replies.
-        check_release(&request, version).map_err(|why| (StatusCode::CONFLICT, why))?;
+        check_level(&request, version).map_err(|why| (StatusCode::CONFLICT, why))?;
         answer.map_err(|why| (StatusCode::MISDIRECTED_REQUEST, why))
     };
     match tokio::time::timeout(timeout, answer).await {
@@ -164,9 +167,8 @@ async fn process(
     }
 }
 
-/// Rejects a sender whose release is too old, or does not support the store's feature level.
-fn check_release(request: &HttpRequest, version: u8) -> Result<(), String> {
-    check_peer(version)?;
+/// Rejects a sender that does not support the store's feature level.
+fn check_level(request: &HttpRequest, version: u8) -> Result<(), String> {
     let Some(disk) = request.app_data::<Disk>().filter(|_| version < WIRE_VERSION) else {
         return Ok(());
     };
@@ -181,52 +183,6 @@ fn check_release(request: &HttpRequest, version: u8) -> Result<(), String> {
 async fn silent_if_dead(chaos: &Chaos) {
     if chaos.is_cut() {
         pending().await
-    }
-}
-
-async fn decoded(
-    body: Bytes,
-    held: BatchReservation,
-    from: IpAddr,
-) -> Result<(Batch, BatchReservation), WireError> {
-    if body.len() <= SMALL_BYTES {
-        return Ok((decode_batch(&body)?, held));
-    }
-    let turn = DECODER.turn(from).await;
-    // Decoding continues if the sender disconnects, and holds its turn and memory until it is done.
-    let decoding = tokio::task::spawn_blocking(move || {
-        let _turn = turn;
-        Ok((decode_batch(&body)?, held))
-    });
-    decoding.await.unwrap_or_else(|_| Err(WireError::Malformed("the node stops".into())))
-}
-
-/// Decodes one large batch at a time. Source addresses take turns, so a sender of many large
-/// batches delays mainly its own.
-struct Decoder {
-    one: Semaphore,
-    /// The addresses with pending batches. Only one batch per address waits for `one`.
-    addresses: Mutex<BTreeMap<IpAddr, Weak<Semaphore>>>,
-}
-
-impl Decoder {
-    const fn new() -> Decoder {
-        Decoder { one: Semaphore::const_new(1), addresses: Mutex::new(BTreeMap::new()) }
-    }
-
-    /// Waits for this address's turn, which ends when the permits are dropped.
-    async fn turn(&self, from: IpAddr) -> (SemaphorePermit<'_>, OwnedSemaphorePermit) {
-        let own = {
-            let mut addresses = self.addresses.lock().expect("nothing panics while it is held");
-            addresses.retain(|_, own| own.strong_count() > 0);
-            addresses.get(&from).and_then(Weak::upgrade).unwrap_or_else(|| {
-                let own = Arc::new(Semaphore::new(1));
-                addresses.insert(from, Arc::downgrade(&own));
-                own
-            })
-        };
-        let own = own.acquire_owned().await.expect("it is never closed");
-        (self.one.acquire().await.expect("it is never closed"), own)
     }
 }
 
@@ -296,31 +252,4 @@ fn wanted<'a, Id: PartialEq + Display, Actor>(
         "node {sender} wants {kind} {wanted}, but node {node} runs {here}; check the {kind}s \
          of both deployment files"
     ))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[actix::test]
-    async fn a_batch_does_not_wait_for_all_those_of_another_address() {
-        static DECODER: Decoder = Decoder::new();
-        static DECODED: Mutex<Vec<u8>> = Mutex::new(Vec::new());
-        let from = |last: u8| IpAddr::from([10, 0, 0, last]);
-        let busy = DECODER.turn(from(1)).await;
-        let senders = [[1; 20].as_slice(), &[2]].concat();
-        let batches = senders.into_iter().map(|last| {
-            actix_web::rt::spawn(async move {
-                let _turn = DECODER.turn(from(last)).await;
-                DECODED.lock().unwrap().push(last);
-            })
-        });
-        let batches: Vec<_> = batches.collect();
-        // By the end of this sleep, all of them are waiting.
-        tokio::time::sleep(Duration::from_millis(1)).await;
-        drop(busy);
-        futures::future::join_all(batches).await;
-        let decoded = DECODED.lock().unwrap();
-        assert!(decoded[..2].contains(&2), "{decoded:?}");
-    }
 }

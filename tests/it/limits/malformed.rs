@@ -1,6 +1,7 @@
 //! A thousand requests that nobody should send: no 5xx, no panic, no memory
 //! kept, and a good client is served beside them.
 
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
@@ -326,7 +327,7 @@ fn assert_false_snapshots_are_refused(cluster: &Cluster, ask: impl Fn(u64, Call)
     assert!(is(piece(vote, 7, 100, 1 << 20), SnapshotReply::Taken { next_offset: 0 }));
     for (length, total_bytes) in [(100, 100), (100, 99), (0, 0), (100, u64::MAX)] {
         let reply = piece(vote, 0, length, total_bytes);
-        assert!(matches!(reply, Reply::Refused(_)), "{length} of {total_bytes}: {reply:?}");
+        assert_matches!(reply, Reply::Refused(_), "{length} of {total_bytes}: {reply:?}");
     }
 }
 
@@ -336,7 +337,7 @@ fn peers_that_make_no_sense_get_a_clear_answer(protocol: Protocol) {
     let post = |body: &[u8]| request("POST", &batch, Some((BATCH_CONTENT_TYPE, body))).unwrap();
     assert_eq!(post(b"").status, 400);
     let refused = format!(
-        "wire version 1 is not supported; this release reads versions 10 to {WIRE_VERSION}"
+        "wire version 1 is not supported; this release reads versions 15 to {WIRE_VERSION}"
     );
     assert!(post(&[1, 0, 0]).text().contains(&refused));
     let cluster_id = cluster.id();

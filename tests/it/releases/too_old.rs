@@ -1,12 +1,11 @@
-//! Members and tools reject a release before 0.9.0, say what to do, and change nothing.
+//! Members and tools reject a release before 0.10.0, say what to do, and change nothing.
 
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use load::cluster::ends_with_stdin;
 use peer::{
-    BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, FORMER_WIRE_VERSION, WIRE_HEADER,
-    WIRE_VERSION, encode_in,
+    BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, WIRE_HEADER, WIRE_VERSION, encode_in,
 };
 
 use crate::support::fake::{Behaviour, Fake, Judge};
@@ -15,7 +14,7 @@ use crate::support::{
     wait_for_log,
 };
 
-const ADVICE: &str = "upgrade all members to 0.9.0";
+const ADVICE: &str = "upgrade all members to 0.10.0";
 
 on_both_protocols! {
     a_member_serves_no_batch_of_an_old_release
@@ -29,16 +28,17 @@ fn a_member_serves_no_batch_of_an_old_release(protocol: Protocol) {
     };
     let batch = Batch { cluster: "test".into(), sender: "p2".into(), timeout_ms: 60_000, calls };
     let url = format!("http://{}:8101{BATCH_PATH}", cluster.address);
-    // A new cluster is at a level that the previous release lacks.
-    let previous = (FORMER_WIRE_VERSION, 400, "upgrade the sending node");
+    let old = "needs members of 0.10.0 or later";
+    // A new cluster is at a level that wire version 15 lacks.
+    let fallback = (15, 400, "upgrade the sending node");
     for (version, status, advice) in
-        [(10, 400, ADVICE), (14, 400, ADVICE), previous, (WIRE_VERSION, 200, "")]
+        [(10, 400, old), (14, 400, old), fallback, (WIRE_VERSION, 200, "")]
     {
         let body = encode_in(version, &batch);
         let response = request("POST", &url, Some((BATCH_CONTENT_TYPE, &body))).unwrap();
         assert_eq!(response.status, status, "version {version}");
         assert!(status == 200 || response.text().contains(advice), "{response:?}");
-        // A node of 0.9.0 that has fallen back to version 10 needs this header to try again.
+        // A node of 0.10.0 that has fallen back to version 15 needs this header to try again.
         assert!(response.header(WIRE_HEADER).is_some());
     }
 }
@@ -50,8 +50,8 @@ fn a_member_names_an_old_peer_and_no_other() {
         let text = format!("HTTP/1.1 {status} X\r\n{header}Content-Length: {length}\r\n\r\n{body}");
         Fake::on_a_thread(move |_| Behaviour::Verbatim(text.clone()))
     };
-    let old = peer(400, format!("{WIRE_HEADER}: 14\r\n"), "wire version 15 is not supported");
-    let previous = peer(400, format!("{WIRE_HEADER}: 15\r\n"), "message checksum mismatch");
+    let old = peer(400, format!("{WIRE_HEADER}: 15\r\n"), "wire version 16 is not supported");
+    let previous = peer(400, format!("{WIRE_HEADER}: 16\r\n"), "message checksum mismatch");
     let etcd = peer(404, String::new(), "404 page not found");
     let (dir, host, dead) = (directory(), own_address(), format!("http://{REFUSING_ADDRESS}"));
     let members = [&format!("http://{host}:8101"), old.url(), previous.url(), etcd.url(), &dead];
@@ -88,7 +88,7 @@ fn the_tool_rejects_an_old_server_and_no_other() {
         (output.status.code(), String::from_utf8(output.stderr).unwrap())
     };
     let restore = "restore --lines lines --merge replace";
-    for release in ["0.1.0", "0.8.0"] {
+    for release in ["0.1.0", "0.9.0"] {
         let old = disguised(&cluster, Some(release));
         // It also acts in the middle of a rolling upgrade, when other members are new.
         for endpoints in [old.url(), &format!("{},{}", cluster.url(0), old.url())] {
@@ -101,7 +101,7 @@ fn the_tool_rejects_an_old_server_and_no_other() {
     }
     assert_eq!(get(&format!("{}/k", cluster.url(0))).status, 404);
     // etcd reports no release of gryadka.
-    for release in [Some("0.9.0"), Some("0.10.0"), Some("1.0.0"), None] {
+    for release in [Some("0.10.0"), Some("0.11.0"), Some("1.0.0"), None] {
         let server = disguised(&cluster, release);
         let (code, error) = run(restore, &format!("{},{REFUSING_ADDRESS}", server.url()));
         assert_eq!(code, Some(0), "{release:?}: {error}");

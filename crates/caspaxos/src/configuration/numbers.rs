@@ -31,7 +31,7 @@ fn raise(entries: &mut Entries, name: &str, number: u64) {
 
 impl Configuration {
     /// The highest allowed index floor. It equals Raft's, so that any backup of a Raft cluster can
-    /// be restored. Release 0.9.0 accepts no configuration with a floor above 2^39.
+    /// be restored.
     pub const MAX_INDEX_FLOOR: u64 = 1 << 52;
 
     /// The feature level of the cluster.

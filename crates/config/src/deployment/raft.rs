@@ -26,7 +26,7 @@ pub struct RaftActor {
     /// Whether a replica without data joins a running cluster, instead of bootstrapping one.
     #[serde(default)]
     pub join: bool,
-    /// Ignored. Release 0.9.0 keeps a lock file there, so `deploy` passes the field on.
+    /// Ignored. Existing cluster and deployment files may still have it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot_dir: Option<PathBuf>,
     /// Timeouts, size limits and other tuning.

@@ -15,7 +15,7 @@ use crate::rows::{Change, Meta, Position, Version, pages, values, visit_history}
 /// The order in which a hash reads the history. Only hashes of the same order are comparable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HashOrder {
-    /// By key, which takes a disk read for each version. Release 0.9.0 has no other order.
+    /// By key, which takes a disk read for each version. Feature levels below 7 use it.
     Key,
     /// By revision, as the values lie on disk.
     Revision,

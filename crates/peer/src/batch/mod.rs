@@ -6,7 +6,7 @@
 //!
 //! Each *feature level* (a set of features that a cluster can enable) has a wire version. Two nodes
 //! use the newest one that both read, so that a cluster keeps serving during a rolling upgrade.
-//! [`check_peer`] decides whether a peer is too old for that.
+//! `check_peer` decides whether a peer is too old for that.
 //!
 //! Decoding is safe for untrusted input. postcard never reserves more than the body's length. The
 //! counts of calls, replies and integers have their own limits, because a call of one byte may take
@@ -31,25 +31,24 @@ use self::numbers::IntegerLimit;
 /// The newest version of the wire format that this release reads and writes.
 pub const WIRE_VERSION: u8 = 16;
 
-/// The wire version of the previous release, 0.9.0, and so the oldest in which calls are served.
-pub const FORMER_WIRE_VERSION: u8 = 15;
+/// The wire version of the previous release, 0.10.0, and so the oldest in which calls are sent.
+pub(super) const FORMER_WIRE_VERSION: u8 = 16;
 
-/// The oldest version that is decoded. A node of 0.9.0 sends it after a response without the
-/// [`WIRE_HEADER`], and a bootstrapping member must still learn from that call that a cluster exists.
-pub(super) const OLDEST_WIRE_VERSION: u8 = 10;
+/// The oldest version in which calls are served. A node of 0.10.0 sends it after a response without
+/// the [`WIRE_HEADER`].
+const OLDEST_WIRE_VERSION: u8 = 15;
 
 /// The response header with the newest version that the node reads.
 pub const WIRE_HEADER: &str = "gryadka-wire-version";
 
-/// Fails if a peer that sends or offers this wire version is too old to exchange calls with.
-/// Releases 0.6.0 to 0.8.0 pass, because nothing in their batches distinguishes them from 0.9.0.
-pub fn check_peer(version: u8) -> Result<(), String> {
+/// Fails if a peer that offers this wire version is too old to be called.
+pub(super) fn check_peer(version: u8) -> Result<(), String> {
     if version >= FORMER_WIRE_VERSION {
         return Ok(());
     }
     Err(format!(
-        "a member runs a release before 0.9.0 (wire version {version}); upgrade all members to \
-         0.9.0 before any gets a later release"
+        "a member runs a release before 0.10.0 (wire version {version}); upgrade all members to \
+         0.10.0 before any gets a later release"
     ))
 }
 
@@ -160,7 +159,7 @@ pub enum WireError {
     /// The other side runs a release that is too old, or too new.
     #[error(
         "wire version {theirs} is not supported; this release reads versions \
-         {OLDEST_WIRE_VERSION} to {WIRE_VERSION}"
+         {OLDEST_WIRE_VERSION} to {WIRE_VERSION}, and needs members of 0.10.0 or later"
     )]
     Version {
         /// The version byte that was received.

@@ -3,7 +3,7 @@
 //! A use must not cost a write, so this table is not replicated. Instead, each member regularly
 //! sends the others the uses that it has served, which then outlive it. A member that has missed
 //! those messages, or has restarted, asks the others before it calls a token expired. The messages
-//! carry ages and not times, so they need no common clock. Release 0.9.0 rejects both of them.
+//! carry ages and not times, so they need no common clock.
 
 use std::collections::HashMap;
 use std::sync::Mutex;

@@ -75,7 +75,7 @@ EXIT CODES:
     0  the snapshot is complete; warnings say what it leaves out
     1  no node could provide it, or the file could not be written
     2  invalid arguments
-    3  the nodes run a release before 0.9.0, or belong to different clusters")]
+    3  the nodes run a release before 0.10.0, or belong to different clusters")]
 pub struct ExportEtcd {
     #[structopt(flatten)]
     nodes: Nodes,

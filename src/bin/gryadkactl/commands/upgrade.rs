@@ -19,7 +19,7 @@ EXIT CODES:
     0  success
     1  a node is unavailable, or the outcome is unknown; run it again
     2  invalid arguments or files
-    3  a node runs a release before 0.9.0; nothing was changed")]
+    3  a node runs a release before 0.10.0; nothing was changed")]
 pub enum Command {
     /// Show each node's release and the cluster's feature level
     Status(Nodes),

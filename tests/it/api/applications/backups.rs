@@ -113,7 +113,7 @@ fn values_that_etcd_may_have_altered_are_reported() {
 
 #[test]
 fn a_restore_that_would_drop_a_ttl_writes_nothing() {
-    let body = r#"{"gryadka":"0.9.0","protocol":"raft","featureLevel":1,"node":{"dir":true}}"#;
+    let body = r#"{"gryadka":"0.10.0","protocol":"raft","featureLevel":1,"node":{"dir":true}}"#;
     let level_1 = Fake::on_a_thread(|_| Behaviour::Answer(200, body.into()));
     let file = tempfile::NamedTempFile::new().unwrap();
     for (fields, code) in [("\"ttl\":9", 3), ("\"ttl\":0", 2), ("\"dir\":true", 2)] {

@@ -53,8 +53,8 @@ pub fn read(text: &str) -> Result<RawSettings, String> {
     Ok(given)
 }
 
-/// Returns a warning for a top-level key in `ADMISSION`. etcd ignores such a key and gryadka 0.3.0
-/// honoured it, so they admit different clients unless the TLS section sets the same value.
+/// Returns a warning for a top-level key in `ADMISSION`. etcd ignores such a key, so it may
+/// admit other clients than the file suggests, unless the TLS section sets the same value.
 fn hazard(key: &str, node: &Node, in_sections: &RawSettings) -> Option<String> {
     let name = Setting::find(key).map(|it| it.name).filter(|name| ADMISSION.contains(name))?;
     let mut at_top = RawSettings::default();
@@ -63,8 +63,8 @@ fn hazard(key: &str, node: &Node, in_sections: &RawSettings) -> Option<String> {
     let section = SECTIONS[usize::from(name.starts_with("peer-"))];
     (!is_same && !matches!(node, Node::Null)).then(|| {
         format!(
-            "the top-level key {key:?} is ignored by etcd and was honoured by gryadka 0.3.0, so \
-             they admit different callers; move the setting to {section}, or remove it"
+            "the top-level key {key:?} is ignored by etcd, and may admit other callers than you \
+             expect; move the setting to {section}, or remove it"
         )
     })
 }

@@ -245,11 +245,9 @@ impl Candidate {
     fn objection(&self, status: &PeerStatus) -> Option<(&'static str, bool)> {
         match status {
             PeerStatus::Converting | PeerStatus::Running { cluster: None, .. } => None,
-            PeerStatus::Foreign => Some((
-                "etcd or another program still runs there; stop it, or if it is gryadka, upgrade \
-                 all members to 0.9.0 first",
-                false,
-            )),
+            PeerStatus::Foreign => {
+                Some(("etcd or another program still runs there; stop it", false))
+            }
             PeerStatus::Running { nonces, .. } if self.is_replaced_in(nonces) => {
                 Some(("this was a member of its cluster, but its data is gone", true))
             }
