@@ -23,7 +23,7 @@ use crate::frontend::ApiError;
 const OVERHEAD_BYTES: usize = 64 << 10;
 
 /// How long a body may take, unless it keeps arriving.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout restarts whenever this much of a client's body arrives within it: 0.4 Mbit/s.
 const CLIENT_PROGRESS_BYTES: usize = 512 << 10;
 /// The required progress for a batch from another node. It is lower, because the cluster cannot
@@ -80,7 +80,7 @@ pub async fn read_batch(
         .await
 }
 
-/// Fails when fewer than `progress_bytes` arrive within [`TIMEOUT`].
+/// Fails when fewer than `progress_bytes` arrive within [`PROGRESS_TIMEOUT`].
 async fn read_steadily(
     context: &Context,
     budget: &Arc<Budget>,
@@ -93,10 +93,10 @@ async fn read_steadily(
     let mut reading = pin!(read_all(context, budget, headers, payload, limit, &received));
     loop {
         let before = received.get();
-        match timeout(TIMEOUT, &mut reading).await {
+        match timeout(PROGRESS_TIMEOUT, &mut reading).await {
             Ok(result) => return result,
             Err(_) if received.get() >= before + progress_bytes => {}
-            Err(_) => return Err(ApiError::TooSlow(TIMEOUT.as_secs())),
+            Err(_) => return Err(ApiError::TooSlow(PROGRESS_TIMEOUT.as_secs())),
         }
     }
 }
@@ -258,6 +258,8 @@ pub fn peer_url(context: &Context, body: &[u8]) -> Result<String, ApiError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use actix_web::FromRequest;
     use actix_web::test::TestRequest;
 
@@ -299,10 +301,7 @@ mod tests {
         let held = budget.try_reserve(140 << 10).unwrap();
         assert_eq!(read(SMALL_BYTES).await.unwrap().0.len(), SMALL_BYTES);
         let rejected = read(SMALL_BYTES + 1).await.err();
-        assert!(
-            matches!(rejected, Some(ApiError::Refused(RequestError::Overloaded))),
-            "{rejected:?}"
-        );
+        assert_matches!(rejected, Some(ApiError::Refused(RequestError::Overloaded)));
         let mut waiting = Box::pin(read(2 * SMALL_BYTES));
         assert!(futures::poll!(&mut waiting).is_pending());
         drop(held);

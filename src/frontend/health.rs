@@ -10,7 +10,7 @@ use service::node::context::Context;
 use super::{ClientState, Configurations};
 
 /// How long a nearby quorum may take to respond to a health check.
-const TIMEOUT: Duration = Duration::from_secs(1);
+const NEARBY_QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest timeout for a distant quorum. It is below the timeout of `gryadkactl status`.
 const MAX_TIMEOUT: Duration = Duration::from_millis(2500);
 /// How long a check waits for a newly opened store to be confirmed as ready.
@@ -18,7 +18,7 @@ const CONFIRMATION_TIME: Duration = Duration::from_millis(250);
 
 /// How long a quick check waits for a quorum.
 pub(crate) fn quorum_timeout(context: &Context) -> Duration {
-    MAX_TIMEOUT.min(TIMEOUT + 3 * context.distances.farthest())
+    MAX_TIMEOUT.min(NEARBY_QUORUM_TIMEOUT + 3 * context.distances.farthest())
 }
 
 impl ClientState {

@@ -17,7 +17,7 @@ use super::ApiResult;
 use super::api::v2::response::with_cluster;
 use super::resources::readable;
 
-const TIMEOUT: Duration = Duration::from_secs(3);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A member as etcd's peer listener shows it.
 #[derive(Serialize)]
@@ -47,7 +47,7 @@ pub fn add(
     }));
     config.service(readable(FOUNDING_PATH, move || {
         let members = replica.state().members();
-        let name = |id| members.profiles.get(id).map(|it| it.name.clone()).unwrap_or_default();
+        let name = |id| members.profiles.get(id).map_or_default(|it| it.name.clone());
         let listed =
             members.membership.nodes().map(|(id, it)| (*id, (name(id), it.peer_url.clone())));
         let member_list = MemberList { members: listed.collect(), removed: members.retired.clone() };
@@ -61,7 +61,7 @@ pub fn add(
 /// Returns each member's peer URL by ID, so that a newly added member can find its own ID. The read
 /// is linearizable, because a lagging member may still list a predecessor at the same URL.
 async fn list(replica: web::Data<Replica>) -> ApiResult {
-    replica.catch_up(Instant::now() + TIMEOUT).await?;
+    replica.catch_up(Instant::now() + CATCH_UP_TIMEOUT).await?;
     let members = replica.state().members();
     let urls = members.membership.nodes().map(|(id, member)| (*id, &member.peer_url));
     Ok(HttpResponse::Ok().json(urls.collect::<BTreeMap<_, _>>()))

@@ -51,7 +51,7 @@ pub struct ChaosControl {
 }
 
 impl ChaosControl {
-    const TIMEOUT: Duration = Duration::from_secs(3);
+    const ADMIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
     /// The maximum attempts for a change that conflicts with concurrent changes.
     const TRIES: usize = 5;
 
@@ -87,7 +87,7 @@ impl ChaosControl {
 
     /// The matrix of a node; `None` when it has none.
     async fn matrix_of(admin: &Operator) -> Result<Option<ConnectionMatrix>, OperatorError> {
-        let shown = admin.get("/chaos", Self::TIMEOUT).await?;
+        let shown = admin.get("/chaos", Self::ADMIN_REQUEST_TIMEOUT).await?;
         let matrix = serde_json::from_value(shown["matrix"].clone());
         matrix.map_err(|error| admin.silent(format!("unexpected response to GET /chaos: {error}")))
     }
@@ -100,7 +100,7 @@ impl ChaosControl {
     /// The names of the nodes that simulate a crash.
     pub async fn killed(&self) -> Vec<&str> {
         let each = self.admins.iter().zip(&self.nodes).map(async |(admin, node)| {
-            let shown = admin.get("/chaos", Self::TIMEOUT).await.ok()?;
+            let shown = admin.get("/chaos", Self::ADMIN_REQUEST_TIMEOUT).await.ok()?;
             (shown["killed"] == true).then_some(node.name.as_str())
         });
         join_all(each).await.into_iter().flatten().collect()
@@ -110,7 +110,12 @@ impl ChaosControl {
     async fn open(&self) -> Result<Admins, ControlError> {
         let pin = ClusterPin::default();
         let identified = self.admins.iter().map(async |admin| {
-            admin.clone().with_pin(&pin).identify(Self::TIMEOUT).await.map(|_| admin.clone())
+            admin
+                .clone()
+                .with_pin(&pin)
+                .identify(Self::ADMIN_REQUEST_TIMEOUT)
+                .await
+                .map(|_| admin.clone())
         });
         let admins = join_all(identified).await;
         match admins.iter().find(|admin| matches!(admin, Err(OperatorError::Refused { .. }))) {
@@ -171,7 +176,8 @@ impl ChaosControl {
         matrix: &ConnectionMatrix,
     ) -> Result<bool, ControlError> {
         let body = serde_json::to_value(matrix).expect("a matrix can be written");
-        let sent = cluster.ask_all(async |admin| admin.put("/chaos", &body, Self::TIMEOUT).await);
+        let sent = cluster
+            .ask_all(async |admin| admin.put("/chaos", &body, Self::ADMIN_REQUEST_TIMEOUT).await);
         let mut silent = Vec::new();
         for (node, answer) in self.nodes.iter().zip(sent.await) {
             match answer {
@@ -244,8 +250,9 @@ impl ChaosControl {
     pub async fn heal(&self) -> Done {
         let (cluster, nothing) = (self.open().await?, json!({}));
         let healed = self.change_in(&cluster, ConnectionMatrix::heal).await;
-        let revive =
-            async |admin: &Operator| admin.post("/chaos/revive", &nothing, Self::TIMEOUT).await;
+        let revive = async |admin: &Operator| {
+            admin.post("/chaos/revive", &nothing, Self::ADMIN_REQUEST_TIMEOUT).await
+        };
         let revived = cluster.ask_all(revive).await;
         // Report a failure to heal only now, so that an unreachable node does not prevent revivals.
         let done = healed?;
@@ -273,7 +280,7 @@ impl ChaosControl {
         // First check that the node responds, because an unanswered process kill counts as success.
         Self::matrix_of(&self.admins[place]).await?;
         let kill = json!({ "process": process });
-        match self.admins[place].post("/chaos/kill", &kill, Self::TIMEOUT).await {
+        match self.admins[place].post("/chaos/kill", &kill, Self::ADMIN_REQUEST_TIMEOUT).await {
             Err(OperatorError::Silent { .. }) if process => {}
             answer => drop::<Value>(answer?),
         }
@@ -284,7 +291,8 @@ impl ChaosControl {
     pub async fn revive(&self, node: &str) -> Done {
         let place = self.place(node)?;
         let name = &self.nodes[place].name;
-        let answer = self.admins[place].post("/chaos/revive", &json!({}), Self::TIMEOUT).await;
+        let answer =
+            self.admins[place].post("/chaos/revive", &json!({}), Self::ADMIN_REQUEST_TIMEOUT).await;
         match answer {
             Err(OperatorError::Silent { url, .. }) => Err(ControlError::Unavailable(format!(
                 "{name} at {url} does not answer; if its process is gone, start it: \

@@ -34,7 +34,7 @@ const BATCH_KEYS: usize = 256;
 /// calls queue behind the batches.
 const BATCHES: usize = 4;
 const BATCHES_WHEN_LATE: usize = 16;
-const TIMEOUT: Duration = Duration::from_secs(5);
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// A sweep is abandoned after this many pages in a row have failed.
 const PAGE_TRIES: u32 = 8;
 
@@ -164,7 +164,7 @@ impl Collector {
         turn.age = turn.age.max(Some(newest.age.next_in(newest.epoch)));
         let seen = progress.highest.get().max(newest.floor);
         let floor = TombstoneFloor { counter: seen.counter.saturating_add(WATERMARK_LEAP), ..seen };
-        let raised = self.acceptors.raise_watermark(floor, self.retain(), TIMEOUT).await;
+        let raised = self.acceptors.raise_watermark(floor, self.retain(), STEP_TIMEOUT).await;
         let pause = if raised.is_some() { self.period() } else { self.period() / 2 };
         turn.next_at = Instant::now().checked_add(pause);
         progress.due.set(raised.ok_or("an acceptor did not raise its age")?.due);
@@ -251,7 +251,7 @@ impl Collector {
             keys.extend(due_keys(page, progress));
             while keys.len() >= BATCH_KEYS || (after.is_none() && !keys.is_empty()) {
                 let batch = keys.drain(..keys.len().min(BATCH_KEYS)).collect();
-                batches.push(self.acceptors.sweep(batch, TIMEOUT));
+                batches.push(self.acceptors.sweep(batch, STEP_TIMEOUT));
                 while batches.len() >= if is_late { BATCHES_WHEN_LATE } else { BATCHES } {
                     self.count(batches.next().await.unwrap_or_default(), total);
                 }

@@ -15,7 +15,7 @@ use os::address::HttpUrl;
 use serde_json::Value;
 
 /// How long a membership change may take.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many further IDs are tried, because the IDs of removed members cannot be reused.
 const MAX_IDS: u64 = 64;
 
@@ -114,13 +114,13 @@ impl RebuildPlan {
             return Ok((id, self.members.clone()));
         }
         // Send this even if the member is gone, to check permissions before any data is deleted.
-        match cluster.delete(&format!("/{}", self.old_id), TIMEOUT).await {
+        match cluster.delete(&format!("/{}", self.old_id), CHANGE_TIMEOUT).await {
             Ok(_) | Err(OperatorError::Refused { status: 404, .. }) => remove_data()?,
             Err(error) => return Err(error.into()),
         }
         let (mut id, last) = self.ids().into_inner();
         loop {
-            match cluster.post_text(&format!("/{id}"), &self.url, TIMEOUT).await {
+            match cluster.post_text(&format!("/{id}"), &self.url, CHANGE_TIMEOUT).await {
                 Err(OperatorError::Refused { status: 409, .. }) if id < last => id += 1,
                 Err(error) => return Err(error.into()),
                 Ok(_) => return Ok((id, self.members_with(id))),
@@ -138,8 +138,8 @@ pub fn write_members(members: &Members) -> String {
 /// Reads the members of a cluster, including all membership changes that have completed.
 async fn members(cluster: &Operator) -> Result<Members, RebuildError> {
     // Wait for `/readyz` first, which makes the member catch up: it lists only what it has applied.
-    cluster.get("/readyz", TIMEOUT).await?;
-    let answer = cluster.get("/v2/members", TIMEOUT).await?;
+    cluster.get("/readyz", CHANGE_TIMEOUT).await?;
+    let answer = cluster.get("/v2/members", CHANGE_TIMEOUT).await?;
     let member = |member: &Value| {
         let id = ReplicaId::from_str_radix(member["id"].as_str()?, 16).ok()?;
         Some((id, peer_url(member["peerURLs"][0].as_str()?)))

@@ -22,7 +22,7 @@ use super::idle_state::IdleState;
 
 /// How long a connection may go without a request being handled. It is longer than the
 /// keep-alive timeout of an idle connection.
-pub(super) const TIMEOUT: Duration = Duration::from_secs(80);
+pub(super) const INACTIVITY_TIMEOUT: Duration = Duration::from_secs(80);
 
 /// A response header that tells nginx and similar proxies to pass each line on at once.
 pub(crate) const UNBUFFERED: (&str, &str) = ("x-accel-buffering", "no");
@@ -79,7 +79,7 @@ pub(super) enum Stage {
 
 impl Stage {
     fn waiting() -> Self {
-        Stage::Waiting { until: Instant::now() + TIMEOUT, has_head: false }
+        Stage::Waiting { until: Instant::now() + INACTIVITY_TIMEOUT, has_head: false }
     }
 }
 

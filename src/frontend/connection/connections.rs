@@ -24,7 +24,7 @@ use service::node::context::Context;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::activity::{Stage, Streaming, TIMEOUT};
+use super::activity::{INACTIVITY_TIMEOUT, Stage, Streaming};
 use super::pool::Pool;
 use crate::frontend::{Activity, ApiError};
 
@@ -223,7 +223,7 @@ impl Connections {
 
     /// How many of the served connections have been idle for at least this long.
     pub(crate) fn idle_for(&self, duration: Duration) -> usize {
-        self.0.served.timing_out_before(Instant::now() + TIMEOUT - duration)
+        self.0.served.timing_out_before(Instant::now() + INACTIVITY_TIMEOUT - duration)
     }
 
     /// Admits a new connection and records it in its extensions. If all slots are in use, a

@@ -12,7 +12,7 @@ use service::clients::Registry;
 use service::clients::{ConnectionAttributes, DominantGroup, Session};
 use tokio::time::Instant;
 
-use super::activity::TIMEOUT;
+use super::activity::INACTIVITY_TIMEOUT;
 use super::idle_state::IdleState;
 
 /// A connection that has been reused counts as active for this long after each request.
@@ -138,9 +138,9 @@ impl Members {
 impl Member {
     fn is_active(&self, now: Instant) -> bool {
         match self.idleness.uses() {
-            0 => !self.idleness.times_out_before(now + TIMEOUT - NEW_TIME),
+            0 => !self.idleness.times_out_before(now + INACTIVITY_TIMEOUT - NEW_TIME),
             1 => false,
-            _ => !self.idleness.times_out_before(now + TIMEOUT - ACTIVE_TIME),
+            _ => !self.idleness.times_out_before(now + INACTIVITY_TIMEOUT - ACTIVE_TIME),
         }
     }
 
@@ -202,7 +202,7 @@ mod tests {
         clients::scope(Some(session.clone()), joining).await?;
         for _ in requests.into_iter().flat_map(|count| 0..=count) {
             idleness.set(None);
-            idleness.set(Some(Instant::now() + TIMEOUT + Duration::from_secs(3600)));
+            idleness.set(Some(Instant::now() + INACTIVITY_TIMEOUT + Duration::from_secs(3600)));
         }
         Some((session, idleness))
     }

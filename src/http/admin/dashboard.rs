@@ -111,7 +111,7 @@ pub fn prevent_login_prompt(response: &mut ServiceResponse) {
 }
 
 /// The timeout for fetching another node's metrics, including that node's probes of its acceptors.
-const TIMEOUT: Duration = Duration::from_millis(1400);
+const METRICS_TIMEOUT: Duration = Duration::from_millis(1400);
 const MAX_BYTES: usize = 1 << 20;
 
 /// Registers the routes for the dashboard's files.
@@ -158,7 +158,7 @@ pub async fn nodes(state: State) -> HttpResponse {
 
 /// Reads the metrics directly: a node may lack the credentials for its own client listener.
 async fn own_metrics(state: State) -> Result<String, String> {
-    let response = tokio::time::timeout(TIMEOUT, metrics::all(state)).await;
+    let response = tokio::time::timeout(METRICS_TIMEOUT, metrics::all(state)).await;
     let response = response.map_err(|_| "no answer in time")?;
     let is_success = response.status().is_success();
     let body = body::to_bytes(response.into_body()).await.map_err(|error| error.to_string())?;
@@ -171,13 +171,13 @@ pub(super) fn node_client(context: &Context, nodes: usize) -> awc::Client {
     // One connection per node, so that a slow node cannot make requests to the others time out.
     let connections = nodes.max(1);
     let timeout = fetch_timeout(context);
-    http_client(Bounds { connections, connect: timeout, handshake: timeout, idle: TIMEOUT })
+    http_client(Bounds { connections, connect: timeout, handshake: timeout, idle: METRICS_TIMEOUT })
 }
 
 /// The timeout for a request to another node. It adds four round trips to the farthest node: for
 /// TCP, for TLS, for the request and for that node's own probes.
 fn fetch_timeout(context: &Context) -> Duration {
-    TIMEOUT + 4 * context.distances.farthest()
+    METRICS_TIMEOUT + 4 * context.distances.farthest()
 }
 
 /// The body of a node's successful response.

@@ -115,7 +115,7 @@ pub type AcceptorPage = Result<ListPage, String>;
 
 impl AcceptorAdmin {
     /// The timeout of one call to an acceptor.
-    const TIMEOUT: Duration = Duration::from_secs(1);
+    const CALL_TIMEOUT: Duration = Duration::from_secs(1);
     /// The most attempts at a call while acceptor and proposer disagree on the epoch or the age.
     const TRIES: usize = 5;
     /// The timeout of a reconfiguration step.
@@ -211,7 +211,7 @@ impl AcceptorAdmin {
         id: AcceptorId,
         address: Option<AcceptorAddress>,
     ) -> Option<AcceptorStatus> {
-        match self.ask(id, address, Request::Status, Self::TIMEOUT).await {
+        match self.ask(id, address, Request::Status, Self::CALL_TIMEOUT).await {
             Some(Reply::Status(status)) => Some(status),
             _ => None,
         }
@@ -236,7 +236,7 @@ impl AcceptorAdmin {
         address: Option<AcceptorAddress>,
         request: ListRequest,
     ) -> AcceptorPage {
-        match self.ask(id.clone(), address, Request::List(request), Self::TIMEOUT).await {
+        match self.ask(id.clone(), address, Request::List(request), Self::CALL_TIMEOUT).await {
             Some(Reply::Listed(page)) => Ok(page),
             Some(other) => Err(rejection(&id, &other)),
             None => Err(format!("acceptor {id} does not answer")),
@@ -249,7 +249,7 @@ impl AcceptorAdmin {
         let each = configuration.acceptors().map(async |id| {
             let ask = |request| {
                 let request = Request::Register(key.clone(), request);
-                self.ask(id.clone(), None, request, Self::TIMEOUT)
+                self.ask(id.clone(), None, request, Self::CALL_TIMEOUT)
             };
             // A prepare with the lowest ballot fails, and the conflict reveals the promised ballot.
             let prepare = RegisterRequest::Prepare { ballot: Ballot::ZERO };

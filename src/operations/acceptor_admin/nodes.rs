@@ -141,11 +141,12 @@ impl AcceptorAdmin {
     }
 
     async fn scan_one(&self, id: &AcceptorId, request: Request) -> Option<Scanned> {
-        let (page, annotations) = match self.ask(id.clone(), None, request, Self::TIMEOUT).await? {
-            Reply::Listed(page) => (page, Vec::new()),
-            Reply::Observed(Observed::Scanned(page, annotations)) => (page, annotations),
-            _ => return None,
-        };
+        let (page, annotations) =
+            match self.ask(id.clone(), None, request, Self::CALL_TIMEOUT).await? {
+                Reply::Listed(page) => (page, Vec::new()),
+                Reply::Observed(Observed::Scanned(page, annotations)) => (page, annotations),
+                _ => return None,
+            };
         Some(Scanned { from: id.clone(), page, annotations })
     }
 }

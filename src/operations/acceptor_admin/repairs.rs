@@ -139,7 +139,8 @@ impl AcceptorAdmin {
     /// miss it get it again after the next poll.
     async fn resume(&self, acceptors: &[AcceptorId], fence: Fence) {
         let raise = Request::Membership(MembershipRequest::RaiseFence { fence });
-        let ask = |id: &AcceptorId| self.ask_once(id.clone(), None, raise.clone(), Self::TIMEOUT);
+        let ask =
+            |id: &AcceptorId| self.ask_once(id.clone(), None, raise.clone(), Self::CALL_TIMEOUT);
         join_all(acceptors.iter().map(ask)).await;
     }
 

@@ -14,7 +14,7 @@ use redis::{
 use crate::store::StoreError;
 
 /// How long connecting may take, and each wait for the server after that.
-pub const TIMEOUT: Duration = Duration::from_secs(1);
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why a Redis server cannot be used as an acceptor's store.
 #[derive(Debug, thiserror::Error)]
@@ -196,7 +196,7 @@ pub fn run(
 /// them as an unavailable resource.
 pub fn reason(error: &redis::RedisError) -> String {
     match error.is_timeout() {
-        true => format!("no response within {}s", TIMEOUT.as_secs()),
+        true => format!("no response within {}s", RESPONSE_TIMEOUT.as_secs()),
         false if wants_password(error) => format!("{error}; set {PASSWORD_VARIABLE}"),
         false => error.to_string(),
     }

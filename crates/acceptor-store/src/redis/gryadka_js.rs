@@ -7,7 +7,7 @@
 use config::RedisAddress;
 use redis::{Connection, RedisResult};
 
-use super::connection::{RedisError, TIMEOUT, connect, reason, unreachable};
+use super::connection::{RESPONSE_TIMEOUT, RedisError, connect, reason, unreachable};
 
 /// How many keys one `SCAN` step examines.
 const KEYS_PER_STEP: u32 = 1000;
@@ -110,7 +110,7 @@ impl OriginalBallot {
 impl OriginalAcceptor {
     /// Connects to a server.
     pub fn open(address: RedisAddress) -> Result<Self, RedisError> {
-        let connection = connect(&address, TIMEOUT)?;
+        let connection = connect(&address, RESPONSE_TIMEOUT)?;
         Ok(OriginalAcceptor { address, connection })
     }
 

@@ -30,7 +30,7 @@ use redis::{Connection, RedisResult, ServerErrorKind, Value};
 
 use self::clock::{OnReading, ServerClock};
 pub use self::connection::RedisError;
-use self::connection::{TIMEOUT, connect, connect_to_any, name, reason, unreachable};
+use self::connection::{RESPONSE_TIMEOUT, connect, connect_to_any, name, reason, unreachable};
 use self::durability::Durability;
 pub use self::gryadka_js::{OriginalAcceptor, OriginalBallot, OriginalRegister};
 use self::scripts::{Names, Naming, Scripts};
@@ -89,7 +89,7 @@ impl RedisStore {
             scripts: Scripts::new(),
             link: Link::Idle,
             unconfirmed: None,
-            timeout: TIMEOUT,
+            timeout: RESPONSE_TIMEOUT,
             why_full: String::new(),
             clock: ServerClock::default(),
         }

@@ -101,26 +101,27 @@ impl QuorumLosses {
 mod tests {
     use super::*;
 
-    const TIMEOUT: Duration = Duration::from_secs(1);
+    const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
     const ZERO: Duration = Duration::ZERO;
 
     #[test]
     fn a_leader_makes_way_ever_more_rarely_and_never_for_brief_gaps() {
         for (gap, distance, is_replaced, expected) in [
-            (TIMEOUT * 2, TIMEOUT, true, &[3, 9, 21][..]),
-            (TIMEOUT * 5 / 4, ZERO, true, &[3, 9, 21]),
-            (TIMEOUT * 5 / 4, ZERO, false, &[3, 6, 9, 12, 15, 18, 21, 24, 27]),
-            (TIMEOUT * 5 / 4, TIMEOUT / 2, true, &[]),
-            (TIMEOUT, ZERO, true, &[]),
+            (ELECTION_TIMEOUT * 2, ELECTION_TIMEOUT, true, &[3, 9, 21][..]),
+            (ELECTION_TIMEOUT * 5 / 4, ZERO, true, &[3, 9, 21]),
+            (ELECTION_TIMEOUT * 5 / 4, ZERO, false, &[3, 6, 9, 12, 15, 18, 21, 24, 27]),
+            (ELECTION_TIMEOUT * 5 / 4, ELECTION_TIMEOUT / 2, true, &[]),
+            (ELECTION_TIMEOUT, ZERO, true, &[]),
         ] {
             let start = Instant::now();
             let mut outages = QuorumLosses::default();
             let makes_way = |number: &u32| {
-                let now = start + 12 * *number * TIMEOUT;
-                assert!(!outages.makes_way(now, ZERO, distance, TIMEOUT, || true));
-                assert!(!outages.makes_way(now + gap, gap, distance, TIMEOUT, || true));
-                let noticed = now + gap + NOTICE_ELECTIONS * TIMEOUT;
-                let makes_way = outages.makes_way(noticed, ZERO, distance, TIMEOUT, || true);
+                let now = start + 12 * *number * ELECTION_TIMEOUT;
+                assert!(!outages.makes_way(now, ZERO, distance, ELECTION_TIMEOUT, || true));
+                assert!(!outages.makes_way(now + gap, gap, distance, ELECTION_TIMEOUT, || true));
+                let noticed = now + gap + NOTICE_ELECTIONS * ELECTION_TIMEOUT;
+                let makes_way =
+                    outages.makes_way(noticed, ZERO, distance, ELECTION_TIMEOUT, || true);
                 if makes_way && is_replaced {
                     outages.note_following(true);
                 }
@@ -136,8 +137,9 @@ mod tests {
             let start = Instant::now();
             let mut outages = QuorumLosses::default();
             let makes_way = |second: &u32| {
-                let silence = *second * TIMEOUT;
-                outages.makes_way(start + silence, silence, ZERO, TIMEOUT, || has_replacement)
+                let silence = *second * ELECTION_TIMEOUT;
+                outages
+                    .makes_way(start + silence, silence, ZERO, ELECTION_TIMEOUT, || has_replacement)
             };
             assert_eq!(Vec::from_iter((0..20).filter(makes_way)), expected);
         }
@@ -149,11 +151,11 @@ mod tests {
             let start = Instant::now();
             let mut outages = QuorumLosses::default();
             let mut makes_way = |second: u32, silence, has_replacement| {
-                let now = start + second * TIMEOUT;
-                outages.makes_way(now, silence, ZERO, TIMEOUT, || has_replacement)
+                let now = start + second * ELECTION_TIMEOUT;
+                outages.makes_way(now, silence, ZERO, ELECTION_TIMEOUT, || has_replacement)
             };
             for second in [0, 4, 8, 12] {
-                assert!(!makes_way(second, 2 * TIMEOUT, false));
+                assert!(!makes_way(second, 2 * ELECTION_TIMEOUT, false));
                 assert!(!makes_way(second + 1, ZERO, false));
             }
             assert_eq!(makes_way(second, ZERO, true), expected);

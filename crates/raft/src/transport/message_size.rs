@@ -14,7 +14,7 @@ use crate::storage::log::CHUNK_BYTES;
 
 /// The base timeout of a message, which must cover a write to the follower's disk. If a message is
 /// lost, the follower gets no further entries for this long.
-const TIMEOUT: Duration = Duration::from_secs(1);
+const BASE_MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The extra timeout per byte on a fast link (8 Mbit/s), and on a slow one (0.5 Mbit/s).
 const FAST_TIME_PER_BYTE: Duration = Duration::from_micros(1);
 const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(16);
@@ -57,7 +57,7 @@ impl MessageSizer {
             true => SLOW_TIME_PER_BYTE * self.timeouts.clamp(1, MAX_FACTOR),
             false => FAST_TIME_PER_BYTE,
         };
-        TIMEOUT + time_per_byte * bytes as u32
+        BASE_MESSAGE_TIMEOUT + time_per_byte * bytes as u32
     }
 
     /// Adjusts the limits after a message of `bytes` bytes was in flight from `start` to `end`.
@@ -73,7 +73,7 @@ impl MessageSizer {
         }
         let fast_time = FAST_TIME_PER_BYTE * bytes as u32;
         if !is_answered {
-            if took >= TIMEOUT + fast_time {
+            if took >= BASE_MESSAGE_TIMEOUT + fast_time {
                 (self.slow_until, self.max_bytes) = (Some(end + SLOW_FOR), MIN_BYTES);
                 self.timeouts = self.timeouts.saturating_add(1);
             } else if self.timeouts == 1 {
@@ -85,7 +85,7 @@ impl MessageSizer {
         self.timeouts = 0;
         if took <= fast_time {
             self.slow_until = None;
-        } else if 2 * took > TIMEOUT + fast_time && self.slow_until > Some(start) {
+        } else if 2 * took > BASE_MESSAGE_TIMEOUT + fast_time && self.slow_until > Some(start) {
             self.slow_until = Some(end + SLOW_FOR);
         }
         if took > TARGET_TIME {

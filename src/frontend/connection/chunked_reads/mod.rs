@@ -31,7 +31,7 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 
-use super::activity::{Activity, Stage, TIMEOUT};
+use super::activity::{Activity, INACTIVITY_TIMEOUT, Stage};
 use super::client_gone::{Since, has_closed};
 use super::read_scheduler::{CHUNK_BYTES, Turn, wait_for_turn};
 use crate::frontend::SEND_TIMEOUT;
@@ -89,7 +89,7 @@ impl ChunkedReader {
             relayed: None,
             stalled: None,
             activity: Activity::new(),
-            timer: Box::pin(sleep(TIMEOUT)),
+            timer: Box::pin(sleep(INACTIVITY_TIMEOUT)),
             // Starting with no allowance spreads a burst of new connections over loop iterations.
             turn: Turn::over(),
             waits: Rc::default(),

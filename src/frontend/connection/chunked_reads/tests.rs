@@ -155,11 +155,11 @@ async fn a_connection_on_which_nobody_is_answered_ends() {
     let mut request = TestRequest::default().to_srv_request();
     // While somebody is answered it lasts.
     activity.begin(&mut request);
-    assert!(tokio::time::timeout(10 * TIMEOUT, portions.read_u8()).await.is_err());
+    assert!(tokio::time::timeout(10 * INACTIVITY_TIMEOUT, portions.read_u8()).await.is_err());
     activity.end(false);
     let started = Instant::now();
     assert_eq!(portions.read(&mut [0; 10]).await.unwrap(), 0);
-    assert!(started.elapsed() >= TIMEOUT && started.elapsed() < 2 * TIMEOUT);
+    assert!(started.elapsed() >= INACTIVITY_TIMEOUT && started.elapsed() < 2 * INACTIVITY_TIMEOUT);
 }
 
 #[actix::test]

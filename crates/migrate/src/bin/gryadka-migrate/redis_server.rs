@@ -25,7 +25,7 @@ use crate::error::{Context, Result};
 
 /// Registers per transaction; each may hold about 1 MiB.
 const PAGE_KEYS: usize = 64;
-const TIMEOUT: Duration = Duration::from_secs(60);
+const SERVER_TIMEOUT: Duration = Duration::from_secs(60);
 /// The name of the Redis hash with the acceptor's metadata, such as its epoch and configuration.
 const STANDING: &str = "standing";
 const MIGRATING: &str = "migrating";
@@ -68,8 +68,8 @@ impl Server {
         let store = RedisStore::new(acceptor.address.clone(), name, &acceptor.id, false);
         let connection = store.raw_connection()?;
         let (live, kept) = (format!("gryadka:{{{name}}}:"), format!("gryadka:{{{name}-900dea8}}:"));
-        connection.set_read_timeout(Some(TIMEOUT))?;
-        connection.set_write_timeout(Some(TIMEOUT))?;
+        connection.set_read_timeout(Some(SERVER_TIMEOUT))?;
+        connection.set_write_timeout(Some(SERVER_TIMEOUT))?;
         Ok(Server { store, connection, live, kept })
     }
 

@@ -15,7 +15,7 @@ use crate::consensus::raft_loop::Task;
 use crate::v3::{FAILED_PROPOSALS, MAX_TIMED_KEYS, Renew, TIME_PER_KEY, V3, explain};
 
 /// How long one attempt may wait for a quorum at most.
-const TIMEOUT: Duration = Duration::from_secs(3);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout multiplier for the second attempt, while the member is in contact with a leader.
 const RETRY_FACTOR: u32 = 3;
 /// A batch of renewals checks for a leader every `LEADER_POLL`. It abandons its current attempt
@@ -38,7 +38,7 @@ impl Renew {
             () = reply.closed() => return,
         };
         let keys = v3.status().keys.min(MAX_TIMED_KEYS) as u32;
-        let timeout = TIMEOUT.min(v3.context().timeout()) + TIME_PER_KEY * keys;
+        let timeout = ATTEMPT_TIMEOUT.min(v3.context().timeout()) + TIME_PER_KEY * keys;
         let renewing = v3.renew_with_leader(holder, &ids, timeout);
         let results = v3.context().abandoned.run_until_cancelled(renewing).await;
         let _ = reply.send(results.unwrap_or_else(|| vec![Err(Error::Timeout)]));
@@ -65,7 +65,7 @@ impl V3 {
     /// with its caller, because nothing else limits the number of these calls.
     pub async fn catch_up_to_renew(&self) -> Result<(), Error> {
         let caught_up =
-            self.raft().ask(TIMEOUT, Task::CatchUp).await.map_err(|_| Error::Stopped)?;
+            self.raft().ask(ATTEMPT_TIMEOUT, Task::CatchUp).await.map_err(|_| Error::Stopped)?;
         caught_up.map_err(|rejection| explain(self.replica(), rejection))
     }
 
