@@ -199,7 +199,7 @@ fn settings(config: &NodeConfig, actor: &RaftActor) -> Settings {
     let members = actor.members.iter().map(|(id, url)| (*id, url.to_string()));
     let given = &actor.settings;
     let client_url = match &api.client_urls[..] {
-        [] => deployment.client_url().map(|url| url.to_string()).unwrap_or_default(),
+        [] => deployment.client_url().map_or_default(|url| url.to_string()),
         advertised => advertised.join(","),
     };
     let milliseconds = Duration::from_millis;

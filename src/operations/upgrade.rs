@@ -35,11 +35,7 @@ impl Upgrader<'_> {
     pub fn known_level(&self) -> FeatureLevel {
         match self.acceptors {
             Some(acceptors) => acceptors.configuration().feature_level(),
-            None => self
-                .service
-                .raft()
-                .map(|it| it.replica().state().feature_level())
-                .unwrap_or_default(),
+            None => self.service.raft().map_or_default(|it| it.replica().state().feature_level()),
         }
     }
 

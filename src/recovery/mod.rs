@@ -96,7 +96,7 @@ pub fn recover(
     }
     if let Some((id, store, floor)) = acceptor {
         warning.into_iter().for_each(&warn);
-        let address = deployment.peer_url().map(|url| url.to_string()).unwrap_or_default();
+        let address = deployment.peer_url().map_or_default(|url| url.to_string());
         let address = AcceptorAddress(address.as_str().into());
         // The node's proposer starts from this file. Remove the old one first, so that a crash
         // cannot leave it next to an acceptor of the new cluster.

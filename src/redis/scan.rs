@@ -61,7 +61,7 @@ impl Scans {
         };
         self.service.registers().probe().await?;
         let (keys, next) = self.page(scan, after, user).await?;
-        let owner = clients::current_session().map(|it| it.traits()).unwrap_or_default();
+        let owner = clients::current_session().map_or_default(|it| it.traits());
         let cursor = next.map_or(0, |after| self.cursors().remember(after, owner));
         Ok(Reply::Array(vec![Reply::bulk(cursor.to_string()), Reply::Array(keys)]))
     }

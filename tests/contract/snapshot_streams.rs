@@ -1,5 +1,7 @@
 //! A snapshot that is streamed from one disk into another.
 
+use std::assert_matches;
+
 use bytes::Bytes;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
@@ -48,7 +50,7 @@ fn stream(rows: &[(&str, &[u8])]) -> Vec<u8> {
 
 fn assert_invalid(disk: &Disk, bytes: &[u8], what: &str) {
     let result = receive(disk, bytes, 50);
-    assert!(matches!(result, Err(SnapshotError::Invalid(_))), "{what}: {result:?}");
+    assert_matches!(result, Err(SnapshotError::Invalid(_)), "{what}: {result:?}");
     assert_eq!(disk.states(), [0], "{what}");
 }
 

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::io;
 
 use bytes::Bytes;
@@ -85,7 +86,7 @@ fn the_trailer_accepts_only_a_whole_backup_however_it_is_chunked() {
 #[test]
 fn one_after_the_other_is_not_taken_for_the_first_alone() {
     let both = [backup(), backup()].concat();
-    assert!(matches!(read(&both), Err(BackupError::TooLong(_))));
+    assert_matches!(read(&both), Err(BackupError::TooLong(_)));
 }
 
 #[test]
@@ -102,5 +103,5 @@ fn every_change_of_a_byte_and_every_end_before_the_last_is_noticed() {
         }
         assert!(read(&whole[..at]).is_err(), "cut off at {at}");
     }
-    assert!(matches!(read(b"{\"keys\": 1}\n"), Err(BackupError::Foreign)));
+    assert_matches!(read(b"{\"keys\": 1}\n"), Err(BackupError::Foreign));
 }

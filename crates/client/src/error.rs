@@ -166,7 +166,7 @@ fn describe_status(status: u16, error_code: Option<u16>, message: &str) -> Strin
     if message.starts_with(CLUSTER_MISMATCH) {
         return message.to_owned();
     }
-    let code = error_code.map(|code| format!(", error {code}")).unwrap_or_default();
+    let code = error_code.map_or_default(|code| format!(", error {code}"));
     if status == 404 && error_code.is_none() {
         return "status 404: no v2 keys API here. If this is the client port, the server has only v3 \
                 keys: use those, or start the server with --enable-v2"

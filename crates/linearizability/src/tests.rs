@@ -1,6 +1,8 @@
 //! Histories that are known to be good or bad, and random ones against a
 //! search without any shortcut.
 
+use std::assert_matches;
+
 use kv::{Command, Compare, Outcome, Verdict, apply};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
@@ -151,7 +153,7 @@ fn an_index_is_of_one_record_and_one_change() {
         (1, a.clone(), returned(5, outcome(&a, &Record::default()))),
         (2, b.clone(), returned(6, outcome(&b, &Record::default()))),
     ]);
-    assert!(matches!(check(&twice), Err(CheckError::Clash { .. })));
+    assert_matches!(check(&twice), Err(CheckError::Clash { .. }));
 }
 
 #[test]

@@ -56,7 +56,7 @@ pub async fn discover(
                     if let Some((id, _)) = members.iter().find(|(_, url)| own.contains(url)) {
                         return Ok((*id, members));
                     }
-                    let own = own.first().map(HttpUrl::to_string).unwrap_or_default();
+                    let own = own.first().map_or_default(HttpUrl::to_string);
                     reasons = vec![format!(
                         "no member has the peer URL {own}; add it with `etcdctl member add`"
                     )];

@@ -63,5 +63,5 @@ fn replica(request: &HttpRequest, state: &ClientState) -> ApiResult<ReplicaStatu
 }
 
 fn hexadecimal(id: Option<u64>) -> String {
-    id.map(|id| format!("{id:x}")).unwrap_or_default()
+    id.map_or_default(|id| format!("{id:x}"))
 }

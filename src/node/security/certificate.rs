@@ -67,7 +67,7 @@ pub fn require_for_members(tls: &Tls, deployment: &Deployment) -> Result<(), Str
 }
 
 fn peer_requirement(deployment: &Deployment, name: &str) -> String {
-    let host = dialed_host(deployment).map(|host| format!(" and {host}")).unwrap_or_default();
+    let host = dialed_host(deployment).map_or_default(|host| format!(" and {host}"));
     format!(
         "to have other members, this node needs a certificate from the trusted CA with \
          extendedKeyUsage=serverAuth,clientAuth and with {name}{host} in subjectAltName; it \

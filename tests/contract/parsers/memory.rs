@@ -1,6 +1,7 @@
 //! Decoding a request takes a small multiple of its size, however many items it holds. The tests
 //! count the bytes that their own thread allocates, so they do not depend on the machine.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -220,7 +221,7 @@ fn a_scripts_input_takes_no_more_than_the_scripts_memory() {
     let mut reply = None;
     let peak = peak_bytes(|| reply = run_redis(input.as_bytes(), &scripts, &mut lua));
     assert!(peak <= (16 << 20) + 4 * input.len(), "{peak}");
-    assert!(matches!(reply, Some(Reply::Error(_))), "{reply:?}");
+    assert_matches!(reply, Some(Reply::Error(_)));
 }
 
 #[test]

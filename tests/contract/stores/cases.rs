@@ -1,5 +1,6 @@
 //! The rules of the acceptor, by message, and what may be a key and a value.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use caspaxos::{
@@ -50,9 +51,9 @@ fn prepare_is_strict(subject: &mut dyn Subject) {
     for counter in [1, 4, 5] {
         assert_eq!(subject.ask(prepare("k", ballot(counter))), conflict(ballot(5)), "{counter}");
     }
-    assert!(matches!(subject.ask(prepare("k", ballot(6))), Reply::Prepared { .. }));
+    assert_matches!(subject.ask(prepare("k", ballot(6))), Reply::Prepared { .. });
     // Another register is not concerned.
-    assert!(matches!(subject.ask(prepare("l", ballot(1))), Reply::Prepared { .. }));
+    assert_matches!(subject.ask(prepare("l", ballot(1))), Reply::Prepared { .. });
 }
 
 fn prepare_answers_what_was_accepted(subject: &mut dyn Subject) {
@@ -139,10 +140,10 @@ fn all_parts_of_a_ballot(subject: &mut dyn Subject) {
     subject.ask(prepare("k", older));
     for name in names {
         let higher = ballot_of(MAX_LEAP, name);
-        assert!(matches!(subject.ask(prepare("k", higher)), Reply::Prepared { .. }), "{name}");
+        assert_matches!(subject.ask(prepare("k", higher)), Reply::Prepared { .. }, "{name}");
         assert_eq!(subject.ask(prepare("k", older)), conflict(higher));
         let next_life = Ballot { incarnation: caspaxos::Incarnation(8), ..higher };
-        assert!(matches!(subject.ask(prepare("k", next_life)), Reply::Prepared { .. }), "{name}");
+        assert_matches!(subject.ask(prepare("k", next_life)), Reply::Prepared { .. }, "{name}");
         assert_eq!(subject.ask(prepare("k", higher)), conflict(next_life));
     }
 }
@@ -207,7 +208,7 @@ fn epochs_fence(subject: &mut dyn Subject) {
     let batch = [read_in(11), read_in(12), raise, read_in(11), put_in(12, 2, "b")];
     let Reply::WasRead { .. } = subject.ask(read_in(11)) else { panic!("not read") };
     let replies = subject.serve(&batch);
-    assert!(matches!(replies[2], Reply::FenceRaised { .. }));
+    assert_matches!(replies[2], Reply::FenceRaised { .. });
     assert_eq!((&replies[1], &replies[3]), (&Reply::Behind, &fenced(12)));
     assert_eq!(replies[4], Reply::Accepted);
 }
@@ -294,7 +295,7 @@ fn a_newcomer_takes_over_how_far_others_have_counted(subject: &mut dyn Subject) 
         )
     };
     assert_eq!(subject.ask(admit(MAX_LEAP)), Reply::TooHigh);
-    assert!(matches!(subject.ask(admit(3 * MAX_LEAP)), Reply::FenceRaised { .. }));
+    assert_matches!(subject.ask(admit(3 * MAX_LEAP)), Reply::FenceRaised { .. });
 }
 
 fn any_bytes(subject: &mut dyn Subject) {
@@ -329,7 +330,7 @@ fn any_text_is_a_key(subject: &mut dyn Subject) {
         0,
         Request::Register(key("index"), RegisterRequest::Prepare { ballot: ballot(1) }),
     );
-    assert!(matches!(subject.ask(call), Reply::Prepared { .. }));
+    assert_matches!(subject.ask(call), Reply::Prepared { .. });
 }
 
 fn admission_is_for_one_store(subject: &mut dyn Subject) {
@@ -348,7 +349,7 @@ fn admission_is_for_one_store(subject: &mut dyn Subject) {
         assert_eq!(subject.ask(admit(Nonce(!status.nonce.0), is_founding)), Reply::NotAMember);
         assert_eq!(subject.ask(in_epoch(0, Request::Status)), before);
     }
-    assert!(matches!(subject.ask(admit(status.nonce, false)), Reply::FenceRaised { .. }));
+    assert_matches!(subject.ask(admit(status.nonce, false)), Reply::FenceRaised { .. });
 }
 
 fn only_supported_levels(subject: &mut dyn Subject) {

@@ -1,5 +1,7 @@
 //! Whatever was answered is still true after a crash (rule 3).
 
+use std::assert_matches;
+
 use caspaxos::{
     AcceptorAddress, Age, Ballot, CollectedKeys, Configuration, Epoch, Fence, MAX_LEAP,
     MembershipRequest, RegisterValue, Reply, Request, TombstoneFloor,
@@ -54,16 +56,16 @@ fn epoch_survives(subject: &mut dyn Subject) {
     raise(subject, fence(12));
     subject.crash();
     assert_eq!(subject.ask(in_epoch(11, read("k").request)), fenced(12));
-    assert!(matches!(subject.ask(in_epoch(12, read("k").request)), Reply::WasRead { .. }));
+    assert_matches!(subject.ask(in_epoch(12, read("k").request)), Reply::WasRead { .. });
 }
 
 /// How far ballots count, too: the next leap is from there.
 fn counter_survives(subject: &mut dyn Subject) {
     let prepare = |counter| prepare("k", ballot(counter));
-    assert!(matches!(subject.ask(prepare(MAX_LEAP)), Reply::Prepared { .. }));
+    assert_matches!(subject.ask(prepare(MAX_LEAP)), Reply::Prepared { .. });
     subject.crash();
     assert_eq!(subject.ask(prepare(2 * MAX_LEAP + 1)), Reply::TooHigh);
-    assert!(matches!(subject.ask(prepare(2 * MAX_LEAP)), Reply::Prepared { .. }));
+    assert_matches!(subject.ask(prepare(2 * MAX_LEAP)), Reply::Prepared { .. });
 }
 
 fn listing_survives(subject: &mut dyn Subject) {
@@ -98,7 +100,7 @@ fn fence_survives(subject: &mut dyn Subject) {
         let young = of_age(2, in_epoch(8, read("k").request));
         assert_eq!(subject.ask(young), Reply::Fenced(fence.clone()));
         let known = of_age(3, in_epoch(8, read("k").request));
-        assert!(matches!(subject.ask(known), Reply::WasRead { .. }));
+        assert_matches!(subject.ask(known), Reply::WasRead { .. });
         assert_eq!(subject.ask(of_age(3, raise(&fence))), raised(false));
         // Lower parts change nothing.
         let lower = Fence { epoch: Epoch(8), ..Fence::default() };
@@ -161,10 +163,10 @@ fn a_wipe_survives(subject: &mut dyn Subject) {
             is_founding: false,
         }),
     );
-    assert!(matches!(subject.ask(late), Reply::Fenced(_)), "it remembers the epoch");
-    assert!(matches!(subject.ask(admit.clone()), Reply::FenceRaised { is_aged: true, .. }));
+    assert_matches!(subject.ask(late), Reply::Fenced(_), "it remembers the epoch");
+    assert_matches!(subject.ask(admit.clone()), Reply::FenceRaised { is_aged: true, .. });
     subject.crash();
-    assert!(matches!(subject.ask(again.clone()), Reply::Fenced(_)));
+    assert_matches!(subject.ask(again.clone()), Reply::Fenced(_));
     let none = was_read(Ballot::ZERO, RegisterValue::default());
     assert_eq!(subject.ask(of_age(2, in_epoch(5, read("k").request))), none);
     let Reply::Status(status) = subject.ask(in_epoch(0, Request::Status)) else {

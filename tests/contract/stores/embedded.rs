@@ -1,5 +1,6 @@
 //! What is true of the embedded store only.
 
+use std::assert_matches;
 use std::fs::File;
 use std::path::Path;
 use std::process::Command;
@@ -105,7 +106,7 @@ fn a_damaged_register_breaks_the_store_for_good() {
     let mut store = confirmed(EmbeddedStore::new(disk, directory.path(), identity(), 1).unwrap());
     let good = was_read(ballot(1), value("a", ballot(1)));
     assert_eq!(store.serve(&[read("good")]).unwrap(), [good]);
-    assert!(matches!(store.serve(&[list("", None, 1)]), Err(StoreError::Broken { .. })));
+    assert_matches!(store.serve(&[list("", None, 1)]), Err(StoreError::Broken { .. }));
 }
 
 #[test]
@@ -183,7 +184,7 @@ fn write_until_it_fails(directory: &Path) {
         let value = value(large(), ballot(counter));
         let call = accept(&format!("k{counter}"), ballot(counter), value, ballot(counter));
         if let Err(error) = store.serve(&[call]) {
-            assert!(matches!(error, StoreError::Broken { .. }), "{error:?}");
+            assert_matches!(error, StoreError::Broken { .. });
             assert!(error.to_string().contains("0000000001.log"), "{error}");
             // Not even what it knows: nobody knows what is on the disk.
             assert!(store.serve(&[read("k1")]).is_err());

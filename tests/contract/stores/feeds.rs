@@ -1,5 +1,6 @@
 //! TTLs and change feeds.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use caspaxos::{
@@ -79,7 +80,7 @@ fn reads_and_scans_show_leases(subject: &mut dyn Subject) {
         subject.ask(prepare("a", ballot(5))),
         Reply::Prepared { accepted: ballot(1), value }
     );
-    assert!(matches!(subject.ask(read("b")), Reply::WasRead { .. }));
+    assert_matches!(subject.ask(read("b")), Reply::WasRead { .. });
     assert_eq!(scan(subject, Coverage::Leased), ["a 7", "c 7"]);
     assert_eq!(scan(subject, Coverage::All), ["a 7", "b 0", "c 7"]);
 }

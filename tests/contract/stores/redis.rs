@@ -1,5 +1,6 @@
 //! What is true of Redis only.
 
+use std::assert_matches;
 use std::os::unix::thread::JoinHandleExt;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -26,9 +27,9 @@ fn flushed_scripts_are_loaded_again_and_nothing_is_served_twice() {
             put("k", counter, "a"),
             prepare("l", ballot(counter)),
         ]);
-        assert!(matches!(replies[0], Reply::Prepared { .. }), "{replies:?}");
+        assert_matches!(replies[0], Reply::Prepared { .. }, "{replies:?}");
         assert_eq!(replies[1], Reply::Accepted);
-        assert!(matches!(replies[2], Reply::Prepared { .. }), "{replies:?}");
+        assert_matches!(replies[2], Reply::Prepared { .. }, "{replies:?}");
     }
 }
 
@@ -53,7 +54,7 @@ fn scripts_that_are_flushed_during_batches_change_nothing() {
             let calls: Vec<_> =
                 (0..50).map(|number| prepare(&format!("k{number}"), ballot(counter))).collect();
             for reply in subject.serve(&calls) {
-                assert!(matches!(reply, Reply::Prepared { .. }), "{reply:?}");
+                assert_matches!(reply, Reply::Prepared { .. });
             }
         }
         is_done.store(true, std::sync::atomic::Ordering::Relaxed);
@@ -72,7 +73,7 @@ async fn a_signal_does_not_fail_a_batch() {
             store.check().unwrap();
             store.check_format().unwrap();
             let replies = store.serve(&[prepare("k", ballot(counter))]).unwrap();
-            assert!(matches!(replies[..], [Reply::Prepared { .. }]), "{replies:?}");
+            assert_matches!(replies[..], [Reply::Prepared { .. }], "{replies:?}");
         }
     });
     // Bounded, because a read that is restarted after each signal never times out.
@@ -130,7 +131,7 @@ fn a_server_with_data_of_the_original_is_refused_before_anything_is_written() {
         put_original(ballot);
         let mut store = redis_store(server.address(), "demo", &"a1".into(), is_transient);
         let error = store.check().unwrap_err();
-        assert!(matches!(&error, RedisError::Original { key, .. } if key == "dir/k"), "{error}");
+        assert_matches!(&error, RedisError::Original { key, .. } if key == "dir/k", "{error}");
         let port = server.address().port;
         for told in ["bin/import-gryadka.sh", &format!("redis-cli -h 127.0.0.1 -p {port} flushall")]
         {
@@ -293,7 +294,7 @@ fn unsafe_settings_are_refused_by_name_unless_transient() {
         let server = RedisServer::start(arguments);
         let address = server.lock().unwrap().address();
         let error = redis_store(address.clone(), "demo", &"a1".into(), false).check().unwrap_err();
-        assert!(matches!(error, RedisError::Unsafe { .. }), "{error:?}");
+        assert_matches!(error, RedisError::Unsafe { .. });
         let (message, port) = (error.to_string(), address.port.to_string());
         for part in [found, remedy, &port] {
             assert!(message.contains(part), "{message:?} lacks {part:?}");
@@ -314,7 +315,7 @@ fn what_a_server_says_to_whom_it_turns_away_is_told() {
     let mut store = redis_store(address.clone(), "demo", &"a1".into(), false);
     wait_until("the store has the only connection", || store.check().is_ok());
     let error = redis_store(address, "demo", &"a2".into(), false).check().unwrap_err();
-    assert!(matches!(error, RedisError::Unreachable { .. }), "{error:?}");
+    assert_matches!(error, RedisError::Unreachable { .. });
     assert!(error.to_string().contains("max number of clients reached"), "{error}");
 }
 
@@ -324,7 +325,7 @@ fn a_server_that_cannot_be_reached_is_not_called_unsafe() {
     server.lock().unwrap().kill();
     let address = server.lock().unwrap().address();
     let mut store = redis_store(address, "demo", &"a1".into(), false);
-    assert!(matches!(store.check(), Err(RedisError::Unreachable { .. })));
+    assert_matches!(store.check(), Err(RedisError::Unreachable { .. }));
     server.lock().unwrap().restart();
     store.check().unwrap();
 }
@@ -361,7 +362,7 @@ fn a_server_is_not_trusted_before_its_first_aof_exists() {
         let checked = store.check();
         server.command("CONFIG SET rdb-key-save-delay 0");
         kill_background_save(&server);
-        assert!(matches!(checked, Err(RedisError::Unreachable { why, .. }) if why.contains("AOF")));
+        assert_matches!(checked, Err(RedisError::Unreachable { why, .. }) if why.contains("AOF"));
         wait_until("the AOF exists", || store.check().is_ok());
         assert_eq!(admitted(store).serve(&[put("k", 1, "a")]).unwrap(), [Reply::Accepted]);
         server.kill();
@@ -404,7 +405,7 @@ fn a_server_that_has_evicted_keys_stays_unsafe_under_a_safe_policy() {
     server.command("CONFIG SET maxmemory-policy noeviction");
     let error = store.serve(&[read("k")]).unwrap_err().to_string();
     assert!(error.contains("has evicted") && error.contains("config resetstat"), "{error}");
-    assert!(matches!(store_on(&server).check(), Err(RedisError::Unsafe { .. })));
+    assert_matches!(store_on(&server).check(), Err(RedisError::Unsafe { .. }));
     server.command("FLUSHDB");
     server.command("CONFIG RESETSTAT");
     wait_until("the server is used again", || store_on(&server).check().is_ok());

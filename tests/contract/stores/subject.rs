@@ -1,5 +1,6 @@
 //! The stores under test, behind one face, and short words for calls.
 
+use std::assert_matches;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -49,7 +50,7 @@ pub fn admitted<S: AcceptorStore>(mut store: S) -> S {
         is_founding: true,
     });
     let replies = store.serve(&[in_epoch(0, admit)]).unwrap();
-    assert!(matches!(replies[..], [Reply::FenceRaised { .. }]), "{replies:?}");
+    assert_matches!(replies[..], [Reply::FenceRaised { .. }], "{replies:?}");
     confirmed(store)
 }
 
@@ -70,7 +71,7 @@ pub fn confirm(store: &mut dyn AcceptorStore) {
         });
         let call = of_age(status.fence.age.0, in_epoch(status.fence.epoch.0, confirm));
         let replies = store.serve(&[call]).unwrap();
-        assert!(matches!(replies[..], [Reply::Confirmed(_)]), "{replies:?}");
+        assert_matches!(replies[..], [Reply::Confirmed(_)], "{replies:?}");
     }
 }
 
@@ -275,7 +276,7 @@ pub fn fence(epoch: u64) -> Fence {
 pub fn raise(subject: &mut dyn Subject, fence: Fence) {
     let call =
         in_epoch(fence.epoch.0, Request::Membership(MembershipRequest::RaiseFence { fence }));
-    assert!(matches!(subject.ask(call), Reply::FenceRaised { .. } | Reply::Unconfirmed(_)));
+    assert_matches!(subject.ask(call), Reply::FenceRaised { .. } | Reply::Unconfirmed(_));
     confirm(subject.store());
 }
 

@@ -2,6 +2,7 @@
 //! and what nobody knows: against a real etcd, a cluster of each protocol, and
 //! servers that misbehave.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use cli::{ClusterHandle, KeyCommand, KeyFormat, Keys, Timeouts};
@@ -80,18 +81,18 @@ async fn operations(url: &str) -> Result<(), ClientError> {
     for written in
         [connection.delete("k").await?, connection.compare_and_swap("k", by_index, "4").await?]
     {
-        assert!(matches!(written, Written::NotFound { .. }), "{written:?}");
+        assert_matches!(written, Written::NotFound { .. });
     }
 
     let first = done(connection.set("r", "1").await?);
     let second = connection.set("r", "2").await?;
-    assert!(matches!(second, Written::Done { before, .. } if before == Some(first)));
+    assert_matches!(second, Written::Done { before, .. } if before == Some(first));
     assert_eq!(done(connection.update("r", "3").await?).value, "3");
     let lost = conflict(connection.compare_and_delete("r", Expected::Value(b"2")).await?);
     assert_eq!(lost.reason, ConflictReason::CompareFailed);
     done(connection.compare_and_delete("r", Expected::Value(b"3")).await?);
     let absent = connection.update("r", "4").await?;
-    assert!(matches!(absent, Written::NotFound { .. }), "{absent:?}");
+    assert_matches!(absent, Written::NotFound { .. });
     Ok(())
 }
 
@@ -151,7 +152,7 @@ fn bytes_come_back_as_they_are(protocol: Protocol) {
 async fn a_refused_connection_is_a_definite_failure() {
     let mut connection = Connection::new(&format!("http://{}", REFUSING_ADDRESS), TIMEOUT);
     let error = connection.set("k", "v").await.unwrap_err();
-    assert!(matches!(error.kind, ErrorKind::Connect(_)), "{error}");
+    assert_matches!(error.kind, ErrorKind::Connect(_), "{error}");
     assert!(error.is_network() && !error.is_unknown());
 }
 
@@ -285,7 +286,7 @@ async fn an_answer_in_another_form_is_refused() {
     ] {
         let server = Fake::start(behaviour);
         let error = Connection::new(server.url(), TIMEOUT).set("k", "v").await.unwrap_err();
-        assert!(matches!(error.kind, ErrorKind::BadBody(_)), "{error}");
+        assert_matches!(error.kind, ErrorKind::BadBody(_), "{error}");
         assert!(error.is_unknown(), "success was said, but not what was done");
     }
 }

@@ -1,5 +1,6 @@
 //! A listing of many pages takes its time; one whose acceptor is silent ends.
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use acceptor_store::{AcceptorStore, StoreError};
@@ -83,5 +84,5 @@ async fn a_listing_goes_on_as_long_as_pages_come() {
 async fn a_listing_whose_acceptor_is_silent_ends() {
     let service = service(Duration::from_secs(6));
     // Were it waited for, the page would come.
-    assert!(matches!(list(&service).await, Err(RequestError::Failed(_))));
+    assert_matches!(list(&service).await, Err(RequestError::Failed(_)));
 }

@@ -1,6 +1,7 @@
 //! The links between replicas: what is answered, what is known not to have
 //! been sent, what may be lost, and how soon a link works again.
 
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
@@ -150,10 +151,7 @@ async fn each_call_gets_its_own_reply() {
         let call = peers.call(2, &url, Lane::Forward, submit(&number.to_string()), LONG);
         async move {
             let reply = call.await.expect("a reply");
-            assert!(
-                matches!(&reply, Reply::Refused(key) if *key == number.to_string()),
-                "{reply:?}"
-            );
+            assert_matches!(&reply, Reply::Refused(key) if *key == number.to_string());
         }
     });
     join_all(calls).await;
@@ -163,10 +161,7 @@ async fn each_call_gets_its_own_reply() {
 async fn what_finds_no_connection_is_not_sent() {
     let address = crate::support::REFUSING_ADDRESS.parse().unwrap();
     let refused = hello(&peers(), address, LONG).await;
-    assert!(
-        matches!(&refused, Err(RpcError::NotSent(why)) if why.contains("refused")),
-        "{refused:?}"
-    );
+    assert_matches!(&refused, Err(RpcError::NotSent(why)) if why.contains("refused"));
 }
 
 #[actix::test]
@@ -175,17 +170,14 @@ async fn what_a_silent_node_has_taken_is_lost() {
     network.cut();
     let peers = peers();
     let lost = hello(&peers, network.address, SHORT).await;
-    assert!(matches!(&lost, Err(RpcError::MaybeDelivered(_))), "{lost:?}");
+    assert_matches!(&lost, Err(RpcError::MaybeDelivered(_)));
 }
 
 #[actix::test]
 async fn what_is_under_way_when_a_node_dies_is_lost_at_once() {
     let address = each_connection(|stream| assert!(read_request(&stream)));
     let lost = hello(&peers(), address, LONG).await;
-    assert!(
-        matches!(&lost, Err(RpcError::MaybeDelivered(why)) if why.contains("http://")),
-        "{lost:?}"
-    );
+    assert_matches!(&lost, Err(RpcError::MaybeDelivered(why)) if why.contains("http://"));
 }
 
 #[actix::test]
@@ -202,7 +194,7 @@ async fn a_node_that_hangs_up_between_calls_loses_none() {
     });
     let peers = peers();
     for number in 1..=5 {
-        assert!(matches!(hello(&peers, address, LONG).await, Ok(Reply::Noted)));
+        assert_matches!(hello(&peers, address, LONG).await, Ok(Reply::Noted));
         // The end of the connection may come long after the reply.
         wait_for_value(number, || connections.load(Ordering::Relaxed));
         // The runtime sees that end only when it is idle.
@@ -217,7 +209,7 @@ async fn another_address_is_another_connection() {
     assert!(hello(&peers, old, LONG).await.is_ok());
     server.stop(false).await;
     assert!(hello(&peers, new, LONG).await.is_ok());
-    assert!(matches!(hello(&peers, old, LONG).await, Err(RpcError::NotSent(_))));
+    assert_matches!(hello(&peers, old, LONG).await, Err(RpcError::NotSent(_)));
 }
 
 #[actix::test]
@@ -258,7 +250,7 @@ async fn a_dead_connection_takes_no_second_batch_with_it() {
     let away = heard_again_within(&peers, network.address).await;
     judge("a network heals: until it is noticed", away, ReplicaLinks::CONTROL_TIMEOUT);
     for lost in hanging.await.unwrap() {
-        assert!(matches!(&lost, Err(RpcError::MaybeDelivered(_))), "{lost:?}");
+        assert_matches!(&lost, Err(RpcError::MaybeDelivered(_)));
     }
 }
 
@@ -274,7 +266,7 @@ async fn a_command_on_a_dead_connection_is_resent_and_served_once() {
     network.cut();
     network.heal();
     let reply = forward("slow").await;
-    assert!(matches!(&reply, Ok(Reply::Refused(count)) if count == "served 1"), "{reply:?}");
+    assert_matches!(&reply, Ok(Reply::Refused(count)) if count == "served 1");
 }
 
 /// A listener whose backlog is full drops what asks for a connection, as a cut
@@ -291,7 +283,7 @@ async fn connecting_is_given_up_and_begun_anew() {
     let url = format!("http://{address}");
     // The system alone would go on for longer than anybody waits.
     let not_sent = peers.call(2, &url, Lane::Forward, submit("k"), LONG).await;
-    assert!(matches!(&not_sent, Err(RpcError::NotSent(_))), "{not_sent:?}");
+    assert_matches!(&not_sent, Err(RpcError::NotSent(_)));
     for _ in 0..10 {
         assert!(hello(&peers, address, SHORT).await.is_err());
     }
@@ -323,7 +315,7 @@ async fn calls_for_another_replica_are_refused() {
     let url = format!("http://{address}");
     let refused = peers().call(3, &url, Lane::Control, message(Call::Hello), LONG).await;
     let needle = "node p1 wants replica 3, but node p2 runs 2";
-    assert!(matches!(&refused, Err(RpcError::NotSent(why)) if why.contains(needle)), "{refused:?}");
+    assert_matches!(&refused, Err(RpcError::NotSent(why)) if why.contains(needle));
 }
 
 /// Reads the head and the body of a request; false when there is none.
@@ -393,7 +385,7 @@ async fn entries_and_snapshots_get_through_a_link_that_is_slower_than_their_time
     let send = async |lane| {
         let (url, connections) = slow_reader(LARGE_PIECES, SHORT);
         let reply = peers.call(2, &url, lane, large(), timeout).await;
-        assert!(matches!(reply, Ok(Reply::Noted)), "{lane:?}: {reply:?}");
+        assert_matches!(reply, Ok(Reply::Noted), "{lane:?}: {reply:?}");
         assert_eq!(connections.load(Ordering::SeqCst), 1, "{lane:?}");
     };
     join_all([Lane::Log, Lane::Snapshot].map(send)).await;

@@ -1,5 +1,7 @@
 //! Clients in one process with different credentials.
 
+use std::assert_matches;
+
 use client::{Connection, ErrorKind, Operator, OperatorError, Security, Tls, TlsFiles};
 use serde_json::json;
 
@@ -34,10 +36,8 @@ fn each_connection_has_its_own_credentials() {
         let mut watcher = reading.watch("k").await.unwrap();
         for (security, expected) in [(&reader, 403), (&anonymous, 401)] {
             let kind = connect(security).set("k", "denied").await.unwrap_err().kind;
-            assert!(
-                matches!(kind, ErrorKind::Status { status, .. } if status == expected),
-                "{kind}"
-            );
+            assert_matches!(kind, ErrorKind::Status { status, .. } if status == expected,
+                "{kind}");
         }
         writing.set("k", "2").await.unwrap();
         assert_eq!(watcher.next().await.unwrap().entry.value, "2");
@@ -45,9 +45,6 @@ fn each_connection_has_its_own_credentials() {
         let operator = |security| Operator::new(&url).with_security(security);
         operator(&admin).get("/v2/admin/upgrade", TIMEOUT).await.unwrap();
         let rejected = operator(&anonymous).get("/v2/admin/upgrade", TIMEOUT).await;
-        assert!(
-            matches!(rejected, Err(OperatorError::Refused { status: 401, .. })),
-            "{rejected:?}"
-        );
+        assert_matches!(rejected, Err(OperatorError::Refused { status: 401, .. }));
     });
 }

@@ -10,6 +10,7 @@ mod recovery;
 mod renewals;
 mod rotation;
 
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::path::Path;
@@ -109,7 +110,7 @@ fn operate(directory: &Path, arguments: &str, environment: &[(&str, &str)]) -> S
 fn failure(directory: &Path, line: &str) -> String {
     let (name, arguments) = line.split_once(' ').unwrap();
     let output = run(directory, Command::new(program(name)).args(arguments.split_whitespace()));
-    assert!(matches!(output.status.code(), Some(1 | 2)), "{line}: {output:?}");
+    assert_matches!(output.status.code(), Some(1 | 2), "{line}: {output:?}");
     String::from_utf8(output.stderr).unwrap()
 }
 

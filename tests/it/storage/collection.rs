@@ -1,6 +1,7 @@
 //! Deleted keys give their space back: acceptors forget them, nothing comes
 //! back, and the indices of keys that are created again go on.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -194,7 +195,7 @@ fn registers_on_disk(directory: &Path, identity: AcceptorIdentity) -> usize {
         tag: 1,
     });
     let reply = ask(cluster, fence.epoch, fence.age, confirm);
-    assert!(matches!(reply, Reply::Confirmed(_)), "{reply:?}");
+    assert_matches!(reply, Reply::Confirmed(_));
     let mut count = 0;
     for kind in [ListKind::Accepted, ListKind::Dead] {
         let mut after = None;

@@ -1,6 +1,7 @@
 //! Damage to what a real node has stored: it is told with its place, or it changes
 //! nothing. `crates/storage/src/engine` does the same to logs of its own, many more times.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::ops::Bound;
@@ -209,7 +210,7 @@ fn after_a_clean_stop_the_last_write_is_never_taken_for_a_torn_one(protocol: Pro
 
             let directory = RealDirectory::new(&store, File::open(&store).unwrap());
             let found = storage::engine::verify(&directory);
-            assert!(matches!(found, Err(Error::Damaged(_))), "round {round}, {store:?}: {found:?}");
+            assert_matches!(found, Err(Error::Damaged(_)), "round {round}, {store:?}: {found:?}");
 
             file.write_all_at(&head, 0).unwrap();
             cluster.launch(index);

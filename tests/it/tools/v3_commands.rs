@@ -1,5 +1,6 @@
 //! `gryadkactl v3`.
 
+use std::assert_matches;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::process::Command;
@@ -112,7 +113,7 @@ fn locks_and_elections_exclude_those_of_etcdctl() {
 
     let shown =
         output(&cluster, b"lock job --ttl 1h -- printenv ETCD_LOCK_REV GRYADKA_FENCING_TOKEN");
-    assert!(matches!(Vec::from_iter(shown.lines())[..], [one, other] if one == other), "{shown}");
+    assert_matches!(Vec::from_iter(shown.lines())[..], [one, other] if one == other, "{shown}");
 
     let mut holder = ours("lock job --ttl 1h -- sh -c touch$IFS\"held\";sleep$IFS\"1000\"");
     wait_until("the command runs", || cluster.dir.path().join("held").exists());

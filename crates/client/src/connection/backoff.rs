@@ -21,7 +21,7 @@ impl Outage {
         error: ClientError,
     ) -> Result<(), ClientError> {
         self.failures += 1;
-        let within = connection.retries.map(|retries| retries.within).unwrap_or_default();
+        let within = connection.retries.map_or_default(|retries| retries.within);
         let is_over = self.began.get_or_insert_with(Instant::now).elapsed() >= within
             && self.failures as usize >= connection.urls.len();
         let pause = Retries::pause(self.failures);

@@ -149,7 +149,7 @@ impl Lock {
     /// Renews the lock's key after its creation was not confirmed. The node may only be slow, so
     /// this waits for up to half of the TTL, within the caller's retry time.
     async fn confirm_claim(&mut self) -> Result<Written, ClientError> {
-        let within = self.reader.retries.map(|retries| retries.within).unwrap_or_default();
+        let within = self.reader.retries.map_or_default(|retries| retries.within);
         let timeout = within.min(self.ttl / 2).max(self.writer.request_timeout);
         let mut forked = self.writer.fork_with_timeout(timeout);
         forked.follow(&self.writer);

@@ -1,5 +1,6 @@
 //! Cluster files, and the nodes that come out of them.
 
+use std::assert_matches;
 use std::path::Path;
 
 use os::address::HttpUrl;
@@ -67,10 +68,10 @@ fn a_good_file_becomes_its_nodes() {
     let proposer = n1.actors.proposer.as_ref().unwrap();
     assert_eq!(proposer.id.as_str(), "p1", "a proposer's id is its name unless given");
     assert_eq!(proposer.acceptors[1].place, AcceptorLocation::Node { node: "n2".to_owned() });
-    assert!(matches!(
+    assert_matches!(
         proposer.acceptors[2].place,
         AcceptorLocation::Redis { is_transient: true, .. }
-    ));
+    );
 
     assert_eq!(nodes["n2"].data_dir, Path::new("/srv/n2"));
     assert_eq!(nodes["n2"].actors.proposer.as_ref().unwrap().id.as_str(), "7");

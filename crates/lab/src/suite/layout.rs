@@ -109,6 +109,7 @@ fn others_go_on_without(node: &Deployment, serving: &[&Deployment]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
 
     use load::cluster::{Protocol, cluster_file};
@@ -165,7 +166,7 @@ mod tests {
     fn a_cluster_that_can_miss_no_node_is_refused() {
         for file in [file(1, false, 1), file(3, false, 3), file(1, true, 0), file(2, true, 0)] {
             let error = load(&file).unwrap_err();
-            assert!(matches!(error, LayoutError::NoVictims(_)), "{file}: {error}");
+            assert_matches!(error, LayoutError::NoVictims(_), "{file}: {error}");
             assert!(error.to_string().contains("\"chaos\": true"), "{error}");
         }
     }

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use caspaxos::{
     Age, Ballot, Call, Epoch, Incarnation, Lineage, ListEntry, ListPage, ProposerId,
     RegisterRequest, RegisterValue, Reply, Request,
@@ -154,7 +156,7 @@ fn what_is_encoded_decodes_and_nothing_else_panics() {
         let longer = [bytes.as_slice(), &[0]].concat();
         assert_eq!(decode::<Batch>(&longer).unwrap_err(), WireError::Changed);
         let longer = with_checksum(&[&bytes[..bytes.len() - 8], &[0]].concat());
-        assert!(matches!(decode::<Batch>(&longer), Err(WireError::Malformed(_))));
+        assert_matches!(decode::<Batch>(&longer), Err(WireError::Malformed(_)));
     }
     for theirs in [OLDEST_WIRE_VERSION - 1, WIRE_VERSION + 1] {
         assert_eq!(decode::<Batch>(&[theirs, 9]).unwrap_err(), WireError::Version { theirs });
@@ -218,7 +220,7 @@ fn the_numbers_in_a_batch_are_bounded() {
     let blank = Entry { log_id: log_id(1), payload: Payload::Blank };
     let many = encode(&to_replica(vec![append(&blank, 1_000_000)]));
     assert!(many.len() < MAX_REQUEST_BYTES);
-    assert!(matches!(decode_batch(&many), Err(WireError::Malformed(_))));
+    assert_matches!(decode_batch(&many), Err(WireError::Malformed(_)));
 }
 
 #[test]

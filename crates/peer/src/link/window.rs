@@ -145,6 +145,8 @@ impl Window {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -188,7 +190,7 @@ mod tests {
             });
             (answered.count(), window.calls())
         };
-        assert!(matches!(send(&|calls| calls * timeout / 40), (80.., ..50)));
+        assert_matches!(send(&|calls| calls * timeout / 40), (80.., ..50));
         assert_eq!(send(&|_| timeout), (0, MIN_BATCH_CALLS));
         assert_eq!(send(&|_| timeout * 3 / 4), (100, MAX_BATCH_CALLS), "a distant node");
     }

@@ -131,7 +131,7 @@ impl Bootstrap {
             let is_new = log.vote.is_none() && log.last.is_none() && !log.was_converted;
             let cluster_record =
                 log.cluster_record.as_ref().filter(|_| is_new && !self.core.settings.joins);
-            cluster_record.map(|cluster_record| cluster_record.founders.clone()).unwrap_or_default()
+            cluster_record.map_or_default(|cluster_record| cluster_record.founders.clone())
         };
         if founders.is_empty() {
             return true;

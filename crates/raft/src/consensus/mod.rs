@@ -392,7 +392,7 @@ fn term_ends(state: &RaftState<Types>) -> Vec<Position> {
         }
     }
     if next.is_none() {
-        ends.push(ids.purged().copied().or(ids.get(0)).map(position_of).unwrap_or_default());
+        ends.push(ids.purged().copied().or(ids.get(0)).map_or_default(position_of));
     }
     ends.reverse();
     ends

@@ -1,6 +1,7 @@
 //! `golden.txt` has the bytes of each sample as release 0.5.0 writes them. Never regenerate it: if
 //! a test here fails, earlier releases can no longer read what this one stores or sends.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use identity::generation::Generation;
@@ -218,7 +219,7 @@ fn assert_encodes(request: PeerRequest, bytes: &[u8], is_stored: bool) {
     let sent = sent.unwrap();
     assert_eq!(sent, [&[15], bytes, &[0]].concat(), "{request:?}");
     let received = postcard::from_bytes(&sent);
-    assert!(matches!(received, Ok(Call::Execute { request: it, .. }) if it == request));
+    assert_matches!(received, Ok(Call::Execute { request: it, .. }) if it == request);
     let stored = postcard::from_bytes::<LogCommand>(bytes).map(|it| postcard::to_vec(&it));
     assert_eq!(stored.ok(), is_stored.then(|| Ok(bytes.to_vec())), "{request:?}");
 }

@@ -36,7 +36,7 @@ impl SlowLog {
         let Some(session) = current_session() else { return };
         let (user, peer, ended_at) =
             (session.account().user.clone(), session.peer, SystemTime::now());
-        let client_name = session.redis.get().map(|it| lock(it).name.clone()).unwrap_or_default();
+        let client_name = session.redis.get().map_or_default(|it| lock(it).name.clone());
         let key = key.map(|key| key[..key.len().min(MAX_KEY_BYTES)].to_vec());
         let (id, entries) = &mut *lock(&self.0);
         entries.truncate(MAX_ENTRIES - 1);

@@ -36,7 +36,7 @@ impl Context {
     /// Records the memory and disk usage of a CASPaxos node's data, given its number of TTL timers.
     pub fn count_registers(&self, disk: Option<&Disk>, ttls: u64) -> ResourceAccount {
         let [registers, dead] = [Space::Registers, Space::Dead]
-            .map(|space| disk.map(|disk| disk.index_memory(space)).unwrap_or_default());
+            .map(|space| disk.map_or_default(|disk| disk.index_memory(space)));
         // A deleted key has a register, and an entry of the same size in `Space::Dead`.
         let history_bytes = (2 * dead.space_bytes).min(dead.total_bytes);
         let data_memory = DataMemory {
@@ -45,7 +45,7 @@ impl Context {
             history_bytes,
             ..DataMemory::default()
         };
-        let usage = disk.map(|disk| disk.occupancy(disk.size_bytes(), 0)).unwrap_or_default();
+        let usage = disk.map_or_default(|disk| disk.occupancy(disk.size_bytes(), 0));
         self.count_data(data_memory, |account| account.disk = usage)
     }
 

@@ -63,7 +63,7 @@ impl RaftBackend {
             let profile = members.profiles.get(id);
             MemberView {
                 id: *id,
-                name: profile.map(|profile| profile.name.clone()).unwrap_or_default(),
+                name: profile.map_or_default(|profile| profile.name.clone()),
                 peer_url: member.peer_url.clone(),
                 client_url: profile.and_then(|it| it.client_urls().next()).map(str::to_owned),
                 is_voter: voters.contains(id),

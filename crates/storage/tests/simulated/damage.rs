@@ -1,5 +1,6 @@
 //! One damage to the files of a log that was closed: it is told, or it changes nothing.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use rand::RngExt;
@@ -149,7 +150,7 @@ fn a_lone_index_or_deletes_file_is_not_taken_for_a_new_log() {
         let files = Files::from([(name.into(), vec![1; 48])]);
         let directory = SimulatedDirectory::new(files.clone(), None);
         let opened = Log::open(directory.clone(), SEGMENT_BYTES, 1).map(drop);
-        assert!(matches!(&opened, Err(Error::Damaged(it)) if it.why.contains(name)), "{opened:?}");
+        assert_matches!(&opened, Err(Error::Damaged(it)) if it.why.contains(name));
         assert_eq!(directory.files(), files);
     }
 }

@@ -1,5 +1,6 @@
 //! Readers wait for no other thread's file access, and read neighbors together.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::ops::Bound::Unbounded;
 use std::path::PathBuf;
@@ -156,6 +157,6 @@ fn neighbors_are_read_together_and_each_is_verified() {
     assert!(probe.reads.load(Relaxed) <= 20, "{:?}", probe.reads);
 
     files.open("0000000001.log").unwrap().write_at(&[0xff], 500_000).unwrap();
-    assert!(matches!(view.get_many(0, &keys), Err(Error::Damaged(_))));
+    assert_matches!(view.get_many(0, &keys), Err(Error::Damaged(_)));
     assert!(log.get(0, keys[0]).is_err());
 }

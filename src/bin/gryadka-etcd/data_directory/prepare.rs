@@ -154,7 +154,7 @@ fn bootstrap(
         context,
         election_timeout: plan.member.election_timeout(),
         initial,
-        initial_urls: plan.bootstrap.as_ref().map(Bootstrap::urls).unwrap_or_default(),
+        initial_urls: plan.bootstrap.as_ref().map_or_default(Bootstrap::urls),
         flags: Flags {
             self_repair: plan.member.self_repair,
             replaces_cluster: plan.member.await_restore,

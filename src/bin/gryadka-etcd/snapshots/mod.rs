@@ -186,7 +186,7 @@ pub fn restore(
         }
         install(layout, &NewMember { id, cluster, members, skipped_revisions }, &data, is_own)?;
         let learners = learners_setting(members.iter().filter(|it| it.is_learner).count());
-        let learners = learners.map(|it| format!(" {it}")).unwrap_or_default();
+        let learners = learners.map_or_default(|it| format!(" {it}"));
         let count = members.len();
         Ok(format!(
             "Restored member {id:x} of {count} in cluster {cluster:x}; start etcd.{learners}"

@@ -3,6 +3,7 @@
 mod tls;
 mod way_back;
 
+use std::assert_matches;
 use std::ffi::OsString;
 use std::time::Duration;
 
@@ -63,7 +64,7 @@ fn the_defaults_are_etcds() {
     );
     assert!(plan.notes.is_empty() && plan.client_tls.is_none() && plan.peer_tls.is_none());
     // The ID in etcd's own documentation.
-    assert!(matches!(plan.bootstrap, Ok(Bootstrap::New(it)) if it.own == 0x8e9e05c52164694d));
+    assert_matches!(plan.bootstrap, Ok(Bootstrap::New(it)) if it.own == 0x8e9e05c52164694d);
 }
 
 #[test]
@@ -109,7 +110,7 @@ fn a_gate_turns_on_the_check_after_compactions() {
         assert_eq!(plan.node.api.compaction_check_interval.is_some(), is_on, "{gates}");
     }
     let plan = plan("--feature-gates=CompactHashCheck=true,LeaseCheckpoint=true");
-    assert!(matches!(notes(&plan)[..], [note] if note.contains("LeaseCheckpoint has no effect")));
+    assert_matches!(notes(&plan)[..], [note] if note.contains("LeaseCheckpoint has no effect"));
 }
 
 #[test]

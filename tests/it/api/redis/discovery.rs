@@ -1,5 +1,6 @@
 //! How clients and load balancers find a node that serves.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
@@ -50,7 +51,7 @@ fn only_a_node_with_a_quorum_names_itself_and_keeps_its_clients() {
     stream.write_all(b"INCR n\r\nINCR n\r\nSENTINEL MASTERS\r\n").unwrap();
     stream.read_to_string(&mut replies).unwrap();
     let codes: Vec<_> = replies.lines().filter_map(|line| line.split(' ').next()).collect();
-    assert!(matches!(codes[..], ["-UNKNOWN" | "-TRYAGAIN", "-TRYAGAIN", "*0"]), "{replies}");
+    assert_matches!(codes[..], ["-UNKNOWN" | "-TRYAGAIN", "-TRYAGAIN", "*0"], "{replies}");
 
     cluster.node(1).signal("CONT");
     wait_for_master(&cluster, 0, true);

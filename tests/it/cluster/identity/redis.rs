@@ -1,6 +1,7 @@
 //! Acceptors in Redis servers that come back with other data than they had, and
 //! nodes whose proposers do.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
@@ -302,7 +303,7 @@ fn a_server_that_was_flushed_is_added_anew() {
         redis.world.check(&[0, 1, 2]);
         // It may have drawn a nonce.
         let keys = redis.servers[2].command("DBSIZE");
-        assert!(matches!(keys, ::redis::Value::Int(0 | 1)), "{keys:?}");
+        assert_matches!(keys, ::redis::Value::Int(0 | 1));
         redis.operate("shrink", "a3");
         redis.operate("grow", "a3");
         redis.expect_to_serve_without(usize::from(is_running));

@@ -1,5 +1,6 @@
 //! Every kind of request to an acceptor.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use acceptor_store::{AcceptorIdentity, AcceptorStore, EmbeddedStore};
@@ -274,12 +275,12 @@ fn acceptor_on_disk(cluster: &Cluster) -> Vec<AcceptorReply> {
         tag: 1,
     });
     let reply = ask(cluster, epoch, age, confirm);
-    assert!(matches!(reply, AcceptorReply::Confirmed(_)), "{reply:?}");
+    assert_matches!(reply, AcceptorReply::Confirmed(_));
     for kind in [ListKind::Accepted, ListKind::Dead] {
         let (prefix, after, limit_bytes) = (String::new(), None, u32::MAX);
         let list = ListRequest { kind, prefix, after, limit_bytes };
         let reply = ask(cluster, epoch, age, Request::List(list));
-        assert!(matches!(reply, AcceptorReply::Listed(_)), "{reply:?}");
+        assert_matches!(reply, AcceptorReply::Listed(_));
         found.push(reply);
     }
     // How far its ballots have come: the next one is asked for and refused.
@@ -323,7 +324,7 @@ fn acceptors_turn_away_whom_they_do_not_serve_and_keep_what_they_had() {
     for index in 0..3 {
         let raise = Request::Membership(MembershipRequest::RaiseFence { fence: fence(CURRENT) });
         let replies = ask_acceptor(&cluster, index, vec![call(ours, CURRENT, raise)]);
-        assert!(matches!(replies[..], [AcceptorReply::FenceRaised { .. }]), "{replies:?}");
+        assert_matches!(replies[..], [AcceptorReply::FenceRaised { .. }], "{replies:?}");
     }
     assert_serves(&cluster);
     stop(&mut cluster, 0);

@@ -1,5 +1,7 @@
 //! Every kind of call to a replica.
 
+use std::assert_matches;
+
 use identity::generation::Generation;
 use identity::{ClusterId, Nonce};
 use kv::Command;
@@ -320,7 +322,7 @@ fn replicas_turn_away_whom_they_do_not_serve_and_keep_what_they_had() {
         let replies = ask_replica(&cluster, to, member, told.iter().map(message).collect());
         assert_eq!(replies.len(), told.len());
         for (call, reply) in told.iter().zip(&replies) {
-            assert!(matches!(reply, Reply::Refused(_)), "to p{}: {call:?}: {reply:?}", to + 1);
+            assert_matches!(reply, Reply::Refused(_), "to p{}: {call:?}: {reply:?}", to + 1);
         }
         count += told.len();
     }

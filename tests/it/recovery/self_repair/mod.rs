@@ -93,7 +93,7 @@ fn outdate_copies(cluster: &Cluster, node: usize) {
             let all = cluster.ask(of, "/acceptors").unwrap_or_default();
             let mut all = all.as_array().into_iter().flatten();
             let own = all.find(|it| it["id"] == format!("a{}", of + 1));
-            own.map(|it| it["status"].clone()).unwrap_or_default()
+            own.map_or_default(|it| it["status"].clone())
         }
     };
     let name = format!("{}{}", if cluster.protocol == Protocol::Raft { "" } else { "a" }, node + 1);

@@ -1,5 +1,6 @@
 //! What nodes report while a store does not count, and stores that fail only for a while.
 
+use std::assert_matches;
 use std::fs;
 use std::process::Command;
 
@@ -155,7 +156,7 @@ fn members_return_to_stores_that_can_be_read_again(protocol: Protocol) {
     for node in 0..3 {
         cluster.wait_for_log(node, "waits for a");
         let store = fs::File::open(data(&cluster, node).join("store")).unwrap();
-        assert!(matches!(store.try_lock(), Err(fs::TryLockError::WouldBlock)), "it is not locked");
+        assert_matches!(store.try_lock(), Err(fs::TryLockError::WouldBlock), "it is not locked");
     }
     manifests.iter().for_each(|path| fs::rename(path.with_file_name("../away"), path).unwrap());
     (0..3).for_each(|node| cluster.wait_ready(node));

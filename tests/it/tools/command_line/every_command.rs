@@ -207,7 +207,7 @@ impl<'a> Target<'a> {
             .env("GRYADKA_TOKEN", token)
             .env("GRYADKA_TIMEOUT", "100s")
             .env("XDG_STATE_HOME", dir);
-        let nodes = first.map(|[client, _]| format!("{client},")).unwrap_or_default();
+        let nodes = first.map_or_default(|[client, _]| format!("{client},"));
         let nodes = nodes + &self.cluster.host(0);
         if self.group.has_file {
             let mut file = self.file.clone();

@@ -278,6 +278,8 @@ impl Wake for Relay {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use futures::FutureExt;
     use futures::future::join_all;
     use tokio::sync::oneshot;
@@ -354,7 +356,7 @@ mod tests {
         assert!(with_turn(|_| ()).is_none(), "the thread is detached");
         let queued = ask(&handoff, 1);
         drop(inbox);
-        assert!(matches!(queued.now_or_never(), Some(Err(_))));
-        assert!(matches!(ask(&handoff, 2).now_or_never(), Some(Err(_))));
+        assert_matches!(queued.now_or_never(), Some(Err(_)));
+        assert_matches!(ask(&handoff, 2).now_or_never(), Some(Err(_)));
     }
 }

@@ -109,6 +109,6 @@ impl V3 {
     /// Returns the stored times of revisions, or none while a snapshot replaces the state.
     fn times_from(&self, revision: i64, time_ms: Option<i64>) -> TimesResponse {
         let reader = self.replica().state().try_v3();
-        reader.map(|reader| reader.times(TimesRequest { revision, time_ms })).unwrap_or_default()
+        reader.map_or_default(|reader| reader.times(TimesRequest { revision, time_ms }))
     }
 }

@@ -1,5 +1,7 @@
 //! Members that see outdated and missing responses, and tables of cases.
 
+use std::assert_matches;
+
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
@@ -222,15 +224,14 @@ fn no_cluster_is_founded_beside_etcd_or_an_earlier_cluster() {
     let emptied = |id| Candidate { nonce: Nonce(id + 10), ..empty(id, 3) };
     for third in [PeerStatus::Foreign, PeerStatus::Converting, earlier.clone()] {
         let heard = [(url(1), shown(&emptied(1))), (url(3), third)].into();
-        assert!(
-            matches!(emptied(2).next(&heard, &RequiredVoters::Majority), Step::Wait(_)),
+        assert_matches!(
+            emptied(2).next(&heard, &RequiredVoters::Majority),
+            Step::Wait(_),
             "{heard:?}"
         );
     }
     let heard = [(url(1), earlier.clone()), (url(3), earlier)].into();
-    assert!(
-        matches!(emptied(2).next(&heard, &RequiredVoters::Majority), Step::Exit(why) if why.contains("is gone"))
-    );
+    assert_matches!(emptied(2).next(&heard, &RequiredVoters::Majority), Step::Exit(why) if why.contains("is gone"));
 }
 
 #[test]
@@ -247,7 +248,7 @@ fn a_member_names_what_it_waits_for() {
     ] {
         let heard = peers.iter().map(|id| (url(*id), shown(&empty(*id, 3)))).collect();
         let step = empty(1, 3).next(&heard, &needs);
-        assert!(matches!(&step, Step::Wait(why) if why.starts_with(expected)), "{step:?}");
+        assert_matches!(&step, Step::Wait(why) if why.starts_with(expected));
     }
 }
 

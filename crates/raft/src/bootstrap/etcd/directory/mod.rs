@@ -278,7 +278,7 @@ pub fn plan(facts: &Facts, flags: &Flags, responses: &Responses) -> Result<Vec<A
         vec![Action::Bootstrap {
             source,
             is_alone,
-            member_urls: record.map(|it| it.member_urls).unwrap_or_default(),
+            member_urls: record.map_or_default(|it| it.member_urls),
         }]
     };
     let run = |mut actions: Vec<Action>, identity: Identity, has_data| {
