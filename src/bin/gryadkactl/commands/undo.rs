@@ -83,7 +83,7 @@ pub struct Revert {
     /// Only bring back deleted keys, and leave all existing keys alone
     #[structopt(long)]
     deleted_only: bool,
-    /// Leave keys alone if they were written or deleted after this revision
+    /// Leave keys alone that were written after this revision, or existed then and are gone
     #[structopt(long, value_name = "REVISION", conflicts_with = "deleted-only")]
     keep_after: Option<i64>,
     /// Write even if the keys seem not to fit the quota, the memory or the disk

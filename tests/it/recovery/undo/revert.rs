@@ -92,6 +92,14 @@ fn writes_and_deletions_after_the_mistake_are_kept() {
     assert_eq!(contents(&cluster), "/a/changed=good /a/created=bad /a/new-lock=held");
     revert(good + 5);
     assert_eq!(contents(&cluster), "/a/changed=good /a/deleted=good /a/new-lock=held");
+
+    // Without the history, the changes are still reverted, but no deletion is.
+    run(&cluster, "backup reverted");
+    let bad = put(&cluster, "/a/changed", "bad", 0);
+    run(&cluster, "v3 del /a/deleted");
+    run(&cluster, "v3 compact current");
+    run(&cluster, &format!("{REVERT} --from reverted --keep-after {bad} --yes"));
+    assert_eq!(contents(&cluster), "/a/changed=good /a/new-lock=held");
 }
 
 #[test]

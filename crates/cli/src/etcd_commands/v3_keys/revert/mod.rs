@@ -23,7 +23,7 @@ use crate::error::KeyError;
 use crate::keyspace::hints::explain_no_match;
 use crate::keyspace::v3::nodes::Nodes;
 use crate::keyspace::v3::selection::Selection;
-use crate::keyspace::v3::sorter::Sorter;
+use crate::keyspace::v3::sorter::{Keys, Sorter};
 use crate::keyspace::v3::spool::explain;
 use crate::keyspace::v3::times::describe_start;
 use crate::keyspace::v3::when::When;
@@ -57,12 +57,7 @@ impl Revert {
         let header = nodes.header(&self.ranges()[0].0).await?;
         let (mut source, keys) = self.read_past(nodes, header).await?;
         let (past, present) = (source.revision, header.revision);
-        let mut kept = Sorter::default();
-        if let Some(limit) = self.keeps_after.filter(|limit| (1..present).contains(limit)) {
-            let mut keep = |pair| kept.push(KeyValue { value: Bytes::new(), ..pair });
-            self.read(nodes, limit, ", so later deletions are unknown", &mut keep).await?;
-        }
-        let mut plan = Plan::new(keys, self.keeps_after, kept.finish().map_err(unspooled)?);
+        let mut plan = Plan::new(keys, self.keeps_after, self.read_kept(nodes, present).await?);
         let again = "; run the command again";
         self.read(nodes, present, again, &mut |pair| plan.compare(pair)).await?;
         let (steps, counts) = plan.finish().map_err(unspooled)?;
@@ -102,6 +97,23 @@ impl Revert {
             return written;
         }
         Ok(())
+    }
+
+    /// The selected keys that existed at `keeps_after`; `None` if that revision is compacted.
+    async fn read_kept(&self, nodes: &mut Nodes, present: i64) -> Result<Option<Keys>, KeyError> {
+        let mut kept = Sorter::default();
+        if let Some(limit) = self.keeps_after.filter(|limit| (1..present).contains(limit)) {
+            let mut keep = |pair| kept.push(KeyValue { value: Bytes::new(), ..pair });
+            let advice = ", so no deleted key is brought back; --deleted-only brings back all";
+            match self.read(nodes, limit, advice, &mut keep).await {
+                Err(KeyError::Arguments(compacted)) => {
+                    warn(format!("warning: {compacted}"));
+                    return Ok(None);
+                }
+                read => read?,
+            }
+        }
+        kept.finish().map(Some).map_err(unspooled)
     }
 
     /// The ranges that hold the selected keys. A named key gets a range of just that key, so that

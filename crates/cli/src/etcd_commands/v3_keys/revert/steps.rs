@@ -63,8 +63,9 @@ fn decide(
 pub struct Plan {
     past: Peekable<Keys>,
     keeps_after: Option<i64>,
-    /// The keys that existed at the revision `keeps_after`. A missing one was deleted after it.
-    kept: Peekable<Keys>,
+    /// The keys that existed at the revision `keeps_after`, if they are known. One that is missing
+    /// now was deleted later.
+    kept: Option<Peekable<Keys>>,
     /// The planned writes. To sort them, each key is prefixed with its past create revision, or
     /// with 0 for a deletion.
     steps: Sorter,
@@ -72,8 +73,9 @@ pub struct Plan {
 }
 
 impl Plan {
-    pub fn new(past: Keys, keeps_after: Option<i64>, kept: Keys) -> Plan {
-        let (past, kept, steps) = (past.peekable(), kept.peekable(), Sorter::default());
+    pub fn new(past: Keys, keeps_after: Option<i64>, kept: Option<Keys>) -> Plan {
+        let (past, kept, steps) =
+            (past.peekable(), kept.map(Iterator::peekable), Sorter::default());
         Plan { past, keeps_after, kept, steps, counts: Counts::default() }
     }
 
@@ -103,10 +105,11 @@ impl Plan {
         Ok((Box::new(self.steps.finish()?.map(move |step| step.map(unwrap))), self.counts))
     }
 
-    /// Whether a key existed at the revision `keeps_after`. Call it in key order.
+    /// Whether a key may have existed at the revision `keeps_after`. Call it in key order.
     fn existed_at_limit(&mut self, key: &[u8]) -> io::Result<bool> {
+        let Some(all) = &mut self.kept else { return Ok(true) };
         let is_due = |kept: &io::Result<KeyValue>| !kept.as_ref().is_ok_and(|it| it.key > key);
-        while let Some(kept) = self.kept.next_if(is_due).transpose()? {
+        while let Some(kept) = all.next_if(is_due).transpose()? {
             if kept.key == key {
                 return Ok(true);
             }
