@@ -55,9 +55,8 @@ pub struct UsageResponse {
     /// The sum of all children, including those.
     #[prost(message, required, tag = "4")]
     pub total: Usage,
-    /// Whether the member also stores v2 keys or directories with the prefix. It may have those
-    /// even if its v2 API is off. Zero bytes at the end of the prefix are ignored here, so a client
-    /// can ask without making the member count many v3 keys.
+    /// Whether the member also stores v2 keys or directories in the prefix's top-level directory, or
+    /// anywhere if it names none. It may have those even if its v2 API is off.
     #[prost(bool, optional, tag = "5")]
     pub has_v2_keys: Option<bool>,
 }

@@ -93,9 +93,9 @@ pub async fn usage(call: Call, UsageRequest { prefix }: UsageRequest) -> Result<
     let v3 = call.v3().clone();
     v3.catch_up().await?;
     let usage = call.raft().scan(move |state| {
-        // The names of v2 keys are text, and are stored without their leading slash.
-        let name = prefix.utf8_chunks().next().map_or("", |chunk| chunk.valid());
-        let name = name.strip_prefix('/').unwrap_or(name).trim_end_matches('\0');
+        // A finer answer would let a caller spell out the names of v2 keys that it may not read.
+        let name = String::from_utf8_lossy(prefix.strip_prefix(b"/").unwrap_or(&prefix));
+        let name = name.find('/').map_or("", |slash| &name[..=slash]);
         let (reader, has_v2_keys) = (state.try_v3()?, Some(state.has_nodes(name)?));
         let permitted = v3.rights(reader.auth()).and_then(|it| it.check_read(&key, &end));
         Ok(permitted.map(|()| UsageResponse { has_v2_keys, ..reader.usage(&prefix, &key, &end) }))

@@ -22,7 +22,8 @@ exits 1 'stores some, but lacks --enable-v2; --v3-only' gryadkactl du
 exits 2 'stores some, but lacks --enable-v2; --v3-only' gryadkactl compare before 127.0.0.1:2379
 exits 1 'stores some, but lacks --enable-v2' gryadkactl du /empty/
 exits 2 'stores some, but lacks --enable-v2' gryadkactl compare before 127.0.0.1:2379 --prefix /app/
-[[ $(keyspaces /app/a) == '1 v3 /app/a 1 B (total)' ]]
-exits 0 '^No differences in 1 keys' gryadkactl compare before 127.0.0.1:2379 --prefix /app/a
+exits 1 'stores some, but lacks --enable-v2' gryadkactl du /app/none
+gryadkactl du /other/
+exits 0 '^No differences in 0 keys' gryadkactl compare before 127.0.0.1:2379 --prefix /other/
 [[ $(keyspaces --v3-only) == '1 v3 /app/ 1 B (total)' ]]
 exits 0 '^No differences' gryadkactl compare before 127.0.0.1:2379 --v3-only
