@@ -75,13 +75,7 @@ pub fn verify_archive(path: &Path) -> Result<(), ControlError> {
         for backup in chain.before_missing() {
             report(format!("the full backup or increment after {backup} is missing"));
         }
-        for BlindSpan { start, end, next } in chain.blind_spans() {
-            let increment = next.filter(|it| it.kind == Kind::Increment);
-            let read = increment.and_then(|it| archive.directory.read_increment(it).ok());
-            if read.is_some_and(|it| it.has_users) {
-                say(&format!("unknown users from {start} to {}", end.rounded_up()));
-            }
-        }
+        archive.list_unknown_users(chain);
         // Only the newest timeline must have a full backup. A compaction may have ended an earlier
         // timeline before its first full backup was complete.
         match chain.start().is_none()
@@ -100,6 +94,20 @@ pub fn verify_archive(path: &Path) -> Result<(), ControlError> {
 }
 
 impl Archive {
+    /// Prints the span before each increment that has found a change of users or roles.
+    fn list_unknown_users(&self, chain: &Chain) {
+        let mut since = None;
+        for BlindSpan { start, end, next } in chain.blind_spans() {
+            let start = *since.get_or_insert(start);
+            // A full backup does not end the span.
+            let Some(increment) = next.filter(|it| it.kind == Kind::Increment) else { continue };
+            since = None;
+            if self.directory.read_increment(increment).is_ok_and(|it| it.has_users) {
+                say(&format!("unknown users from {start} to {}", end.rounded_up()));
+            }
+        }
+    }
+
     /// Reads a file to verify it, and returns its cluster ID if it has one.
     fn check_file(&self, name: &FileName) -> Result<Option<u64>, ControlError> {
         let nothing = Selection { prefixes: Vec::new(), ..Selection::all() };

@@ -22,7 +22,8 @@ use crate::archive::catalog::Chain;
 use crate::archive::directory::Directory;
 use crate::archive::users::version_in;
 use crate::backup::etcd_snapshot;
-use crate::backup::input::{Input, unspooled};
+use crate::backup::input::Input;
+use crate::backup::output::unwritten;
 use crate::cluster::routes::{BACKUP_ROUTE, UPGRADE_ROUTE};
 use crate::cluster::{REQUEST_TIMEOUT, STALL_TIMEOUT};
 use crate::error::ControlError;
@@ -110,17 +111,23 @@ impl<'a> Poller<'a> {
             etcd_snapshot::save(client, cluster_id, &staged).await?;
             return Ok(staged);
         }
-        let mut file = File::create(&staged).map_err(unspooled)?;
-        let mut v3_lines = 0;
+        let mut file = File::create(&staged).map_err(unwritten(&staged)).map_err(Stop::Disk)?;
+        let (mut v3_lines, mut written) = (0, Ok(()));
         let take = |chunk: &[u8]| {
-            file.write_all(chunk)?;
+            written = file.write_all(chunk);
             let is_v3 =
                 |line: &&[u8]| line.starts_with(b"{\"v3Key") || line.starts_with(b"{\"v3Lease");
             v3_lines += chunk.split(|byte| *byte == b'\n').skip(1).filter(is_v3).count();
             // The start of the second line shows that the first is complete.
-            if v3_lines < 2 { Ok(()) } else { Err(io::ErrorKind::Interrupted.into()) }
+            if v3_lines < 2 && written.is_ok() {
+                Ok(())
+            } else {
+                Err(io::ErrorKind::Interrupted.into())
+            }
         };
-        match self.node.download(BACKUP_ROUTE, STALL_TIMEOUT, take).await {
+        let downloaded = self.node.download(BACKUP_ROUTE, STALL_TIMEOUT, take).await;
+        written.map_err(unwritten(&staged)).map_err(Stop::Disk)?;
+        match downloaded {
             Err(error) if v3_lines < 2 => Err(error.into()),
             Ok(()) | Err(_) => Ok(staged),
         }
