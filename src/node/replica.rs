@@ -184,7 +184,7 @@ fn open_store(
     let identity = ReplicaIdentity { cluster: context.config.deployment.cluster.clone(), id };
     let opened = disk.get().map_err(unopened)?;
     claim(&opened, disk.directory(), identity.into()).map_err(unopened)?;
-    let store = Store::open(opened, Nonce(rand::random()), None);
+    let store = Store::open(opened, Nonce(rand::random()));
     let store = store.map_err(|error| StartError::ReplicaData { id, error })?;
     store.state().set_memory_budget(super::monitors::memory::catch_up_bytes(context));
     // A new cluster's store holds only its members, in term 0. A converted one also has keys.

@@ -71,7 +71,7 @@ mod tests {
         match case {
             "raft" => {
                 let disk = Disk::open(Path::new("data")).unwrap();
-                let mut store = Store::open(disk, Nonce(1), None).unwrap();
+                let mut store = Store::open(disk, Nonce(1)).unwrap();
                 for term in [2, 1] {
                     let vote = Job::SaveVote(Vote::new(term, 1), oneshot::channel().0);
                     store.run(vec![vote]).unwrap();

@@ -74,7 +74,7 @@ pub fn recover(
     if let Some(actor) = &deployment.actors.raft {
         let id = actor.id;
         claim(&disk, &directory, ReplicaIdentity { cluster: name.clone(), id }.into())?;
-        let mut store = raft::Store::open(disk, Nonce(rand::random()), None)?;
+        let mut store = raft::Store::open(disk, Nonce(rand::random()))?;
         let floor = floor(Counter::Cluster, store.highest_index()?, bump, now)?;
         Raise::IndexFloor(floor).check(raft::MAX_INDEX_FLOOR)?;
         let highest = store.state().v3_status().revision;

@@ -28,6 +28,13 @@ fn the_servers_and_the_client_library_build_without_what_they_do_not_need() {
     assert!(!has("--package=client", "mimalloc"));
 }
 
+#[test]
+fn no_program_can_have_a_planted_bug() {
+    let has_bugs = |selection| packages(selection).iter().any(|it| it.contains("planted-bugs"));
+    assert!(!has_bugs("--edges=no-dev --workspace"));
+    assert!(has_bugs("--package=sim"));
+}
+
 /// `bin/check` compiles the servers without their default features, but with those of all libraries.
 #[test]
 fn the_servers_alone_enable_the_same_features_of_their_libraries() {

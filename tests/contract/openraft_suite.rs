@@ -25,7 +25,7 @@ struct Builder(fn(&Path) -> Disk);
 impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
     async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError<Types>> {
         let directory = crate::directory();
-        let store = Store::open((self.0)(&directory.path().join("disk")), Nonce(1), None).unwrap();
+        let store = Store::open((self.0)(&directory.path().join("disk")), Nonce(1)).unwrap();
         let snapshots = Snapshots::new(OwnCluster::new(ClusterId::new(7)), Blocking::OnThreads);
         let (jobs, queue) = Jobs::queue();
         let log = LogStore::new(store.log().clone(), jobs.clone());
@@ -73,9 +73,9 @@ fn entries_from_the_disk_fit_in_a_message() {
         log_id: LogId::new_term_index(1, index),
         payload: EntryPayload::Normal(Request::Submit(commands.clone())),
     };
-    let mut store = Store::open(disk.clone(), Nonce(1), None).unwrap();
+    let mut store = Store::open(disk.clone(), Nonce(1)).unwrap();
     store.run(vec![Job::Append((0..1000).map(entry).collect(), IOFlushed::noop())]).unwrap();
-    let store = Store::open(disk, Nonce(2), None).unwrap();
+    let store = Store::open(disk, Nonce(2)).unwrap();
     let (jobs, queue) = Jobs::queue();
     let mut log = LogStore::new(store.log().clone(), jobs);
     std::thread::spawn(|| run(store, queue));

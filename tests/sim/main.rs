@@ -1,6 +1,7 @@
 //! The protocols on virtual time, and every order of events in small worlds.
 
 mod bootstrap;
+mod bugs;
 mod caspaxos;
 mod cluster_match;
 mod environment;

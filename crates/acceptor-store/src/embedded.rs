@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 
 use caspaxos::acceptor::{Acceptor, Register};
 use caspaxos::{
-    AcceptorAddress, AcceptorId, Bug, Call, Configuration, Coverage, ListKind, ListPage,
-    ListRequest, Membership, Observed, PageBuilder, RegisterRequest, Registers, Reply, Request,
+    AcceptorAddress, AcceptorId, Call, Configuration, Coverage, ListKind, ListPage, ListRequest,
+    Membership, Observed, PageBuilder, RegisterRequest, Registers, Reply, Request,
 };
-use identity::{ClusterId, FeatureLevel, Nonce};
+use identity::{ClusterId, FeatureLevel, Nonce, is_planted};
 use kv::{Cache, Key};
 use storage::{
     Disk, Durability, OpenError, Pairs, Space, Writes, behind, claim, decode, encode, encode_at,
@@ -43,11 +43,6 @@ pub struct EmbeddedStore {
     broken: Option<StoreError>,
 }
 
-#[cfg(feature = "planted-bugs")]
-thread_local! {
-    static TRUSTS_DIRECTORIES: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
-}
-
 impl EmbeddedStore {
     /// Opens the store in a directory of its own.
     pub fn open(directory: &Path, identity: AcceptorIdentity) -> Result<Self, OpenError> {
@@ -65,9 +60,9 @@ impl EmbeddedStore {
     ) -> Result<Self, OpenError> {
         let id = Some(identity.acceptor.clone());
         let claimed = claim(&disk, directory, identity.into());
-        #[cfg(feature = "planted-bugs")]
-        let claimed = if TRUSTS_DIRECTORIES.get() { Ok(()) } else { claimed };
-        claimed?;
+        if !is_planted!(AcceptorTrustsDirectory) {
+            claimed?;
+        }
         let failed = |why| OpenError::Failed { directory: directory.display().to_string(), why };
         let stored = disk.get(Space::Acceptor, MEMBERSHIP.as_bytes());
         let mut membership = match stored.map_err(|error| failed(error.to_string()))? {
@@ -105,12 +100,6 @@ impl EmbeddedStore {
         Ok(())
     }
 
-    /// Plants a bug in the stores that this thread opens: they do not check whose data they hold.
-    #[cfg(feature = "planted-bugs")]
-    pub fn plant_trust_in_directories(is_planted: bool) {
-        TRUSTS_DIRECTORIES.set(is_planted);
-    }
-
     /// The acceptor's membership in its cluster.
     pub fn membership(&self) -> &Membership {
         self.acceptor.membership()
@@ -140,12 +129,6 @@ impl EmbeddedStore {
         Ok(configuration)
     }
 
-    /// Plants a bug, to show that the simulator finds it.
-    #[cfg(feature = "planted-bugs")]
-    pub fn plant(&mut self, bug: Bug) {
-        self.acceptor.plant(bug);
-    }
-
     fn serve_calls(&mut self, calls: &[Call]) -> Result<Vec<Reply>, StoreError> {
         self.acceptor.registers().prefetch(calls);
         let mut replies = Vec::with_capacity(calls.len());
@@ -163,8 +146,7 @@ impl EmbeddedStore {
         let is_prepare = |call: &Call| {
             matches!(call.request, Request::Register(_, RegisterRequest::Prepare { .. }))
         };
-        let is_lazy =
-            self.acceptor.is_planted(Bug::PromiseNotDurable) && calls.iter().all(is_prepare);
+        let is_lazy = is_planted!(PromiseNotDurable) && calls.iter().all(is_prepare);
         let registers = self.acceptor.registers_mut();
         if !registers.is_durable || !registers.writes.is_empty() {
             registers.commit(if is_lazy { Durability::Later } else { Durability::Now })?;

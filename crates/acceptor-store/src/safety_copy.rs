@@ -2,7 +2,7 @@
 //! it.
 
 use caspaxos::repair::safety_copy::{Cause, announced_by, cause};
-use caspaxos::{AcceptorId, Call, Planted, Reply, Request, StoreClaim};
+use caspaxos::{AcceptorId, Call, Reply, Request, StoreClaim};
 
 use super::store::{AcceptorStore, StoreError};
 
@@ -22,21 +22,12 @@ pub struct SafetyCopyStore<Store, Copies> {
     saved: Option<StoreClaim>,
     /// Why the latest batch could not save a copy.
     failure: Option<String>,
-    /// The bug that a simulator has planted.
-    pub planted: Planted,
 }
 
 impl<Store: AcceptorStore, Copies: SaveCopy<Store>> SafetyCopyStore<Store, Copies> {
     /// Protects the store of the acceptor `id`.
     pub fn new(id: AcceptorId, store: Store, copies: Copies) -> Self {
-        SafetyCopyStore {
-            id,
-            store,
-            copies,
-            saved: None,
-            failure: None,
-            planted: Planted::default(),
-        }
+        SafetyCopyStore { id, store, copies, saved: None, failure: None }
     }
 
     /// The store that it wraps.
@@ -51,7 +42,7 @@ impl<Store: AcceptorStore, Copies: SaveCopy<Store>> SafetyCopyStore<Store, Copie
             // The store belongs to another cluster or acceptor, and rejects the call too.
             return Ok(true);
         };
-        let cause = cause(&self.id, &status, call, self.planted);
+        let cause = cause(&self.id, &status, call);
         let Some(cause) = cause.filter(|_| self.saved.as_ref() != Some(&status.claim)) else {
             return Ok(true);
         };

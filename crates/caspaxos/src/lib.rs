@@ -70,7 +70,6 @@
 //! | [`configuration`] | the lists of acceptors, their quorums, the steps that change them, and the record of a repair |
 //! | `fence`, `store_version` | the numbers that reveal an outdated proposer or a stale store |
 //! | `message` | requests and replies |
-//! | `planted` | the bugs that the simulator plants |
 //! | [`acceptor`] | prepare and accept (rules 1 and 2), and the checks that reject foreign clusters, outdated proposers and stale stores |
 //! | `proposer` | rounds, listings, TTLs and watches, reconfiguration and garbage collection |
 //! | [`repair`] | self-repair of one acceptor, or of a cluster after a power cut or a restore from copies |
@@ -82,7 +81,6 @@ mod ballot;
 pub mod configuration;
 mod fence;
 mod message;
-mod planted;
 mod proposer;
 mod register;
 pub mod repair;
@@ -106,7 +104,6 @@ pub use message::page::{KeyRange, ListEntry, ListKind, ListPage, ListRequest};
 pub use message::{
     AcceptorStatus, Call, Caller, MembershipRequest, RegisterRequest, Reply, Request,
 };
-pub use planted::{Bug, Planted};
 pub use proposer::error::{Failure, ReconfigurationError, Unidentified};
 pub use proposer::event::{Collected, CommandId, Effect, Event, Instant, StaleStore, Token};
 pub use proposer::listing::{Listing, ListingError};

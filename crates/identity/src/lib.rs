@@ -3,11 +3,14 @@
 //! `ClusterId` distinguishes clusters, and `generation` detects stale copies of a store. Each
 //! protocol decides when a store begins its next generation. `FeatureLevel` and `RestoreMark` are
 //! cluster-wide numbers that only rise. Start reading at `cluster.rs`.
+//!
+//! [`planted`] is here because every crate with planted bugs can depend on this one.
 
 pub mod bootstrap_evidence;
 mod cluster;
 mod feature_level;
 pub mod generation;
+pub mod planted;
 mod raise;
 mod restore;
 pub mod start;

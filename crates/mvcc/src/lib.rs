@@ -22,7 +22,6 @@
 //!
 //! | part | job |
 //! |---|---|
-//! | `planted` | the bugs that the simulator plants |
 //! | `key_range`, `validation` | etcd's key ranges, and the checks of a request that need no state |
 //! | `rows` | the stored format, and the interface to the store |
 //! | `auth` | users, roles and permissions |
@@ -44,7 +43,6 @@ mod index;
 mod key_range;
 mod lease;
 mod machine;
-mod planted;
 mod read;
 mod rows;
 #[cfg(test)]
@@ -68,7 +66,6 @@ pub use machine::changes::{Changes, Observer};
 pub use machine::growth::{Growth, Written};
 pub use machine::memory::IndexSizes;
 pub use machine::{Machine, ReadView, Status};
-pub use planted::{Bug, is_planted};
 pub use read::cursor::RangeCursor;
 pub use read::export::Export;
 pub use read::hash::HashOrder;

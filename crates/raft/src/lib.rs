@@ -25,7 +25,6 @@
 //! | part | responsibility |
 //! |---|---|
 //! | `support` | the deterministic runtime, the TTL clock and other utilities |
-//! | `planted` | deliberate bugs that the simulator must find |
 //! | [`feature_levels`] | what each feature level enables |
 //! | `types` | log entries, their commands and responses, and the reports about stores |
 //! | `format` | the bytes of openraft's types, on disk and between replicas |
@@ -141,7 +140,6 @@ mod leadership;
 mod membership;
 pub mod message;
 mod peer_checks;
-mod planted;
 mod reads;
 mod rebalancing;
 mod repair;
@@ -168,9 +166,6 @@ pub use message::{
     MemberChange, Message, PeerRequest, Reply, SnapshotChunk, SnapshotReply, TokenId, VoteRequest,
 };
 pub use mvcc::Reader as V3Reader;
-#[cfg(feature = "planted-bugs")]
-pub use planted::ReplyBug;
-pub use planted::{Bug, ShortcutBug};
 pub use reads::progress::Lag;
 pub use repair::comparison::Comparison;
 pub use replica::Replica;

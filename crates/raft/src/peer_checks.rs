@@ -3,13 +3,12 @@
 
 use std::sync::Arc;
 
-use identity::{ClusterId, ReplicaId};
+use identity::{ClusterId, ReplicaId, is_planted};
 use os::{Throttle, lock};
 
 use crate::core::Core;
 use crate::discovery::Discovery;
 use crate::message::{Announcement, Call, PeerRequest, Reply, SnapshotChunk};
-use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::transport::network::other_cluster;
 use crate::trust::Trust;
 use crate::types::reports::{DistrustReason, RepairCall};
@@ -53,7 +52,7 @@ impl PeerChecks {
         if let Some(cluster) = cluster.filter(|_| cluster != held || !self.core.takes_part()) {
             self.discovery.note_caller(from, cluster, call);
         }
-        let is_served = is_planted(self.core.settings.bug, Bug::OtherClusterIsServed);
+        let is_served = is_planted!(OtherClusterIsServed);
         if held.is_none() || (cluster != held && !is_served) {
             // Warn, because nothing else shows why one of the two replicas has no quorum.
             if held.is_some() && cluster.is_some() && self.warning.is_due("") {
@@ -64,8 +63,8 @@ impl PeerChecks {
         if self.core.state.members().retired.contains(&from) {
             return Some(Reply::Removed);
         }
-        let acknowledges_early = ShortcutBug::RepairsTwoAtOnce.is_planted()
-            && self.trust.doubt() == Some(DistrustReason::Emptied);
+        let acknowledges_early =
+            is_planted!(RepairsTwoAtOnce) && self.trust.doubt() == Some(DistrustReason::Emptied);
         if !self.core.takes_part() && !call.is_preliminary() && !acknowledges_early {
             let why = format!("replica {id} is waiting for a majority to acknowledge its restart");
             return Some(Reply::Refused(why));
@@ -89,7 +88,7 @@ impl PeerChecks {
                 let (applied, ids) =
                     (self.core.applied_position(), rpc.entries.iter().map(|entry| entry.log_id));
                 let named = [rpc.prev_log_id, rpc.leader_commit].into_iter().flatten();
-                let mut ids = ids.chain(named.filter(|_| !ShortcutBug::IgnoresForks.is_planted()));
+                let mut ids = ids.chain(named.filter(|_| !is_planted!(IgnoresForks)));
                 ids.try_for_each(|id| self.trust.check_history(position_of(id), applied))
             }
             Call::Vote(rpc) | Call::PreVote(rpc) => {

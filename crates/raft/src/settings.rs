@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use identity::{ClusterId, ReplicaId};
 
-use crate::planted::Bug;
 use crate::types::Profile;
 use crate::types::reports::{DistrustReason, SelfRepair};
 
@@ -47,8 +46,6 @@ pub struct Settings {
     pub keep_bytes: u64,
     /// The seed for random choices, such as election timeouts.
     pub seed: u64,
-    /// A bug that a test has planted.
-    pub bug: Option<Bug>,
     /// Skips the check that the configured peer URL matches the membership. As in etcd, a member's
     /// URL can then be changed while it is down. All members must agree on this setting.
     pub ignores_address: bool,

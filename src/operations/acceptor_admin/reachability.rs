@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use caspaxos::repair::readiness::{BlockingPeer, OwnAcceptor, ReachRequest, Reachability};
 use caspaxos::repair::{Statuses, readiness};
-use caspaxos::{AcceptorId, Configuration, Planted};
+use caspaxos::{AcceptorId, Configuration};
 use client::peer_url;
 use futures::future::join_all;
 use peer::InquiryClient;
@@ -40,8 +40,7 @@ impl AcceptorAdmin {
             while let Some(own) = problems.own().filter(|own| own.reach != Reachability::Settled) {
                 let now = admin.configuration();
                 if let Some(objectors) = admin.objectors(&own, &now, &peers).await {
-                    let planted = Planted::default();
-                    problems.set_reach(own.reach.after(began.elapsed(), &now, objectors, planted));
+                    problems.set_reach(own.reach.after(began.elapsed(), &now, objectors));
                 }
                 sleep(pause).await;
                 pause = PAUSES.1.min(pause + pause / 8);
@@ -80,7 +79,7 @@ impl AcceptorAdmin {
     pub(crate) async fn reaches(&self, request: ReachRequest) -> Option<bool> {
         self.view.cluster().get().filter(|own| *own == request.cluster)?;
         let now = self.configuration();
-        let response = |statuses: Statuses| request.response(&now, &statuses, Planted::default());
+        let response = |statuses: Statuses| request.response(&now, &statuses);
         // Try that acceptor alone first, because asking all would wait for any that are down.
         if let Some(id) = now.acceptors().find(|id| **id == request.acceptor)
             && let Some(status) = self.status(id.clone(), None).await

@@ -9,8 +9,7 @@ use caspaxos::repair::{
     Next, Repairer, Statuses, can_spare, finish_without_self_repair, leave, safety_copy,
 };
 use caspaxos::{
-    AcceptorId, Call, Configuration, ConfigurationStep, Epoch, Fence, MembershipRequest, Planted,
-    Request,
+    AcceptorId, Call, Configuration, ConfigurationStep, Epoch, Fence, MembershipRequest, Request,
 };
 use futures::future::join_all;
 use health::status::Repair;
@@ -161,7 +160,7 @@ impl AcceptorAdmin {
             Some((other.clone(), status.ok()??))
         });
         let others = Statuses::from_iter(join_all(asked).await.into_iter().flatten());
-        can_spare(ours, now, id, &others, Planted::default())
+        can_spare(ours, now, id, &others)
     }
 
     /// What this node knows of a repair, for `/debug`.
@@ -228,7 +227,7 @@ fn awaited_copy(cluster: ClusterId, now: &Configuration, statuses: &Statuses) ->
     let fence = Fence { epoch: now.epoch, configuration: Some(now.clone()), ..Fence::default() };
     let request = Request::Membership(MembershipRequest::RaiseFence { fence });
     let call = Call { cluster: Some(cluster), epoch: now.epoch, age: status.fence.age, request };
-    safety_copy::cause(&id, status, &call, Planted::default())?;
+    safety_copy::cause(&id, status, &call)?;
     Some(format!(
         "the repair of acceptor {id} waits until its safety copy is saved; if this persists, make \
          room in its node's data directory, and see that node's log (docs/run/node-disasters.md)"

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use acceptor_store::{AcceptorIdentity, AcceptorStore, EmbeddedStore};
 use caspaxos::repair::{substitute, whole_in};
-use caspaxos::{AcceptorId, Bug, Call, MembershipRequest, RegisterRequest, Reply, Request, Token};
+use caspaxos::{AcceptorId, Call, MembershipRequest, RegisterRequest, Reply, Request, Token};
 use identity::start::{Flags, Mode, Response, Stage};
 use kv::Key;
 use seeds::volume::Volume;
@@ -17,6 +17,7 @@ use storage::{Disk, Durability, SimulatedDirectory, Space};
 
 use super::flaw::Flaw;
 use super::stored::Stored;
+use crate::bugs::Bug;
 
 /// A call and where its answer goes.
 #[derive(Clone, Debug)]
@@ -135,13 +136,7 @@ impl SimAcceptor {
         }
         let identity = AcceptorIdentity { cluster: "sim".into(), acceptor: AcceptorId::from("a") };
         let store = EmbeddedStore::new(disk.clone(), Path::new("simulated"), identity, drawn);
-        let mut store = store.expect("a disk is right after a crash");
-        if let Flaw::Acceptor(bug)
-        | Flaw::AcceptorAndReusesBallots(bug)
-        | Flaw::DuringRepairs(bug) = self.flaw
-        {
-            store.plant(bug);
-        }
+        let store = store.expect("a disk is right after a crash");
         let mode = self.volume.start(FLAGS, |_| store.membership().cluster.is_some());
         self.has_stand_in = mode.expect("it can be repaired") == Mode::StandIn;
         self.running = Some((store, disk));
@@ -182,7 +177,7 @@ impl SimAcceptor {
 
     /// A copy of its disk, as of a directory that is copied.
     pub fn copy_disk(&self) -> IdleDisk {
-        let files = SimulatedDirectory::new(self.files.files(), None);
+        let files = SimulatedDirectory::new(self.files.files());
         IdleDisk { files, stored: self.stored.clone(), may_be_wiped: false }
     }
 

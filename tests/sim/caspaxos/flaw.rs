@@ -1,8 +1,7 @@
 //! The bugs that a world can have planted, and what shows them.
 
-use caspaxos::Bug;
-
 use super::parameters::Focus;
+use crate::bugs::Bug;
 
 /// What is wrong in the world.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -26,7 +25,7 @@ pub enum Flaw {
     /// The operator rescans one key of all.
     RescansOneKey,
     /// A bug of the Redis API.
-    Redis(redis_commands::Bug),
+    Redis(Bug),
     /// A bug of self-repair.
     Repairer(Bug),
     /// A repaired acceptor promises without a rescan.
@@ -77,18 +76,31 @@ impl Flaw {
         Flaw::ComesBackEmpty,
         Flaw::RescansNothing,
         Flaw::RescansOneKey,
-        Flaw::Redis(redis_commands::Bug::HidesUnknownCommits),
-        Flaw::Redis(redis_commands::Bug::ForgetsEvaluations),
-        Flaw::Redis(redis_commands::Bug::IgnoresWatch),
-        Flaw::Redis(redis_commands::Bug::DropsFirstTtl),
-        Flaw::Redis(redis_commands::Bug::ReleasesAfterUnknown),
-        Flaw::Redis(redis_commands::Bug::PassesWithAnyEffect),
-        Flaw::Redis(redis_commands::Bug::ForgetsDeadlines),
-        Flaw::Redis(redis_commands::Bug::ExtendsAnyLock),
-        Flaw::Redis(redis_commands::Bug::GivesFirstTtlToAnyValue),
+        Flaw::Redis(Bug::HidesUnknownCommits),
+        Flaw::Redis(Bug::ForgetsEvaluations),
+        Flaw::Redis(Bug::IgnoresWatch),
+        Flaw::Redis(Bug::DropsFirstTtl),
+        Flaw::Redis(Bug::ReleasesAfterUnknown),
+        Flaw::Redis(Bug::PassesWithAnyEffect),
+        Flaw::Redis(Bug::ForgetsDeadlines),
+        Flaw::Redis(Bug::ExtendsAnyLock),
+        Flaw::Redis(Bug::GivesFirstTtlToAnyValue),
         Flaw::Proposer(Bug::TrustsOneClock),
         Flaw::Proposer(Bug::WithdrawalHidesAttempts),
     ];
+
+    /// The bug that it plants in the product's code.
+    pub fn bug(self) -> Option<Bug> {
+        match self {
+            Flaw::Proposer(bug)
+            | Flaw::Acceptor(bug)
+            | Flaw::AcceptorAndReusesBallots(bug)
+            | Flaw::Redis(bug)
+            | Flaw::Repairer(bug)
+            | Flaw::DuringRepairs(bug) => Some(bug),
+            _ => None,
+        }
+    }
 
     pub fn reuses_ballots(self) -> bool {
         matches!(self, Flaw::ReusesBallots | Flaw::AcceptorAndReusesBallots(_))
@@ -115,10 +127,10 @@ impl Flaw {
                 | Bug::IgnoresFeedGaps,
             ) => Focus::Coordination,
             Flaw::Redis(
-                redis_commands::Bug::HidesUnknownCommits
-                | redis_commands::Bug::ForgetsEvaluations
-                | redis_commands::Bug::IgnoresWatch
-                | redis_commands::Bug::ExtendsAnyLock,
+                Bug::HidesUnknownCommits
+                | Bug::ForgetsEvaluations
+                | Bug::IgnoresWatch
+                | Bug::ExtendsAnyLock,
             ) => Focus::Coordination,
             Flaw::Redis(_) | Flaw::Proposer(Bug::TrustsOneClock) => Focus::RedisConnections,
             Flaw::Proposer(Bug::ChecksHoldOnReceipt | Bug::ChecksBatchOnReceipt) => Focus::Restores,

@@ -28,12 +28,13 @@ mod world;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use caspaxos::Bug;
 use flaw::Flaw;
 use parameters::Focus;
 use runner::{RARE_FOCUSES, focus_of, run};
 use seeds::number_from_environment;
 use statistics::Statistics;
+
+use crate::bugs::Bug;
 
 /// How many seeds run without a planted bug, and among how many each bug must be found.
 const SEEDS: u64 = 2_000;
@@ -386,55 +387,49 @@ fn finds_a_learned_countdown_that_shortens_a_later_lease() {
 
 #[test]
 fn finds_a_redis_increment_that_fails_and_counts() {
-    shows(Flaw::Redis(redis_commands::Bug::HidesUnknownCommits), &["counter is too high"]);
+    shows(Flaw::Redis(Bug::HidesUnknownCommits), &["counter is too high"]);
 }
 
 #[test]
 fn finds_a_withdrawn_redis_increment_that_counts() {
-    let flaw = Flaw::Redis(redis_commands::Bug::ForgetsEvaluations);
+    let flaw = Flaw::Redis(Bug::ForgetsEvaluations);
     let symptoms = ["counter is too high", "increment was lost"];
     shows(flaw, &symptoms);
 }
 
 #[test]
 fn finds_a_redis_transaction_that_ignores_its_watch() {
-    shows(Flaw::Redis(redis_commands::Bug::IgnoresWatch), &["increment was lost"]);
+    shows(Flaw::Redis(Bug::IgnoresWatch), &["increment was lost"]);
 }
 
 #[test]
 fn finds_a_first_ttl_that_is_dropped_with_its_client() {
-    shows(Flaw::Redis(redis_commands::Bug::DropsFirstTtl), &["left without its TTL"]);
+    shows(Flaw::Redis(Bug::DropsFirstTtl), &["left without its TTL"]);
 }
 
 #[test]
 fn finds_a_first_ttl_that_ends_another_clients_value() {
-    shows(Flaw::Redis(redis_commands::Bug::GivesFirstTtlToAnyValue), &["has got a late TTL"]);
+    shows(Flaw::Redis(Bug::GivesFirstTtlToAnyValue), &["has got a late TTL"]);
 }
 
 #[test]
 fn finds_an_extension_of_another_clients_redis_lock() {
-    shows(Flaw::Redis(redis_commands::Bug::ExtendsAnyLock), &["Redis lock has two holders"]);
+    shows(Flaw::Redis(Bug::ExtendsAnyLock), &["Redis lock has two holders"]);
 }
 
 #[test]
 fn finds_a_release_that_overtakes_an_unknown_write() {
-    shows(
-        Flaw::Redis(redis_commands::Bug::ReleasesAfterUnknown),
-        &["the write before it is unknown"],
-    );
+    shows(Flaw::Redis(Bug::ReleasesAfterUnknown), &["the write before it is unknown"]);
 }
 
 #[test]
 fn finds_a_command_that_passes_although_it_is_no_renewal() {
-    shows(
-        Flaw::Redis(redis_commands::Bug::PassesWithAnyEffect),
-        &["has passed an earlier command"],
-    );
+    shows(Flaw::Redis(Bug::PassesWithAnyEffect), &["has passed an earlier command"]);
 }
 
 #[test]
 fn finds_a_deadline_that_a_restart_forgets() {
-    shows(Flaw::Redis(redis_commands::Bug::ForgetsDeadlines), &["outlives its deadline"]);
+    shows(Flaw::Redis(Bug::ForgetsDeadlines), &["outlives its deadline"]);
 }
 
 #[test]

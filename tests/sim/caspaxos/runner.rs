@@ -8,6 +8,7 @@ use super::flaw::Flaw;
 use super::parameters::Focus;
 use super::statistics::Statistics;
 use super::world::World;
+use crate::bugs::Bug;
 
 /// What one seed came to.
 pub struct Run {
@@ -43,7 +44,7 @@ pub fn focus_of(seed: u64) -> Focus {
 
 /// Runs one seed. The world depends on the seed and the focus, and not on the flaw.
 pub fn run(seed: u64, focus: Focus, flaw: Flaw, is_traced: bool) -> Run {
-    redis_commands::Bug::plant(if let Flaw::Redis(bug) = flaw { Some(bug) } else { None });
+    let _planted = flaw.bug().map(Bug::plant);
     let mut world = World::new(seed, flaw, focus, is_traced);
     let ran = catch_unwind(AssertUnwindSafe(|| world.run()));
     let result = ran.unwrap_or_else(|_| Err("a panic; see above".to_string()));

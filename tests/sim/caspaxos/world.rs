@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-use caspaxos::{AcceptorId, Bug, Call, CommandId, Countdown, Event, Reply, Token};
+use caspaxos::{AcceptorId, Call, CommandId, Countdown, Event, Reply, Token};
 use kv::{Command, Key, Record, Submission};
 use linearizability::{History, OperationId};
 use rand::rngs::SmallRng;
@@ -43,6 +43,8 @@ use redis::Redis;
 use repairing::Repairing;
 use restoring::Restoring;
 use watching::Watcher;
+
+use crate::bugs::Bug;
 
 /// What is going to happen.
 enum Happening {

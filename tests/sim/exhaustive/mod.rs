@@ -22,9 +22,11 @@ mod stored;
 use std::collections::{BTreeMap, HashSet};
 use std::time::Instant;
 
-use caspaxos::{Bug, Configuration, ConfigurationStep, Quorum};
+use caspaxos::{Configuration, ConfigurationStep, Quorum};
 use kv::Command;
 use model::{FOUNDING, Move, Scenario, State, Task, names};
+
+use crate::bugs::Bug;
 
 /// A state on the way, and the moves that are left to try there.
 struct Frame {
@@ -95,7 +97,6 @@ fn scenario(first: Vec<Task>, second: Vec<Task>, rounds: [usize; 2]) -> Scenario
         rounds: rounds.into(),
         timeouts: none.clone(),
         crashes: none,
-        bug: None,
     }
 }
 
@@ -174,8 +175,8 @@ fn a_deletion_during_a_sweep() {
 }
 
 /// The planted bug breaks a promise in some state.
-fn is_found(bug: Bug, mut scenario: Scenario) {
-    scenario.bug = Some(bug);
+fn is_found(bug: Bug, scenario: Scenario) {
+    let _planted = bug.plant();
     let why = explore(&scenario).expect_err("no state shows the bug");
     println!("{bug:?} is found: {why}");
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use caspaxos::{
-    AcceptorId, Bug, Call, Configuration, ConfigurationStep, Effect, Epoch, Event, Proposer, Reply,
+    AcceptorId, Call, Configuration, ConfigurationStep, Effect, Epoch, Event, Proposer, Reply,
     Settings, Token, TombstoneFloor,
 };
 use kv::{Command, Key};
@@ -42,7 +42,6 @@ pub struct Scenario {
     pub timeouts: Vec<usize>,
     /// How often each proposer loses all that it knows.
     pub crashes: Vec<usize>,
-    pub bug: Option<Bug>,
 }
 
 /// A proposer and what was left of its bounds.
@@ -410,8 +409,7 @@ impl Actor {
             ..Settings::default()
         };
         let seed = 10 * (index as u64 + 1) + life;
-        let mut proposer = Proposer::new(id, CLUSTER, scenario.founding.clone(), settings, seed);
-        scenario.bug.iter().for_each(|bug| proposer.plant(*bug));
+        let proposer = Proposer::new(id, CLUSTER, scenario.founding.clone(), settings, seed);
         Actor {
             proposer,
             life,

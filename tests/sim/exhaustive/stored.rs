@@ -13,7 +13,7 @@ pub struct Stored(SimulatedDirectory);
 impl Stored {
     /// Starts it on a copy of the files, and has it serve a call. Gives what was synced then.
     pub fn serve(&self, call: &Call, is_confirmed: bool) -> (Stored, Reply) {
-        let directory = SimulatedDirectory::new(self.0.files(), None);
+        let directory = SimulatedDirectory::new(self.0.files());
         let disk = Disk::simulated(&directory, 4 << 10);
         let identity = AcceptorIdentity { cluster: "model".into(), acceptor: "a1".into() };
         // The nonce of a new acceptor in memory is 0 too.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use config::ApiConfig;
 use futures::StreamExt;
 use identity::OwnCluster;
-use raft::{Bug, Clock, Replica, Store};
+use raft::{Clock, Replica, Store};
 use seeds::pick;
 use service::consensus::raft_loop;
 use service::consensus::raft_loop::RaftLoop;
@@ -59,7 +59,6 @@ fn random_settings(world: &World) -> FeedSettings {
     settings.progress_interval = Duration::from_millis(150);
     // Safety must not depend on the grace period.
     settings.lease_grace = Duration::from_millis(*pick(random, &[0, 500, 500]));
-    settings.bug = world.bug.and_then(Bug::v3);
     settings
 }
 

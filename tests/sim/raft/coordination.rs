@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kv::v2::{Event, Failure, Operation, Write};
 use kv::{Compare, RequestId};
-use raft::{LogCommand, ReplicaId, ShortcutBug};
+use raft::{LogCommand, ReplicaId};
 use rand::RngExt;
 use rand::seq::IteratorRandom;
 use seeds::pick;
@@ -17,6 +17,7 @@ use super::network::Cut;
 use super::parameters::Span;
 use super::replies::check_with;
 use super::world::World;
+use crate::bugs::Bug;
 
 const LOCK: &str = "locks/main";
 const PAUSE: Span = Span(10, 150);
@@ -120,7 +121,7 @@ fn a_leader_that_nobody_can_call_lets_no_lock_expire() {
         world.network.cuts.take();
         settle(world, &[leader, a, b]).await;
     };
-    check_with(false, ShortcutBug::ExpiresUncalled, "nobody can renew", script);
+    check_with(false, Bug::ExpiresUncalled, "nobody can renew", script);
 }
 
 /// Any replica that believes in a leader, which may be a deposed one.

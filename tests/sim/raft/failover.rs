@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::{join, join_all};
 use identity::FeatureLevel;
 use kv::{Command, Key};
-use raft::{ReplicaId, ShortcutBug};
+use raft::ReplicaId;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
@@ -20,6 +20,7 @@ use super::parameters::Span;
 use super::replies::{LONG, ask, check_after, check_with, replica, separate, until};
 use super::runner::run_script;
 use super::world::World;
+use crate::bugs::Bug;
 
 const SEEDS: u64 = 4;
 const SECOND: Duration = Duration::from_secs(1);
@@ -127,7 +128,7 @@ fn two_members_that_ask_for_pre_votes_together_need_one_election() {
             world.fail("the vote was split".into());
         }
     };
-    check_with(false, ShortcutBug::CampaignsBesideRival, "the vote was split", script);
+    check_with(false, Bug::CampaignsBesideRival, "the vote was split", script);
 }
 
 #[test]
@@ -188,7 +189,7 @@ fn one_follower_that_takes_the_leader_for_dead_causes_no_election() {
             world.fail("there was an election".into());
         }
     };
-    check_with(false, ShortcutBug::TrustsOneWitness, "there was an election", script);
+    check_with(false, Bug::TrustsOneWitness, "there was an election", script);
 }
 
 #[test]
@@ -231,7 +232,7 @@ fn the_highest_priority_leads_whenever_its_member_is_healthy() {
 }
 
 /// Member 3 has the highest priority, and leads.
-fn check_with_preferred(bug: ShortcutBug, sign: &str, script: impl AsyncFn(&Rc<World>) + Sync) {
+fn check_with_preferred(bug: Bug, sign: &str, script: impl AsyncFn(&Rc<World>) + Sync) {
     let prefer = |world: &World| drop(world.priorities.replace([(2, 2), (3, 3)].into()));
     check_after(prefer, bug, sign, async |world: &Rc<World>, _: [ReplicaId; 3]| {
         until("3 leads", || world.leads(3)).await;
@@ -241,7 +242,7 @@ fn check_with_preferred(bug: ShortcutBug, sign: &str, script: impl AsyncFn(&Rc<W
 
 #[test]
 fn leadership_does_not_go_to_a_member_that_another_cannot_reach() {
-    check_with_preferred(ShortcutBug::IgnoresReach, "is cut off", async |world| {
+    check_with_preferred(Bug::IgnoresReach, "is cut off", async |world| {
         crash(world, 3);
         sleep(5 * SECOND).await;
         separate(world, &[1], &[3]);
@@ -259,7 +260,7 @@ fn leadership_does_not_go_to_a_member_that_another_cannot_reach() {
 
 #[test]
 fn a_preferred_member_that_keeps_stalling_stops_leading() {
-    check_with_preferred(ShortcutBug::ForgetsFailures, "too often", async |world| {
+    check_with_preferred(Bug::ForgetsFailures, "too often", async |world| {
         let mut led = 0;
         for _ in 0..5 {
             led += usize::from(world.leads(3));

@@ -10,7 +10,7 @@ use etcd_proto::PutRequest;
 use etcd_proto::request_op::Request;
 use health::capacity::{Resource, ResourceAccount};
 use mvcc::Command;
-use raft::{ReplicaId, ShortcutBug};
+use raft::ReplicaId;
 use rand::RngExt;
 use tokio::time::sleep;
 
@@ -19,6 +19,7 @@ use super::healing::heal;
 use super::hosting::{self, MEMBERS, Settings, account, any_member, ask, host, restart, txn};
 use super::statistics::Statistics;
 use super::world::World;
+use crate::bugs::Bug;
 use crate::hosts::Client;
 
 const ROUNDS: usize = 12;
@@ -121,7 +122,7 @@ async fn check(world: &World) -> Result<(), String> {
     Ok(())
 }
 
-fn run(seed: u64, bug: Option<ShortcutBug>) -> seeds::Run<Statistics> {
+fn run(seed: u64, bug: Option<Bug>) -> seeds::Run<Statistics> {
     hosting::run(seed, bug, script)
 }
 
@@ -141,7 +142,7 @@ fn replay() {
 
 #[test]
 fn finds_history_that_goes_for_the_shortage_of_one_host() {
-    let bug = ShortcutBug::FitsAlone;
+    let bug = Bug::FitsAlone;
     let seed = seeds::assert_shows(bug, 40, &["budget stays"], |seed| run(seed, Some(bug)));
     assert_eq!(run(seed, None).1, Ok(()), "seed {seed} fails without the bug");
 }

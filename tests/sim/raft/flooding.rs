@@ -13,7 +13,6 @@ use etcd_proto::{Code, DeleteRangeRequest, Error, LeaseGrantRequest, PutRequest,
 use futures::future::try_join_all;
 use health::capacity::Stage;
 use mvcc::Command;
-use raft::ShortcutBug;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use tokio::time::{Instant, sleep};
@@ -23,6 +22,7 @@ use super::healing::heal;
 use super::hosting::{self, MEMBERS, Settings, account, any_member, ask, host, restart, txn};
 use super::statistics::Statistics;
 use super::world::World;
+use crate::bugs::Bug;
 use crate::hosts::{Client, is_shortage};
 
 const BATCH_KEYS: usize = 100;
@@ -235,7 +235,7 @@ async fn script(world: &Rc<World>) -> Result<(), String> {
     }
 }
 
-fn run(seed: u64, bug: Option<ShortcutBug>) -> seeds::Run<Statistics> {
+fn run(seed: u64, bug: Option<Bug>) -> seeds::Run<Statistics> {
     hosting::run(seed, bug, script)
 }
 
@@ -258,17 +258,17 @@ fn replay() {
     assert_eq!(run(seed, None).1, Ok(()));
 }
 
-fn is_found(bug: ShortcutBug) {
+fn is_found(bug: Bug) {
     let seed = seeds::assert_shows(bug, 40, &["passed its limit"], |seed| run(seed, Some(bug)));
     assert_eq!(run(seed, None).1, Ok(()), "seed {seed} fails without the bug");
 }
 
 #[test]
 fn finds_deletes_that_count_as_free() {
-    is_found(ShortcutBug::DeletesAreFree);
+    is_found(Bug::DeletesAreFree);
 }
 
 #[test]
 fn finds_responses_that_reserve_nothing() {
-    is_found(ShortcutBug::SkipsPool);
+    is_found(Bug::SkipsPool);
 }

@@ -9,7 +9,7 @@ use config::{ApiConfig, AutoCompaction};
 use etcd_proto::request_op::Request;
 use etcd_proto::{Error, RequestOp, TxnRequest};
 use health::capacity::ResourceAccount;
-use raft::{ReplicaId, ShortcutBug, State};
+use raft::{ReplicaId, State};
 use rand::RngExt;
 use service::clients;
 use service::node::context::Context;
@@ -20,6 +20,7 @@ use super::machine::{self, Life, crash};
 use super::runner::run_script;
 use super::statistics::Statistics;
 use super::world::World;
+use crate::bugs::Bug;
 use crate::hosts::{Client, Host, report_to};
 
 pub const MEMBERS: [ReplicaId; 3] = [1, 2, 3];
@@ -46,15 +47,13 @@ pub fn is_hosted(world: &World) -> bool {
 /// Runs a script, which starts its cluster with [`bootstrap`].
 pub fn run(
     seed: u64,
-    bug: Option<ShortcutBug>,
+    bug: Option<Bug>,
     script: impl AsyncFnOnce(&Rc<World>) -> Result<(), String>,
 ) -> seeds::Run<Statistics> {
-    ShortcutBug::plant(bug);
     let is_printed = seeds::number_from_environment("SIM_SEED").is_some();
-    let run = run_script(seed, None, is_printed, async |world| {
+    let run = run_script(seed, bug, is_printed, async |world| {
         script(world).await.unwrap_or_else(|why| world.fail(why));
     });
-    ShortcutBug::plant(None);
     (run.statistics, run.result)
 }
 

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kv::{Command, Key};
-use raft::{Admission, MemberChange, MemberRequest, ReplicaId, ShortcutBug};
+use raft::{Admission, MemberChange, MemberRequest, ReplicaId};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use tokio::time::{Instant, sleep};
@@ -17,6 +17,7 @@ use super::repairs::{LOSS, copy, wipe};
 use super::replies::{LONG, ask, check_with, replica, until};
 use super::runner::run_script;
 use super::world::World;
+use crate::bugs::Bug;
 
 #[test]
 fn a_wiped_first_member_returns_to_the_cluster_that_has_grown() {
@@ -29,7 +30,7 @@ fn a_wiped_first_member_returns_to_the_cluster_that_has_grown() {
         sleep(LONG).await;
         wipe(world, first).await;
     };
-    check_with(true, ShortcutBug::IgnoresCallers, LOSS, script);
+    check_with(true, Bug::IgnoresCallers, LOSS, script);
 }
 
 #[test]
@@ -48,7 +49,7 @@ fn a_member_of_a_new_cluster_does_not_join_the_cluster_that_had_its_url() {
         set_founders([1, 2, 3]);
         wipe(world, 3).await;
     };
-    check_with(true, ShortcutBug::TrustsAnyCaller, "another cluster", script);
+    check_with(true, Bug::TrustsAnyCaller, "another cluster", script);
 }
 
 #[test]
@@ -69,7 +70,7 @@ fn a_wiped_member_returns_after_all_its_peers_were_replaced() {
             world.fail("it has not returned".into());
         }
     };
-    check_with(true, ShortcutBug::IgnoresCallers, "has not returned", script);
+    check_with(true, Bug::IgnoresCallers, "has not returned", script);
 }
 
 /// Starts a new machine, and has a member add it.
@@ -100,7 +101,7 @@ fn a_new_member_that_is_ready_makes_up_for_the_loss_of_another() {
             world.fail("the cluster has stopped".into());
         }
     };
-    check_with(false, ShortcutBug::IsReadyBeforeVoting, "has stopped", script);
+    check_with(false, Bug::IsReadyBeforeVoting, "has stopped", script);
 }
 
 #[test]
@@ -123,7 +124,7 @@ fn a_copy_of_a_neighbours_directory_does_not_displace_the_neighbour() {
         take_newest(world, lost);
         run_as(None);
     };
-    check_with(false, ShortcutBug::TrustsDirectory, "is refused", script);
+    check_with(false, Bug::TrustsDirectory, "is refused", script);
 }
 
 #[test]
@@ -138,7 +139,7 @@ fn a_leader_with_latent_damage_is_not_the_source_of_a_repair() {
             world.fail("a damaged store is copied".into());
         }
     };
-    check_with(true, ShortcutBug::CopiesUnverifiedStore, "is copied", script);
+    check_with(true, Bug::CopiesUnverifiedStore, "is copied", script);
 }
 
 /// Copies the members in turn, each after so many writes, and puts all copies back. The members
@@ -178,7 +179,7 @@ fn the_most_complete_copy_serves_nothing_once_the_others_have_gone_on() {
     let script = async |world: &Rc<World>, [leader, a, b]: [ReplicaId; 3]| {
         restore_copies(world, &[(a, 0), (b, 0), (leader, 10)], 2).await;
     };
-    check_with(true, ShortcutBug::IgnoresForks, "not linearizable", script);
+    check_with(true, Bug::IgnoresForks, "not linearizable", script);
 }
 
 #[test]

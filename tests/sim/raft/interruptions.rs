@@ -17,7 +17,7 @@ use futures::StreamExt;
 use futures::future::{join, join_all};
 use futures::stream::FuturesUnordered;
 use kv::{Command, Key};
-use raft::{ReplicaId, ShortcutBug};
+use raft::ReplicaId;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use seeds::{Slowest, pick};
@@ -35,6 +35,7 @@ use super::network::Cut;
 use super::parameters::Span;
 use super::replies::hang_at;
 use super::world::World;
+use crate::bugs::Bug;
 
 const BOUND_ELECTIONS: u32 = 4;
 const BOUND: Duration = LONGEST_ELECTION.saturating_mul(BOUND_ELECTIONS);
@@ -195,5 +196,5 @@ async fn serves(world: &Rc<World>, id: ReplicaId) -> bool {
 
 #[test]
 fn finds_leaders_that_fall_silent_although_nobody_can_take_over() {
-    is_found(ShortcutBug::FallsSilentForNobody, Focus::Interruptions(3), &["does not serve"]);
+    is_found(Bug::FallsSilentForNobody, Focus::Interruptions(3), &["does not serve"]);
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use kv::{Command, Key};
-use raft::{Call, Message, ReplicaId, Reply, ShortcutBug, TransferRequest};
+use raft::{Call, Message, ReplicaId, Reply, TransferRequest};
 use tokio::time::{Instant, sleep};
 
 use super::clients::submit;
@@ -17,6 +17,7 @@ use super::replies::{
     LONG, ask, check_after, check_clean, check_with, hang_at, replica, separate, until,
 };
 use super::world::World;
+use crate::bugs::Bug;
 
 /// 1 Mbit/s.
 const SLOW: u32 = 125_000;
@@ -37,7 +38,7 @@ fn a_large_entry_does_not_stop_the_writes_on_a_slow_link() {
         world.network.bytes_per_second.set(None);
     };
     let prepare = |world: &World| world.segment_bytes.set(2 << 20);
-    check_after(prepare, ShortcutBug::IgnoresBandwidth, "writes have stopped", script);
+    check_after(prepare, Bug::IgnoresBandwidth, "writes have stopped", script);
 }
 
 #[test]
@@ -54,7 +55,7 @@ fn a_leader_that_keeps_losing_its_quorum_makes_way() {
             world.fail("it still leads".into());
         }
     };
-    check_with(false, ShortcutBug::AlwaysResumes, "it still leads", script);
+    check_with(false, Bug::AlwaysResumes, "it still leads", script);
 }
 
 #[test]
@@ -89,7 +90,7 @@ fn a_leader_stays_while_its_only_follower_keeps_stalling() {
             }
         }
     };
-    check_with(false, ShortcutBug::FallsSilentForNobody, "it has made way", script);
+    check_with(false, Bug::FallsSilentForNobody, "it has made way", script);
 }
 
 /// Makes each message take this many milliseconds, and waits until the members have measured that.
@@ -181,5 +182,5 @@ fn a_distant_leader_that_was_replaced_serves_no_read() {
         world.network.cuts.take();
         ask(world, old, Command::Get, LONG).await;
     };
-    check_with(false, ShortcutBug::CountsAnyReply, "not linearizable", script);
+    check_with(false, Bug::CountsAnyReply, "not linearizable", script);
 }

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use futures::future::{join, join_all};
 use kv::{Command, Key};
-use raft::{DistrustReason, Replica, ReplicaId, ShortcutBug};
+use raft::{DistrustReason, Replica, ReplicaId};
 use seeds::pick;
 use tokio::time::{Instant, sleep};
 
@@ -31,6 +31,7 @@ use super::limits::Limit;
 use super::machine::{LONGEST_ELECTION, start};
 use super::renewals::{Expiry, Renewals};
 use super::world::World;
+use crate::bugs::Bug;
 
 /// If links are only cut, some majority must serve within this many election timeouts.
 const MAJORITY_ELECTIONS: u32 = 12;
@@ -294,20 +295,20 @@ pub fn are_voters(world: &World, voters: &[ReplicaId]) -> bool {
 
 #[test]
 fn finds_transfers_to_a_member_that_lags() {
-    is_found(ShortcutBug::TransfersBlindly, Focus::Liveness(3), &["has stopped serving"]);
+    is_found(Bug::TransfersBlindly, Focus::Liveness(3), &["has stopped serving"]);
 }
 
 #[test]
 fn finds_leaders_that_leave_a_healthy_member_cut_off() {
-    is_found(ShortcutBug::StrandsFollowers, Focus::Liveness(3), &["of the healthy quorum serve"]);
+    is_found(Bug::StrandsFollowers, Focus::Liveness(3), &["of the healthy quorum serve"]);
 }
 
 #[test]
 fn finds_expiries_by_a_leader_that_only_a_minority_can_call() {
-    is_found(ShortcutBug::TrustsOneCaller, Focus::Liveness(5), &["was renewed"]);
+    is_found(Bug::TrustsOneCaller, Focus::Liveness(5), &["was renewed"]);
 }
 
 #[test]
 fn finds_expiries_that_such_a_minority_proposes() {
-    is_found(ShortcutBug::TrustsForwardedExpiries, Focus::Liveness(5), &["was renewed"]);
+    is_found(Bug::TrustsForwardedExpiries, Focus::Liveness(5), &["was renewed"]);
 }

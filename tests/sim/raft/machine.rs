@@ -168,7 +168,7 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
         let shared_account = admitter.context.accountant.shared_account.clone();
         let disk =
             Disk::simulated(files, world.segment_bytes.get()).with_shared_account(shared_account);
-        let store = Store::open_with_clock(disk.clone(), nonce, world.bug, clock);
+        let store = Store::open_with_clock(disk.clone(), nonce, clock);
         (disk, store.expect("a disk is right after a crash"))
     };
     let (flags, mut opened) = (directories::flags(world, machine), None);
@@ -288,7 +288,6 @@ fn settings(
         keep_entries: world.parameters.keep_entries,
         keep_bytes: world.parameters.keep_bytes,
         seed: world.random().random(),
-        bug: world.bug,
         ..Settings::default()
     }
 }

@@ -64,11 +64,11 @@ mod watcher;
 mod world;
 
 use focus::{Focus, OtherDisk, Scenario, Workload};
-use raft::{Bug, ShortcutBug};
-use replies::Plant;
 use runner::run;
 use seeds::number_from_environment;
 use statistics::Statistics;
+
+use crate::bugs::Bug;
 
 fn run_quietly(seed: u64, focus: Focus, bug: Option<Bug>) -> seeds::Run<Statistics> {
     let run = run(seed, focus, bug, false);
@@ -168,9 +168,9 @@ fn a_seed_repeats_itself() {
 const SEARCHED_SEEDS: u64 = 200;
 
 /// The bug must be found as what it is, and the same run without it must be clean.
-fn is_found(bug: impl Plant, focus: Focus, evidence: &[&str]) {
+fn is_found(bug: Bug, focus: Focus, evidence: &[&str]) {
     assert!(Focus::NARROW.contains(&focus), "{focus:?} must also run clean");
-    let run = |seed, is_planted| run_quietly(seed, focus, bug.plant(is_planted));
+    let run = |seed, is_planted: bool| run_quietly(seed, focus, is_planted.then_some(bug));
     let seed = seeds::assert_shows(bug, SEARCHED_SEEDS, evidence, |seed| run(seed, true));
     assert_eq!(run(seed, false).1, Ok(()), "seed {seed} fails without the bug");
 }
@@ -214,7 +214,7 @@ fn finds_requests_that_are_applied_once_more_when_they_come_again() {
 #[test]
 fn finds_forwarded_writes_that_are_sent_again_too_early() {
     is_found(
-        ShortcutBug::ResendsEarly,
+        Bug::ResendsEarly,
         Focus::Only(Workload::Keys, Scenario::Forwarding),
         &["not linearizable"],
     );
@@ -223,7 +223,7 @@ fn finds_forwarded_writes_that_are_sent_again_too_early() {
 #[test]
 fn finds_revoked_writes_that_are_still_appended() {
     is_found(
-        ShortcutBug::IgnoresRevocations,
+        Bug::IgnoresRevocations,
         Focus::Only(Workload::Keys, Scenario::Forwarding),
         &["not linearizable"],
     );
@@ -232,7 +232,7 @@ fn finds_revoked_writes_that_are_still_appended() {
 #[test]
 fn finds_forwarded_writes_that_get_the_response_of_another() {
     is_found(
-        ShortcutBug::ClaimsOthersWrites,
+        Bug::ClaimsOthersWrites,
         Focus::Only(Workload::Keys, Scenario::Forwarding),
         &["not linearizable"],
     );
@@ -342,7 +342,7 @@ fn finds_batches_that_outlive_their_restore() {
 #[test]
 fn finds_v3_watches_that_go_backwards_after_a_partition() {
     is_found(
-        Bug::V3(mvcc::Bug::SnapshotRewindsWatchers),
+        Bug::SnapshotRewindsWatchers,
         Focus::Only(Workload::V3, Scenario::Behind),
         &["went backwards"],
     );
@@ -351,7 +351,7 @@ fn finds_v3_watches_that_go_backwards_after_a_partition() {
 #[test]
 fn finds_v3_events_lost_on_a_starved_stream() {
     is_found(
-        Bug::V3(mvcc::Bug::SlowStreamLosesEvents),
+        Bug::SlowStreamLosesEvents,
         Focus::Only(Workload::V3, Scenario::Behind),
         &["lost events"],
     );
@@ -360,7 +360,7 @@ fn finds_v3_events_lost_on_a_starved_stream() {
 #[test]
 fn finds_v3_revisions_that_decrease_after_compaction() {
     is_found(
-        Bug::V3(mvcc::Bug::RestartLowersRevision),
+        Bug::RestartLowersRevision,
         Focus::Only(Workload::V3, Scenario::Blinking),
         &["revision decreased"],
     );
@@ -369,7 +369,7 @@ fn finds_v3_revisions_that_decrease_after_compaction() {
 #[test]
 fn finds_v3_deletes_lost_at_the_compacted_revision() {
     is_found(
-        Bug::V3(mvcc::Bug::CompactionDropsDeletes),
+        Bug::CompactionDropsDeletes,
         Focus::Only(Workload::V3, Scenario::Behind),
         &["lost events"],
     );
@@ -378,7 +378,7 @@ fn finds_v3_deletes_lost_at_the_compacted_revision() {
 #[test]
 fn finds_v3_progress_that_overtakes_events() {
     is_found(
-        Bug::V3(mvcc::Bug::EarlyProgress),
+        Bug::EarlyProgress,
         Focus::Only(Workload::V3, Scenario::Behind),
         &["progress overtook"],
     );
@@ -387,7 +387,7 @@ fn finds_v3_progress_that_overtakes_events() {
 #[test]
 fn finds_v3_headers_that_overtake_a_backlog() {
     is_found(
-        Bug::V3(mvcc::Bug::HeaderOvertakesBacklog),
+        Bug::HeaderOvertakesBacklog,
         Focus::Only(Workload::V3, Scenario::Behind),
         &["header overtook"],
     );
@@ -396,7 +396,7 @@ fn finds_v3_headers_that_overtake_a_backlog() {
 #[test]
 fn finds_v3_renewals_that_keep_the_deadline() {
     is_found(
-        Bug::V3(mvcc::Bug::RenewalKeepsDeadline),
+        Bug::RenewalKeepsDeadline,
         Focus::Only(Workload::V3, Scenario::Behind),
         &["expired early"],
     );

@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use identity::{ClusterId, Nonce};
 use kv::{Command, Key};
-use raft::{ReplicaId, ShortcutBug, Store};
+use raft::{ReplicaId, Store};
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use seeds::pick;
@@ -22,9 +22,10 @@ use super::clients::submit;
 use super::limits::Limit;
 use super::machine::{crash, start};
 use super::repairs::copy;
-use super::replies::{LONG, Plant, separate, until};
+use super::replies::{LONG, separate, until};
 use super::runner::run_script;
 use super::world::{Run, World};
+use crate::bugs::Bug;
 
 const DESTROYED: &str = "no store has the acknowledged changes";
 
@@ -150,7 +151,7 @@ async fn check_stores(world: &Rc<World>, ids: &[ReplicaId], is_undetected: bool)
 /// Starts a new cluster from one store, as after a lost quorum, and reads the keys.
 async fn recovers_changes(world: &Rc<World>, id: ReplicaId, files: SimulatedDirectory) -> bool {
     let disk = Disk::simulated(&files, world.segment_bytes.get());
-    let mut store = Store::open(disk, Nonce(world.tick()), None).expect("it can be read");
+    let mut store = Store::open(disk, Nonce(world.tick())).expect("it can be read");
     let cluster = ClusterId::new(world.tick()).expect("it is not 0");
     let index_floor = store.highest_index().expect("it can be read") + kv::DEFAULT_INDEX_BUMP;
     let revision_floor = store.state().v3_status().revision + kv::DEFAULT_INDEX_BUMP as i64;
@@ -191,9 +192,9 @@ fn the_right_directories_have_every_acknowledged_change() {
 
 #[test]
 fn finds_repairs_and_resumptions_that_destroy_the_only_copy() {
-    for bug in [ShortcutBug::DeletesStaleStores, ShortcutBug::ResumesOverOwnEntries] {
-        let run_with = |seed, is_planted| {
-            bug.plant(is_planted);
+    for bug in [Bug::DeletesStaleStores, Bug::ResumesOverOwnEntries] {
+        let run_with = |seed, is_planted: bool| {
+            let _planted = is_planted.then(|| bug.plant());
             let run = run(seed, false);
             (run.statistics, run.result)
         };

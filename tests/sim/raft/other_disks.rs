@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use identity::generation::Generation;
-use identity::{ClusterId, Nonce};
+use identity::{ClusterId, Nonce, is_planted};
 use kv::Command;
 use raft::{
     ClusterRecord, Entry, Job, LogId, Member, Membership, Payload, ReplicaId, Request, Store, Vote,
@@ -78,7 +78,7 @@ fn choose(world: &World) -> Option<(ReplicaId, Generation, SimulatedDirectory)> 
             && machine.replica().is_some_and(|replica| replica.takes_part() && voters(replica) > 1)
     });
     let (id, machine) = running.choose(&mut *world.random())?;
-    Some((*id, machine.generations.own, SimulatedDirectory::new(machine.files.files(), None)))
+    Some((*id, machine.generations.own, SimulatedDirectory::new(machine.files.files())))
 }
 
 /// Whether the machine is in use, all others have their own disks, and one of them
@@ -138,7 +138,7 @@ fn earlier_files(world: &World) -> SimulatedDirectory {
     let cluster_record = ClusterRecord { cluster: cluster.expect("not 0"), founders };
     for _ in 0..EARLIER_STARTS {
         let drawn = Nonce(world.random().random());
-        let mut store = Store::open(disk.clone(), drawn, None).expect("a disk without faults");
+        let mut store = Store::open(disk.clone(), drawn).expect("a disk without faults");
         store.log().lock().expect("no panic").generations.is_mark_due = true;
         let jobs = vec![
             Job::Belong(cluster_record.clone(), oneshot::channel().0),
@@ -169,8 +169,11 @@ async fn give(world: &Rc<World>, id: ReplicaId, kind: OtherDisk, files: Simulate
             machines[&id].replica().is_some_and(|replica| replica.takes_part())
         };
         if takes_part {
-            // A planted bug must go on to do harm.
-            if world.bug.is_none() {
+            // A planted bug that lets the replica in must go on to do harm.
+            if !(is_planted!(OldCopyIsLetIn)
+                || is_planted!(EmptiedMemberIsLetIn)
+                || is_planted!(OtherClusterIsServed))
+            {
                 world.fail(format!("replica {id} takes part with another disk: {kind:?}"));
             }
             return;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kv::Command;
-use raft::{DistrustReason, ReplicaId, ShortcutBug};
+use raft::{DistrustReason, ReplicaId};
 use rand::RngExt;
 use rand::seq::IteratorRandom;
 use storage::{Disk, SimulatedDirectory};
@@ -20,6 +20,7 @@ use super::replies::{LONG, ask, check_with, replica, separate, until};
 use super::runner::run_script;
 use super::tasks::spawn_local;
 use super::world::{Run, World};
+use crate::bugs::Bug;
 
 const PAUSE: Span = Span(30, 1_300);
 /// How a lost write shows: another entry takes its place.
@@ -49,7 +50,7 @@ pub async fn wipe(world: &Rc<World>, id: ReplicaId) {
 }
 
 pub fn copy(world: &World, id: ReplicaId) -> SimulatedDirectory {
-    SimulatedDirectory::new(world.machines.borrow()[&id].files.files(), None)
+    SimulatedDirectory::new(world.machines.borrow()[&id].files.files())
 }
 
 fn is_whole(world: &World, id: ReplicaId) -> bool {
@@ -210,7 +211,7 @@ fn a_wiped_member_does_not_elect_one_that_lags() {
         wipe(world, wiped).await;
         read_without(world, leader, [lagging, wiped]).await;
     };
-    check_with(true, ShortcutBug::VotesBeforeAdmission, LOSS, script);
+    check_with(true, Bug::VotesBeforeAdmission, LOSS, script);
 }
 
 #[test]
@@ -222,7 +223,7 @@ fn a_deposed_leader_cannot_admit_the_member_that_deposed_it() {
         read_without(world, new, [old, wiped]).await;
         ask(world, old, Command::Add(1), LONG).await;
     };
-    check_with(true, ShortcutBug::CountsOldVote, LOSS, script);
+    check_with(true, Bug::CountsOldVote, LOSS, script);
 }
 
 #[test]
@@ -244,7 +245,7 @@ fn two_damaged_members_do_not_admit_each_other() {
         sleep(3 * LONG).await;
         ask(world, old, Command::Get, LONG).await;
     };
-    check_with(true, ShortcutBug::RepairsTwoAtOnce, LOSS, script);
+    check_with(true, Bug::RepairsTwoAtOnce, LOSS, script);
 }
 
 #[test]
@@ -264,7 +265,7 @@ fn damaged_stores_are_kept_while_no_majority_is_intact() {
         // An operator has put the stores right.
         set_corrupt(false);
     };
-    check_with(true, ShortcutBug::DiscardsLastCopy, "no majority is intact", script);
+    check_with(true, Bug::DiscardsLastCopy, "no majority is intact", script);
 }
 
 #[test]
@@ -313,7 +314,7 @@ fn a_member_with_a_torn_tail_does_not_elect_one_that_lags() {
         tear(world, torn, &earlier);
         read_without(world, leader, [lagging, torn]).await;
     };
-    check_with(true, ShortcutBug::TrustsTornTail, LOSS, script);
+    check_with(true, Bug::TrustsTornTail, LOSS, script);
 }
 
 /// Runs a script on three members that must come together again afterwards.

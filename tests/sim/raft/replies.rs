@@ -1,13 +1,12 @@
 //! The decisions that we make in openraft's stead. Random faults hardly ever produce the schedules
 //! that test them, so each is a script that must pass, and must fail with its planted bug.
 
-use std::fmt::Debug;
 use std::rc::Rc;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
 use kv::{Command, Key};
-use raft::{Bug, Call, Job, Message, ReplicaId, Reply, ReplyBug, ShortcutBug, TransferRequest};
+use raft::{Call, Job, Message, ReplicaId, Reply, TransferRequest};
 use tokio::time::{Instant, sleep};
 
 use super::clients::submit;
@@ -18,39 +17,16 @@ use super::parameters::Span;
 use super::runner::run_script;
 use super::statistics::Statistics;
 use super::world::World;
+use crate::bugs::Bug;
 
 const SEEDS: u64 = 3;
 const SHORT: Duration = Duration::from_millis(150);
 pub const LONG: Duration = Duration::from_secs(2);
 
-pub trait Plant: Copy + Debug + Sync {
-    /// Prepares a run on this thread, and returns the bug for the replicas' settings.
-    fn plant(self, is_planted: bool) -> Option<Bug>;
-}
-
-impl Plant for Bug {
-    fn plant(self, is_planted: bool) -> Option<Bug> {
-        is_planted.then_some(self)
-    }
-}
-
-impl Plant for ReplyBug {
-    fn plant(self, is_planted: bool) -> Option<Bug> {
-        is_planted.then_some(Bug::Reply(self))
-    }
-}
-
-impl Plant for ShortcutBug {
-    fn plant(self, is_planted: bool) -> Option<Bug> {
-        ShortcutBug::plant(is_planted.then_some(self));
-        None
-    }
-}
-
 /// Runs a script on an idle cluster. It gets the leader, and then the followers in the order in
 /// which they campaign.
 fn check<const MEMBERS: usize>(
-    bug: impl Plant,
+    bug: Bug,
     sign: &str,
     script: impl AsyncFn(&Rc<World>, [ReplicaId; MEMBERS]) + Sync,
 ) {
@@ -60,7 +36,7 @@ fn check<const MEMBERS: usize>(
 /// The same, with self-repair or without.
 pub fn check_with<const MEMBERS: usize>(
     repairs: bool,
-    bug: impl Plant,
+    bug: Bug,
     sign: &str,
     script: impl AsyncFn(&Rc<World>, [ReplicaId; MEMBERS]) + Sync,
 ) {
@@ -70,11 +46,11 @@ pub fn check_with<const MEMBERS: usize>(
 /// The same, in a world that `prepare` has changed before the members start.
 pub fn check_after<const MEMBERS: usize>(
     prepare: impl Fn(&World) + Sync,
-    bug: impl Plant,
+    bug: Bug,
     sign: &str,
     script: impl AsyncFn(&Rc<World>, [ReplicaId; MEMBERS]) + Sync,
 ) {
-    let run = |seed, is_planted| run(seed, &prepare, bug.plant(is_planted), &script);
+    let run = |seed, is_planted: bool| run(seed, &prepare, is_planted.then_some(bug), &script);
     assert_eq!(seeds::run_many(0..SEEDS, |seed| run(seed, false)).1, None);
     seeds::assert_shows(bug, SEEDS, &[sign], |seed| run(seed, true));
 }
@@ -158,7 +134,7 @@ fn a_minority_serves_no_reads_while_its_leader_still_has_a_lease() {
         assert!(ask(world, new, Command::Add(1), SHORT).await);
         ask(world, follower, Command::Get, SHORT).await;
     };
-    check(ReplyBug::AnyFollowerIsQuorum, "not linearizable", script);
+    check(Bug::AnyFollowerIsQuorum, "not linearizable", script);
 }
 
 #[test]
@@ -176,7 +152,7 @@ fn a_read_does_not_commit_the_first_entry_of_a_term() {
         start(world, new);
         assert!(ask(world, old, Command::Get, 3 * LONG).await);
     };
-    check(ReplyBug::CommitsReadIndex, "applies", script);
+    check(Bug::CommitsReadIndex, "applies", script);
 }
 
 #[test]
@@ -193,7 +169,7 @@ fn a_reply_commits_nothing_that_an_earlier_leader_has_left() {
         assert!(ask(world, follower, Command::Add(2), LONG).await);
     };
     // openraft checks this too, so the script must pass with our own check and without it.
-    for bug in [None, ReplyBug::CommitsEarlierLog.plant(true)] {
+    for bug in [None, Some(Bug::CommitsEarlierLog)] {
         assert_eq!(seeds::run_many(0..SEEDS, |seed| run(seed, |_| (), bug, &script)).1, None);
     }
 }
@@ -217,7 +193,7 @@ fn a_reply_commits_nothing_that_its_receiver_has_appended_as_a_later_leader() {
         };
         assert!(join(ask(world, follower, Command::Add(1), LONG), elections).await.0);
     };
-    check(ReplyBug::CommitsLaterLog, "applies", script);
+    check(Bug::CommitsLaterLog, "applies", script);
 }
 
 #[test]
@@ -253,7 +229,7 @@ fn a_snapshot_counts_as_installed_only_if_the_log_has_its_last_entry() {
         separate(world, &[behind], &[leader, other]);
         write_until_snapshot_is_needed(world, leader, behind).await;
     };
-    check(ShortcutBug::SkipsSnapshot, "is broken", script);
+    check(Bug::SkipsSnapshot, "is broken", script);
 }
 
 #[test]
@@ -270,7 +246,7 @@ fn a_forwarded_write_that_a_snapshot_may_contain_is_not_sent_again() {
         join(ask(world, follower, Command::Add(1), 10 * LONG), overtake).await;
         assert!(ask(world, new, Command::Get, LONG).await);
     };
-    check(ShortcutBug::OverlooksSnapshots, "not linearizable", script);
+    check(Bug::OverlooksSnapshots, "not linearizable", script);
 }
 
 /// Writes until the leader has purged entries that a follower lacks.
@@ -299,5 +275,5 @@ fn an_overtaken_message_does_not_look_like_a_lost_log() {
         };
         join_all((0..40).map(write)).await;
     };
-    check(ShortcutBug::ReportsEarlyConflicts, "is broken", script);
+    check(Bug::ReportsEarlyConflicts, "is broken", script);
 }

@@ -6,12 +6,12 @@ use std::rc::Rc;
 use std::sync::Once;
 
 use futures::future::{FutureExt, LocalBoxFuture};
-use raft::Bug;
 use tokio::task::LocalSet;
 
 use super::focus::Focus;
 use super::statistics::Statistics;
 use super::world::{self, Run, World};
+use crate::bugs::Bug;
 
 const PANIC: &str = "a panic; see above";
 
@@ -58,6 +58,7 @@ fn boxed<'a>(script: impl AsyncFnOnce(&Rc<World>) + 'a) -> Script<'a> {
 
 fn run_in(seed: u64, focus: Focus, bug: Option<Bug>, is_printed: bool, script: Script) -> Run {
     record_panics();
+    let _planted = bug.map(Bug::plant);
     let ran = catch_unwind(AssertUnwindSafe(|| {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_time()
@@ -66,7 +67,7 @@ fn run_in(seed: u64, focus: Focus, bug: Option<Bug>, is_printed: bool, script: S
             .expect("a runtime without sockets");
         let tasks = LocalSet::new();
         let script = async |world: &Rc<World>| script(world.clone()).await;
-        tasks.block_on(&runtime, world::run(seed, focus, bug, is_printed, script))
+        tasks.block_on(&runtime, world::run(seed, focus, is_printed, script))
     }));
     let mut run = ran.unwrap_or_else(|_| Run {
         statistics: Statistics::default(),

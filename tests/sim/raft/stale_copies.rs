@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use kv::Command;
-use raft::{Admission, Bug, MemberRequest, ReplicaId};
+use raft::{Admission, MemberRequest, ReplicaId};
 use storage::SimulatedDirectory;
 use tokio::time::{Instant, sleep};
 
@@ -14,6 +14,7 @@ use super::repairs::copy;
 use super::replies::{LONG, ask, check_with, replica, separate, until};
 use super::runner::run_script;
 use super::world::World;
+use crate::bugs::Bug;
 
 /// The ID of a learner that is added to three founders.
 const LEARNER: ReplicaId = 4;

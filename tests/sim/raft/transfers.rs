@@ -5,7 +5,7 @@ use std::rc::Rc;
 use futures::future::join;
 use identity::Raise;
 use kv::Command;
-use raft::{MemberChange, ReplicaId, ShortcutBug};
+use raft::{MemberChange, ReplicaId};
 use tokio::time::{Instant, sleep};
 
 use super::faults::{hand_over, move_leader};
@@ -14,6 +14,7 @@ use super::machine::{LONGEST_ELECTION, url};
 use super::network::Cut;
 use super::replies::{LONG, ask, check_clean, check_with, hang_at, replica, until};
 use super::world::World;
+use crate::bugs::Bug;
 
 #[test]
 fn a_transfer_waits_for_its_target_while_the_leader_serves() {
@@ -31,7 +32,7 @@ fn a_transfer_waits_for_its_target_while_the_leader_serves() {
         };
         assert!(join(move_leader(world, target), write).await.0);
     };
-    check_with(false, ShortcutBug::TransfersBlindly, "writes have stopped", script);
+    check_with(false, Bug::TransfersBlindly, "writes have stopped", script);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use kv::Key;
 use linearizability::{CheckError, History, check};
-use raft::{Bug, Call, LogCommand, Message, PeerRequest, ReplicaId, Reply, Vote};
+use raft::{Call, LogCommand, Message, PeerRequest, ReplicaId, Reply, Vote};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -44,7 +44,6 @@ const RESTORES: Duration = Duration::from_secs(2);
 /// Everything in one seed; all of it runs on one thread.
 pub struct World {
     pub parameters: Parameters,
-    pub bug: Option<Bug>,
     /// Whether members repair themselves. The first three are then never removed.
     pub repairs: Cell<bool>,
     /// The size of the disks' segments, which bounds a commit.
@@ -101,7 +100,6 @@ pub struct Run {
 pub async fn run(
     seed: u64,
     focus: Focus,
-    bug: Option<Bug>,
     is_printed: bool,
     script: impl AsyncFnOnce(&Rc<World>),
 ) -> Run {
@@ -111,7 +109,6 @@ pub async fn run(
     let (blinking, blinkers) = mpsc::unbounded_channel();
     let keys = (0..parameters.keys).map(|i| Key::try_from(format!("k{i}").as_str()));
     let world = Rc::new(World {
-        bug,
         repairs: Cell::default(),
         segment_bytes: Cell::new(64 << 10),
         is_restored: Cell::default(),

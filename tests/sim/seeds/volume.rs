@@ -137,5 +137,5 @@ pub fn torn(store: &SimulatedDirectory) -> Option<SimulatedDirectory> {
     let end =
         bytes.iter().rposition(|byte| *byte > 0).map_or(0, |at| (at + 1).next_multiple_of(512));
     *bytes.get_mut(end + 1024)? = 1;
-    Some(SimulatedDirectory::new(files, None))
+    Some(SimulatedDirectory::new(files))
 }

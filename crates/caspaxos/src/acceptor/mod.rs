@@ -11,11 +11,10 @@ mod steps;
 pub(crate) mod torn_tail;
 
 use feed::Feed;
-use identity::{ClusterId, Nonce};
+use identity::{ClusterId, Nonce, is_planted};
 use kv::{Command, Key, apply};
 pub use steps::{Step, step};
 
-use super::planted::{Bug, Planted, is_planted};
 use crate::acceptor::membership::Membership;
 use crate::acceptor::registers::{MemoryRegisters, Registers};
 use crate::ballot::Ballot;
@@ -34,7 +33,6 @@ pub struct Acceptor<R> {
     registers: R,
     leased_feed: Feed,
     full_feed: Feed,
-    planted: Planted,
 }
 
 /// The result of serving a call.
@@ -49,8 +47,8 @@ pub struct Served {
 impl<R: Registers> Acceptor<R> {
     /// Creates an acceptor from its stored state.
     pub fn new(membership: Membership, registers: R) -> Self {
-        let (leased_feed, full_feed, planted) = Default::default();
-        Acceptor { membership, registers, leased_feed, full_feed, planted }
+        let (leased_feed, full_feed) = Default::default();
+        Acceptor { membership, registers, leased_feed, full_feed }
     }
 
     /// The acceptor's membership in its cluster.
@@ -60,7 +58,7 @@ impl<R: Registers> Acceptor<R> {
 
     /// Records whether opening the store has found a torn tail ([`Membership::note_tail`]).
     pub fn note_tail(&mut self, is_torn: bool, self_repair: bool) {
-        let is_torn = is_torn && !is_planted!(self.planted, TrustsTornStore);
+        let is_torn = is_torn && !is_planted!(TrustsTornStore);
         self.membership.note_tail(is_torn, self_repair);
         self.registers.set_membership(&self.membership);
     }
@@ -121,17 +119,6 @@ impl<R: Registers> Acceptor<R> {
         Ok(configuration)
     }
 
-    /// Plants a bug, to show that the simulator finds it.
-    #[cfg(feature = "planted-bugs")]
-    pub fn plant(&mut self, bug: Bug) {
-        self.planted.plant(bug);
-    }
-
-    /// Whether this bug is planted. It is for the bugs that the storage layer has to simulate.
-    pub fn is_planted(&self, bug: Bug) -> bool {
-        self.planted.is(bug)
-    }
-
     /// Checks a call against the membership and the free space, and executes it if it passes.
     pub fn serve(&mut self, call: &Call) -> Result<Served, R::Error> {
         let reply = match self.check(call) {
@@ -142,9 +129,8 @@ impl<R: Registers> Acceptor<R> {
                     if self.membership.note_counter(request) {
                         self.registers.set_membership(&self.membership);
                     }
-                    let planted = self.planted;
                     return self.registers.update(key, |register| {
-                        let Step { write, reply, is_alarm } = match planted.is(Bug::GrantsEqual) {
+                        let Step { write, reply, is_alarm } = match is_planted!(GrantsEqual) {
                             true => grant_equal(register, request),
                             false => step(register, request),
                         };
@@ -232,13 +218,13 @@ impl<R: Registers> Acceptor<R> {
     fn check(&mut self, call: &Call) -> Option<Reply> {
         let mut call = std::borrow::Cow::Borrowed(call);
         let fence = &mut self.membership.fence;
-        if self.planted.is(Bug::IgnoresEpochs) {
+        if is_planted!(IgnoresEpochs) {
             call.to_mut().epoch = call.epoch.max(fence.epoch);
         }
-        if self.planted.is(Bug::IgnoresClusters) {
+        if is_planted!(IgnoresClusters) {
             call.to_mut().cluster = self.membership.cluster.or(call.cluster);
         }
-        if self.planted.is(Bug::StrangersRaiseFence) && call.epoch > fence.epoch {
+        if is_planted!(StrangersRaiseFence) && call.epoch > fence.epoch {
             fence.epoch = call.epoch;
             self.registers.set_membership(&self.membership);
         }

@@ -16,7 +16,6 @@ use crate::configuration::resumption::Resumption;
 use crate::configuration::{AcceptorId, Configuration, Quorum};
 use crate::fence::{Fence, TombstoneFloor};
 use crate::message::{Caller, Request};
-use crate::planted::{Bug, Planted};
 use crate::proposer::error::Failure;
 use crate::proposer::event::{CommandId, Effect, Instant, Token};
 use crate::register::RegisterValue;
@@ -98,7 +97,6 @@ pub struct Context {
     pub full: Vec<AcceptorId>,
     pub settings: Settings,
     pub random: SmallRng,
-    pub planted: Planted,
 }
 
 /// An unused ballot that a prepare quorum has promised, and the key's value. The value is current
@@ -116,10 +114,6 @@ impl ByteSize for CachedPromise {
 }
 
 impl Context {
-    pub(crate) fn is_planted(&self, bug: Bug) -> bool {
-        self.planted.is(bug)
-    }
-
     pub(crate) fn caller(&self) -> Caller {
         Caller { cluster: self.cluster, epoch: self.configuration.epoch, age: self.age }
     }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use identity::RestoreMark;
+use identity::{RestoreMark, is_planted};
 use kv::v2::{self, Cursor, Indexed, Node, Ttl, Watch};
 use kv::{Command, Key};
 
@@ -235,7 +235,7 @@ impl Proposer {
         let mut clocks = Vec::from_iter(self.context.configuration.acceptors().map(clock_of));
         clocks.sort_unstable();
         let last = clocks.len().checked_sub(1)?;
-        let trusts_one = crate::planted::is_planted!(self.context.planted, TrustsOneClock);
+        let trusts_one = is_planted!(TrustsOneClock);
         let time = clocks[if trusts_one { last } else { last / 2 }]?;
         self.step(now, effects, |Proposer { observer, .. }| {
             if let Some(observer) = observer {

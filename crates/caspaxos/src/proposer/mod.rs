@@ -146,7 +146,6 @@ impl Proposer {
             full: Vec::new(),
             settings,
             random,
-            planted: super::planted::Planted::default(),
         };
         Proposer {
             context,
@@ -174,12 +173,6 @@ impl Proposer {
     /// Changes the size of the cache of promises, which begins as [`Settings::cached_bytes`].
     pub fn resize_cache(&mut self, bytes: usize) {
         self.context.cached.resize(bytes);
-    }
-
-    /// Plants a bug, to show that the simulator finds it.
-    #[cfg(feature = "planted-bugs")]
-    pub fn plant(&mut self, bug: super::Bug) {
-        self.context.planted.plant(bug);
     }
 
     /// The cluster, epoch and age that the proposer's calls carry.

@@ -22,12 +22,11 @@
 
 use std::collections::BTreeMap;
 
-use identity::{ClusterId, Nonce};
+use identity::{ClusterId, Nonce, is_planted};
 use resumption::newest_fence;
 
 use super::acceptor::torn_tail;
 use super::acceptor::torn_tail::{WITHOUT_SELF_REPAIR, explain_wait};
-use super::planted::{Planted, is_planted};
 use crate::acceptor::membership::Membership;
 pub use crate::configuration::repair_target::RepairTarget;
 use crate::configuration::{AcceptorId, Configuration, ConfigurationStep, Quorum};
@@ -65,7 +64,6 @@ pub struct Repairer {
     previous: Statuses,
     /// While halted: the acceptor that kept running, and its status when the halt began.
     witness: Option<(AcceptorId, AcceptorStatus)>,
-    pub planted: Planted,
 }
 
 impl Repairer {
@@ -108,7 +106,7 @@ impl Repairer {
             is_half(now, stale)
                 && status.is_confirmed
                 && is_half(now, &refuted_by([*status], copies))
-                && !is_planted!(self.planted, ResumesBesideRunningAcceptor)
+                && !is_planted!(ResumesBesideRunningAcceptor)
         });
         self.witness = remembered.or(found.map(|(id, status)| (id.clone(), status.clone())));
         let (running, status) = self.witness.as_ref()?;
@@ -131,16 +129,15 @@ impl Repairer {
                 && (is.cluster.is_none() || is_stale)
         };
         let damaged = Vec::from_iter(now.acceptors().filter(is_damaged));
-        let named = now
-            .repairing()
-            .filter(|_| damaged.is_empty() || !is_planted!(self.planted, RepairsTwoAtOnce));
+        let named =
+            now.repairing().filter(|_| damaged.is_empty() || !is_planted!(RepairsTwoAtOnce));
         let Some(target) = named.or_else(|| Some(RepairTarget::new(now, damaged.first()?))) else {
             return Next::Nothing;
         };
         let id = &target.id;
         let others = statuses.iter().filter(|(other, it)| *other != id && is_intact(it));
         if !now.is_quorum(others.map(|(other, _)| other)) {
-            if is_planted!(self.planted, DiscardsLastCopy) {
+            if is_planted!(DiscardsLastCopy) {
                 return Next::Wipe(target);
             }
             return Next::Wait(format!("acceptor {id} waits for a quorum of intact acceptors"));
@@ -286,11 +283,9 @@ pub fn can_spare(
     now: &Configuration,
     id: &AcceptorId,
     statuses: &Statuses,
-    planted: Planted,
 ) -> bool {
     let is_intact = |it: &AcceptorStatus| {
-        let is_suspect =
-            it.known.contains_key(&SUSPECT.into()) && !is_planted!(planted, CountsOnSuspects);
+        let is_suspect = it.known.contains_key(&SUSPECT.into()) && !is_planted!(CountsOnSuspects);
         it.cluster == Some(ours) && it.is_confirmed && !is_suspect
     };
     let others = statuses.iter().filter(|(other, it)| *other != id && is_intact(it));

@@ -9,11 +9,10 @@
 
 use std::time::Duration;
 
-use identity::{ClusterId, Nonce};
+use identity::{ClusterId, Nonce, is_planted};
 
 use crate::acceptor::membership::Membership;
 use crate::configuration::{AcceptorId, Configuration};
-use crate::planted::{Planted, is_planted};
 use crate::proposer::event::Instant;
 use crate::repair::Statuses;
 
@@ -66,7 +65,6 @@ impl Reachability {
         now: Instant,
         configuration: &Configuration,
         objectors: Vec<BlockingPeer>,
-        planted: Planted,
     ) -> Reachability {
         let since = match self {
             Reachability::NotAsked => now,
@@ -78,7 +76,7 @@ impl Reachability {
         let rest = configuration.acceptors().filter(|id| !objects(id));
         let have_expired = now - since >= OBJECTION_TIME
             && configuration.is_quorum(rest)
-            && !is_planted!(planted, AnyPeerVetoesReadiness);
+            && !is_planted!(AnyPeerVetoesReadiness);
         match objectors.is_empty() || have_expired {
             true => Reachability::Settled,
             false => Reachability::Disputed { since, objectors },
@@ -99,18 +97,13 @@ pub struct ReachRequest {
 impl ReachRequest {
     /// Whether the responding node reaches the store, given the `statuses` that it has just polled.
     /// Returns `None` if it reaches no quorum either, because the fault is then likely its own.
-    pub fn response(
-        &self,
-        configuration: &Configuration,
-        statuses: &Statuses,
-        planted: Planted,
-    ) -> Option<bool> {
+    pub fn response(&self, configuration: &Configuration, statuses: &Statuses) -> Option<bool> {
         if statuses.get(&self.acceptor).is_some_and(|status| status.nonce == self.nonce) {
             return Some(true);
         }
         let members = statuses.iter().filter(|(_, status)| status.cluster == Some(self.cluster));
         let has_quorum = configuration.is_quorum(members.map(|(id, _)| id));
-        (has_quorum || is_planted!(planted, AnyPeerVetoesReadiness)).then_some(false)
+        (has_quorum || is_planted!(AnyPeerVetoesReadiness)).then_some(false)
     }
 }
 
@@ -181,7 +174,7 @@ mod tests {
             };
             let ask = |reach: &Reachability, now| {
                 let objectors = acceptors.iter().map(objector).collect();
-                reach.after(now, &three(), objectors, Planted::default())
+                reach.after(now, &three(), objectors)
             };
             let first = ask(&Reachability::NotAsked, OBJECTION_TIME);
             let second = ask(&first, OBJECTION_TIME * 3 / 2);
@@ -206,7 +199,7 @@ mod tests {
                 ..AcceptorStatus::default()
             };
             let statuses = responded.iter().map(|(id, it)| ((*id).into(), status(*it))).collect();
-            assert_eq!(request.response(&three(), &statuses, Planted::default()), expected);
+            assert_eq!(request.response(&three(), &statuses), expected);
         }
     }
 }

@@ -10,10 +10,11 @@
 //! acceptor saves the copy before it adopts such a fence, and rejects the fence if saving fails.
 //! Nothing deletes a safety copy automatically.
 
+use identity::is_planted;
+
 use crate::acceptor::membership::Membership;
 use crate::configuration::{AcceptorId, Configuration};
 use crate::message::{AcceptorStatus, Call, MembershipRequest, Request};
-use crate::planted::{Planted, is_planted};
 use crate::repair::resumption::SKIPPED_EPOCHS;
 
 /// Why a store is about to be overwritten.
@@ -36,15 +37,10 @@ pub fn announced_by(call: &Call) -> Option<&Configuration> {
 }
 
 /// Returns why acceptor `id` must save a copy before it serves this call, or `None` if it need not.
-pub fn cause(
-    id: &AcceptorId,
-    status: &AcceptorStatus,
-    call: &Call,
-    planted: Planted,
-) -> Option<Cause> {
+pub fn cause(id: &AcceptorId, status: &AcceptorStatus, call: &Call) -> Option<Cause> {
     let current = status.fence.configuration.as_ref()?;
     let next = announced_by(call).filter(|next| next.epoch > current.epoch)?;
-    if is_rejected(status, call) || is_planted!(planted, OverwritesWithoutCopy) {
+    if is_rejected(status, call) || is_planted!(OverwritesWithoutCopy) {
         return None;
     }
     let skipped = next.epoch.0 - current.epoch.0;
@@ -119,11 +115,7 @@ mod tests {
                 age: Age::default(),
                 request: Request::Membership(MembershipRequest::RaiseFence { fence: fence(next) }),
             };
-            assert_eq!(
-                cause(&"a".into(), &status, &call, Planted::default()),
-                expected,
-                "{call:?}"
-            );
+            assert_eq!(cause(&"a".into(), &status, &call), expected, "{call:?}");
         }
     }
 }

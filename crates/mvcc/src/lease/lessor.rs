@@ -13,9 +13,10 @@
 
 use std::time::Duration;
 
+use identity::is_planted;
+
 use crate::command::CountDown;
 use crate::lease::timers::{Timer, Timers};
-use crate::planted::{Bug, is_planted};
 use crate::rows::Lease;
 
 /// A checkpoint stores a lease's remaining time, so that a restarted replica continues from it.
@@ -32,7 +33,6 @@ pub struct Lessor {
     clock: QuorumClock,
     grace: Duration,
     leads_since: Option<Duration>,
-    bug: Option<Bug>,
 }
 
 /// A clock that stands still during outages. It never advances faster than the replica's clock.
@@ -70,13 +70,13 @@ impl Lessor {
 
     /// Creates a lessor. For the period `grace` after its election, a leader spares leases that are
     /// overdue by less than `grace`, because their clients may be reconnecting.
-    pub fn new(grace: Duration, bug: Option<Bug>) -> Self {
-        Lessor { grace, bug, ..Lessor::default() }
+    pub fn new(grace: Duration) -> Self {
+        Lessor { grace, ..Lessor::default() }
     }
 
     /// Stops the countdowns during outages: gaps above `max_gap` between `confirm_quorum` times.
     pub fn skipping_outages(mut self, max_gap: Duration) -> Self {
-        let counts_outages = is_planted(self.bug, Bug::OutagesCountAgainstLeases);
+        let counts_outages = is_planted!(OutagesCountAgainstLeases);
         self.clock.max_gap = (!counts_outages).then_some(max_gap);
         self
     }
@@ -124,7 +124,7 @@ impl Lessor {
     /// The time that a stored lease has left.
     pub fn remaining(&self, lease: &Lease, now: Duration) -> Duration {
         let now = self.clock.read(now);
-        let ignores_stamps = is_planted(self.bug, Bug::RenewalKeepsDeadline);
+        let ignores_stamps = is_planted!(RenewalKeepsDeadline);
         let timer =
             self.timers.get(lease.id).filter(|it| it.stamp == lease.stamp || ignores_stamps);
         let counted = timer.map_or(Duration::MAX, |timer| timer.deadline.saturating_sub(now));
@@ -137,7 +137,7 @@ impl Lessor {
         self.leads_since = leads.then(|| self.leads_since.unwrap_or(now));
         let Some(since) = self.leads_since else { return Vec::new() };
         let is_new = now < since + self.grace;
-        if is_new && is_planted(self.bug, Bug::ElectionsKeepLeases) {
+        if is_new && is_planted!(ElectionsKeepLeases) {
             return Vec::new();
         }
         let now = self.clock.read(now);
@@ -193,7 +193,7 @@ mod tests {
 
     #[test]
     fn only_a_leader_expires_and_only_after_the_grace_period() {
-        let mut lessor = Lessor::new(2 * SECOND, None);
+        let mut lessor = Lessor::new(2 * SECOND);
         lessor.reset([lease(1, 1, 5)].into_iter(), SECOND);
         assert_eq!(round(&mut lessor, SECOND), []);
         assert!(lessor.round(false, 6 * SECOND).is_empty());
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn frequent_elections_delay_an_expiry_by_one_grace_period() {
-        let mut lessor = Lessor::new(2 * SECOND, None).skipping_outages(SECOND);
+        let mut lessor = Lessor::new(2 * SECOND).skipping_outages(SECOND);
         lessor.reset([lease(1, 1, 5)].into_iter(), Duration::ZERO);
         // Each term has one second with a quorum, after nine without.
         let expired = (1..100).find(|term| {
@@ -262,7 +262,7 @@ mod tests {
 
     #[test]
     fn a_follower_wakes_often_while_a_lease_is_overdue_by_the_grace_period() {
-        let mut lessor = Lessor::new(2 * SECOND, None);
+        let mut lessor = Lessor::new(2 * SECOND);
         lessor.reset([lease(1, 1, 5)].into_iter(), Duration::ZERO);
         assert_eq!(lessor.pause(SECOND, 6 * SECOND), SECOND);
         assert_eq!(lessor.pause(SECOND, 7 * SECOND), Lessor::ROUND_INTERVAL);
@@ -270,7 +270,7 @@ mod tests {
 
     #[test]
     fn a_leader_wakes_when_a_lease_is_due_and_never_spins() {
-        let mut lessor = Lessor::new(10 * SECOND, None);
+        let mut lessor = Lessor::new(10 * SECOND);
         assert_eq!(round(&mut lessor, Duration::ZERO), []);
         assert_eq!(lessor.pause(SECOND, Duration::ZERO), SECOND);
         lessor.set(1, Some(lease(1, 1, 5)), SECOND / 2);

@@ -13,6 +13,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use etcd_proto::Error;
+use identity::is_planted;
 
 use crate::auth::Auth;
 use crate::index::SharedIndex;
@@ -21,7 +22,6 @@ use crate::key_range::Span;
 use crate::machine::alarms::Alarms;
 use crate::machine::controls::Controls;
 use crate::machine::reclaim::Pass;
-use crate::planted::{Bug, is_planted};
 use crate::rows::{Change, Meta, Position, RowWrite, Rows, history, leases};
 
 /// Revisions and counts. Operations are counted since the replica started.
@@ -131,7 +131,6 @@ pub struct Machine {
     /// Where the next physical compaction starts: earlier changes have no obsolete rows left.
     reclaims_from: Position,
     pass: Option<Pass>,
-    bug: Option<Bug>,
 }
 
 impl Default for Machine {
@@ -145,17 +144,11 @@ impl Default for Machine {
             reclaimed: Meta::INITIAL.compacted,
             reclaims_from: Position::default(),
             pass: None,
-            bug: None,
         }
     }
 }
 
 impl Machine {
-    /// An empty machine, in which the simulator may plant a bug.
-    pub fn with_bug(bug: Option<Bug>) -> Self {
-        Machine { bug, ..Machine::default() }
-    }
-
     /// Replaces the state by the one that `rows` hold. Earlier moments keep the previous state.
     pub fn load(&mut self, rows: &dyn Rows) -> Result<(), Error> {
         let (index, meta) = (SharedIndex::default(), Meta::load(rows)?);
@@ -184,15 +177,8 @@ impl Machine {
             }
         }
         let (controls, counters) = (Controls::load(rows)?, self.counters);
-        *self = Machine {
-            index,
-            meta,
-            controls,
-            counters,
-            reclaims_from,
-            ..Machine::with_bug(self.bug)
-        };
-        if is_planted(self.bug, Bug::RestartLowersRevision) && meta.revision == meta.compacted {
+        *self = Machine { index, meta, controls, counters, reclaims_from, ..Machine::default() };
+        if is_planted!(RestartLowersRevision) && meta.revision == meta.compacted {
             let live =
                 self.index.scan(Span::ALL, Position::LAST).select(|it| Some(it.latest.version));
             self.meta.revision = live.map(|(_, it)| it.position.revision).max().unwrap_or(1);
@@ -241,8 +227,7 @@ impl Machine {
         if horizon <= self.reclaimed {
             return Ok(None);
         }
-        let pass =
-            self.pass.get_or_insert_with(|| Pass::new(self.reclaims_from, horizon, self.bug));
+        let pass = self.pass.get_or_insert_with(|| Pass::new(self.reclaims_from, horizon));
         // Skip stripping values if memory is short, or if the next pass will remove those puts.
         pass.keeps_values = !has_memory || horizon > pass.revision;
         let writes = pass.step(&self.index, rows)?;

@@ -9,11 +9,11 @@
 
 use bytes::Bytes;
 use etcd_proto::Error;
+use identity::is_planted;
 
 use crate::index::deletions::DeletedKeys;
 use crate::index::{CHUNK_KEYS, Index, Key, SharedIndex};
 use crate::key_range::Span;
-use crate::planted::{Bug, is_planted};
 use crate::rows::{Change, Position, RowWrite, Rows, history};
 
 /// The most rows that one step writes, roughly.
@@ -34,7 +34,6 @@ pub struct Pass {
     changed: Changed,
     /// Where the search for deletions continues.
     next_position: Option<Position>,
-    bug: Option<Bug>,
 }
 
 /// The keys of one change that have not been processed yet.
@@ -50,14 +49,13 @@ struct Step {
     keeps_values: bool,
     examined: usize,
     bytes: usize,
-    bug: Option<Bug>,
 }
 
 impl Pass {
     /// Creates a pass up to `revision`. The changes before `from` must need no further cleanup.
-    pub fn new(from: Position, revision: i64, bug: Option<Bug>) -> Self {
+    pub fn new(from: Position, revision: i64) -> Self {
         let from = Some(from.min(Position::start_of(revision)));
-        Pass { revision, next_change: from, next_position: from, bug, ..Pass::default() }
+        Pass { revision, next_change: from, next_position: from, ..Pass::default() }
     }
 
     pub(crate) fn is_done(&self) -> bool {
@@ -65,12 +63,12 @@ impl Pass {
     }
 
     pub fn step(&mut self, index: &SharedIndex, rows: &dyn Rows) -> Result<Vec<RowWrite>, Error> {
-        let mut step = Step { keeps_values: self.keeps_values, bug: self.bug, ..Step::default() };
+        let mut step = Step { keeps_values: self.keeps_values, ..Step::default() };
         if let Some(from) = self.next_change {
             self.next_change =
                 step.remove_puts(index, rows, &mut self.changed, from, self.revision)?;
         } else if let Some(from) = self.next_position {
-            let end = self.revision + i64::from(is_planted(self.bug, Bug::CompactionDropsDeletes));
+            let end = self.revision + i64::from(is_planted!(CompactionDropsDeletes));
             self.next_position = step.remove_deletions(index, rows, from, end)?;
         }
         Ok(step.writes)
@@ -125,7 +123,7 @@ impl Step {
 
     /// Removes a key's obsolete versions until the step is full. Returns whether none is left.
     fn prune(&mut self, index: &mut Index, key: &[u8], revision: i64) -> bool {
-        let drops_deletes = is_planted(self.bug, Bug::CompactionDropsDeletes);
+        let drops_deletes = is_planted!(CompactionDropsDeletes);
         self.examined += 1;
         let Some(latest) = index.versions(key).map(|it| it.latest) else { return true };
         loop {

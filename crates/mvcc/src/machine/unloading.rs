@@ -13,7 +13,7 @@ impl Machine {
 
     /// Forgets the state. [`Machine::load`] must follow.
     pub fn unload(&mut self) {
-        *self = Machine { counters: self.counters, ..Machine::with_bug(self.bug) };
+        *self = Machine { counters: self.counters, ..Machine::default() };
     }
 }
 

@@ -20,7 +20,7 @@ pub struct Member {
 
 impl Member {
     pub fn new(limits: Limits) -> Self {
-        Member::with(Hub::new(limits, None))
+        Member::with(Hub::new(limits))
     }
 
     fn with(mut hub: Hub) -> Self {

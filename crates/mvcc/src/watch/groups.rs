@@ -5,12 +5,12 @@ use std::ops::Bound::{Included, Unbounded};
 
 use bytes::Bytes;
 use etcd_proto::Event;
+use identity::is_planted;
 
 use super::response::{Encoded, encode, revision_of};
 use super::selector::{Selector, shared_length};
 use super::shared_counters::SharedCounters;
 use super::{StreamId, WatchId};
-use crate::planted::{Bug, is_planted};
 
 /// The memory that a group needs for an event, apart from the encoding.
 const ENTRY_BYTES: usize = 96;
@@ -160,14 +160,14 @@ impl Groups {
     }
 
     /// Drops the oldest events until the rest fit into `max_bytes`.
-    pub(crate) fn evict(&mut self, max_bytes: usize, bug: Option<Bug>) {
+    pub(crate) fn evict(&mut self, max_bytes: usize) {
         while self.retained_bytes > max_bytes
             && let Some((id, cost)) = self.retained.pop_front()
         {
             self.retained_bytes -= cost;
             let Some(group) = self.by_id.get_mut(&id) else { continue };
             let (revision, _) = group.events.pop_front().expect("both queues have every event");
-            if !is_planted(bug, Bug::SlowStreamLosesEvents) {
+            if !is_planted!(SlowStreamLosesEvents) {
                 group.since = revision + 1;
             }
             if group.events.len() < group.events.capacity() / 4 {
@@ -178,7 +178,7 @@ impl Groups {
 
     /// Discards all buffered events, so groups cover only later revisions, and wakes idle watchers.
     pub(crate) fn restart(&mut self, revision: i64, mut wake: impl FnMut((StreamId, WatchId))) {
-        self.evict(0, None);
+        self.evict(0);
         self.report_retained();
         for group in self.by_id.values_mut() {
             group.since = revision + 1;

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use etcd_proto::watch_request::RequestUnion;
+use identity::is_planted;
 
 use super::StreamId;
 use super::fetch::Page;
@@ -14,7 +15,6 @@ use super::response::revision_of;
 use super::shared_counters::SharedCounters;
 use super::stream::{Delivery, Shared, Stream};
 use crate::machine::changes::Changes;
-use crate::planted::{Bug, is_planted};
 
 /// Serves the watch streams of a replica or of one thread. Calls on a closed stream have no effect.
 pub struct Hub {
@@ -57,19 +57,14 @@ impl Streams {
 
 impl Hub {
     /// An empty hub. Call [`Self::skip_to`] with the store's revision before opening a stream.
-    pub fn new(limits: Limits, bug: Option<Bug>) -> Self {
-        Hub { shared: Shared { limits, bug, ..Shared::default() }, streams: Streams::default() }
+    pub fn new(limits: Limits) -> Self {
+        Hub { shared: Shared { limits, ..Shared::default() }, streams: Streams::default() }
     }
 
     /// Creates an empty hub whose `limits` apply jointly to all hubs with a clone of `common`.
     pub fn sharing(limits: Limits, common: SharedCounters) -> Self {
         let shared = Shared { limits, groups: Groups::new(common), ..Shared::default() };
         Hub { shared, streams: Streams::default() }
-    }
-
-    pub fn planting(mut self, bug: Option<Bug>) -> Self {
-        self.shared.bug = bug;
-        self
     }
 
     /// Opens a stream. It gets no responses until `demand` is called.
@@ -131,7 +126,7 @@ impl Hub {
             shared.groups.append(event, |(stream, id)| {
                 streams.update(stream, |it| it.wake(id, |next| next.max(revision_of(event))));
             });
-            shared.groups.evict(max_bytes, shared.bug);
+            shared.groups.evict(max_bytes);
         }
         shared.groups.report_retained();
         (shared.revision, shared.compacted) = (changes.revision, changes.compacted);
@@ -142,7 +137,7 @@ impl Hub {
         let Hub { shared, streams } = self;
         let missed = shared.revision + 1;
         if revision >= missed {
-            let rewinds = is_planted(shared.bug, Bug::SnapshotRewindsWatchers);
+            let rewinds = is_planted!(SnapshotRewindsWatchers);
             shared.groups.restart(revision, |(stream, id)| {
                 streams.update(stream, |stream| {
                     if rewinds {

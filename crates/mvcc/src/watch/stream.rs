@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_proto::{Error, WatchCreateRequest};
+use identity::is_planted;
 
 use super::fetch::{Contents, Fetch, Page, PartStart};
 use super::groups::{GroupId, Groups};
@@ -13,7 +14,6 @@ use super::limits::Limits;
 use super::response::{Encoded, Response, WHOLE_STREAM};
 use super::selector::Selector;
 use super::{StreamId, WatchId};
-use crate::planted::{Bug, is_planted};
 
 /// Serving a watcher counts this much against a delivery's budget, even without events.
 const WATCHER_BYTES: usize = 64;
@@ -37,7 +37,6 @@ pub(super) struct Shared {
     pub groups: Groups,
     pub limits: Limits,
     pub events_sent: u64,
-    pub bug: Option<Bug>,
 }
 
 struct Watcher {
@@ -247,7 +246,7 @@ impl Stream {
         }
         self.outbox.splice(..0, self.unblocked.drain(..));
         self.serve_pending(shared);
-        if self.owes_progress && (self.is_idle() || is_planted(shared.bug, Bug::EarlyProgress)) {
+        if self.owes_progress && (self.is_idle() || is_planted!(EarlyProgress)) {
             self.owes_progress = false;
             // Send no progress while a watcher starts beyond the next revision. A client that
             // reconnected would resume that watcher from the reported revision, which is too early.
@@ -311,7 +310,7 @@ impl Stream {
         shared: &mut Shared,
     ) {
         let Some(&(last, _)) = events.last() else { return };
-        let is_partial = may_have_more && !is_planted(shared.bug, Bug::HeaderOvertakesBacklog);
+        let is_partial = may_have_more && !is_planted!(HeaderOvertakesBacklog);
         let watcher = self.watchers.get_mut(&id).expect("canceled watchers are not served");
         watcher.was_active = true;
         shared.events_sent += events.len() as u64;

@@ -1,9 +1,9 @@
 //! What commands cost in disk space and memory.
 
 use health::capacity::{Cost, Effect};
+use identity::is_planted;
 use kv::tree::Kind;
 
-use crate::planted::ShortcutBug;
 use crate::types::command::LogCommand;
 use crate::types::{Entry, Payload, Request};
 
@@ -17,7 +17,7 @@ pub fn cost_of(command: &LogCommand) -> Cost {
         LogCommand::CountDown(due) if due.kind == Kind::Directory => Cost::of(Effect::FreesMany),
         LogCommand::CountDown(_) | LogCommand::Receipts(_) => Cost::of(Effect::Frees),
         LogCommand::V3(proposal) if proposal.may_grow() => proposal.cost(),
-        LogCommand::V3(_) if ShortcutBug::DeletesAreFree.is_planted() => Cost::of(Effect::Frees),
+        LogCommand::V3(_) if is_planted!(DeletesAreFree) => Cost::of(Effect::Frees),
         LogCommand::V3(proposal) => {
             proposal.command().map_or(proposal.cost(), |command| command.cost(&mut |_| None))
         }

@@ -1,14 +1,13 @@
 //! Which entries, snapshots and other calls a follower accepts while it is short of space.
 
 use health::capacity::{Cost, DataMemory, Effect, ResourceAccount, Role, Shortage, Source, Stage};
-use identity::ReplicaId;
+use identity::{ReplicaId, is_planted};
 use os::lock;
 use tokio::time::Instant;
 
 use super::cost::costs_of;
 use super::{Capacity, UNNEEDED_FOLLOWER, rejects_entries};
 use crate::message::{Announcement, Call};
-use crate::planted::{Bug, is_planted};
 use crate::types::AppendRequest;
 
 /// A replica with a full disk records a peer's new generation (store version) only after the peer
@@ -88,8 +87,7 @@ impl Capacity {
             Err(_) => false,
             Ok(Source::Free) => true,
             Ok(Source::Reserve) if is_quorum_full => {
-                !is_planted(self.core.settings.bug, Bug::FullDisksEndReads)
-                    && disk.has_space_for(bytes)
+                !is_planted!(FullDisksEndReads) && disk.has_space_for(bytes)
             }
             Ok(Source::Reserve) => disk.has_space_for_deletes(bytes),
         }

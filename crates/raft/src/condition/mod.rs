@@ -18,12 +18,11 @@
 
 pub mod cause;
 
-use identity::ClusterId;
 use identity::start::Response;
+use identity::{ClusterId, is_planted};
 use serde::{Deserialize, Serialize};
 
 use self::cause::Cause;
-use crate::planted::ShortcutBug;
 use crate::types::reports::{DistrustReason, Position, SelfRepair};
 
 /// The action that the process must take for a replica that has stopped.
@@ -41,9 +40,7 @@ impl Remedy {
     pub fn response(self, cluster: Option<ClusterId>) -> Response {
         match self {
             Remedy::Distrust => Response::Diverged,
-            Remedy::SetAside if ShortcutBug::DeletesStaleStores.is_planted() => {
-                Response::QuorumConfirmed(None)
-            }
+            Remedy::SetAside if is_planted!(DeletesStaleStores) => Response::QuorumConfirmed(None),
             Remedy::SetAside => Response::QuorumConfirmed(cluster),
         }
     }

@@ -261,7 +261,7 @@ impl Consensus {
         self.raft.trigger().heartbeat().await.map_err(stopped)
     }
 
-    /// Starts openraft's own leadership transfer. Only a deliberate bug (`planted.rs`) uses it.
+    /// Starts openraft's own leadership transfer. Only a planted bug uses it.
     pub(crate) async fn start_transfer(&self, to: ReplicaId) {
         let _ = self.raft.trigger().transfer_leader(to).await;
     }

@@ -11,7 +11,7 @@ pub mod repair_calls;
 use std::sync::Arc;
 use std::time::Duration;
 
-use identity::{Nonce, ReplicaId};
+use identity::{Nonce, ReplicaId, is_planted};
 use kv::RequestError;
 use os::lock;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -19,7 +19,6 @@ use tokio::time::{Instant, sleep, sleep_until};
 use self::leader_contact::LeaderContact;
 use self::participation::Participation;
 use crate::consensus::Consensus;
-use crate::planted::{Bug, is_planted};
 use crate::settings::Settings;
 use crate::state_machine::state::State;
 use crate::storage::job::Jobs;
@@ -104,8 +103,7 @@ impl Core {
     }
 
     pub(crate) fn is_let_in_anyway(&self) -> bool {
-        let bugs = [Bug::OldCopyIsLetIn, Bug::EmptiedMemberIsLetIn];
-        bugs.iter().any(|bug| is_planted(self.settings.bug, *bug))
+        is_planted!(OldCopyIsLetIn) || is_planted!(EmptiedMemberIsLetIn)
     }
 
     pub(crate) fn applied_position(&self) -> Option<Position> {
@@ -113,7 +111,7 @@ impl Core {
     }
 
     pub(crate) fn forgets_nonces(&self) -> bool {
-        is_planted(self.settings.bug, Bug::EmptiedMemberIsLetIn)
+        is_planted!(EmptiedMemberIsLetIn)
     }
 
     pub(crate) fn nonce(&self) -> Nonce {

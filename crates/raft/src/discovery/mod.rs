@@ -15,7 +15,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use identity::bootstrap_evidence::Observation;
-use identity::{ClusterId, ClusterIdBuilder, FeatureLevel, Nonce, ReplicaId, RestoreMark};
+use identity::{
+    ClusterId, ClusterIdBuilder, FeatureLevel, Nonce, ReplicaId, RestoreMark, is_planted,
+};
 use os::lock;
 use storage::encode_at;
 use tokio::time::Instant;
@@ -24,7 +26,6 @@ use xxhash_rust::xxh3::xxh3_64;
 use self::knowledge::{MAX_ASKED, PeerKnowledge};
 use crate::core::Core;
 use crate::message::{Call, Identity, Lane, Reply};
-use crate::planted::ShortcutBug;
 use crate::trust::Trust;
 use crate::types::reports::KnownMembership;
 
@@ -76,7 +77,7 @@ impl Discovery {
     pub(crate) fn note_caller(&self, from: ReplicaId, cluster: ClusterId, call: &Call) {
         if self.core.settings.awaits_restore
             || self.knowledge.foreign(Instant::now()) == Some(cluster)
-            || ShortcutBug::IgnoresCallers.is_planted()
+            || is_planted!(IgnoresCallers)
         {
             return;
         }

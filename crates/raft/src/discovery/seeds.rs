@@ -5,13 +5,12 @@
 
 use std::time::Duration;
 
-use identity::{ClusterId, FeatureLevel, ReplicaId};
+use identity::{ClusterId, FeatureLevel, ReplicaId, is_planted};
 use tokio::time::Instant;
 
 use super::Discovery;
 use crate::cluster_match::{Evidence, Match, PeerReport};
 use crate::message::Identity;
-use crate::planted::ShortcutBug;
 use crate::types::reports::{RepairCall, RepairReply};
 
 /// How long a replica waits for its configured peers to start. After that, it follows a cluster
@@ -71,7 +70,7 @@ impl Discovery {
         if self.core.settings.trusts_callers
             || self.core.settings.joins
             || self.core.peers.cluster().get().is_some()
-            || ShortcutBug::TrustsAnyCaller.is_planted()
+            || is_planted!(TrustsAnyCaller)
         {
             return;
         }

@@ -11,14 +11,13 @@ use std::sync::Arc;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use identity::ReplicaId;
+use identity::{ReplicaId, is_planted};
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 
 use crate::core::Core;
 use crate::feature_levels::LEVEL_6;
 use crate::message::{PeerRequest, PeerResponse};
-use crate::planted::ShortcutBug;
 use crate::transport::reachability::is_quorum;
 use crate::types::command::LogCommand;
 
@@ -34,7 +33,7 @@ impl ExpiryGuard {
         let me = self.core.id;
         if self.core.leader() != Some(me)
             || self.core.state.feature_level() < LEVEL_6
-            || ShortcutBug::ExpiresUncalled.is_planted()
+            || is_planted!(ExpiresUncalled)
         {
             return true;
         }
@@ -44,8 +43,7 @@ impl ExpiryGuard {
         let mut responses =
             FuturesUnordered::from_iter(membership.voter_ids().filter(|id| *id != me).map(ask));
         let is_enough = |callers: &BTreeSet<ReplicaId>| {
-            is_quorum(callers, &membership)
-                || callers.len() > 1 && ShortcutBug::TrustsOneCaller.is_planted()
+            is_quorum(callers, &membership) || callers.len() > 1 && is_planted!(TrustsOneCaller)
         };
         let mut callers = BTreeSet::from([me]);
         let mut has_failed = false;
@@ -72,13 +70,13 @@ impl ExpiryGuard {
         let is_expiry =
             |it: &LogCommand| matches!(it, LogCommand::CountDown(it) if it.remaining_ms == 0);
         !commands.iter().any(is_expiry)
-            || ShortcutBug::TrustsForwardedExpiries.is_planted()
+            || is_planted!(TrustsForwardedExpiries)
             || Box::pin(self.may_expire()).await
     }
 
     /// Asks all members to reset each lease and TTL to its stored time, and waits briefly for that.
     pub(crate) async fn restart_all_countdowns(&self) {
-        if self.core.state.feature_level() < LEVEL_6 || ShortcutBug::ExpiresUncalled.is_planted() {
+        if self.core.state.feature_level() < LEVEL_6 || is_planted!(ExpiresUncalled) {
             return;
         }
         self.core.state.restart_countdowns();

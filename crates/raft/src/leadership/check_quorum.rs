@@ -28,7 +28,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use identity::ReplicaId;
+use identity::{ReplicaId, is_planted};
 use os::lock;
 use tokio::time::Instant;
 
@@ -38,7 +38,6 @@ use super::placement::transfers::Placement;
 use crate::capacity::Capacity;
 use crate::core::Core;
 use crate::message::{Call, Lane, Probed, Reply};
-use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::transport::reachability::{UNREACHED_ELECTIONS, is_quorum};
 use crate::trust::Trust;
 use crate::types::{Metrics, elapsed_since};
@@ -159,7 +158,7 @@ impl QuorumMonitor {
     /// acknowledgements the quorum `is_lost`. The leader also withholds heartbeats (`is_silent`) if
     /// no quorum responds to its probes either, or if its disk hangs.
     fn check_responses(&self, now: Instant, metrics: &Metrics, state: &mut CheckState) {
-        if is_planted(self.core.settings.bug, Bug::HeartbeatsWithoutQuorum) {
+        if is_planted!(HeartbeatsWithoutQuorum) {
             return;
         }
         let (me, longest) = (self.core.id, self.core.settings.election.max);
@@ -220,7 +219,7 @@ impl QuorumMonitor {
         state: &mut CheckState,
     ) {
         let longest = self.core.settings.election.max;
-        if ShortcutBug::FallsSilentForNobody.is_planted() {
+        if is_planted!(FallsSilentForNobody) {
             // A long outage counts again only while a quorum responds to probes.
             let is_counted = || !self.core.quorum.is_silent();
             if state.outages.makes_way(now, silence, distance, longest, is_counted) {
@@ -239,7 +238,7 @@ impl QuorumMonitor {
     /// Checks that a quorum can call this replica, and that it can store data. If not, and another
     /// voter can lead, this replica lets the others campaign first, and hands over if it leads.
     async fn check_callable(&self, now: Instant, metrics: &Metrics, state: &mut CheckState) {
-        if is_planted(self.core.settings.bug, Bug::LeadsUnreachable) {
+        if is_planted!(LeadsUnreachable) {
             return;
         }
         let (me, longest) = (self.core.id, self.core.settings.election.max);

@@ -14,7 +14,7 @@ use std::future::pending;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use identity::ReplicaId;
+use identity::{ReplicaId, is_planted};
 use os::lock;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -22,7 +22,6 @@ use crate::consensus::{Consensus, Stopped};
 use crate::core::Core;
 use crate::core::leader_contact::LeaderContact;
 use crate::message::{Call, Lane, VoteRequest};
-use crate::planted::ShortcutBug;
 use crate::settings::ElectionTimeout;
 use crate::storage::log::SharedLog;
 use crate::transport::connections::{Connection, Connections};
@@ -148,7 +147,7 @@ impl Failover {
     /// Responds to a pre-vote, after checking on a leader that has disconnected.
     pub(crate) async fn answer_pre_vote(&self, rpc: VoteRequest) -> Result<VoteResponse, Stopped> {
         if let Some(vote) = self.leased_vote() {
-            if ShortcutBug::TrustsOneWitness.is_planted() {
+            if is_planted!(TrustsOneWitness) {
                 self.release(vote).await;
             } else if !self.release_if_gone(vote).await
                 && lock(&self.memory).released_lease == Some(vote)

@@ -11,10 +11,10 @@
 
 use std::time::Duration;
 
+use identity::is_planted;
 use tokio::time::Instant;
 
 use crate::leadership::placement::policy::NOTICE_ELECTIONS;
-use crate::planted::ShortcutBug;
 
 /// A leader first hands over after this many consecutive outages.
 const TOLERATED: u32 = 3;
@@ -83,13 +83,13 @@ impl QuorumLosses {
         let is_due = self.in_a_row >= TOLERATED << self.times_replaced;
         self.due_since = is_due.then(|| self.due_since.unwrap_or(now));
         // Gives the followers time to report their connectivity, which may be just as poor.
-        let notice = match ShortcutBug::FallsSilentForNobody.is_planted() {
+        let notice = match is_planted!(FallsSilentForNobody) {
             true => Duration::ZERO,
             false => NOTICE_ELECTIONS * timeout,
         };
         let makes_way = self.due_since.is_some_and(|since| now - since >= notice)
             && has_replacement()
-            && !ShortcutBug::AlwaysResumes.is_planted();
+            && !is_planted!(AlwaysResumes);
         if makes_way {
             (self.in_a_row, self.has_tried) = (0, true);
         }

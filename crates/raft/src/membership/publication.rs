@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use identity::{FeatureLevel, Raise};
+use identity::{FeatureLevel, Raise, is_planted};
 use kv::RequestError;
 use os::lock;
 use tokio::time::Instant;
@@ -17,7 +17,6 @@ use crate::core::leader_calls::unexpected;
 use crate::discovery::Discovery;
 use crate::leadership::placement::transfers::Placement;
 use crate::message::{Call, Lane, NotLeader, Reply};
-use crate::planted::ShortcutBug;
 use crate::storage::log::ClusterRecord;
 use crate::trust::Trust;
 use crate::types::{Publication, Published, Request, Response};
@@ -97,7 +96,7 @@ impl Publisher {
 
     /// Stops this replica because the log has another nonce for its ID, so it has lost its data.
     fn end_as_forgotten(&self) {
-        if !self.core.forgets_nonces() && !ShortcutBug::CountsOldVote.is_planted() {
+        if !self.core.forgets_nonces() && !is_planted!(CountsOldVote) {
             let witness = self.core.leader().unwrap_or(self.core.id);
             self.trust.handle(Event::Diverged(Cause::DataLost { witness }));
         }

@@ -2,14 +2,13 @@
 
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use identity::ReplicaId;
+use identity::{ReplicaId, is_planted};
 use kv::LogPosition;
 use tokio::time::Instant;
 
 use super::Reads;
 use crate::feature_levels::LEVEL_3;
 use crate::message::{Call, Lane, NotLeader, Reply};
-use crate::planted::{Bug, ReplyBug, ShortcutBug, has_reply_bug, is_planted};
 use crate::transport::reachability::{DISTANT, is_quorum};
 use crate::types::{AppendRequest, Vote};
 
@@ -17,7 +16,7 @@ impl Reads {
     /// Confirms that this replica still leads. Returns the index that must be applied before a read
     /// that began earlier is served.
     pub(crate) async fn confirm_leadership(&self) -> Result<LogPosition, NotLeader> {
-        if is_planted(self.core.settings.bug, Bug::ReadWithoutReadIndex)
+        if is_planted!(ReadWithoutReadIndex)
             && self.core.metrics().current_leader == Some(self.core.id)
             && let Some(position) = self.core.state.summary().applied.position()
         {
@@ -54,7 +53,7 @@ impl Reads {
         while !self.core.consensus.with_membership(|it| is_quorum(&accepted, it)) {
             match replies.next().await? {
                 (id, Ok(Reply::Appended(response)))
-                    if response.is_success() || ShortcutBug::CountsAnyReply.is_planted() =>
+                    if response.is_success() || is_planted!(CountsAnyReply) =>
                 {
                     accepted.insert(id);
                 }
@@ -90,6 +89,6 @@ impl Reads {
             return false;
         }
         self.core.consensus.with_membership(|membership| is_quorum(&[me, other].into(), membership))
-            || has_reply_bug(self.core.settings.bug, ReplyBug::AnyFollowerIsQuorum)
+            || is_planted!(AnyFollowerIsQuorum)
     }
 }

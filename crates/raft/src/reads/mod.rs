@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
+use identity::is_planted;
 use kv::{LogPosition, RequestError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -23,7 +24,6 @@ use crate::capacity::Capacity;
 use crate::core::Core;
 use crate::core::leader_calls::unexpected;
 use crate::message::{Call, Lane, Reply};
-use crate::planted::ShortcutBug;
 use crate::replication::Follower;
 use crate::support::gathering::Gatherer;
 use crate::support::recent::Recent;
@@ -126,10 +126,8 @@ impl Reads {
                     let mut recent = times.get();
                     recent.push(began.elapsed());
                     times.set(recent);
-                    let applied = self
-                        .core
-                        .applied_position()
-                        .filter(|_| !ShortcutBug::IgnoresForks.is_planted());
+                    let applied =
+                        self.core.applied_position().filter(|_| !is_planted!(IgnoresForks));
                     let fits = self.trust.check_history((position.term, position.index), applied);
                     fits.map(|()| position).map_err(RequestError::Failed)
                 }

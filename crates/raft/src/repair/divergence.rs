@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join;
-use identity::{ClusterId, ReplicaId};
+use identity::{ClusterId, ReplicaId, is_planted};
 use tokio::time::Instant;
 
 use crate::condition::Event;
@@ -25,7 +25,6 @@ use crate::condition::cause::Cause;
 use crate::core::Core;
 use crate::discovery::Discovery;
 use crate::discovery::reports::Reporter;
-use crate::planted::ShortcutBug;
 use crate::storage::store::write_superseded;
 use crate::trust::history::{FirstElection, contradicts, is_forked, is_second_cluster};
 use crate::trust::{Suspicions, Trust};
@@ -86,7 +85,7 @@ impl Divergence {
             return Err("the replica has stopped".into());
         }
         // Both conditions are planted bugs, which only the simulator turns on.
-        if ShortcutBug::IgnoresForks.is_planted() || self.core.is_let_in_anyway() {
+        if is_planted!(IgnoresForks) || self.core.is_let_in_anyway() {
             return Ok(CheckedPeers::default());
         }
         let until = Instant::now() + FLOOR_ELECTIONS * self.core.settings.election.max;
@@ -114,7 +113,7 @@ impl Divergence {
         // random `seed`), or if nobody did and the flags give the same URL. If the flags give
         // another URL, wait, and then pass unless that URL is another member's.
         match at_url {
-            _ if ShortcutBug::TrustsDirectory.is_planted() => return Ok(()),
+            _ if is_planted!(TrustsDirectory) => return Ok(()),
             Some(there) if there.life == self.core.settings.seed => return Ok(()),
             Some(_) => {}
             None if url == given || (has_waited && !has_others_url) => return Ok(()),
@@ -138,9 +137,7 @@ impl Divergence {
         timeout: Duration,
     ) -> (KnownMembership, Reports) {
         let (member_list, reports) = self.reporter.gather_reports_within(cluster, timeout).await;
-        if is_forked(self.core.id, &member_list, &reports)
-            && !ShortcutBug::IgnoresForks.is_planted()
-        {
+        if is_forked(self.core.id, &member_list, &reports) && !is_planted!(IgnoresForks) {
             self.trust.handle(Event::Diverged(Cause::Forked));
         }
         (member_list, reports)

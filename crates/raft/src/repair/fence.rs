@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use identity::generation::Generation;
-use identity::{ClusterId, ReplicaId};
+use identity::{ClusterId, ReplicaId, is_planted};
 use kv::LogPosition;
 use os::lock;
 use tokio::time::{Instant, sleep};
@@ -21,7 +21,6 @@ use crate::core::Core;
 use crate::core::repair_calls::{LEADER_TIMEOUT, REPORT_TIMEOUT};
 use crate::discovery::Discovery;
 use crate::discovery::reports::Reporter;
-use crate::planted::ShortcutBug;
 use crate::storage::job::Job;
 use crate::storage::log::ClusterRecord;
 use crate::storage::store::write_doubt;
@@ -77,7 +76,7 @@ impl Fence {
             Some(cluster) => cluster,
             None => self.discovery.cluster_of_others().await.map_err(waits)?.0,
         };
-        if ShortcutBug::VotesBeforeAdmission.is_planted() && doubt == DistrustReason::Emptied {
+        if is_planted!(VotesBeforeAdmission) && doubt == DistrustReason::Emptied {
             return self.open_fence(cluster, doubt, (0, None), Some(1 << 10)).await;
         }
         let (member_list, reports) = self.reporter.gather_reports(cluster).await;
@@ -141,7 +140,7 @@ impl Fence {
         let timeout = LEADER_TIMEOUT + self.core.report_timeout();
         let confirmed = self.core.ask(cluster, helper, RepairCall::Confirm(id), timeout).await;
         let discards = matches!(doubt, DistrustReason::Stale | DistrustReason::Damaged);
-        if discards && (confirmed.is_ok() || ShortcutBug::DiscardsLastCopy.is_planted()) {
+        if discards && (confirmed.is_ok() || is_planted!(DiscardsLastCopy)) {
             self.trust.handle(Event::QuorumConfirmed);
             return Ok(());
         }

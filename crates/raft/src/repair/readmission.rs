@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use futures::future::LocalBoxFuture;
-use identity::{Nonce, ReplicaId};
+use identity::{Nonce, ReplicaId, is_planted};
 use kv::v2::Indexed;
 use kv::{LogPosition, RequestError};
 use tokio::time::{Instant, timeout_at};
@@ -17,7 +17,6 @@ use crate::discovery::reports::Reporter;
 use crate::feature_levels::REPAIR_LEVEL;
 use crate::leadership::placement::transfers::Placement;
 use crate::message::{Call, Lane, NotLeader, PeerRequest, Reply};
-use crate::planted::ShortcutBug;
 use crate::reads::Reads;
 use crate::trust::permits::Denial;
 use crate::trust::scrubs::Scrubber;
@@ -88,7 +87,7 @@ impl Readmission {
     }
 
     fn counts_old_vote(&self) -> bool {
-        ShortcutBug::CountsOldVote.is_planted() && self.core.metrics().state.is_leader()
+        is_planted!(CountsOldVote) && self.core.metrics().state.is_leader()
     }
 
     /// Serves a call on the leader. `Confirm` and `Admit` fail unless the named member may be

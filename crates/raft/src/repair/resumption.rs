@@ -2,9 +2,8 @@
 //! leader's admission, once all voters have reported their logs. No I/O. The [module](super) has
 //! the safety argument.
 
-use identity::ReplicaId;
+use identity::{ReplicaId, is_planted};
 
-use crate::planted::ShortcutBug;
 use crate::types::reports::{DistrustReason, KnownMembership, Position, Report, Reports};
 
 /// A repaired store skips this many generations, since unresponsive members may know later ones.
@@ -99,7 +98,7 @@ pub fn would_overwrite(me: ReplicaId, count: u64, reports: &Reports) -> bool {
     own.doubt == Some(DistrustReason::Stale)
         && own.last != fullest.last
         && !own.last.is_none_or(is_held)
-        && !ShortcutBug::ResumesOverOwnEntries.is_planted()
+        && !is_planted!(ResumesOverOwnEntries)
 }
 
 #[cfg(test)]

@@ -5,14 +5,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
-use identity::{FeatureLevel, ReplicaId};
+use identity::{FeatureLevel, ReplicaId, is_planted};
 use tokio::time::Instant;
 
 use super::Replica;
 use crate::condition::Remedy;
 use crate::condition::cause::Cause;
 use crate::message::Identity;
-use crate::planted::ShortcutBug;
 use crate::reads::progress::Lag;
 use crate::state_machine::state::State;
 use crate::transport::connections::Connection;
@@ -91,10 +90,7 @@ impl Replica {
         let is_promoted = membership.voter_ids().any(|voter| voter == id);
         if self.trust.doubt().is_some() {
             Some("its store is being repaired")
-        } else if votes
-            || stays_learner && !is_promoted
-            || ShortcutBug::IsReadyBeforeVoting.is_planted()
-        {
+        } else if votes || stays_learner && !is_promoted || is_planted!(IsReadyBeforeVoting) {
             None
         } else {
             Some("it is not a voter yet")

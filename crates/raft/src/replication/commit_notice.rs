@@ -3,12 +3,12 @@
 use std::future::pending;
 
 use futures::future::LocalBoxFuture;
+use identity::is_planted;
 use kv::LogPosition;
 use tokio::time::{Instant, sleep_until};
 
 use super::Follower;
 use crate::message::{Call, Lane};
-use crate::planted::{ReplyBug, has_reply_bug};
 use crate::transport::thrifty::WATCHES_LATELY;
 use crate::types::{AppendRequest, LogId};
 
@@ -39,10 +39,9 @@ impl Follower {
     pub(crate) async fn apply_committed(&self, LogPosition { index, term }: LogPosition) {
         let tell = async {
             let vote = self.core.leader_contact.acknowledged().map(|it| it.leader);
-            let has_bug = |bug| has_reply_bug(self.core.settings.bug, bug);
             if let Some(vote) = vote
-                && (vote.leader_id.term == term || has_bug(ReplyBug::CommitsEarlierLog))
-                && (!self.core.has_left_term(term) || has_bug(ReplyBug::CommitsLaterLog))
+                && (vote.leader_id.term == term || is_planted!(CommitsEarlierLog))
+                && (!self.core.has_left_term(term) || is_planted!(CommitsLaterLog))
             {
                 let (leader_commit, entries) = (Some(LogId::new_term_index(term, index)), vec![]);
                 let rpc = AppendRequest { vote, prev_log_id: None, entries, leader_commit };
@@ -62,7 +61,7 @@ impl Follower {
     /// committed. So it is treated as committed only once an entry of its term is applied here.
     pub(crate) async fn apply_read_index(&self, position: LogPosition) {
         let applied = self.core.state.summary().applied.position();
-        let has_bug = has_reply_bug(self.core.settings.bug, ReplyBug::CommitsReadIndex);
+        let has_bug = is_planted!(CommitsReadIndex);
         match applied {
             Some(applied) if applied.index >= position.index => {}
             Some(applied) if applied.term == position.term || has_bug => {

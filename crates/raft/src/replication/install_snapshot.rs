@@ -1,10 +1,10 @@
 //! Receives the leader's snapshot, on a member that needs entries which the leader has purged.
 
+use identity::is_planted;
 use os::lock;
 
 use super::Follower;
 use crate::message::{AppendResponse, SnapshotChunk, SnapshotReply};
-use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::storage::incoming::Received;
 use crate::storage::job::Job;
 use crate::storage::machine_adapter::SnapshotRows;
@@ -21,7 +21,7 @@ impl Follower {
             return Ok(SnapshotReply::HigherVote { vote });
         }
         let (vote, meta) = (chunk.vote, chunk.meta.clone());
-        let has_bug = is_planted(self.core.settings.bug, Bug::SnapshotOverNewerState);
+        let has_bug = is_planted!(SnapshotOverNewerState);
         // A leader that asks where to continue may have missed the response to the last chunk.
         let is_question = chunk.offset > 0 && chunk.data.is_empty();
         if is_question
@@ -73,7 +73,7 @@ impl Follower {
     ) -> Result<Option<SnapshotReply>, String> {
         let commit = AppendRequest {
             vote,
-            prev_log_id: meta.last_log_id.filter(|_| !ShortcutBug::SkipsSnapshot.is_planted()),
+            prev_log_id: meta.last_log_id.filter(|_| !is_planted!(SkipsSnapshot)),
             entries: Vec::new(),
             leader_commit: meta.last_log_id,
         };

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use identity::is_planted;
 use kv::v2::{Error, Failure, Indexed, Operation, Write};
 use kv::{Key, Submission};
 use storage::StoreError;
@@ -16,7 +17,6 @@ use super::state::{State, Summary, position};
 use super::transaction::{Effects, Transaction};
 use super::v3_rows::{Current, add_rows, broken};
 use crate::feature_levels::LEVEL_3;
-use crate::planted::{Bug, skips_restore_check};
 use crate::types::command::{LogCommand, Output, RestoreBatch};
 use crate::types::reports::{RepairCall, RepairReply};
 use crate::types::{Entry, Payload, Published, Request, Response};
@@ -55,7 +55,6 @@ pub struct Application<'a> {
     pub is_compared: bool,
     rows: Transaction<'a>,
     v3: mvcc::Batch<'a, Current<'a>>,
-    bug: Option<Bug>,
 }
 
 impl<'a> Application<'a> {
@@ -65,10 +64,9 @@ impl<'a> Application<'a> {
         resident: &'a mut CachedRows,
         needs_previous: bool,
         v3: mvcc::Batch<'a, Current<'a>>,
-        bug: Option<Bug>,
     ) -> Self {
         let summary = state.summary();
-        let mut rows = Transaction::new(state, &summary, resident, bug);
+        let mut rows = Transaction::new(state, &summary, resident);
         rows.needs_previous = needs_previous;
         Application {
             summary,
@@ -77,7 +75,6 @@ impl<'a> Application<'a> {
             is_compared: false,
             rows,
             v3,
-            bug,
         }
     }
 
@@ -181,7 +178,10 @@ impl<'a> Application<'a> {
     fn admits(&self, command: &LogCommand) -> bool {
         self.summary.level < LEVEL_3
             || command.is_admitted(self.summary.restore)
-            || skips_restore_check(self.bug, matches!(command, LogCommand::Restore(..)))
+            || match command {
+                LogCommand::Restore(..) => is_planted!(ChecksBatchOnReceipt),
+                _ => is_planted!(ChecksHoldOnReceipt),
+            }
     }
 
     fn execute(&mut self, command: &LogCommand, is_awaited: bool) -> Result<Output, StoreError> {
@@ -318,7 +318,7 @@ mod tests {
             let state = self.state();
             let mut machine = mvcc::Machine::default();
             let v3 = mvcc::Batch::new(&mut machine, Current(&self.disk, 0), false);
-            let mut application = Application::new(&state, &mut self.resident, false, v3, None);
+            let mut application = Application::new(&state, &mut self.resident, false, v3);
             let entry = Entry { log_id, payload: Payload::Normal(request) };
             let response = application.apply(entry, self.leads).unwrap();
             let (summary, effects, _) = application.finish();

@@ -7,9 +7,9 @@
 
 use std::collections::BTreeMap;
 
+use identity::is_planted;
 use kv::v2::Indexed;
 
-use crate::planted::ShortcutBug;
 use crate::types::command::{LogCommand, Output};
 use crate::types::receipts::WriteId;
 use crate::types::{Entry, Payload, Request};
@@ -69,7 +69,7 @@ impl ForwardedWrites {
             return Vec::new();
         };
         let Some(LogCommand::Receipts(receipts)) = commands.last() else { return Vec::new() };
-        let is_own = |sender| sender == self.sender || ShortcutBug::ClaimsOthersWrites.is_planted();
+        let is_own = |sender| sender == self.sender || is_planted!(ClaimsOthersWrites);
         receipts.of(is_own, commands.len()).collect()
     }
 
@@ -90,7 +90,7 @@ impl ForwardedWrites {
     /// Records that a snapshot was installed whose last entry has this `term`.
     pub fn note_snapshot(&mut self, term: u64) {
         self.applied_term = term;
-        if !ShortcutBug::OverlooksSnapshots.is_planted() {
+        if !is_planted!(OverlooksSnapshots) {
             self.batches.values_mut().for_each(|it| it.may_be_in_snapshot |= it.term <= term);
         }
     }
@@ -117,7 +117,7 @@ impl ForwardedWrites {
             {
                 WriteOutcome::Lost
             }
-            None if ShortcutBug::ResendsEarly.is_planted() => WriteOutcome::Lost,
+            None if is_planted!(ResendsEarly) => WriteOutcome::Lost,
             None => WriteOutcome::Unknown,
         }
     }

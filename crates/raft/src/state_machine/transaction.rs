@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use identity::is_planted;
 use kv::tree::{Directory, Kind, Lease, Nodes, NodesMut};
 use kv::v2::{Action, Event, Node, Ttl};
 use kv::{ByteSize, Key, Record, RequestTable};
@@ -18,7 +19,6 @@ use super::rows::{DIRECTORY, end_of, lease_tag, record, record_key, tagged};
 use super::state::{State, Summary};
 use super::sweep::Sweep;
 use crate::feature_levels::TREE_LEVEL;
-use crate::planted::{Bug, is_planted};
 
 /// A *blind* write does not read the old record. Its new record is cached only while the cache has
 /// fewer entries than this. So in a small keyspace, watch events find the old node in the cache,
@@ -41,7 +41,6 @@ pub struct Transaction<'a> {
     request_tables: RequestTables<'a>,
     size_bytes: usize,
     effects: Effects,
-    bug: Option<Bug>,
 }
 
 struct Changed {
@@ -69,12 +68,7 @@ pub struct Effects {
 
 impl<'a> Transaction<'a> {
     /// Starts from the applied state, which `summary` describes.
-    pub fn new(
-        state: &'a State,
-        summary: &Summary,
-        resident: &'a mut CachedRows,
-        bug: Option<Bug>,
-    ) -> Self {
+    pub fn new(state: &'a State, summary: &Summary, resident: &'a mut CachedRows) -> Self {
         let (disk, state_number) = (state.disk(), summary.state_number);
         Transaction {
             state,
@@ -88,7 +82,6 @@ impl<'a> Transaction<'a> {
             request_tables: RequestTables::new(disk, state_number, ABSENT_KEYS),
             size_bytes: 0,
             effects: Effects::default(),
-            bug,
         }
     }
 
@@ -244,7 +237,7 @@ impl NodesMut for Transaction<'_> {
     }
 
     fn set_lease(&mut self, kind: Kind, key: &Key, mut lease: Option<Lease>) {
-        if is_planted(self.bug, Bug::RefreshKeepsDeadline) {
+        if is_planted!(RefreshKeepsDeadline) {
             lease = lease.map(|lease| self.lease(kind, key).unwrap_or(lease));
         }
         let previous = match lease {
@@ -274,7 +267,7 @@ impl NodesMut for Transaction<'_> {
     }
 
     fn requests(&self, key: &Key) -> Result<RequestTable, StoreError> {
-        match is_planted(self.bug, Bug::ForgetsRequests) {
+        match is_planted!(ForgetsRequests) {
             true => Ok(RequestTable::default()),
             false => self.request_tables.get(key),
         }
@@ -298,7 +291,7 @@ impl NodesMut for Transaction<'_> {
 
     fn emit(&mut self, event: Event) {
         self.index += 1;
-        if is_planted(self.bug, Bug::ExpiryFreesIndices) && event.action == Action::Expire {
+        if is_planted!(ExpiryFreesIndices) && event.action == Action::Expire {
             self.index = event.node.created_index - 1;
         }
         self.size_bytes += event.prev_node.as_ref().map_or(0, Node::size_bytes);

@@ -12,11 +12,9 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use identity::ReplicaId;
+use identity::{ReplicaId, is_planted};
 use os::lock;
 use tokio::time::{Instant, sleep};
-
-use crate::planted::ShortcutBug;
 
 /// Lets rivals with lower IDs campaign first.
 pub struct ElectionOrder {
@@ -34,7 +32,7 @@ impl ElectionOrder {
 
     /// Records that this member has granted `rival` a pre-vote for `term`.
     pub fn note_grant(&self, rival: ReplicaId, term: u64) {
-        if rival < self.id && !ShortcutBug::CampaignsBesideRival.is_planted() {
+        if rival < self.id && !is_planted!(CampaignsBesideRival) {
             lock(&self.grants).insert(rival, (term, Instant::now()));
         }
     }

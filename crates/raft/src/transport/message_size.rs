@@ -7,9 +7,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use identity::is_planted;
 use tokio::time::Instant;
 
-use crate::planted::ShortcutBug;
 use crate::storage::log::CHUNK_BYTES;
 
 /// The base timeout of a message, which must cover a write to the follower's disk. If a message is
@@ -68,7 +68,7 @@ impl MessageSizer {
         is_answered: bool,
     ) {
         let took = end - start;
-        if bytes < MIN_BYTES / 2 || ShortcutBug::IgnoresBandwidth.is_planted() {
+        if bytes < MIN_BYTES / 2 || is_planted!(IgnoresBandwidth) {
             return;
         }
         let fast_time = FAST_TIME_PER_BYTE * bytes as u32;

@@ -13,11 +13,10 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use futures::stream::{self, Fuse, FuturesOrdered, Stream, StreamExt};
-use identity::ReplicaId;
+use identity::{ReplicaId, is_planted};
 
 use super::thrifty::Thrifty;
 use crate::message::{AppendResponse, entry_bytes};
-use crate::planted::ShortcutBug;
 use crate::support::watch;
 use crate::types::{AppendRequest, Entry, LogId, SendError, StreamAppendResult};
 
@@ -97,7 +96,7 @@ impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
             pipeline.in_flight_bytes -= sent.bytes;
             if sent.is_early
                 && matches!(response, Ok(AppendResponse::Conflict))
-                && !ShortcutBug::ReportsEarlyConflicts.is_planted()
+                && !is_planted!(ReportsEarlyConflicts)
             {
                 return None;
             }

@@ -16,9 +16,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use identity::ReplicaId;
+use identity::{ReplicaId, is_planted};
 
-use crate::planted::ShortcutBug;
 use crate::types::reports::{DistrustReason, KnownMembership, Report, Reports};
 
 /// How long a non-serving member keeps its repair permission without asking again or fetching data.
@@ -135,11 +134,11 @@ impl RepairPermit {
         let holder = self.0.filter(|(id, until)| now < *until && !is_done(*id)).map(|(id, _)| id);
         let ahead = reports.iter().filter(|(_, other)| comes_first(other)).map(|(id, _)| *id);
         if let Some(other) = ahead.chain(holder).find(|id| *id != member)
-            && !ShortcutBug::RepairsTwoAtOnce.is_planted()
+            && !is_planted!(RepairsTwoAtOnce)
         {
             return Err(Denial::Taken(other));
         }
-        if !ShortcutBug::CopiesUnverifiedStore.is_planted() {
+        if !is_planted!(CopiesUnverifiedStore) {
             scrubs.verify_for(member, now)?;
         }
         self.0 = Some((member, now + if is_leaving { LEAVING_TURN } else { FENCED_TURN }));

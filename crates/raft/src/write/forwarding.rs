@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use identity::ReplicaId;
+use identity::{ReplicaId, is_planted};
 use kv::v2::Indexed;
 use kv::{KeyResponse, LogPosition, RequestError};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -17,7 +17,6 @@ use crate::core::Core;
 use crate::core::leader_calls::{NO_LEADER, unexpected};
 use crate::feature_levels::LEVEL_5;
 use crate::message::{Call, Lane, PeerRequest, Reply};
-use crate::planted::ShortcutBug;
 use crate::replication::Follower;
 use crate::state_machine::forwarded_writes::WriteOutcome;
 use crate::state_machine::state::State;
@@ -189,7 +188,7 @@ impl Forwarder {
             let writes = self.core.state.forwarded_writes();
             open.iter().all(|offset| writes.is_settled(first, *offset))
         };
-        if !ShortcutBug::ResendsEarly.is_planted() {
+        if !is_planted!(ResendsEarly) {
             tokio::select! {
                 biased;
                 _ = timeout_at(deadline, self.core.state.applied_until(are_settled)) => {}

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::planted::ShortcutBug;
+use identity::is_planted;
+
 use crate::types::receipts::WriteId;
 
 /// The maximum number of senders to track. Each start of a follower is a new sender.
@@ -35,7 +36,7 @@ impl Revocations {
     pub fn contains(&self, id: &WriteId) -> bool {
         id.term == self.term
             && self.last.get(&id.sender).is_some_and(|last| id.number <= *last)
-            && !ShortcutBug::IgnoresRevocations.is_planted()
+            && !is_planted!(IgnoresRevocations)
     }
 }
 

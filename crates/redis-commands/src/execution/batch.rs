@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
+use identity::is_planted;
 use kv::Key;
 
 use crate::execution::draft::{Draft, Effect, Lifetime, State, Write};
@@ -17,7 +18,6 @@ use crate::execution::observer::{KeyChange, Observer};
 use crate::execution::origin::{Origin, Origins};
 use crate::execution::request::{Request, Step, Verdict};
 use crate::limits::{MAX_RENEWAL_REPLY_BYTES, MAX_REPLY_BYTES};
-use crate::planted::Bug;
 use crate::protocol::reply::Reply;
 use crate::script::interpreter::Interpreter;
 use crate::script::meter::Abort;
@@ -157,7 +157,7 @@ impl Batch {
                 };
                 Some(self.evaluate_with(before, None, as_before).ok()?.replies)
             }
-            Some(it) if !Bug::ForgetsEvaluations.is_planted() => Some(it.ok()?.replies),
+            Some(it) if !is_planted!(ForgetsEvaluations) => Some(it.ok()?.replies),
             _ => Some(self.evaluate_commands(before).replies),
         }
     }
@@ -349,7 +349,7 @@ fn run_member(
     draft: &mut Draft,
     lua: Option<&mut Interpreter>,
 ) -> Result<Reply, TooLong> {
-    let watched = request.watched.filter(|_| !Bug::IgnoresWatch.is_planted());
+    let watched = request.watched.filter(|_| !is_planted!(IgnoresWatch));
     let writes = draft.writes;
     let reply = match lua.filter(|_| request.runs_lua()) {
         _ if watched.is_some_and(|version| !draft.is_at(version)) => Ok(Reply::NullArray),

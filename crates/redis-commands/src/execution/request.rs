@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use identity::is_planted;
 use kv::Key;
 
 use crate::command::syntax::Time;
@@ -132,7 +133,7 @@ impl Request {
     pub(crate) fn first_ttl_effect(&self, value: Option<Origin>) -> Effect {
         match self.sender.as_ref().is_none_or(|sender| sender.follows(value)) {
             true => Effect::AddsTtl,
-            false if crate::Bug::GivesFirstTtlToAnyValue.is_planted() => Effect::AddsTtl,
+            false if is_planted!(GivesFirstTtlToAnyValue) => Effect::AddsTtl,
             false => Effect::AddsTtlToNewer,
         }
     }

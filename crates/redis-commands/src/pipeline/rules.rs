@@ -25,12 +25,13 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use identity::is_planted;
 use kv::RequestError;
 
 use super::node::Node;
 use super::order::{Turn, WriteOrder};
 use crate::execution::origin::{Origin, Sender};
-use crate::{Bug, Effect, Reply, Request, Verdict, WITHDRAWN};
+use crate::{Effect, Reply, Request, Verdict, WITHDRAWN};
 
 /// A client is assumed to have seen an unknown-outcome error `timeout / LEARNING_FRACTION` later.
 const LEARNING_FRACTION: u32 = 3;
@@ -74,7 +75,7 @@ impl Write {
 
     fn verdict_ahead_of_turn(&self, effect: Effect) -> Verdict {
         match self.current(effect) {
-            _ if Bug::PassesWithAnyEffect.is_planted() => self.verdict(effect),
+            _ if is_planted!(PassesWithAnyEffect) => self.verdict(effect),
             Effect::Lengthens { .. } if !self.is_stale(effect) => Verdict::Run,
             _ => Verdict::Withdraw,
         }
@@ -82,7 +83,7 @@ impl Write {
 
     fn verdict(&self, effect: Effect) -> Verdict {
         let effect = self.current(effect);
-        if effect == Effect::AddsTtl && !Bug::DropsFirstTtl.is_planted() {
+        if effect == Effect::AddsTtl && !is_planted!(DropsFirstTtl) {
             return Verdict::Run;
         }
         if self.is_stale(effect) {
@@ -104,7 +105,7 @@ impl Write {
             }
         }
         match self.shared.order.latest_unknown() > self.learned {
-            true if Bug::ReleasesAfterUnknown.is_planted() => Verdict::Run,
+            true if is_planted!(ReleasesAfterUnknown) => Verdict::Run,
             true => Verdict::Withdraw,
             false => Verdict::Run,
         }

@@ -17,9 +17,9 @@ use health::capacity::{
     Backpressure, Budget, Cause, Cost, Resource, ResourceAccount, Role, Shortage, Stage,
 };
 use health::status::MemoryUse;
+use identity::is_planted;
 use kv::RequestError;
 use os::lock;
-use raft::ShortcutBug;
 use serde::{Deserialize, Serialize};
 use storage::SharedAccount;
 
@@ -128,7 +128,7 @@ impl Accountant {
     fn judge(account: &ResourceAccount, is_heavy: bool, cost: Cost) -> Result<(), RequestError> {
         let why = match account.admit(Role::Entry { is_heavy }, cost) {
             Ok(_) => return Ok(()),
-            Err(Shortage::History) if ShortcutBug::DeletesAreFree.is_planted() => return Ok(()),
+            Err(Shortage::History) if is_planted!(DeletesAreFree) => return Ok(()),
             Err(Shortage::History) => {
                 clients::note_rejection(
                     "memory for deleted keys, until they are compacted or collected,",

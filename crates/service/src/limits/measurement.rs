@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{io, thread};
 
 use health::capacity::{DataMemory, ResourceAccount, Stage};
-use raft::ShortcutBug;
+use identity::is_planted;
 use storage::{Disk, Space};
 
 use crate::memory::connections::plausible_bytes;
@@ -55,7 +55,7 @@ impl Context {
         mut data_memory: DataMemory,
         change: impl FnOnce(&mut ResourceAccount),
     ) -> ResourceAccount {
-        if ShortcutBug::DeletesAreFree.is_planted() {
+        if is_planted!(DeletesAreFree) {
             data_memory.set_aside_bytes = 0;
         }
         self.accountant.rank(self.environment.now(), &self.clients);

@@ -12,6 +12,7 @@ mod state_cache;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use identity::is_planted;
 use kv::{Key, RequestError};
 use redis_commands::pipeline::{Clock, Ended, Node, Pause, Turn};
 use redis_commands::{
@@ -278,7 +279,7 @@ impl Committer {
                 }
             }
             Err(Failed { mut rejection, .. }) => {
-                if redis_commands::Bug::HidesUnknownCommits.is_planted() {
+                if is_planted!(HidesUnknownCommits) {
                     rejection = RequestError::Overloaded;
                 }
                 waiters

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use config::ApiConfig;
 use mvcc::watch::{Limits, SharedCounters};
-use mvcc::{Bug, Changes, Lease, Lessor, Observer};
+use mvcc::{Changes, Lease, Lessor, Observer};
 use os::lock;
 use raft::{Clock, LeaseTimers, Store};
 use tokio::sync::{Notify, watch};
@@ -35,7 +35,6 @@ pub struct FeedSettings {
     pub progress_interval: Duration,
     pub lease_grace: Duration,
     pub lease_clock: Clock,
-    pub bug: Option<Bug>,
 }
 
 impl FeedSettings {
@@ -44,13 +43,12 @@ impl FeedSettings {
         let interval = options.watch_progress_interval.unwrap_or(PROGRESS_INTERVAL);
         let progress_interval = interval.max(MIN_PROGRESS_INTERVAL);
         let lease_clock = Clock::default();
-        FeedSettings { watch_limits, progress_interval, lease_grace: GRACE, lease_clock, bug: None }
+        FeedSettings { watch_limits, progress_interval, lease_grace: GRACE, lease_clock }
     }
 }
 
 #[derive(Clone)]
 pub struct V3Feed {
-    pub(super) bug: Option<Bug>,
     pub watches: Watches,
     pub leases: Leases,
     pub(super) contenders: Arc<Contenders>,
@@ -70,20 +68,17 @@ impl V3Feed {
         activity: Arc<Notify>,
         settings: FeedSettings,
     ) -> Self {
-        let FeedSettings { watch_limits, progress_interval, lease_grace, lease_clock, bug } =
-            settings;
-        let timers = LeaseTimers::new(Lessor::new(lease_grace, bug), lease_clock);
+        let FeedSettings { watch_limits, progress_interval, lease_grace, lease_clock } = settings;
+        let timers = LeaseTimers::new(Lessor::new(lease_grace), lease_clock);
         let leases = Leases::new(timers, &context.calls);
         let watches = Watches::new(Shared {
             common: SharedCounters::default(),
             pages: Pages::new(context, store.state().clone()),
             limits: watch_limits,
-            bug,
             progress_interval,
             is_stale: false.into(),
         });
         let feed = V3Feed {
-            bug,
             watches,
             leases,
             contenders: Arc::default(),

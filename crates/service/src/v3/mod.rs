@@ -25,7 +25,7 @@ use config::{ApiConfig, ReportedVersion};
 use etcd_proto::times::TimeMark;
 use etcd_proto::{Code, Error, ResponseHeader};
 use identity::{ClusterId, OwnCluster};
-use mvcc::{Bug, Command, Output, Proposal, Reader, RequestLimits, Status};
+use mvcc::{Command, Output, Proposal, Reader, RequestLimits, Status};
 use raft::{LogCommand, OVERSIZE_LEVEL, Replica, ReplicaId, to_v3_output};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -229,10 +229,6 @@ impl V3 {
 
     pub fn context(&self) -> &Context {
         &self.member.admitter.context
-    }
-
-    fn has_bug(&self, bug: Bug) -> bool {
-        mvcc::is_planted(self.member.feed.bug, bug)
     }
 
     /// Validates and encodes a command. Fails if its client may not add this much data.

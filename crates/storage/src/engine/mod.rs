@@ -80,7 +80,6 @@ mod index;
 mod log;
 mod maintenance;
 mod offline;
-mod planted;
 mod read;
 mod recovery;
 
@@ -96,6 +95,5 @@ pub use log::loader::Loader;
 pub use log::{Log, Usage};
 pub use maintenance::RESERVE_BYTES;
 pub use offline::{Contents, destroy, dump, verify};
-pub use planted::Bug;
 pub use read::view::View;
 pub use recovery::TornTail;

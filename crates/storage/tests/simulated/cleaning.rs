@@ -48,7 +48,7 @@ fn usage_stays_bounded_and_cold_data_is_rarely_copied() {
             assert!(count(&directory, ".deletes") <= if is_upgraded { 150 } else { 0 });
             if round == 200 {
                 assert_eq!(count(&directory, "0000000001.log") == 1, is_upgraded);
-                let copy = SimulatedDirectory::new(directory.files(), None);
+                let copy = SimulatedDirectory::new(directory.files());
                 assert!(content(&open(&copy)) == content(&log));
             }
         }

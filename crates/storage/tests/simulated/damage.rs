@@ -3,9 +3,10 @@
 use std::assert_matches;
 use std::collections::BTreeMap;
 
+use identity::planted::plant;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
-use storage::engine::{Bug, Change, Durability, Error, Log, SimulatedDirectory, verify};
+use storage::engine::{Change, Durability, Error, Log, SimulatedDirectory, verify};
 
 use crate::seeds;
 use crate::world::{Content, SEGMENT_BYTES, World, content};
@@ -62,8 +63,8 @@ fn damage(kind: &str, world: &mut World, files: &mut Files, older: &Files) {
     }
 }
 
-fn read(files: Files, bug: Option<Bug>) -> Result<Content, Error> {
-    let directory = SimulatedDirectory::new(files, bug);
+fn read(files: Files, bug: Option<&str>) -> Result<Content, Error> {
+    let directory = SimulatedDirectory::new(files);
     let verified = verify(&directory);
     let (log, _) = Log::open(directory, SEGMENT_BYTES, 1)?;
     let content = content(&log);
@@ -72,9 +73,9 @@ fn read(files: Files, bug: Option<Bug>) -> Result<Content, Error> {
     content
 }
 
-fn run(seed: u64, kind: &str, bug: Option<Bug>) -> Outcome {
-    let mut world =
-        if seed % 3 == 2 { World::with_cold_keys(seed, bug) } else { World::new(seed, bug) };
+fn run(seed: u64, kind: &str, bug: Option<&'static str>) -> Outcome {
+    let _planted = bug.map(plant);
+    let mut world = if seed % 3 == 2 { World::with_cold_keys(seed) } else { World::new(seed) };
     let steps = world.random.random_range(1..150);
     let copied_at = world.random.random_range(0..steps);
     let mut older = Files::new();
@@ -118,20 +119,20 @@ fn no_damage_goes_unnoticed() {
 
 #[test]
 fn a_chain_that_is_not_checked_is_found() {
-    let bug = Some(Bug::ChainNotChecked);
+    let bug = Some("ChainNotChecked");
     assert!((0..500).any(|seed| run(seed, "zeroed", bug) == Outcome::LostInSilence));
 }
 
 #[test]
 fn a_reference_that_is_not_checked_is_found() {
     let is_lost = |seed, bug| run(seed, "bit flipped", bug) == Outcome::LostInSilence;
-    let seed = (2..9000).step_by(3).find(|seed| is_lost(*seed, Some(Bug::ReferenceNotChecked)));
+    let seed = (2..9000).step_by(3).find(|seed| is_lost(*seed, Some("ReferenceNotChecked")));
     assert!(!is_lost(seed.expect("the bug is found"), None));
 }
 
 #[test]
 fn the_frame_that_is_damaged_is_named() {
-    let World { log, directory, .. } = World::new(0, None);
+    let World { log, directory, .. } = World::new(0);
     for _ in 0..5 {
         let change = Change::Put { space: 0, key: b"key", value: b"value" };
         log.commit(&[change], Durability::Now).unwrap();
@@ -148,7 +149,7 @@ fn a_lone_index_or_deletes_file_is_not_taken_for_a_new_log() {
     for name in ["0000000001.index", "0000000002.index", "0000000001.deletes", "0000000002.deletes"]
     {
         let files = Files::from([(name.into(), vec![1; 48])]);
-        let directory = SimulatedDirectory::new(files.clone(), None);
+        let directory = SimulatedDirectory::new(files.clone());
         let opened = Log::open(directory.clone(), SEGMENT_BYTES, 1).map(drop);
         assert_matches!(&opened, Err(Error::Damaged(it)) if it.why.contains(name));
         assert_eq!(directory.files(), files);

@@ -43,7 +43,7 @@ fn a_start_takes_puts_and_removals_from_index_files_alone() {
         for name in ["0000000001.log", "0000000002.log"] {
             files.get_mut(name).unwrap()[0] ^= 1;
         }
-        let started = open(&SimulatedDirectory::new(files, None), BYTES);
+        let started = open(&SimulatedDirectory::new(files), BYTES);
         assert_eq!(started.key_count(0), 45_000);
         assert!(content(&started) == content(&log));
     }
@@ -72,7 +72,7 @@ fn the_loss_of_a_frame_that_an_index_file_counts_on_is_told() {
     while log.tidy().unwrap() {}
     let mut files = directory.files();
     files.get_mut("0000000002.log").unwrap()[3_072..].fill(0);
-    let opened = Log::open(SimulatedDirectory::new(files, None), SEGMENT_BYTES, 1);
+    let opened = Log::open(SimulatedDirectory::new(files), SEGMENT_BYTES, 1);
     assert!(matches!(opened, Err(Error::Damaged(_))));
 }
 

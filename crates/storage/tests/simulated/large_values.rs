@@ -8,7 +8,7 @@ use storage::engine::{Change, Durability, Log, SimulatedDirectory};
 #[test]
 fn large_values_are_written_once() {
     const BYTES: usize = 256 << 10;
-    let directory = SimulatedDirectory::new(BTreeMap::new(), None);
+    let directory = SimulatedDirectory::new(BTreeMap::new());
     let (log, _) = Log::open(directory.clone(), 2 << 20, 1).unwrap();
     let write = |count| {
         let before = directory.written_bytes();

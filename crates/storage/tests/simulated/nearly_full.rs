@@ -6,7 +6,7 @@ use storage::engine::{Change, Directory, Durability, Log, RESERVE_BYTES, Simulat
 
 /// A log on a disk with so many segments beside the reserve, and that disk.
 fn log_on_disk(segments: usize, segment_bytes: usize) -> (Log, SimulatedDirectory) {
-    let directory = SimulatedDirectory::new(BTreeMap::new(), None);
+    let directory = SimulatedDirectory::new(BTreeMap::new());
     directory.set_capacity(Some(RESERVE_BYTES as usize + segments * segment_bytes));
     let (log, _) = Log::open(directory.clone(), segment_bytes as u32, 1).unwrap();
     (log, directory)

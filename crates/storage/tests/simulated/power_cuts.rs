@@ -1,20 +1,23 @@
 //! What was durable survives every power cut, and no commit is there by half.
 
+use identity::planted::plant;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
-use storage::engine::{Bug, Durability, Log, SimulatedDirectory};
+use storage::engine::{Durability, Log, SimulatedDirectory};
 
 use crate::seeds;
 use crate::world::{SEGMENT_BYTES, World};
 
 /// A log that lives some times; each life ends where it may.
-fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
-    live(World::new(seed, bug))
+fn run(seed: u64, bug: Option<&'static str>) -> Result<(), String> {
+    let _planted = bug.map(plant);
+    live(World::new(seed))
 }
 
 /// The same with cleaning out of order, on a disk that tears all but segments.
-fn run_upgraded(seed: u64, bug: Option<Bug>) -> Result<(), String> {
-    let mut world = World::with_cold_keys(seed, bug);
+fn run_upgraded(seed: u64, bug: Option<&'static str>) -> Result<(), String> {
+    let _planted = bug.map(plant);
+    let mut world = World::with_cold_keys(seed);
     world.tears = |name| !name.ends_with(".log");
     live(world)
 }
@@ -60,19 +63,19 @@ fn a_log_whose_creation_was_cut_off_is_not_refused() {
 #[test]
 fn planted_bugs_are_found() {
     let bugs = [
-        Bug::SyncBeforeWrite,
-        Bug::NextFrameTooEarly,
-        Bug::RemovedTooEarly,
-        Bug::IndexedTooEarly,
-        Bug::SpareNotSynced,
-        Bug::DirectoryNotSynced,
-        Bug::TornRuleInverted,
-        Bug::LastFrameNotWrittenAgain,
+        "SyncBeforeWrite",
+        "NextFrameTooEarly",
+        "RemovedTooEarly",
+        "IndexedTooEarly",
+        "SpareNotSynced",
+        "DirectoryNotSynced",
+        "TornRuleInverted",
+        "LastFrameNotWrittenAgain",
     ];
     for bug in bugs {
         let found = (0..500).find_map(|seed| Some((seed, run(seed, Some(bug)).err()?)));
-        let (seed, why) = found.unwrap_or_else(|| panic!("{bug:?} is not found"));
-        println!("{bug:?}: seed {seed}: {why:.120}");
+        let (seed, why) = found.unwrap_or_else(|| panic!("{bug} is not found"));
+        println!("{bug}: seed {seed}: {why:.120}");
     }
 }
 
@@ -88,7 +91,7 @@ fn an_upgraded_log_survives_power_cuts_that_tear_its_manifest() {
 fn a_tear_that_destroys_durable_data_is_reported() {
     let (mut manifests, mut segments) = (0, 0);
     for seed in seeds(150) {
-        let mut world = World::new(seed, None);
+        let mut world = World::new(seed);
         world.tears = |_| true;
         let Err(why) = live(world) else { continue };
         assert!(why.contains(" is damaged at offset "), "SEED={seed}: {why}");
@@ -99,19 +102,20 @@ fn a_tear_that_destroys_durable_data_is_reported() {
 
 #[test]
 fn planted_bugs_of_the_upgraded_layout_are_found() {
-    for bug in [Bug::DeletesDropped, Bug::DeletesNotSynced] {
+    for bug in ["DeletesDropped", "DeletesNotSynced"] {
         let found = (0..500).find_map(|seed| Some((seed, run_upgraded(seed, Some(bug)).err()?)));
-        let (seed, why) = found.unwrap_or_else(|| panic!("{bug:?} is not found"));
-        println!("{bug:?}: seed {seed}: {why:.120}");
+        let (seed, why) = found.unwrap_or_else(|| panic!("{bug} is not found"));
+        println!("{bug}: seed {seed}: {why:.120}");
     }
 }
 
 /// Cuts two successive starts short at every pair of calls.
 #[test]
 fn a_torn_manifest_survives_another_tear_during_its_repair() {
-    let survives = |bug| {
+    let survives = |bug: Option<&'static str>| {
+        let _planted = bug.map(plant);
         (0..64).all(|calls| {
-            let World { log, mut directory, .. } = World::with_cold_keys(0, bug);
+            let World { log, mut directory, .. } = World::with_cold_keys(0);
             log.commit(&[], Durability::Now).unwrap();
             for calls in [calls / 8, calls % 8] {
                 directory.fail_after(calls, false);
@@ -123,5 +127,5 @@ fn a_torn_manifest_survives_another_tear_during_its_repair() {
         })
     };
     assert!(survives(None));
-    assert!(!survives(Some(Bug::IntactSlotRewritten)));
+    assert!(!survives(Some("IntactSlotRewritten")));
 }

@@ -104,7 +104,7 @@ impl File for Probed<Arc<dyn File>> {
 }
 
 fn open(segment_bytes: u32) -> (Log, Arc<Probe>, SimulatedDirectory) {
-    let (probe, files) = (Arc::<Probe>::default(), SimulatedDirectory::new(BTreeMap::new(), None));
+    let (probe, files) = (Arc::<Probe>::default(), SimulatedDirectory::new(BTreeMap::new()));
     let (log, _) = Log::open(Probed(files.clone(), probe.clone()), segment_bytes, 1).unwrap();
     (log, probe, files)
 }

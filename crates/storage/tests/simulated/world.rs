@@ -6,7 +6,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
-use storage::engine::{Bug, Change, Durability, Error, Log, SimulatedDirectory};
+use storage::engine::{Change, Durability, Error, Log, SimulatedDirectory};
 
 /// So small that segments come and go.
 pub const SEGMENT_BYTES: u32 = 8 << 10;
@@ -127,8 +127,8 @@ pub struct World {
 }
 
 impl World {
-    pub fn new(seed: u64, bug: Option<Bug>) -> World {
-        let directory = SimulatedDirectory::new(BTreeMap::new(), bug);
+    pub fn new(seed: u64) -> World {
+        let directory = SimulatedDirectory::new(BTreeMap::new());
         let mut random = SmallRng::seed_from_u64(seed);
         let (log, _) = Log::open(directory.clone(), SEGMENT_BYTES, random.random()).unwrap();
         World {
@@ -143,8 +143,8 @@ impl World {
     }
 
     /// An upgraded log whose oldest segment holds cold keys, so that later ones are cleaned first.
-    pub fn with_cold_keys(seed: u64, bug: Option<Bug>) -> World {
-        let mut world = World::new(seed, bug);
+    pub fn with_cold_keys(seed: u64) -> World {
+        let mut world = World::new(seed);
         world.log.upgrade();
         world.log.tidy().unwrap();
         let cold = (0..20).map(|key| Owned::Put(SPACES, vec![key], vec![key; 250].into()));

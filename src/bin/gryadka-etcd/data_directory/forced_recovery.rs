@@ -121,7 +121,7 @@ fn stored_members(member: &Member) -> Result<Option<(ReplicaId, Origin)>, String
         _ => return Ok(None),
     };
     let disk = open_store(&member.layout.own().join(STORE), id)?;
-    let store = Store::open(disk, Nonce(rand::random()), None);
+    let store = Store::open(disk, Nonce(rand::random()));
     let members = store.and_then(|it| it.latest_members()).map_err(|error| error.to_string())?;
     let urls = members.nodes().map(|(id, it)| (*id, Vec::from_iter(it.peer_url.parse().ok())));
     let origin = Origin { voters: members.voter_ids().collect(), ..Origin::empty(urls.collect()) };

@@ -58,7 +58,7 @@ fn run(original: &Files, edits: &[Edit]) -> bool {
 }
 
 fn open(files: Files) -> Option<Log> {
-    let directory = SimulatedDirectory::new(files.clone(), None);
+    let directory = SimulatedDirectory::new(files.clone());
     let opened = Log::open(directory.clone(), SEGMENT_BYTES, 1);
     assert!(opened.is_ok() || directory.files() == files, "a rejected log was modified");
     opened.ok().map(|(log, _)| log)

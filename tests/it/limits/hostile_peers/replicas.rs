@@ -200,7 +200,7 @@ fn replica_on_disk(cluster: &Cluster, index: usize) -> String {
     let directory = cluster.dir.path().join(format!("data/p{}/store", index + 1));
     let disk = Disk::open(&directory).expect("the store opens");
     let states = disk.states();
-    let store = Store::open(disk, Nonce(0), None).expect("the replica's store opens");
+    let store = Store::open(disk, Nonce(0)).expect("the replica's store opens");
     let log = store.log().lock().unwrap();
     // How far entries are applied is written some time after them.
     let summary = store.state().summary();

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use caspaxos::{Event, Lifetime, TombstoneFloor};
 use kv::{Command, Key, Outcome};
-use raft::ShortcutBug;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use service::memory::Reservation;
@@ -17,6 +16,7 @@ use service::node::context::Context;
 use storage::{Disk, Space};
 
 use super::{SECOND, World, key};
+use crate::bugs::Bug;
 use crate::environment::Simulated;
 use crate::hosts::{Client, Host, Unsent, report_to};
 
@@ -258,11 +258,10 @@ impl Flood {
     }
 }
 
-fn run(seed: u64, bug: Option<ShortcutBug>) -> seeds::Run<Statistics> {
-    ShortcutBug::plant(bug);
+fn run(seed: u64, bug: Option<Bug>) -> seeds::Run<Statistics> {
+    let _planted = bug.map(Bug::plant);
     let mut flood = Flood::new(seed);
     let result = flood.run();
-    ShortcutBug::plant(None);
     (flood.seen, result)
 }
 
@@ -278,17 +277,17 @@ fn replay() {
     super::replay(|seed| run(seed, None).1);
 }
 
-fn is_found(bug: ShortcutBug) {
+fn is_found(bug: Bug) {
     let seed = seeds::assert_shows(bug, 40, &["passed its limit"], |seed| run(seed, Some(bug)));
     assert_eq!(run(seed, None).1, Ok(()), "seed {seed} fails without the bug");
 }
 
 #[test]
 fn finds_deletes_that_count_as_free() {
-    is_found(ShortcutBug::DeletesAreFree);
+    is_found(Bug::DeletesAreFree);
 }
 
 #[test]
 fn finds_responses_that_reserve_nothing() {
-    is_found(ShortcutBug::SkipsPool);
+    is_found(Bug::SkipsPool);
 }

@@ -9,6 +9,7 @@ use rand::seq::SliceRandom;
 
 use super::super::operator::next_step;
 use super::{Flaw, SECOND, Volume, World, name};
+use crate::bugs::Bug;
 
 /// How many seeds run without a planted bug. Each bug must be found among the same seeds.
 const SEEDS: u64 = 90;
@@ -120,7 +121,7 @@ fn finds_a_second_cluster_a_fork_and_a_false_identity() {
     for (flaw, sign) in [
         (Flaw::AcceptorIgnoresCallers, "a second cluster"),
         (Flaw::ProposerRepeatsCounters, "a write is lost"),
-        (Flaw::AcceptorTrustsDirectory, "neighbour's directory"),
+        (Flaw::Planted(Bug::AcceptorTrustsDirectory), "neighbour's directory"),
     ] {
         seeds::assert_shows(flaw, SEEDS, &[sign], |seed| run(seed, Some(flaw)));
     }

@@ -10,7 +10,7 @@
 use std::time::Duration;
 
 use caspaxos::repair::readiness::OBJECTION_TIME;
-use caspaxos::{Bug, Lifetime, MembershipRequest, RegisterRequest, Reply, Request};
+use caspaxos::{Lifetime, MembershipRequest, RegisterRequest, Reply, Request};
 use identity::Raise;
 use kv::{Command, Compare, Outcome, Verdict};
 use rand::RngExt;
@@ -21,6 +21,7 @@ use super::super::operator::next_step;
 use super::clients::{COUNTER, KEYS};
 use super::links::Link;
 use super::{Flaw, SECOND, Volume, World, key, name};
+use crate::bugs::Bug;
 
 const SEEDS: u64 = 100;
 /// How long a client may have to repeat a request.

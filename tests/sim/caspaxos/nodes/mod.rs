@@ -22,14 +22,14 @@ use std::fmt::Display;
 use std::ops::AddAssign;
 use std::time::Duration;
 
-use acceptor_store::{AcceptorStore, EmbeddedStore};
+use acceptor_store::AcceptorStore;
 use api::Api;
 use caspaxos::acceptor::bootstrap_guard::BootstrapGuard;
 use caspaxos::repair::SUSPECT;
 use caspaxos::repair::readiness::ReachRequest;
 use caspaxos::{
-    AcceptorId, Bug, Call, Configuration, Effect, Epoch, Event, Membership, ObserverSettings,
-    Planted, Proposer, Reply, Settings, Token,
+    AcceptorId, Call, Configuration, Effect, Epoch, Event, Membership, ObserverSettings, Proposer,
+    Reply, Settings, Token,
 };
 use identity::ClusterId;
 use kv::{Key, Outcome};
@@ -38,6 +38,8 @@ use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use tasks::{Task, Tasks};
 use volume::{Store, Volume};
+
+use crate::bugs::Bug;
 
 const SECOND: Duration = Duration::from_secs(1);
 const NAMES: [&str; 5] = ["a1", "a2", "a3", "a4", "a5"];
@@ -48,8 +50,6 @@ enum Flaw {
     AcceptorIgnoresCallers,
     /// A restored proposer counts on from the ballots that a quorum of the copies has.
     ProposerRepeatsCounters,
-    /// A store opens although another acceptor has written it.
-    AcceptorTrustsDirectory,
     Planted(Bug),
 }
 
@@ -81,7 +81,8 @@ enum Happening {
 struct World {
     random: SmallRng,
     flaw: Option<Flaw>,
-    planted: Planted,
+    /// The bug stays planted as long as the world exists.
+    _planted: Option<identity::planted::Planted>,
     now: Duration,
     serial: u64,
     /// Each with the node at which it happens.
@@ -118,14 +119,10 @@ impl World {
     fn stopped(seed: u64, flaw: Option<Flaw>, nodes: usize, initial_size: usize) -> World {
         let names = Vec::from_iter((0..initial_size).map(name));
         let quorum = initial_size / 2 + 1;
-        let mut planted = Planted::default();
-        if let Some(Flaw::Planted(bug)) = flaw {
-            planted.plant(bug);
-        }
         World {
             random: SmallRng::seed_from_u64(seed),
             flaw,
-            planted,
+            _planted: if let Some(Flaw::Planted(bug)) = flaw { Some(bug.plant()) } else { None },
             now: Duration::ZERO,
             serial: 0,
             queue: BTreeMap::new(),
@@ -173,22 +170,19 @@ impl World {
             return;
         }
         self.trace(format_args!("* {} starts", name(node)));
-        EmbeddedStore::plant_trust_in_directories(self.flaw == Some(Flaw::AcceptorTrustsDirectory));
         let api = Api::new();
         let shared_account = api.context().accountant.shared_account.clone();
-        let Some(mut store) =
-            self.volumes[node].open(name(node), self.random.random(), shared_account, self.flaw)
+        let Some(store) = self.volumes[node].open(name(node), self.random.random(), shared_account)
         else {
             return;
         };
-        store.planted = self.planted;
         self.processes[node] = Some(Process {
             api,
             store,
             guard: BootstrapGuard::default(),
             proposer: self.new_proposer(node),
             started: self.now,
-            tasks: Tasks::new(self.planted),
+            tasks: Tasks::new(),
             has_hung_disk: false,
         });
         self.plan(node, Duration::ZERO, Happening::Event(Event::Started));
@@ -205,9 +199,6 @@ impl World {
         let mut proposer =
             Proposer::new(id, cluster, configuration, settings, self.random.random());
         proposer.confirm_cluster();
-        if let Some(Flaw::Planted(bug)) = self.flaw {
-            proposer.plant(bug);
-        }
         if self.flaw != Some(Flaw::ProposerRepeatsCounters) {
             proposer.skip_ballots();
         }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use caspaxos::{Bug, Lifetime, Membership};
+use caspaxos::{Lifetime, Membership};
 use kv::{Command, Outcome};
 use rand::RngExt;
 use rand::seq::SliceRandom;
@@ -17,6 +17,7 @@ use seeds::pick;
 
 use super::clients::KEYS;
 use super::{Flaw, Process, SECOND, Volume, World, name, node_of};
+use crate::bugs::Bug;
 
 const SEEDS: u64 = 150;
 const SERVICE_BOUND: Duration = Duration::from_secs(20);

@@ -89,8 +89,7 @@ impl World {
         let objector =
             |peer| BlockingPeer { url: name(peer).to_string(), acceptor: Some(name(peer)) };
         let objectors = responses.into_keys().map(objector).collect();
-        tasks.reach =
-            tasks.reach.after(self.now, proposer.configuration(), objectors, self.planted);
+        tasks.reach = tasks.reach.after(self.now, proposer.configuration(), objectors);
         if tasks.reach != Reachability::Settled {
             self.plan_task(node, Task::AskPeers);
         }

@@ -1,12 +1,12 @@
 //! All nodes come back from copies that refute one another, and resume as nodes with self-repair do.
 
-use caspaxos::Bug;
 use kv::Command;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::links::Link;
 use super::{Flaw, SECOND, World};
+use crate::bugs::Bug;
 
 const SEEDS: u64 = 40;
 

@@ -9,8 +9,8 @@ use caspaxos::repair::{
     Next, Repairer, Statuses, can_spare, finish_without_self_repair, leave, rewrite,
 };
 use caspaxos::{
-    AcceptorId, Configuration, ConfigurationStep, Event, Lifetime, MembershipRequest, Planted,
-    Reply, Request, Token, TombstoneFloor,
+    AcceptorId, Configuration, ConfigurationStep, Event, Lifetime, MembershipRequest, Reply,
+    Request, Token, TombstoneFloor,
 };
 use kv::Command;
 use rand::RngExt;
@@ -64,11 +64,9 @@ pub struct Tasks {
 }
 
 impl Tasks {
-    pub fn new(planted: Planted) -> Tasks {
-        let mut repairer = Repairer::default();
-        repairer.planted = planted;
+    pub fn new() -> Tasks {
         Tasks {
-            repairer,
+            repairer: Repairer::default(),
             has_finished: false,
             surveys: BTreeMap::new(),
             rescan: None,
@@ -171,7 +169,7 @@ impl World {
                 self.repair(node, &configuration, statuses);
             }
             Purpose::Reach { requester, round, request } => {
-                let response = request.response(&configuration, &statuses, self.planted);
+                let response = request.response(&configuration, &statuses);
                 self.respond_to_reach(node, requester, round, response);
             }
         }
@@ -182,7 +180,7 @@ impl World {
         if self.volumes[node].is_corrupt {
             if now.acceptors().all(|id| *id != name(node)) {
                 return self.discard_corrupt_store(node, now);
-            } else if can_spare(cluster, now, &name(node), &statuses, self.planted) {
+            } else if can_spare(cluster, now, &name(node), &statuses) {
                 return self.make_step(node, leave(now, &name(node)));
             }
         }

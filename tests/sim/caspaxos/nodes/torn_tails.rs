@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use caspaxos::Bug;
 use kv::Command;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::{Flaw, SECOND, World};
+use crate::bugs::Bug;
 
 const SEEDS: u64 = 60;
 const LIMIT: Duration = Duration::from_secs(40);

@@ -5,12 +5,10 @@ use std::sync::{Arc, Mutex};
 
 use acceptor_store::{AcceptorIdentity, EmbeddedStore, SafetyCopyStore, SaveCopy};
 use caspaxos::repair::safety_copy::Cause;
-use caspaxos::{AcceptorId, Bug, Configuration, Epoch, Membership};
+use caspaxos::{AcceptorId, Configuration, Epoch, Membership};
 use identity::ClusterId;
 use identity::start::Flags;
 use storage::{Disk, SharedAccount, SimulatedDirectory};
-
-use super::Flaw;
 
 const SEGMENT_BYTES: u32 = 16 << 10;
 const LARGE_SEGMENT_BYTES: u32 = 512 << 10;
@@ -79,15 +77,11 @@ impl Volume {
         acceptor: AcceptorId,
         drawn: u64,
         shared_account: Arc<SharedAccount>,
-        flaw: Option<Flaw>,
     ) -> Option<Store> {
         let identity = AcceptorIdentity { cluster: "sim".into(), acceptor: acceptor.clone() };
         let bytes = if self.has_large_segments { LARGE_SEGMENT_BYTES } else { SEGMENT_BYTES };
         let disk = Disk::simulated(&self.files, bytes).with_shared_account(shared_account);
         let mut store = EmbeddedStore::new(disk, Path::new("simulated"), identity, drawn).ok()?;
-        if let Some(Flaw::Planted(bug @ Bug::TrustsTornStore)) = flaw {
-            store.plant(bug);
-        }
         store.note_tail(!self.accepts_torn_tail).expect("the disk works");
         let mode = seeds::volume::Volume::default()
             .start(Flags::default(), |_| store.membership().cluster.is_some());
@@ -96,7 +90,7 @@ impl Volume {
     }
 
     pub fn snapshot(&self) -> Volume {
-        let files = SimulatedDirectory::new(self.files.files(), None);
+        let files = SimulatedDirectory::new(self.files.files());
         Volume { files, kept: self.kept.clone(), admitted: self.admitted, ..Volume::default() }
     }
 

@@ -8,7 +8,7 @@ use rand::RngExt;
 
 use super::super::proposer::CommandOptions;
 use super::locking::observer_settings;
-use super::{Flaw, Happening, World};
+use super::{Happening, World};
 
 impl World {
     pub(super) fn start_proposer(
@@ -38,9 +38,6 @@ impl World {
         }
         if self.parameters.coordinates {
             proposer.observe(observer_settings());
-        }
-        if let Flaw::Proposer(bug) = self.flaw {
-            proposer.plant(bug);
         }
         proposer
     }

@@ -7,7 +7,7 @@ use rand::RngExt;
 use rand::seq::IteratorRandom;
 
 use super::super::acceptor::IdleDisk;
-use super::{Flaw, Happening, World};
+use super::{Happening, World};
 
 #[derive(Default)]
 pub struct Repairing {
@@ -25,9 +25,6 @@ pub struct Repairing {
 
 impl World {
     pub(super) fn plan_damage(&mut self) {
-        if let Flaw::Repairer(bug) = self.flaw {
-            self.repairing.repairer.planted.plant(bug);
-        }
         if self.parameters.repairs && !self.is_settling {
             let after = self.random.random_range(5_000..120_000);
             self.plan(after, Happening::Damage);

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use etcd_proto::{LeaseGrantRequest, TxnRequest};
 use futures::future::{join, join_all};
 use mvcc::Command;
-use raft::{Bug, ReplicaId};
+use raft::ReplicaId;
 use rand::RngExt;
 use seeds::pick;
 use service::v3::locks::queue;
@@ -18,6 +18,7 @@ use service::v3::locks::queue::Entry;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::clients::{execute, renew};
+use crate::bugs::Bug;
 use crate::raft::coordination::{knowing_a_leader, pause};
 use crate::raft::focus::{Focus, Scenario, Workload};
 use crate::raft::is_found;
@@ -146,15 +147,15 @@ const FOCUS: Focus = Focus::Only(Workload::V3, Scenario::Parted);
 
 #[test]
 fn finds_a_failed_lock_call_that_leaves_its_key() {
-    is_found(Bug::V3(mvcc::Bug::ForgetsUnknownLockPut), FOCUS, &["stays after its Lock call"]);
+    is_found(Bug::ForgetsUnknownLockPut, FOCUS, &["stays after its Lock call"]);
 }
 
 #[test]
 fn finds_a_failed_lock_call_that_ends_a_held_lock() {
-    is_found(Bug::V3(mvcc::Bug::WithdrawsHeldLock), FOCUS, &["while its client holds"]);
+    is_found(Bug::WithdrawsHeldLock, FOCUS, &["while its client holds"]);
 }
 
 #[test]
 fn finds_a_retry_that_confirms_a_renewal_without_a_quorum() {
-    is_found(Bug::V3(mvcc::Bug::RetriesRenewalLocally), FOCUS, &["was not renewed"]);
+    is_found(Bug::RetriesRenewalLocally, FOCUS, &["was not renewed"]);
 }

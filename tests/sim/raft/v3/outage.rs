@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use etcd_proto::LeaseGrantRequest;
 use mvcc::Command;
-use raft::Bug;
 use rand::RngExt;
 use tokio::time::{Instant, sleep};
 
 use super::clients::execute;
 use super::model::TTL;
+use crate::bugs::Bug;
 use crate::raft::faults::hand_over;
 use crate::raft::focus::{Focus, Scenario, Workload};
 use crate::raft::is_found;
@@ -59,7 +59,7 @@ pub async fn outlast(world: &Rc<World>) {
 #[test]
 fn finds_outages_that_count_against_v3_leases() {
     is_found(
-        Bug::V3(mvcc::Bug::OutagesCountAgainstLeases),
+        Bug::OutagesCountAgainstLeases,
         Focus::Only(Workload::V3, Scenario::Behind),
         &["the outage counted"],
     );
@@ -68,7 +68,7 @@ fn finds_outages_that_count_against_v3_leases() {
 #[test]
 fn finds_elections_that_keep_v3_leases_alive() {
     is_found(
-        Bug::V3(mvcc::Bug::ElectionsKeepLeases),
+        Bug::ElectionsKeepLeases,
         Focus::Only(Workload::V3, Scenario::Behind),
         &["elections keep"],
     );

@@ -10,12 +10,11 @@
 
 use std::collections::BTreeMap;
 
-use identity::{ClusterId, Nonce};
+use identity::{ClusterId, Nonce, is_planted};
 
 use crate::configuration::{AcceptorId, Configuration};
 use crate::fence::Fence;
 use crate::message::{AcceptorStatus, MembershipRequest, Request};
-use crate::planted::Bug;
 use crate::proposer::context::Context;
 
 /// The stores of the acceptors that a step adds, and the configurations that may name them.
@@ -85,7 +84,7 @@ impl Admission {
 impl Context {
     pub(super) fn admit(&self, nonce: Nonce, fence: Fence, is_founding: bool) -> Request {
         let counter = if is_founding { 0 } else { self.last.counter };
-        Request::Membership(match self.is_planted(Bug::AdmitsAnyStore) {
+        Request::Membership(match is_planted!(AdmitsAnyStore) {
             true => MembershipRequest::Admit { fence, counter, is_founding },
             false => MembershipRequest::AdmitStore { nonce, fence, counter, is_founding },
         })

@@ -20,12 +20,12 @@
 
 use std::collections::BTreeMap;
 
+use identity::is_planted;
 use kv::Key;
 use rand::RngExt;
 
 use crate::configuration::{AcceptorId, Configuration};
 use crate::message::{MembershipRequest, Reply, Request};
-use crate::planted::is_planted;
 use crate::proposer::context::Context;
 use crate::proposer::event::{Effect, StaleStore, Token};
 use crate::store_version::{StoreClaim, StoreVersion};
@@ -218,7 +218,7 @@ impl Confirmation {
         let is_witness = |id: &&AcceptorId| {
             let both = self.claims.get(*id).zip(self.known.as_ref());
             both.is_some_and(|(claim, known)| known.get(*id).is_none_or(|it| claim.continues(*it)))
-                || is_planted!(context.planted, TrustsOldWitness)
+                || is_planted!(TrustsOldWitness)
         };
         let witnesses =
             others.iter().filter(|id| self.noted.contains(id)).filter(is_witness).count();

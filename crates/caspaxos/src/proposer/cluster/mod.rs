@@ -10,6 +10,7 @@ pub(crate) mod reconfiguration;
 
 use bootstrap::ClusterDiscovery;
 use confirmation::Confirmation;
+use identity::is_planted;
 use kv::{Cache, Key, Outcome};
 use reconfiguration::{Progress, Reconfiguration};
 
@@ -20,7 +21,6 @@ use super::round::state::Phase;
 use crate::configuration::{AcceptorId, ConfigurationStep};
 use crate::fence::Fence;
 use crate::message::{MembershipRequest, Reply, Request};
-use crate::planted::Bug;
 use crate::proposer::error::{Failure, ReconfigurationError};
 use crate::proposer::event::{CommandId, Effect, Instant, Token};
 use crate::store_version::StoreClaim;
@@ -145,7 +145,7 @@ impl Proposer {
             context.floor = context.floor.max(fence.floor);
             context.pass(context.floor.counter);
         }
-        if is_older || !context.is_planted(Bug::CachedPromiseSurvivesConfiguration) {
+        if is_older || !is_planted!(CachedPromiseSurvivesConfiguration) {
             // Replace the cache, since clearing it would keep the memory of its table.
             context.cached = Cache::new(context.settings.cached_bytes);
         }
@@ -224,7 +224,7 @@ impl Proposer {
     ) {
         let context = &mut self.context;
         context.configuration.heed_waiver(&mut step);
-        let wanted = match context.is_planted(Bug::HidesValues) {
+        let wanted = match is_planted!(HidesValues) {
             true => context.configuration.unchecked_after(step),
             false => context.configuration.after(step),
         };

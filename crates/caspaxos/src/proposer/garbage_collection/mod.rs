@@ -26,6 +26,7 @@ mod steps;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use identity::is_planted;
 use kv::{Key, Record};
 
 use super::context::{Context, GRACE_WATERMARKS};
@@ -35,7 +36,6 @@ use crate::configuration::{AcceptorId, Epoch};
 use crate::fence::{Fence, TombstoneFloor};
 use crate::message::observe::Observed;
 use crate::message::{RegisterRequest, Reply, Request};
-use crate::planted::{Bug, is_planted};
 use crate::proposer::event::{Collected, CommandId, Effect, Instant, Token};
 
 /// A watermark that is being raised.
@@ -67,15 +67,15 @@ enum Verdict {
 }
 
 impl Item {
-    fn verdict(&self, due: TombstoneFloor, context: &Context) -> Verdict {
+    fn verdict(&self, due: TombstoneFloor) -> Verdict {
         let mut accepted = self.read.iter().map(|(_, ballot)| *ballot).filter(|it| !it.is_zero());
         let newest = accepted.clone().max().unwrap_or(Ballot::ZERO);
         let is_clean = !self.is_live && accepted.all(|ballot| ballot == newest);
         if newest.counter > due.counter {
             Verdict::Leave
-        } else if !is_clean && !is_planted!(context.planted, SweepsWithoutAgreement) {
+        } else if !is_clean && !is_planted!(SweepsWithoutAgreement) {
             Verdict::Repair
-        } else if self.highest_index > due.index && !is_planted!(context.planted, SweepsAnyIndex) {
+        } else if self.highest_index > due.index && !is_planted!(SweepsAnyIndex) {
             Verdict::Leave
         } else {
             Verdict::Remove
@@ -201,7 +201,7 @@ impl GarbageCollection {
                 if !note_read(item, from, accepted, &record) || item.read.len() < all {
                     return false;
                 }
-                item.verdict(sweep.due, context)
+                item.verdict(sweep.due)
             }
             Some(Reply::Removed { is_gone: true }) => {
                 note(&mut item.removed, from);
@@ -215,7 +215,7 @@ impl GarbageCollection {
             _ => Verdict::Leave,
         };
         if verdict == Verdict::Remove {
-            let forgets_promises = context.is_planted(Bug::ForgetsPromises);
+            let forgets_promises = is_planted!(ForgetsPromises);
             let floor = if forgets_promises { u64::MAX } else { sweep.due.counter };
             for (to, accepted) in &item.read {
                 let remove = RegisterRequest::Remove { accepted: *accepted, floor };

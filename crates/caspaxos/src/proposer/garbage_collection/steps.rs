@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use identity::is_planted;
 use kv::Key;
 
 use super::{Item, PendingWatermark, Sweep};
 use crate::configuration::AcceptorId;
 use crate::fence::{CollectedKeys, Fence, TombstoneFloor};
 use crate::message::{MembershipRequest, RegisterRequest, Reply, Request};
-use crate::planted::Bug;
 use crate::proposer::Proposer;
 use crate::proposer::event::{Collected, CommandId, Effect, Instant, Token};
 use crate::proposer::round::queue::{Pending, Requester};
@@ -41,7 +41,7 @@ impl Proposer {
             }
             sweeping.follow_configuration(context);
             let own = TombstoneFloor { counter: context.last.counter, ..context.floor };
-            if context.is_planted(Bug::CollectsWithoutAges) {
+            if is_planted!(CollectsWithoutAges) {
                 sweeping.due = Some(floor.max(own));
                 return context
                     .effects

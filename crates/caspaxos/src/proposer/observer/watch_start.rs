@@ -12,13 +12,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use identity::is_planted;
 use kv::Key;
 use kv::v2::{Error, ErrorCode, Indexed, Since, Watch};
 
 use super::bookmarks::{Bookmarks, Listed, index_of, stands_for};
 use super::cursor::{Digest, State};
 use super::mirror::{Change, Mirror, Scope, parents};
-use crate::planted::is_planted;
 use crate::proposer::context::Context;
 use crate::proposer::event::Instant;
 
@@ -115,7 +115,7 @@ impl WatchStart<'_> {
             }
             Since::Index(1) => Some(State::new(Digest::empty(name), self.context.age)),
             &Since::Index(wait_index) => {
-                let guesses = is_planted!(self.context.planted, GuessesWatcherIsCurrent);
+                let guesses = is_planted!(GuessesWatcherIsCurrent);
                 let is_listed =
                     stands_for(wait_index, &current) || (guesses && wait_index == highest + 1);
                 let own = self.bookmarks.find(self.watch.connection, name, wait_index);

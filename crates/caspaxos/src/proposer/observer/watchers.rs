@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use identity::is_planted;
 use kv::v2::{Cursor, Failure, Indexed, Watch};
 use kv::{Key, RequestError};
 
@@ -19,7 +20,6 @@ use super::watch_start::{Position, WatchStart};
 use crate::configuration::AcceptorId;
 use crate::configuration::age::Age;
 use crate::message::observe::Hint;
-use crate::planted::Bug;
 use crate::proposer::context::Context;
 use crate::proposer::event::Instant;
 use crate::register::annotation::Version;
@@ -168,7 +168,7 @@ impl Watchers {
     }
 
     pub(crate) fn on_gap(&mut self, at: &AcceptorId, feeds: &mut FeedPoller, context: &Context) {
-        if context.is_planted(Bug::IgnoresFeedGaps) {
+        if is_planted!(IgnoresFeedGaps) {
             return;
         }
         self.mirror.views.keys().for_each(|scope| feeds.scan(scope, Some(at)));

@@ -21,6 +21,7 @@ mod yielding;
 
 use std::time::Duration;
 
+use identity::is_planted;
 use kv::{ByteSize, Key, Outcome, Verdict};
 use state::{Phase, ReadState, Work, note};
 
@@ -29,7 +30,6 @@ use crate::ballot::Ballot;
 use crate::configuration::{AcceptorId, Configuration};
 use crate::message::observe::Observed;
 use crate::message::{RegisterRequest, Reply, Request};
-use crate::planted::{Bug, is_planted};
 use crate::proposer::event::{Effect, Token};
 use crate::register::RegisterValue;
 use crate::register::annotation::Version;
@@ -91,7 +91,7 @@ impl Round<'_> {
 
     pub(super) fn begin_change(&mut self) {
         let cached = self.context.cached.take(self.key);
-        if self.context.is_planted(Bug::CachedPromiseSurvivesTimeout)
+        if is_planted!(CachedPromiseSurvivesTimeout)
             && let Some(cached) = &cached
         {
             self.context.cached.insert(self.key.clone(), cached.clone());
@@ -298,9 +298,7 @@ impl Round<'_> {
             }
             return self.begin_change();
         }
-        if (is_newest_seen && is_chosen)
-            || (context.is_planted(Bug::ReadsFromOne) && !reading.needs_absence)
-        {
+        if (is_newest_seen && is_chosen) || (is_planted!(ReadsFromOne) && !reading.needs_absence) {
             let Version { record, annotation } = match reading.highest.is_zero() {
                 true => Version::new(context.floor.record(), None),
                 false => std::mem::take(&mut reading.version),
@@ -373,8 +371,7 @@ impl Round<'_> {
             // After all acceptors were restored from copies, a value that only older copies hold
             // may belong to a key that was deleted and collected since. It then counts as absent.
             let is_ignored = context.resumption.as_ref().is_some_and(|it| {
-                it.ignores(&context.configuration, holders)
-                    && !is_planted!(context.planted, RevivesCollectedKeys)
+                it.ignores(&context.configuration, holders) && !is_planted!(RevivesCollectedKeys)
             });
             let base = match highest.is_zero() || is_ignored {
                 true => context.floor.value(),

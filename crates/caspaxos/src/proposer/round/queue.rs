@@ -7,13 +7,12 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use identity::RestoreMark;
+use identity::{RestoreMark, is_planted};
 use kv::v2::Action;
 use kv::{Command, Outcome, Record, Submission, apply};
 use smallvec::SmallVec;
 
 use crate::ballot::Ballot;
-use crate::planted::{Bug, is_planted};
 use crate::proposer::context::{Context, GRACE_WATERMARKS, Report};
 use crate::proposer::error::Failure;
 use crate::proposer::event::{CommandId, Effect, Instant};
@@ -158,17 +157,14 @@ impl Pending {
         self.leases = is_wanted.then(|| Box::new(Leases { before, after, ..Leases::default() }));
     }
 
-    fn apply(
-        &mut self,
-        current: &mut Version,
-        index: u64,
-        ballot: Ballot,
-        context: &Context,
-    ) -> Outcome {
+    fn apply(&mut self, current: &mut Version, index: u64, ballot: Ballot) -> Outcome {
         let (command, before) = (&self.submission.command, current.lease());
-        let is_current = |lease: &Lease| match context.is_planted(Bug::ExpiresByIndex) {
-            true => current.index() == lease.index,
-            false => before.is_some_and(|before| context.planted.expires(*lease, before)),
+        let is_current = |lease: &Lease| match before {
+            _ if is_planted!(ExpiresByIndex) => current.index() == lease.index,
+            Some(before) if is_planted!(KeptWriteDefeatsExpiry) => *lease == before,
+            Some(before) if is_planted!(RenewalKeepsCountdown) => lease.ttl() == before.ttl(),
+            Some(before) => lease.countdown() == before.countdown(),
+            None => false,
         };
         let (outcome, annotation) = match &self.intent {
             Intent::Timed(lifetime) => current.apply(command, *lifetime, index, ballot),
@@ -178,7 +174,7 @@ impl Pending {
             }
             Intent::Expire(lease) if is_current(lease) => {
                 let mut outcome = apply(&current.record, &Command::Delete, index);
-                if context.is_planted(Bug::ExpiryResetsIndex) {
+                if is_planted!(ExpiryResetsIndex) {
                     outcome.after = Record::default();
                 }
                 (outcome, Some(Annotation { action: Action::Expire, lease: None }))
@@ -224,7 +220,7 @@ impl Pending {
 
     /// Looks up the command's attempts in `base`. Returns the outcome of an included attempt,
     /// `Unknown` if the lineage cannot tell, or `None` if the command must be applied.
-    fn settle(&mut self, base: &Lineage, context: &Context) -> Option<Result<Outcome, Failure>> {
+    fn settle(&mut self, base: &Lineage) -> Option<Result<Outcome, Failure>> {
         let with_fate = |fate| self.attempts.iter().find(|it| base.fate_of(it.change) == fate);
         if let Some(included) = with_fate(Ancestry::Included) {
             // The included attempt need not be the last one, so report its own leases.
@@ -233,8 +229,7 @@ impl Pending {
         }
         // After more than `GRACE_WATERMARKS` watermarks, garbage collection may have removed the
         // register that recorded an attempt, so the outcome is unknown.
-        let is_lost = (self.watermarks > GRACE_WATERMARKS
-            && !is_planted!(context.planted, TrustsSweptLineage))
+        let is_lost = (self.watermarks > GRACE_WATERMARKS && !is_planted!(TrustsSweptLineage))
             || with_fate(Ancestry::Forgotten).is_some()
             || self.attempts.len() >= Self::MAX_ATTEMPTS;
         is_lost.then_some(Err(Failure::Unknown))
@@ -286,8 +281,7 @@ impl CommandQueue {
         self.check_restore_mark(context);
         let mut absent = Version::new(context.floor.record(), None);
         let index = absent.record.modified_index.max(context.index_floor) + 1;
-        let apply =
-            |pending: &mut Pending| pending.apply(&mut absent, index, Ballot::ZERO, context);
+        let apply = |pending: &mut Pending| pending.apply(&mut absent, index, Ballot::ZERO);
         let outcomes = Vec::from_iter(self.0.iter_mut().take(count).map(apply));
         let is_unchanged = outcomes.iter().all(|outcome| outcome.before == outcome.after);
         if is_unchanged {
@@ -330,7 +324,7 @@ impl CommandQueue {
     pub(crate) fn withdraw(&mut self, id: CommandId, context: &mut Context) {
         let is_meant =
             |pending: &Pending| matches!(pending.requester, Requester::Client(own) if own == id);
-        if is_planted!(context.planted, WithdrawalHidesAttempts) {
+        if is_planted!(WithdrawalHidesAttempts) {
             self.0.iter_mut().filter(|it| is_meant(it)).for_each(|it| it.attempts.clear());
         }
         self.fail(is_meant, context);
@@ -357,11 +351,13 @@ impl CommandQueue {
     /// The restore state is part of the configuration, whose epoch the following accept carries. So
     /// if the state is outdated, the acceptors reject the accept and the next round checks again.
     pub(crate) fn check_restore_mark(&mut self, context: &mut Context) {
-        let (mark, planted) = (context.restore_mark, context.planted);
+        let mark = context.restore_mark;
         let is_rejected = |pending: &Pending| {
-            !mark.admits(pending.run)
-                && pending.writes_a_key()
-                && !planted.skips_restore_check(pending.run.is_some())
+            let skips_check = match pending.run {
+                Some(_) => is_planted!(ChecksBatchOnReceipt),
+                None => is_planted!(ChecksHoldOnReceipt),
+            };
+            !mark.admits(pending.run) && pending.writes_a_key() && !skips_check
         };
         self.fail(is_rejected, context);
     }
@@ -421,14 +417,14 @@ impl CommandQueue {
     ) -> (RegisterValue, Vec<Outcome>) {
         let mut current = Version::new(base.record.clone(), base.lineage.annotation());
         let mut requests = std::mem::take(&mut base.requests);
-        let ignores_lineage = context.is_planted(Bug::ReappliesUnknown);
-        let ignores_requests = context.is_planted(Bug::ForgetsRequests);
+        let ignores_lineage = is_planted!(ReappliesUnknown);
+        let ignores_requests = is_planted!(ForgetsRequests);
         let (index_floor, is_full) = (context.index_floor, context.full_quorum().is_some());
         let limit = context.settings.commands_per_round;
         let mut outcomes = Vec::with_capacity(limit.min(self.0.len()));
         while outcomes.len() < limit.min(self.0.len()) {
             let pending = &mut self.0[outcomes.len()];
-            let settled = pending.settle(&base.lineage, context).filter(|_| !ignores_lineage);
+            let settled = pending.settle(&base.lineage).filter(|_| !ignores_lineage);
             let (submission, lifetime) = (&pending.submission, pending.lifetime());
             let remembered =
                 || lifetime.recall(&requests, &current, submission).filter(|_| !ignores_requests);
@@ -447,7 +443,7 @@ impl CommandQueue {
                 continue;
             } else {
                 let index = current.record.modified_index.max(index_floor) + 1;
-                let outcome = pending.apply(&mut current, index, ballot, context);
+                let outcome = pending.apply(&mut current, index, ballot);
                 let fingerprinted = lifetime.fingerprinted(&pending.submission);
                 requests.remember(fingerprinted.as_ref().unwrap_or(&pending.submission), &outcome);
                 outcome

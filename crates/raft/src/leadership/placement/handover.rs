@@ -14,13 +14,12 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures::future::maybe_done;
-use identity::ReplicaId;
+use identity::{ReplicaId, is_planted};
 use tokio::sync::{Mutex, RwLock, RwLockReadGuard};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::consensus::Consensus;
 use crate::message::{Call, Lane, NotLeader, Reply};
-use crate::planted::ShortcutBug;
 use crate::transport::peers::{OwnPeers, RpcError};
 use crate::types::{LogId, Metrics, TransferRequest, Vote};
 
@@ -100,7 +99,7 @@ impl Handover {
 
     /// Resolves only if the transfer has failed. The caller drops it when the term ends.
     async fn attempt(&self, vote: Vote, to: ReplicaId, round: Duration, deadline: Instant) {
-        if ShortcutBug::TransfersBlindly.is_planted() {
+        if is_planted!(TransfersBlindly) {
             self.consensus.start_transfer(to).await;
             return std::future::pending().await;
         }

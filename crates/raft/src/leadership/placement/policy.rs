@@ -19,10 +19,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use identity::ReplicaId;
+use identity::{ReplicaId, is_planted};
 use tokio::time::Instant;
-
-use crate::planted::ShortcutBug;
 
 /// How long a reason must hold before a transfer, without any backoff.
 const BASE_DELAY: Duration = Duration::from_secs(2);
@@ -105,7 +103,7 @@ impl Voters<'_> {
     }
 
     fn reaches_as_many(&self, voter: &Voter) -> bool {
-        voter.unreached <= self.leader.unreached || ShortcutBug::IgnoresReach.is_planted()
+        voter.unreached <= self.leader.unreached || is_planted!(IgnoresReach)
     }
 
     fn is_fit(&self, voter: &Voter) -> bool {
@@ -180,7 +178,7 @@ impl Policy {
     /// because any of them may lead next.
     pub(crate) fn note_leader(&mut self, now: Instant, leader: ReplicaId) {
         if let Some(old) = self.leader.replace(leader).filter(|old| *old != leader)
-            && !ShortcutBug::ForgetsFailures.is_planted()
+            && !is_planted!(ForgetsFailures)
         {
             self.losses.retain(|_, losses| losses.count(now) > 0);
             self.losses.entry(old).or_default().add(now);
@@ -219,7 +217,7 @@ impl Policy {
                 && it.is_eligible
                 && it.is_caught_up
                 && it.priority > 0
-                && !ShortcutBug::StrandsFollowers.is_planted()
+                && !is_planted!(StrandsFollowers)
         };
         let rank =
             |it: &&Voter| (self.failures(it.id).count(now), it.unreached, Reverse(it.priority));

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::join;
-use identity::ReplicaId;
+use identity::{ReplicaId, is_planted};
 use os::lock;
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -20,7 +20,6 @@ use crate::consensus::Consensus;
 use crate::core::Core;
 use crate::feature_levels::{LEVEL_5, LEVEL_6};
 use crate::message::{Call, Lane, LeadershipCall, PeerRequest, Reply};
-use crate::planted::ShortcutBug;
 use crate::settings::DEFAULT_PRIORITY;
 use crate::state_machine::state::State;
 use crate::storage::log::SharedLog;
@@ -91,9 +90,7 @@ impl Placement {
         let pin = || self.tell(to, PeerRequest::Pin(term + 1), LeadershipCall::Pin(term + 1));
         let prepare = async {
             // Probes and pins concurrently: a distant member has time for only one round trip.
-            while !join(self.can_take_over(to), pin()).await.0
-                && !ShortcutBug::TransfersBlindly.is_planted()
-            {
+            while !join(self.can_take_over(to), pin()).await.0 && !is_planted!(TransfersBlindly) {
                 sleep(PROBE_INTERVAL).await;
             }
         };

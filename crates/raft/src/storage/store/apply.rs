@@ -2,12 +2,12 @@
 
 use std::vec::IntoIter;
 
+use identity::is_planted;
 use kv::v2::Action;
 use storage::{Durability, StoreError};
 
 use super::records::{fact, put_fact};
 use super::{Store, finish_sweep};
-use crate::planted::{Bug, is_planted};
 use crate::state_machine::apply::Application;
 use crate::state_machine::transaction::Effects;
 use crate::state_machine::v3_rows::Current;
@@ -29,8 +29,7 @@ impl Store {
         let needs_prev_kv = self.v3_observer.as_mut().is_some_and(|it| it.needs_previous());
         let rows = Current(&self.disk, self.state.summary().state_number);
         let v3 = mvcc::Batch::new(&mut self.v3, rows, needs_prev_kv);
-        let mut batch =
-            Application::new(&self.state, &mut self.resident, needs_previous, v3, self.bug);
+        let mut batch = Application::new(&self.state, &mut self.resident, needs_previous, v3);
         let (mut answers, mut claimed) = (Vec::with_capacity(entries.len()), Vec::new());
         while !batch.is_full()
             && let Some((entry, responder)) = entries.next()
@@ -59,7 +58,7 @@ impl Store {
         if needs_isolation {
             self.state.isolate();
         }
-        if is_planted(self.bug, Bug::AppliedIndexApart) {
+        if is_planted!(AppliedIndexApart) {
             self.disk.commit(std::mem::take(&mut writes), Durability::Now)?;
         }
         put_fact(&mut writes, fact::APPLIED, &summary.applied);

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use identity::is_planted;
 use storage::{Staged, StoreError, Writes};
 
 use super::Store;
 use super::records::{fact, put_fact};
-use crate::planted::{Bug, is_planted};
 use crate::state_machine::resident::CachedRows;
 use crate::state_machine::rows::restore_mark;
 use crate::state_machine::state::{Applied, Summary};
@@ -24,9 +24,7 @@ impl Store {
     ) -> Result<(), StoreError> {
         // Leave out `v3`, or this copy would keep the old v3 index in memory.
         let before = Summary { v3: mvcc::ReadView::default(), ..self.state.summary() };
-        if meta.last_log_id <= before.applied.last
-            && !is_planted(self.bug, Bug::SnapshotOverNewerState)
-        {
+        if meta.last_log_id <= before.applied.last && !is_planted!(SnapshotOverNewerState) {
             log::info!(
                 "ignoring a snapshot up to {:?}: the applied state is at least as new",
                 meta.last_log_id
@@ -65,7 +63,7 @@ impl Store {
             expiry.timers.replace(self.resident.leases(), now);
         });
         if let Some(observer) = &mut self.observer
-            && !is_planted(self.bug, Bug::SnapshotBypassesWatchers)
+            && !is_planted!(SnapshotBypassesWatchers)
         {
             observer.skipped_to(header.changes);
         }

@@ -35,7 +35,7 @@ mod v3_tests;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
-use identity::{ClusterId, Nonce};
+use identity::{ClusterId, Nonce, is_planted};
 use kv::{Cache, Record};
 use os::lock;
 use storage::{Disk, DiskView, Durability, Space, StoreError, Writes};
@@ -49,7 +49,6 @@ use super::log::{CHUNK_BYTES, LogIndex, SharedLog};
 use super::log_sizes::LogSizes;
 use super::log_tail::LogTail;
 use crate::format::Formatted;
-use crate::planted::{Bug, is_planted};
 use crate::state_machine::observer::Observer;
 use crate::state_machine::resident::CachedRows;
 use crate::state_machine::rows::restore_mark;
@@ -71,7 +70,6 @@ pub struct Store {
     state: State,
     log: SharedLog,
     syncer: Arc<Syncer>,
-    bug: Option<Bug>,
     resident: CachedRows,
     observer: Option<Box<dyn Observer>>,
     v3: mvcc::Machine,
@@ -81,25 +79,19 @@ pub struct Store {
 impl Store {
     /// Opens the store, and durably advances its generation (the counter that exposes stale copies)
     /// if due. `drawn` is a random number that tags the generation, and is a new store's nonce.
-    pub fn open(disk: Disk, drawn: Nonce, bug: Option<Bug>) -> Result<Self, StoreError> {
-        Self::open_with_clock(disk, drawn, bug, Clock::default())
+    pub fn open(disk: Disk, drawn: Nonce) -> Result<Self, StoreError> {
+        Self::open_with_clock(disk, drawn, Clock::default())
     }
 
     /// As [`Store::open`], with the clock that counts TTLs down.
-    pub fn open_with_clock(
-        disk: Disk,
-        drawn: Nonce,
-        bug: Option<Bug>,
-        clock: Clock,
-    ) -> Result<Self, StoreError> {
-        Self::open_parts(disk, drawn, bug, clock, true)
+    pub fn open_with_clock(disk: Disk, drawn: Nonce, clock: Clock) -> Result<Self, StoreError> {
+        Self::open_parts(disk, drawn, clock, true)
     }
 
     /// Opens the store. Without `with_v3` that is much quicker, but its v3 keyspace seems empty.
     fn open_parts(
         disk: Disk,
         drawn: Nonce,
-        bug: Option<Bug>,
         clock: Clock,
         with_v3: bool,
     ) -> Result<Self, StoreError> {
@@ -141,7 +133,7 @@ impl Store {
         let applied: Applied = read_fact(&view, fact::APPLIED)?.unwrap_or_default();
         let members: Members = read_fact(&view, fact::MEMBERS)?.unwrap_or_default();
         let level = read_fact(&view, fact::LEVEL)?.unwrap_or_default();
-        let mut v3 = mvcc::Machine::with_bug(bug.and_then(Bug::v3));
+        let mut v3 = mvcc::Machine::default();
         if with_v3 {
             v3.load(&Current(&disk, state_number)).map_err(broken)?;
         }
@@ -152,7 +144,7 @@ impl Store {
         let resident = CachedRows::load(&disk, state_number)?;
         let state = State::new(disk.clone(), summary.clone()).with_clock(clock);
         let leases = resident.leases().map(|(kind, key, mut lease)| {
-            if is_planted(bug, Bug::RestartEndsTtls) {
+            if is_planted!(RestartEndsTtls) {
                 lease.remaining_ms = 0;
             }
             (kind, key, lease)
@@ -160,7 +152,7 @@ impl Store {
         state.advance(summary, |expiry, now| expiry.timers.replace(leases, now));
         let log = Arc::new(Mutex::new(log));
         let syncer = Arc::new(Syncer::new(disk.clone(), log.clone()));
-        Ok(Store { disk, state, log, syncer, bug, resident, observer: None, v3, v3_observer: None })
+        Ok(Store { disk, state, log, syncer, resident, observer: None, v3, v3_observer: None })
     }
 
     /// Reports all later changes to `observer`, in place of any previous one.
@@ -290,7 +282,7 @@ impl Store {
             lock(&log).vote = Some(vote);
             tell(done, ());
         };
-        if is_planted(self.bug, Bug::VoteNotDurable) {
+        if is_planted!(VoteNotDurable) {
             self.stage_writes(std::mem::take(&mut group.writes))?;
             answer();
         } else {

@@ -34,7 +34,7 @@ impl OfflineState {
     /// Reads the state and the log, except for the v3 keyspace. `drawn` is as in [`Store::open`].
     /// Fails while a restore is unfinished.
     pub fn open(disk: Disk, drawn: Nonce) -> Result<OfflineState, String> {
-        let store = Store::open_parts(disk, drawn, None, Clock::default(), false);
+        let store = Store::open_parts(disk, drawn, Clock::default(), false);
         OfflineState::of(store.map_err(|error| error.to_string())?)
     }
 

@@ -1,14 +1,13 @@
 //! Stores why a replica's data may be incomplete (its "doubt"), until the replica has caught up.
 
-use identity::ClusterId;
 use identity::generation::Generation;
+use identity::{ClusterId, is_planted};
 use storage::{Disk, Durability, Space, StoreError, Writes};
 
 use super::records::{fact, put_fact, read_fact};
 use crate::condition::cause::Cause;
 use crate::condition::{Condition, InitialCondition, StoredDistrustReason};
 use crate::feature_levels::REPAIR_LEVEL;
-use crate::planted::ShortcutBug;
 use crate::settings::Settings;
 use crate::types::generations::StoredGeneration;
 use crate::types::reports::{Position, SelfRepair};
@@ -22,8 +21,7 @@ pub fn first_condition(
     first_last: Option<Position>,
 ) -> Result<InitialCondition, StoreError> {
     let admission: Option<Position> = read_fact(&disk.view(), fact::ADMISSION)?;
-    let heeds_tails =
-        settings.self_repair == SelfRepair::On && !ShortcutBug::TrustsTornTail.is_planted();
+    let heeds_tails = settings.self_repair == SelfRepair::On && !is_planted!(TrustsTornTail);
     let stored: Option<StoredDistrustReason> = read_fact(&disk.view(), fact::DOUBT)?;
     let is_torn = disk.log().was_torn() && disk.feature_level()? >= REPAIR_LEVEL;
     let has_admission = admission.is_some() && first_last >= admission;

@@ -11,7 +11,7 @@ use crate::types::{Member, Membership, Payload, Request};
 fn what_entries_change_is_written_in_parts() {
     // Sixteen MiB, with segments of eight.
     let disk = Disk::simulated(&SimulatedDirectory::default(), 8 << 20);
-    let mut store = Store::open(disk, Nonce(1), None).unwrap();
+    let mut store = Store::open(disk, Nonce(1)).unwrap();
     let entries = (1..=16).map(|index| {
         let key = Key::try_from(format!("k{index}").as_str()).unwrap();
         let set = Command::Set(vec![7; 1 << 20].into());
@@ -36,11 +36,11 @@ fn a_new_cluster_goes_on_after_a_snapshot_that_is_newer_than_the_log() {
     put_fact(&mut writes, fact::MEMBERS, &members);
     put_fact(&mut writes, fact::APPLIED, &Applied { last: Some(at(9)), changes: 5 });
     disk.commit(writes, Durability::Now).unwrap();
-    let mut store = Store::open(disk.clone(), Nonce(1), None).unwrap();
+    let mut store = Store::open(disk.clone(), Nonce(1)).unwrap();
     let cluster = ClusterId::new(7).unwrap();
     let others = store.recover(1, None, cluster, 5 + kv::DEFAULT_INDEX_BUMP, Some(1000), 1);
     assert_eq!(others.unwrap(), Some(BTreeSet::new()));
-    let store = Store::open(disk, Nonce(2), None).unwrap();
+    let store = Store::open(disk, Nonce(2)).unwrap();
     let log = lock(store.log());
     // The membership, the feature level, the index floor and the skip of v3 revisions.
     assert_eq!((log.purged, log.last.map(|last| last.index)), (Some(at(9)), Some(9 + 4)));
@@ -53,7 +53,7 @@ fn a_power_cut_leaves_the_stamp_and_the_first_new_entry_together() {
     let mut outcomes = BTreeSet::new();
     for (calls, keeps_all) in (0..4).flat_map(|calls| [(calls, false), (calls, true)]) {
         let files = SimulatedDirectory::default();
-        let store = Store::open(Disk::simulated(&files, 64 << 10), Nonce(1), None).unwrap();
+        let store = Store::open(Disk::simulated(&files, 64 << 10), Nonce(1)).unwrap();
         let payload = Payload::Normal(Request::Raise(Raise::FeatureLevel(FeatureLevel::NEWEST)));
         let mut writes = Writes::default();
         store
@@ -75,7 +75,7 @@ fn large_values_are_written_once_from_feature_level_2_on() {
     for (level, copies) in [(FeatureLevel::BASE, 2), (FeatureLevel::NEWEST, 1)] {
         let files = SimulatedDirectory::default();
         let disk = Disk::simulated(&files, 1 << 20);
-        let mut store = Store::open(disk.clone(), Nonce(1), None).unwrap();
+        let mut store = Store::open(disk.clone(), Nonce(1)).unwrap();
         let mut writes = Writes::default();
         disk.stamp(level, &mut writes).unwrap();
         disk.commit(std::mem::take(&mut writes), Durability::Now).unwrap();
@@ -109,8 +109,7 @@ fn unapplied_receipts_and_comparisons_are_no_keys() {
         (set, true),
     ] {
         let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
-        let (store, mut writes) =
-            (Store::open(disk.clone(), Nonce(1), None).unwrap(), Writes::default());
+        let (store, mut writes) = (Store::open(disk.clone(), Nonce(1)).unwrap(), Writes::default());
         let payload = Payload::Normal(Request::Execute(vec![command]));
         store
             .put_entry(&mut writes, &Entry { log_id: LogId::new_term_index(1, 0), payload })

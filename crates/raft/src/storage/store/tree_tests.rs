@@ -22,7 +22,7 @@ const SEGMENT_BYTES: u32 = 2 << 20;
 
 fn open(files: &SimulatedDirectory) -> Store {
     let clock = crate::Clock::with_rate(1.0);
-    Store::open_with_clock(Disk::simulated(files, SEGMENT_BYTES), Nonce(1), None, clock).unwrap()
+    Store::open_with_clock(Disk::simulated(files, SEGMENT_BYTES), Nonce(1), clock).unwrap()
 }
 
 fn key(name: &str) -> Key {
@@ -70,7 +70,7 @@ fn apply(store: &mut Store, commands: &[LogCommand]) {
 /// Applies a write and returns what a leader would respond.
 fn ask(store: &mut Store, write: &Write) -> Result<Event, Failure> {
     let mut resident = CachedRows::load(&store.disk, 0).unwrap();
-    let mut rows = Transaction::new(&store.state, &store.state.summary(), &mut resident, None);
+    let mut rows = Transaction::new(&store.state, &store.state.summary(), &mut resident);
     let result = kv::tree::write(&mut rows, write, true).unwrap();
     apply(store, &[LogCommand::Write(write.clone())]);
     result
@@ -197,7 +197,7 @@ fn the_rows_do_not_depend_on_batching_or_restarts() {
         try_apply(&mut batched, commands, 20).unwrap();
         for entry in commands.chunks(20) {
             apply(&mut restarted, entry);
-            restarted = Store::open(restarted.disk, Nonce(1), None).unwrap();
+            restarted = Store::open(restarted.disk, Nonce(1)).unwrap();
         }
         commands.chunks(1).for_each(|command| apply(&mut single, command));
         assert_eq!(batched.state.hash().unwrap(), restarted.state.hash().unwrap());
@@ -228,7 +228,7 @@ fn a_power_cut_during_a_large_delete_leaves_all_or_nothing() {
         let is_done = try_apply(&mut store, &entry, 2).is_ok();
         let disk = Disk::simulated(&files.cut_power(&mut |_| 0), SEGMENT_BYTES);
         resumed += usize::from(disk.get(Space::Meta, fact::SWEEP.as_bytes()).unwrap().is_some());
-        let state = Store::open(disk, Nonce(1), None).unwrap().state;
+        let state = Store::open(disk, Nonce(1)).unwrap().state;
         let hash = state.hash().unwrap();
         hashes.insert((hash.keys, state.ttl_count(), hash.applied.changes, hash.hash));
         if is_done {

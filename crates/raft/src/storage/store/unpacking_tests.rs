@@ -36,7 +36,7 @@ fn a_power_cut_anywhere_leaves_one_whole_state_and_never_the_rows_of_both() {
         // This read keeps earlier releases out.
         assert_eq!(read_fact::<u32>(&disk.view(), fact::STATE_NUMBER).is_err(), is_unpacking);
         interrupted_at.extend(is_unpacking.then(|| rows(2)));
-        let hash = Store::open(disk.clone(), Nonce(2), None).unwrap().state.hash().unwrap();
+        let hash = Store::open(disk.clone(), Nonce(2)).unwrap().state.hash().unwrap();
         assert!(hash == new || (hash == old && !is_done && !is_unpacking), "{calls}");
         assert_eq!(disk.states().len(), 1);
         if is_done {
@@ -73,7 +73,7 @@ fn the_recorded_store_completes_its_interrupted_installation() {
     assert!(tar.args(["-xf", fixture]).current_dir(&directory).status().unwrap().success());
     let disk = Disk::open(directory.path()).unwrap();
     assert!(disk.get(Space::Meta, fact::UNPACKING.as_bytes()).unwrap().is_some());
-    let store = Store::open(disk.clone(), Nonce(2), None).unwrap();
+    let store = Store::open(disk.clone(), Nonce(2)).unwrap();
     assert_eq!(read_all(&store.state.v3()), 500);
     assert_eq!(disk.states().len(), 1);
 }

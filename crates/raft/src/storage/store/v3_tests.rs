@@ -15,7 +15,7 @@ const KEYS: usize = 1_500;
 const DELETED_AT: i64 = KEYS as i64 + 2;
 
 pub(super) fn open(files: &SimulatedDirectory) -> Store {
-    Store::open(Disk::simulated(files, SEGMENT_BYTES), Nonce(1), None).unwrap()
+    Store::open(Disk::simulated(files, SEGMENT_BYTES), Nonce(1)).unwrap()
 }
 
 pub(super) fn apply(store: &mut Store, commands: &[Command]) {

@@ -21,12 +21,11 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::stream::{FusedStream, StreamExt};
-use identity::ReplicaId;
+use identity::{ReplicaId, is_planted};
 use os::lock;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::message::AppendResponse;
-use crate::planted::ShortcutBug;
 use crate::state_machine::state::Members;
 use crate::support::recent::Recent;
 use crate::types::AppendRequest;
@@ -214,7 +213,7 @@ impl Thrifty {
             && (self.has_queued_commands.load(Ordering::Relaxed) || !self.needs_commits(now, to))
             && let Ok(Some(next)) = timeout_at(now + MAX_DELAY, messages.next()).await
         {
-            if !ShortcutBug::SendsOlderMessage.is_planted() {
+            if !is_planted!(SendsOlderMessage) {
                 message = next;
             }
         }

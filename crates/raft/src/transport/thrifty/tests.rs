@@ -229,7 +229,6 @@ async fn the_message_that_is_sent_is_the_last_one_taken() {
         sent.leader_commit.unwrap().index == 3 - messages.count().await as u64
     };
     assert!(sends_the_last().await);
-    ShortcutBug::plant(Some(ShortcutBug::SendsOlderMessage));
-    assert_eq!(sends_the_last().await, !cfg!(feature = "planted-bugs"));
-    ShortcutBug::plant(None);
+    let _planted = identity::planted::plant("SendsOlderMessage");
+    assert!(!sends_the_last().await);
 }

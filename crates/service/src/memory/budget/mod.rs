@@ -12,9 +12,9 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use health::status::MemoryShare;
+use identity::is_planted;
 use kv::RequestError;
 use os::lock;
-use raft::ShortcutBug;
 use tokio::time::{Instant, sleep};
 
 pub use self::reservation::Reservation;
@@ -218,7 +218,7 @@ impl Budget {
     }
 
     fn pool(&self) -> Option<&Arc<Budget>> {
-        self.pool.as_ref().filter(|_| !ShortcutBug::SkipsPool.is_planted())
+        self.pool.as_ref().filter(|_| !is_planted!(SkipsPool))
     }
 
     /// Reserves bytes of this budget alone, without its pool.

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use caspaxos::Lifetime;
+use identity::is_planted;
 use kv::{Command, Compare};
-use redis_commands::{Bug, Write};
+use redis_commands::Write;
 
 /// The current time and the cluster's capabilities, which determine how an expiry is stored.
 #[derive(Clone, Copy)]
@@ -42,9 +43,7 @@ impl Translation {
         let command = match (write, expected) {
             (Write::Set(value, _), None) => Command::Create(value),
             (Write::Set(value, _), Some(_)) => Command::CompareAndSwap(compare, value),
-            (Write::Renew(_), _) if Bug::ExtendsAnyLock.is_planted() => {
-                Command::Update(Bytes::new())
-            }
+            (Write::Renew(_), _) if is_planted!(ExtendsAnyLock) => Command::Update(Bytes::new()),
             (Write::Renew(_), Some(_)) => Command::CompareAndSwap(compare, Bytes::new()),
             (Write::Delete, Some(_)) => Command::CompareAndDelete(compare),
             // Neither a renewal nor a delete changes an absent key.
@@ -67,7 +66,7 @@ impl Translation {
         let deadline = redis_commands::deadline_of(ms);
         let remaining_ms = deadline.map_or(ms, |at| at.saturating_sub(self.now_ms).max(1));
         let ttl = Duration::from_millis(remaining_ms);
-        match deadline.filter(|_| self.stores_deadlines && !Bug::ForgetsDeadlines.is_planted()) {
+        match deadline.filter(|_| self.stores_deadlines && !is_planted!(ForgetsDeadlines)) {
             Some(unix_ms) => Lifetime::Deadline { ttl, unix_ms, is_refresh },
             None if is_refresh => Lifetime::Refresh(ttl),
             None => Lifetime::Ttl(ttl),

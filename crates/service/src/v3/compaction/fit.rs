@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use etcd_proto::Error;
 use health::capacity::{Budget, Excess, Resource};
+use identity::is_planted;
 use mvcc::Proposal;
-use raft::ShortcutBug;
 use tokio::time::{Instant, sleep};
 
 use crate::v3::V3;
@@ -62,7 +62,7 @@ impl V3 {
         if account.quota.limit_bytes > Some(account.quota.live_bytes + awaited_bytes) {
             account.quota.live_bytes += awaited_bytes;
         }
-        match ShortcutBug::FitsAlone.is_planted() {
+        match is_planted!(FitsAlone) {
             true => account.excess(&[Some(account.present_budget().map(|it| it.or(Some(0))))]),
             false => account.excess(budgets),
         }

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use etcd_proto::{Code, Error};
 use futures::future::join_all;
-use mvcc::{Bug, Command, Proposal};
+use identity::is_planted;
+use mvcc::{Command, Proposal};
 use raft::{CommandBatch, LogCommand, to_v3_output};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
@@ -125,7 +126,7 @@ impl V3 {
         }
         // Retries once: renewing twice is harmless, and the leader may have died with the request.
         let is_unavailable = |error: &Error| error.code() == Code::Unavailable;
-        if self.has_bug(Bug::RetriesRenewalLocally) {
+        if is_planted!(RetriesRenewalLocally) {
             let local = |id| self.replica().state().v3().lease(id).map_or(0, |lease| lease.ttl);
             failed(ids, &mut ttls, is_unavailable).for_each(|(id, ttl)| *ttl = Ok(local(id)));
         }

@@ -18,7 +18,8 @@ use etcd_proto::request_op::Request;
 use etcd_proto::{
     Compare, DeleteRangeRequest, Error, KeyValue, RangeRequest, RequestOp, TxnRequest,
 };
-use mvcc::{Bug, Command, Proposal};
+use identity::is_planted;
+use mvcc::{Command, Proposal};
 use raft::{LogCommand, to_v3_output};
 use tokio::time::sleep;
 
@@ -76,7 +77,7 @@ impl Contender {
         });
         self.put = match revision {
             Ok(Some(revision)) => Put::AppliedAt(revision),
-            Err(Error::Timeout) if !self.v3.has_bug(Bug::ForgetsUnknownLockPut) => Put::Unknown,
+            Err(Error::Timeout) if !is_planted!(ForgetsUnknownLockPut) => Put::Unknown,
             Ok(None) | Err(_) => Put::NotApplied,
         };
         revision
@@ -125,7 +126,7 @@ impl Contender {
         let found = self.v3.range(RangeRequest { keys_only: true, ..own }).await?.kvs.pop();
         let Some(kv) = found else { return Ok(()) };
         let (has_latest_failed, have_all_failed) = self.registration.failed_puts(&kv);
-        let have_all_failed = have_all_failed || self.v3.has_bug(Bug::WithdrawsHeldLock);
+        let have_all_failed = have_all_failed || is_planted!(WithdrawsHeldLock);
         if has_latest_failed && (have_all_failed || self.was_waiting(queue, &kv).await?) {
             self.delete(kv.mod_revision, kv.version).await?;
         }

@@ -40,7 +40,6 @@ pub(crate) struct Shared {
     pub common: SharedCounters,
     pub pages: Pages,
     pub limits: Limits,
-    pub bug: Option<mvcc::Bug>,
     pub progress_interval: Duration,
     /// Whether the member cannot confirm that it is up to date.
     pub is_stale: AtomicBool,
@@ -150,7 +149,7 @@ impl FanOut {
     pub fn launch(shared: Arc<Shared>) -> (Addr<Self>, Arc<Hints>) {
         let hints = Arc::<Hints>::default();
         let actor = FanOut {
-            hub: Hub::sharing(shared.limits, shared.common.clone()).planting(shared.bug),
+            hub: Hub::sharing(shared.limits, shared.common.clone()),
             shared,
             hints: hints.clone(),
             streams: HashMap::default(),

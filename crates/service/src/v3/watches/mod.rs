@@ -196,7 +196,6 @@ mod tests {
                 raft::State::new(disk, Default::default()),
             ),
             limits: Default::default(),
-            bug: None,
             progress_interval: std::time::Duration::from_secs(5),
             is_stale: false.into(),
         });

@@ -89,7 +89,7 @@ mod tests {
 
     /// The fetch of a watcher whose hub is at `revision` and `compacted`.
     fn fetch(create: WatchCreateRequest, revision: i64, compacted: i64) -> Fetch {
-        let mut hub = Hub::new(Limits::default(), None);
+        let mut hub = Hub::new(Limits::default());
         hub.skip_to(revision, compacted);
         hub.open(0);
         hub.request(0, &RequestUnion::CreateRequest(create));

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use health::SyncTimes;
+use identity::is_planted;
 
 use crate::engine::append::deduplication::{Match, RecentValues};
 use crate::engine::error::Error;
@@ -28,7 +29,6 @@ use crate::engine::format::segment::FrameLink;
 use crate::engine::format::segment_index::{Sizes, Unindexed};
 use crate::engine::index::{Garbage, Index, RecordLocation};
 use crate::engine::maintenance::throttle::Throttle;
-use crate::engine::planted::Bug;
 use crate::engine::read::shared_state::{FrameBytes, Readable};
 
 /// When a commit becomes durable.
@@ -397,10 +397,12 @@ impl Shared {
             drop(state);
             self.sync_times().begin(Instant::now());
             let write = || file.write_at(&bytes.read(), offset.into());
-            let written = match self.directory.bug() {
-                Some(Bug::SyncBeforeWrite) => file.sync().and_then(|()| write()),
-                Some(Bug::NextFrameTooEarly) if is_followed => write(),
-                _ => write().and_then(|()| file.sync()),
+            let written = if is_planted!(SyncBeforeWrite) {
+                file.sync().and_then(|()| write())
+            } else if is_followed && is_planted!(NextFrameTooEarly) {
+                write()
+            } else {
+                write().and_then(|()| file.sync())
             };
             let took = self.sync_times().end(Instant::now());
             if let Some(observer) = self.observer.get() {

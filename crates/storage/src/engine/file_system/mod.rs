@@ -17,7 +17,6 @@ use rustix::fs::{Advice, FallocateFlags, MemfdFlags, SeekFrom};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
 use crate::engine::format::frame::PHYSICAL_SECTOR;
-use crate::engine::planted::Bug;
 
 /// A directory that belongs to one log.
 pub trait Directory: Send + Sync + 'static {
@@ -64,11 +63,6 @@ pub trait Directory: Send + Sync + 'static {
     /// Whether a name in the directory still leads to this open file. An error may pass.
     fn holds(&self, _name: &str, _file: &dyn File) -> io::Result<bool> {
         Ok(true)
-    }
-
-    /// The deliberate bug, if any, that a test has enabled to check that it gets detected.
-    fn bug(&self) -> Option<Bug> {
-        None
     }
 }
 

@@ -8,7 +8,6 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::engine::file_system::{Directory, File};
 use crate::engine::format::frame::{PHYSICAL_SECTOR, SECTOR};
-use crate::engine::planted::Bug;
 
 /// The simulation's source of randomness. It returns a number below its argument.
 pub type RandomSource<'a> = &'a mut dyn FnMut(usize) -> usize;
@@ -19,7 +18,6 @@ pub struct SimulatedDirectory {
     disk: Arc<Mutex<Disk>>,
     /// Which simulated process owns this handle. After a crash, handles with an older ID fail.
     run_id: u64,
-    bug: Option<Bug>,
 }
 
 #[derive(Default)]
@@ -54,7 +52,7 @@ struct Content {
 
 impl SimulatedDirectory {
     /// A directory with these files.
-    pub fn new(files: BTreeMap<String, Vec<u8>>, bug: Option<Bug>) -> SimulatedDirectory {
+    pub fn new(files: BTreeMap<String, Vec<u8>>) -> SimulatedDirectory {
         let names = files.keys().cloned().zip(0..).collect::<BTreeMap<_, _>>();
         let files = files.into_values().map(|bytes| Content {
             durable: bytes.clone(),
@@ -63,7 +61,7 @@ impl SimulatedDirectory {
         });
         let files = files.collect();
         let disk = Disk { files, durable_names: names.clone(), names, ..Disk::default() };
-        SimulatedDirectory { disk: Arc::new(Mutex::new(disk)), run_id: 0, bug }
+        SimulatedDirectory { disk: Arc::new(Mutex::new(disk)), run_id: 0 }
     }
 
     /// Cuts the power. Each unsynced sector and name is lost or kept independently. All existing
@@ -85,7 +83,7 @@ impl SimulatedDirectory {
             }
         }
         *durable_names = names.clone();
-        SimulatedDirectory { disk: self.disk.clone(), run_id: disk.run_id, bug: self.bug }
+        SimulatedDirectory { disk: self.disk.clone(), run_id: disk.run_id }
     }
 
     /// Like [`SimulatedDirectory::cut_power`], but also fills a 4 KiB physical sector that was
@@ -124,7 +122,7 @@ impl SimulatedDirectory {
         let mut disk = self.lock();
         disk.run_id += 1;
         (disk.healthy_calls, disk.capacity_bytes) = (None, None);
-        SimulatedDirectory { disk: self.disk.clone(), run_id: disk.run_id, bug: self.bug }
+        SimulatedDirectory { disk: self.disk.clone(), run_id: disk.run_id }
     }
 
     /// Makes all writes and syncs fail after `calls` more have succeeded. With `is_forgotten`, a
@@ -294,10 +292,6 @@ impl Directory for SimulatedDirectory {
 
     fn path(&self, name: &str) -> PathBuf {
         PathBuf::from("simulated").join(name)
-    }
-
-    fn bug(&self) -> Option<Bug> {
-        self.bug
     }
 }
 

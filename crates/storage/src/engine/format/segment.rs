@@ -3,12 +3,13 @@
 
 use std::io;
 
+use identity::is_planted;
+
 use crate::engine::file_system::File;
 use crate::engine::format::frame::{Content, FirstSector, HEADER_BYTES, SECTOR, is_zero};
 use crate::engine::format::record;
 use crate::engine::format::record::Change;
 use crate::engine::index::RecordLocation;
-use crate::engine::planted::Bug;
 
 pub fn name(segment: u32) -> String {
     format!("{segment:010}.log")
@@ -62,8 +63,6 @@ pub struct Expected {
     pub segment: u32,
     /// The frame before the next one that is read, if that is known.
     pub before: Option<FrameLink>,
-    /// A deliberate bug that weakens the checks; only tests set one.
-    pub bug: Option<Bug>,
 }
 
 /// Reads all frames of a segment and visits their records in order. `expected` advances with each
@@ -74,7 +73,7 @@ pub fn scan(
     expected: &mut Expected,
     mut visit: impl FnMut(&Change<'_>, RecordLocation),
 ) -> Result<Scan, SegmentCorruption> {
-    let Expected { log_id, segment, before, bug } = *expected;
+    let Expected { log_id, segment, before } = *expected;
     let size_bytes = size_bytes as usize;
     let mut reader = Reader { file, size_bytes, begin: 0, bytes: Vec::new() };
     let link = &mut expected.before;
@@ -95,7 +94,7 @@ pub fn scan(
             );
             return Err((at as u32, why));
         }
-        if link.is_some_and(|link| link != previous) && bug != Some(Bug::ChainNotChecked) {
+        if link.is_some_and(|link| link != previous) && !is_planted!(ChainNotChecked) {
             return Err((at as u32, format!("frame {} is out of sequence", header.sequence)));
         }
         if at + header.frame_bytes() > size_bytes {
@@ -103,8 +102,8 @@ pub fn scan(
         }
         let frame = reader.get(at, header.frame_bytes())?;
         let content = match header.check(frame) {
-            Content::Torn if bug == Some(Bug::TornRuleInverted) => Content::Damaged,
-            Content::Damaged if bug == Some(Bug::TornRuleInverted) => Content::Torn,
+            Content::Torn if is_planted!(TornRuleInverted) => Content::Damaged,
+            Content::Damaged if is_planted!(TornRuleInverted) => Content::Torn,
             content => content,
         };
         match content {
@@ -219,7 +218,7 @@ mod tests {
             let file = tempfile::tempfile().unwrap();
             file.set_len(SIZE as u64).unwrap();
             file.write_at(&[1], at as u64).unwrap();
-            let mut expected = Expected { log_id: 1, segment: 1, before: None, bug: None };
+            let mut expected = Expected { log_id: 1, segment: 1, before: None };
             let scan = scan(&file, SIZE as u32, &mut expected, |_, _| ()).unwrap();
             assert_eq!(scan.torn_bytes as usize, (at + 1).next_multiple_of(SECTOR), "byte {at}");
         }

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::vec::IntoIter;
 
 use bytes::Bytes;
+use identity::is_planted;
 
 use super::policy::{CleaningStats, Pressure, Segment};
 use super::stage::{Cleaning, Stage};
@@ -19,7 +20,6 @@ use crate::engine::format::segment::{Expected, SegmentCorruption};
 use crate::engine::format::segment_index::{Unindexed, Writer};
 use crate::engine::format::{segment, segment_index};
 use crate::engine::index::{Garbage, Index, Put};
-use crate::engine::planted::Bug;
 
 /// The most bytes copied per step. Commits share a synced write with the copies, and wait for them.
 const MOVED_BYTES: usize = 128 << 10;
@@ -142,7 +142,7 @@ impl Maintenance {
             Stage::Moving(..) => {
                 // Sync before removing the segment: the copies, and the changes that replaced its
                 // other records, must be durable.
-                if self.shared.directory.bug() != Some(Bug::RemovedTooEarly) {
+                if !is_planted!(RemovedTooEarly) {
                     self.shared.sync(None)?;
                 }
                 let _state = self.shared.lock();
@@ -206,7 +206,7 @@ impl Maintenance {
         let (file, sizes) = (state.segments[&segment].clone(), state.sizes[&segment]);
         drop(state);
         let mut content = Unindexed::new(segment_bytes);
-        let mut expected = Expected { log_id, segment, before: None, bug: None };
+        let mut expected = Expected { log_id, segment, before: None };
         let visit = |change: &Change<'_>, place| content.push(change, place, None);
         let flaw = match segment::scan(&*file, segment_bytes, &mut expected, visit) {
             Ok(scan) if u64::from(scan.end) == sizes.used_bytes => {
@@ -268,7 +268,7 @@ impl Maintenance {
         let may_wait =
             (self.is_urgent || state.is_idle()) && state.unwritten_bytes() < URGENT_SYNC_BYTES;
         drop(state);
-        if may_wait || self.shared.directory.bug() == Some(Bug::RemovedTooEarly) {
+        if may_wait || is_planted!(RemovedTooEarly) {
             return Ok(());
         }
         self.shared.sync(Some(sequence))

@@ -5,12 +5,13 @@
 use std::io;
 use std::sync::atomic::Ordering;
 
+use identity::is_planted;
+
 use super::{CHUNK_BYTES, Done, Indexing, Maintenance, Search, is_full};
 use crate::engine::error::Error;
 use crate::engine::format::record::Change;
 use crate::engine::format::segment_index;
 use crate::engine::format::segment_index::Writer;
-use crate::engine::planted::Bug;
 
 impl Maintenance {
     /// Continues writing an index file, or begins the next one that is due.
@@ -73,7 +74,7 @@ impl Maintenance {
         } else {
             // Sync the log and update the manifest first. The file omits overwritten puts, so if
             // their replacements were lost unnoticed, a key could revert to an even older value.
-            if self.shared.directory.bug() != Some(Bug::IndexedTooEarly) {
+            if !is_planted!(IndexedTooEarly) {
                 self.shared.sync(None).and_then(|()| self.mark()).map_err(io::Error::other)?;
             }
             self.check_space()?;

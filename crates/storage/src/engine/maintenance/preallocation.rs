@@ -7,11 +7,12 @@
 use std::io;
 use std::sync::Arc;
 
+use identity::is_planted;
+
 use super::{Done, Maintenance, RESERVE_BYTES, RecycledFile, SPARE, failed};
 use crate::engine::error::Error;
 use crate::engine::file_system::{Directory, File, create_in_memory};
 use crate::engine::format::segment;
-use crate::engine::planted::Bug;
 
 /// How many bytes of zeros are synced per step. Few, because a writer's sync waits for them too.
 const ROOM_BYTES: u32 = 512 << 10;
@@ -139,7 +140,7 @@ impl Maintenance {
         if *zeros_end == self.shared.segment_bytes {
             return Ok(Done::Nothing);
         }
-        let is_synced = self.shared.directory.bug() != Some(Bug::SpareNotSynced);
+        let is_synced = !is_planted!(SpareNotSynced);
         let filled = self.fill(&**file, *zeros_end).and_then(|end| {
             if is_synced {
                 file.sync()?;
@@ -176,7 +177,7 @@ pub fn create_segment(
     let created = directory.create(&name).and_then(|file| {
         file.write_at(&[0], u64::from(segment_bytes) - 1)?;
         file.sync()?;
-        if directory.bug() != Some(Bug::DirectoryNotSynced) {
+        if !is_planted!(DirectoryNotSynced) {
             directory.sync()?;
         }
         Ok(file)

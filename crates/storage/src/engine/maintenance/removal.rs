@@ -8,12 +8,13 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
+use identity::is_planted;
+
 use super::stage::DeletesFile;
 use super::{CHUNK_BYTES, Maintenance, RecycledFile, SPARE, TEMPORARY, failed};
 use crate::engine::error::Error;
 use crate::engine::format::segment_index::Unindexed;
 use crate::engine::format::{deletes, segment, segment_index};
-use crate::engine::planted::Bug;
 
 impl Maintenance {
     pub(super) fn begin_deletes(
@@ -29,7 +30,7 @@ impl Maintenance {
         let older =
             BTreeSet::from_iter(self.shared.lock().segments.range(..segment).map(|it| *it.0));
         content.retain_removals(|segments| older.range(segments).next().is_some());
-        if directory.bug() == Some(Bug::DeletesDropped) {
+        if is_planted!(DeletesDropped) {
             content.scan = std::mem::replace(&mut content, Unindexed::new(0)).scan;
         }
         let file = directory.create(TEMPORARY).map_err(|it| failed(directory, TEMPORARY, &it))?;
@@ -54,7 +55,7 @@ impl Maintenance {
         }
         let size_bytes = writer.finish(&*file).map_err(failed)?;
         directory.rename(TEMPORARY, &name).map_err(failed)?;
-        if directory.bug() != Some(Bug::DeletesNotSynced) {
+        if !is_planted!(DeletesNotSynced) {
             let failed = |error| Error::io(directory.path(&name), "a write or fsync", &error);
             directory.sync().map_err(|error| self.shared.fail(failed(error)))?;
         }

@@ -36,7 +36,7 @@ fn scrub_segment(log: &Shared, segment: u32, pace: &dyn Fn(u64)) -> Result<(), E
             let why = format!("file size is {size_bytes} bytes, expected {}", log.segment_bytes);
             return Err((0, why));
         }
-        let mut expected = Expected { log_id: log.log_id, segment, before: None, bug: None };
+        let mut expected = Expected { log_id: log.log_id, segment, before: None };
         let mut reached = 0;
         let scan = segment::scan(&*file, end, &mut expected, |_, place| {
             pace((place.offset - std::mem::replace(&mut reached, place.offset)).into());

@@ -1,6 +1,7 @@
 //! Reads values from a segment and verifies their checksums.
 
 use bytes::{Buf, Bytes};
+use identity::is_planted;
 
 use crate::engine::error::{Corruption, Error};
 use crate::engine::file_system::Directory;
@@ -8,7 +9,6 @@ use crate::engine::format::record::Stored;
 use crate::engine::format::reference::Reference;
 use crate::engine::format::{record, segment};
 use crate::engine::index::RecordLocation;
-use crate::engine::planted::Bug;
 use crate::engine::read::shared_state::Source;
 
 /// The size of the first read of a record. A larger record never shares a read with its neighbors.
@@ -136,9 +136,7 @@ impl SegmentReader<'_> {
         }
         let (mut target, offset) = (vec![0; reference.target.len()], reference.target.start);
         self.read(place, &mut target, offset)?;
-        if crc32c::crc32c(&target) != reference.sum
-            && self.directory.bug() != Some(Bug::ReferenceNotChecked)
-        {
+        if crc32c::crc32c(&target) != reference.sum && !is_planted!(ReferenceNotChecked) {
             return Err(self.damaged(place, offset, "value checksum mismatch".into()));
         }
         Ok(reference.resolve(target))

@@ -20,6 +20,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use identity::is_planted;
+
 use crate::engine::error::{Corruption, Error};
 use crate::engine::file_system::{Directory, File};
 use crate::engine::format::manifest::Manifest;
@@ -28,7 +30,6 @@ use crate::engine::format::segment_index::{Sizes, Unindexed};
 use crate::engine::format::{deletes, manifest, segment, segment_index};
 use crate::engine::index::{Builder, Index};
 use crate::engine::maintenance::{SPARE, TEMPORARY};
-use crate::engine::planted::Bug;
 
 /// The state of a log as recovery has read it, before `mend` repairs anything on disk.
 pub struct Recovered {
@@ -165,14 +166,14 @@ impl Recovered {
         let mut last = vec![0; (scan.end - scan.last_begin) as usize];
         let written = file.read_at(&mut last, scan.last_begin.into()).and_then(|()| {
             last.resize(last.len() + scan.torn_bytes as usize, 0);
-            if directory.bug() != Some(Bug::LastFrameNotWrittenAgain) {
+            if !is_planted!(LastFrameNotWrittenAgain) {
                 file.write_at(&last, scan.last_begin.into())?;
             }
             file.sync()
         });
         written.map_err(|error| failed(&name, error))?;
         // The manifest's last sync may have failed too, so rewrite its newer slot first.
-        if self.has_both_slots || directory.bug() == Some(Bug::IntactSlotRewritten) {
+        if self.has_both_slots || is_planted!(IntactSlotRewritten) {
             let written = self.manifest.write(&*self.manifest_file);
             written.map_err(|error| failed(manifest::FILE, error))?;
         }
@@ -246,8 +247,7 @@ impl Recovered {
                     (indexed.scan, sizes.map_err(|error| Error::io(path, "reading it", &error))?)
                 }
                 None => {
-                    let bug = directory.bug();
-                    let expected = Expected { log_id, segment: number, before, bug };
+                    let expected = Expected { log_id, segment: number, before };
                     self.scan_segment(&*file, directory.path(&name), expected, &mut index)?
                 }
             };

@@ -7,11 +7,11 @@
 use std::ops::Bound;
 use std::time::Duration;
 
+use identity::is_planted;
 use kv::Key;
 use serde::{Deserialize, Serialize};
 
 use super::Expiry;
-use crate::planted::is_planted;
 use crate::proposer::context::Context;
 use crate::proposer::event::Instant;
 use crate::register::annotation::Lease;
@@ -54,7 +54,7 @@ impl Expiry {
     /// Starts a timer from a peer's report, or shortens this proposer's timer for the same lease.
     pub(crate) fn on_countdown(&mut self, countdown: Countdown, context: &mut Context) {
         let Countdown { key, mut lease, left } = countdown;
-        if is_planted!(context.planted, LearnsCountdownByKey) {
+        if is_planted!(LearnsCountdownByKey) {
             let known = self.keys.get(&key).and_then(|it| it.candidates.last()?.lease);
             lease = known.unwrap_or(lease);
         }

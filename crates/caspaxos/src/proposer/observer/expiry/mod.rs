@@ -20,6 +20,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 pub use countdowns::Countdown;
+use identity::is_planted;
 use kv::Key;
 use rand::RngExt;
 
@@ -30,7 +31,6 @@ use super::settings::ObserverSettings;
 use crate::ballot::Ballot;
 use crate::configuration::AcceptorId;
 use crate::message::observe::Hint;
-use crate::planted::{Bug, is_planted};
 use crate::proposer::context::Context;
 use crate::proposer::event::Instant;
 use crate::proposer::round::queue::{Intent, Pending};
@@ -196,7 +196,7 @@ impl Expiry {
     /// The leases of a key that have run out.
     pub(crate) fn overdue(&self, key: &Key, context: &Context) -> Vec<Lease> {
         let has_run_out = |candidate: &Candidate, lease| {
-            let ignores_drift = is_planted!(context.planted, OverdueIgnoresDrift);
+            let ignores_drift = is_planted!(OverdueIgnoresDrift);
             let early = if ignores_drift { self.margin(lease) } else { Duration::ZERO };
             candidate.overdue_at <= context.now + early
         };
@@ -281,7 +281,7 @@ impl Expiry {
         if key.is_reserved() || (lease.is_none() && !self.keys.contains_key(key)) {
             return None;
         }
-        let wait = lease.map_or_default(|lease| match context.is_planted(Bug::IgnoresDrift) {
+        let wait = lease.map_or_default(|lease| match is_planted!(IgnoresDrift) {
             true => lease.ttl(),
             false => lease.ttl() + self.margin(lease),
         });
