@@ -71,11 +71,12 @@ fn slowed(nodes: usize, round_trip_ms: u64, bytes: usize) -> World {
 /// How long it takes until a write through each node is done, if they begin `gap` apart.
 fn time_of_rivals(world: &mut World, bytes: usize, gap: Duration) -> Duration {
     (0..world.proposers.len()).for_each(|it| write(world, START + gap * it as u32, it, bytes));
-    let mut last = START;
+    let (mut last, mut answers) = (START, 0);
     while let Some(answer) = world.next_answer() {
         assert_eq!(answer.result.err(), None, "after {:?}", answer.took);
-        last = answer.at;
+        (last, answers) = (answer.at, answers + 1);
     }
+    assert_eq!(answers, world.proposers.len(), "every write has an answer");
     last - START
 }
 
