@@ -10,7 +10,7 @@ use crate::leadership::placement::handover::STEP_TIMEOUT;
 use crate::leadership::placement::policy::{Advice, Policy};
 use crate::leadership::placement::transfers::Placement;
 use crate::membership::changes::MemberChanges;
-use crate::trust::scrubs::Scrubber;
+use crate::trust::scrubs::ScrubStatus;
 use crate::types::command::LogCommand;
 use crate::types::receipts::Receipts;
 use crate::write::leader::Appender;
@@ -23,7 +23,7 @@ const MAX_MEASURE_INTERVAL: Duration = Duration::from_secs(30);
 /// Follows the placement's advice, unless the members are changing.
 pub struct Rebalancer {
     pub core: Arc<Core>,
-    pub scrubber: Arc<Scrubber>,
+    pub scrub_status: Arc<ScrubStatus>,
     pub placement: Arc<Placement>,
     pub appender: Arc<Appender>,
     pub member_changes: Arc<MemberChanges>,
@@ -71,7 +71,7 @@ impl Rebalancer {
                 }
             }
             if let Some(leader) = leader.filter(|id| *id != self.core.id) {
-                self.placement.report_to_leader(now, leader, self.scrubber.has_found_damage());
+                self.placement.report_to_leader(now, leader, self.scrub_status.has_found_damage());
             }
         }
     }

@@ -21,7 +21,7 @@ pub const PAUSE: Duration = Duration::from_millis(20);
 impl Core {
     /// Sends a call to the leader, and keeps looking for one until the deadline. `call` gets the
     /// remaining time in milliseconds. `serve` responds to it if this replica leads, or knows of no
-    /// leader.
+    /// leader. It must give the reply that another member would get for the call.
     pub(crate) async fn at_leader(
         &self,
         deadline: Instant,

@@ -11,7 +11,7 @@ use os::lock;
 use super::Discovery;
 use crate::core::Core;
 use crate::trust::Trust;
-use crate::trust::scrubs::Scrubber;
+use crate::trust::scrubs::ScrubStatus;
 use crate::types::reports::{KnownMembership, Report, Reports};
 use crate::types::{StoredMembership, position_of};
 
@@ -19,7 +19,7 @@ use crate::types::{StoredMembership, position_of};
 pub struct Reporter {
     core: Arc<Core>,
     trust: Arc<Trust>,
-    scrubber: Arc<Scrubber>,
+    scrub_status: Arc<ScrubStatus>,
     discovery: Arc<Discovery>,
     digest: Mutex<Option<(u64, u64)>>,
 }
@@ -28,10 +28,10 @@ impl Reporter {
     pub(crate) fn new(
         core: Arc<Core>,
         trust: Arc<Trust>,
-        scrubber: Arc<Scrubber>,
+        scrub_status: Arc<ScrubStatus>,
         discovery: Arc<Discovery>,
     ) -> Self {
-        Reporter { core, trust, scrubber, discovery, digest: Mutex::default() }
+        Reporter { core, trust, scrub_status, discovery, digest: Mutex::default() }
     }
 
     /// The index of the latest digest of its state, and that digest.
@@ -61,7 +61,7 @@ impl Reporter {
         Report {
             doubt: self.trust.doubt(),
             takes_part: self.core.takes_part(),
-            is_suspect: self.scrubber.is_suspect(),
+            is_suspect: self.scrub_status.is_suspect(),
             life: self.core.settings.seed,
             has_served: self.trust.has_served(log.last.map(position_of)),
             term: log.vote.map_or(0, |vote| vote.leader_id.term).max(term),

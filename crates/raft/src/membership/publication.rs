@@ -23,7 +23,7 @@ use crate::types::{Publication, Published, Request, Response};
 use crate::write::leader::Appender;
 
 /// How long the leader may take to commit a publication.
-pub const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
+pub const COMMIT_PUBLICATION_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the leader may take to record a member's profile, and this replica to apply that.
 pub const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -79,7 +79,7 @@ impl Publisher {
 
     /// Responds to a member's request that this replica, as the leader, record its publication.
     pub(crate) async fn answer_publication(&self, publication: Publication) -> Reply {
-        match self.publish(publication, Instant::now() + APPEND_TIMEOUT).await {
+        match self.publish(publication, Instant::now() + COMMIT_PUBLICATION_TIMEOUT).await {
             Ok(Ok(published)) => Reply::Published(published),
             Ok(Err(error)) => Reply::Refused(error.to_string()),
             Err(not_leader) => not_leader.into(),

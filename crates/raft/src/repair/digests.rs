@@ -15,7 +15,7 @@ use crate::core::Core;
 use crate::discovery::reports::Reporter;
 use crate::storage::snapshot::Blocking;
 use crate::trust::Trust;
-use crate::trust::scrubs::Scrubber;
+use crate::trust::scrubs::ScrubStatus;
 use crate::types::reports::SelfRepair;
 
 /// The shortest and the longest pause between requests for the other members' digests.
@@ -29,7 +29,7 @@ const BYTES_PER_MS: usize = 128 << 10;
 pub struct Digests {
     core: Arc<Core>,
     trust: Arc<Trust>,
-    scrubber: Arc<Scrubber>,
+    scrub_status: Arc<ScrubStatus>,
     reporter: Arc<Reporter>,
     comparison: Mutex<Option<(u64, Comparison)>>,
 }
@@ -38,10 +38,10 @@ impl Digests {
     pub(crate) fn new(
         core: Arc<Core>,
         trust: Arc<Trust>,
-        scrubber: Arc<Scrubber>,
+        scrub_status: Arc<ScrubStatus>,
         reporter: Arc<Reporter>,
     ) -> Self {
-        Digests { core, trust, scrubber, reporter, comparison: Mutex::default() }
+        Digests { core, trust, scrub_status, reporter, comparison: Mutex::default() }
     }
 
     /// The index of the latest comparison that had a result here, and that result.
@@ -54,7 +54,7 @@ impl Digests {
         let mut next = self.core.state.next_capture().await;
         loop {
             // Skips the digest: reading corrupt data would stop a member that the others may need.
-            if self.scrubber.has_found_damage() {
+            if self.scrub_status.has_found_damage() {
                 drop(next);
                 next = self.core.state.next_capture().await;
                 continue;

@@ -1,6 +1,6 @@
 //! Stops a replica that runs on another member's data directory, whose [history](crate::trust::history)
 //! contradicts that of a quorum, or that has bootstrapped a second cluster by mistake. This file
-//! queries the peers, and `history.rs` has the rules for the last two cases.
+//! queries the peers, and `trust/history.rs` has the rules for the last two cases.
 //!
 //! A copy of a member's directory has that member's ID and a newer *generation* (the counter that
 //! exposes stale stores). If the copy *announced* that generation to the peers, they would mistake
@@ -35,7 +35,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a replica tries to reach itself at its registered URL, if its flags give another URL.
 const IDENTITY_TIMEOUT: Duration = Duration::from_secs(3);
 /// For this many election timeouts after `check_start`, a replica elects only candidates that have
-/// every entry that its peers have applied, so the most complete copy leads (`history.rs`, rule 1).
+/// every entry that its peers have applied, so the most complete copy leads
+/// (`trust/history.rs`, rule 1).
 const FLOOR_ELECTIONS: u32 = 10;
 
 /// The peers that have responded to a starting replica.

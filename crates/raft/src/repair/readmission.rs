@@ -19,7 +19,7 @@ use crate::leadership::placement::transfers::Placement;
 use crate::message::{Call, Lane, NotLeader, PeerRequest, Reply};
 use crate::reads::Reads;
 use crate::trust::permits::Denial;
-use crate::trust::scrubs::Scrubber;
+use crate::trust::scrubs::ScrubStatus;
 use crate::types::command::{LogCommand, Output};
 use crate::types::reports::{RepairCall, RepairReply};
 use crate::types::{Request, Response};
@@ -29,7 +29,7 @@ type Served = Result<(RepairReply, Option<LogPosition>), RequestError>;
 /// The side of the members that help with a repair.
 pub struct Readmission {
     pub core: Arc<Core>,
-    pub scrubber: Arc<Scrubber>,
+    pub scrub_status: Arc<ScrubStatus>,
     pub discovery: Arc<Discovery>,
     pub reporter: Arc<Reporter>,
     pub reads: Arc<Reads>,
@@ -49,7 +49,7 @@ impl Readmission {
             RepairCall::Report => RepairReply::Report(self.reporter.report(from).await.into()),
             RepairCall::Retired => RepairReply::Retired(self.core.state.members().retired.clone()),
             RepairCall::Scrub => {
-                self.scrubber.request_scrub(from);
+                self.scrub_status.request_scrub(from);
                 RepairReply::Applied(true)
             }
             RepairCall::Confirm(id) | RepairCall::Admit { id, .. }
@@ -151,7 +151,7 @@ impl Readmission {
                 .and_then(|(_, identity)| identity);
             there.filter(|identity| identity.nonce == claimed).ok_or(Denial::NotAtItsUrl)?;
         }
-        let given = self.scrubber.give_turn(id, claimed.is_some(), &member_list, &reports);
+        let given = self.scrub_status.give_turn(id, claimed.is_some(), &member_list, &reports);
         if given == Err(Denial::SourceDamaged) {
             self.departure.hand_over_to_intact(&member_list, &reports).await;
         }

@@ -33,7 +33,7 @@ use crate::tokens::TokenSharing;
 use crate::transport::network::Network;
 use crate::transport::thrifty::Thrifty;
 use crate::trust::Trust;
-use crate::trust::scrubs::Scrubber;
+use crate::trust::scrubs::ScrubStatus;
 use crate::write::forwarding::Forwarder;
 use crate::write::leader::Appender;
 use crate::write::queues::Receivers;
@@ -54,7 +54,7 @@ pub struct Parts {
     pub(super) incoming: Arc<Incoming>,
     pub(super) capacity: Arc<Capacity>,
     pub(super) trust: Arc<Trust>,
-    pub(super) scrubber: Arc<Scrubber>,
+    pub(super) scrub_status: Arc<ScrubStatus>,
     pub(super) discovery: Arc<Discovery>,
     pub(super) follower: Arc<Follower>,
     pub(super) compactor: Arc<Compactor>,
@@ -95,12 +95,12 @@ impl Parts {
         let incoming = Arc::new(Incoming::new(core.state.clone(), core.blocking));
         let capacity = Arc::new(Capacity::new(core.clone()));
         let trust = Arc::new(Trust::new(core.clone(), initial));
-        let scrubber = Arc::new(Scrubber::new(core.clone()));
+        let scrub_status = Arc::new(ScrubStatus::new(core.clone()));
         let discovery = Arc::new(Discovery::new(core.clone(), trust.clone()));
         let reporter = Arc::new(Reporter::new(
             core.clone(),
             trust.clone(),
-            scrubber.clone(),
+            scrub_status.clone(),
             discovery.clone(),
         ));
         let follower = Arc::new(Follower::new(core.clone(), capacity.clone(), incoming.clone()));
@@ -148,7 +148,7 @@ impl Parts {
             announcer: connect!(Announcer { core, trust, discovery, reporter, divergence, fence }),
             readmission: connect!(Readmission {
                 core,
-                scrubber,
+                scrub_status,
                 discovery,
                 reporter,
                 reads,
@@ -158,7 +158,7 @@ impl Parts {
             digests: Arc::new(Digests::new(
                 core.clone(),
                 trust.clone(),
-                scrubber.clone(),
+                scrub_status.clone(),
                 reporter,
             )),
             bootstrap: connect!(Bootstrap { core, trust, discovery, publisher, fence }),
@@ -170,7 +170,7 @@ impl Parts {
             incoming,
             capacity,
             trust,
-            scrubber,
+            scrub_status,
             discovery,
             follower,
             reads,

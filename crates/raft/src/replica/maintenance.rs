@@ -120,12 +120,12 @@ impl Replica {
 
     /// Records the status of the store's scrub, which is reported to the other members.
     pub fn note_scrub(&self, is_running: bool, has_found_damage: bool) {
-        self.scrubber.note_scrub(is_running, has_found_damage)
+        self.scrub_status.note_scrub(is_running, has_found_damage)
     }
 
     /// Resolves when another member waits for a scrub of this one's store.
     pub async fn scrub_wanted(&self) {
-        self.scrubber.scrub_wanted().await
+        self.scrub_status.scrub_wanted().await
     }
 
     /// Makes all members compare their states. Returns the log index at which they compare.

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::Replica;
 use crate::capacity::displacement::is_served_while_displaced;
 use crate::leadership::placement::preferences::FollowerReport;
-use crate::membership::publication::APPEND_TIMEOUT;
+use crate::membership::publication::COMMIT_PUBLICATION_TIMEOUT;
 use crate::message::{Call, LeadershipCall, PeerRequest, PeerResponse, Reply};
 use crate::types::command::Output;
 use crate::types::envelope::{Envelope, UnknownMessage};
@@ -62,7 +62,7 @@ impl Replica {
             Call::Join(publication) => {
                 let noted = self
                     .publisher
-                    .request_publication(publication, Instant::now() + APPEND_TIMEOUT);
+                    .request_publication(publication, Instant::now() + COMMIT_PUBLICATION_TIMEOUT);
                 Reply::Joined(noted.await.map_err(refused)?)
             }
             Call::Hello => {

@@ -121,13 +121,13 @@ impl Replica {
     }
 
     fn spawn_tasks(&self, waiting: Waiting) {
-        let Parts { core, trust, scrubber, placement, appender, member_changes, .. } = &**self;
+        let Parts { core, trust, scrub_status, placement, appender, member_changes, .. } = &**self;
         spawn_local(self.clone().tend());
         spawn_local(connect!(ElectionTimer { core, trust }).keep_time());
         spawn_local(self.quorum_monitor.clone().check_quorum());
         spawn_local(self.clone().replace_dead_leaders());
         let rebalancer =
-            connect!(Rebalancer { core, scrubber, placement, appender, member_changes });
+            connect!(Rebalancer { core, scrub_status, placement, appender, member_changes });
         spawn_local(rebalancer.keep_best_leader());
         spawn_local(self.reads.clone().ask_for_reads(waiting.reads));
         spawn_local(appender.clone().append_writes(waiting.writes.commands));

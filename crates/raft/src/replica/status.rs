@@ -22,6 +22,7 @@ use crate::types::Metrics;
 use crate::types::admission::Admission;
 use crate::types::generations::ReplicaGenerations;
 use crate::types::reports::DistrustReason;
+use crate::write::single_member;
 
 impl Replica {
     /// The applied state of this replica.
@@ -189,7 +190,7 @@ impl Replica {
 
     /// Whether this member rejects writes because it is alone while its settings list others.
     pub fn is_wrongly_alone(&self) -> bool {
-        self.core.is_wrongly_alone()
+        single_member::is_wrongly_alone(&self.core)
     }
 
     /// Checks that this replica keeps up, at the cost of one read index request.

@@ -1,7 +1,7 @@
 //! Snapshots: all rows of the state and the members as of one entry.
 //!
 //! The applied state on a replica's disk already serves as a snapshot. Replicas stream it
-//! ([`incoming`](super::incoming), `transport::sending`).
+//! ([`incoming`](super::incoming), `transport::snapshot_sender`).
 //!
 //! The header's version byte is the state's feature level (data format version). A snapshot covers
 //! only `Space::State`, so all replicated data belongs in its [rows](crate::state_machine::rows).

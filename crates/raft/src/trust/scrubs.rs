@@ -12,7 +12,7 @@ use crate::core::Core;
 use crate::types::reports::{KnownMembership, Reports};
 
 /// The status of this store's scrubs. The node runs them.
-pub struct Scrubber {
+pub struct ScrubStatus {
     core: Arc<Core>,
     scrubs: Mutex<Scrubs>,
     scrub_due: Notify,
@@ -20,9 +20,9 @@ pub struct Scrubber {
     turn: Mutex<RepairPermit>,
 }
 
-impl Scrubber {
+impl ScrubStatus {
     pub(crate) fn new(core: Arc<Core>) -> Self {
-        Scrubber {
+        ScrubStatus {
             core,
             scrubs: Mutex::default(),
             scrub_due: Notify::new(),

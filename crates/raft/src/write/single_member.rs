@@ -41,37 +41,34 @@ impl Facts<'_> {
     }
 }
 
-impl Core {
-    /// Whether this member rejects writes because it is alone while its settings list others.
-    pub(crate) fn is_wrongly_alone(&self) -> bool {
-        let applied = self.state.members();
-        if !self.settings.lists_others || applied.nonces.len() > 1 {
-            return false;
-        }
-        let log = lock(&self.log);
-        let began_empty = log.cluster_record.as_ref().is_some_and(|it| {
-            !it.founders.is_empty() || self.settings.empty_cluster == Some(it.cluster)
-        });
-        let founders = log.cluster_record.iter().flat_map(|it| it.founders.keys());
-        let heard = &founders.chain(log.generations.known.keys()).copied().collect();
-        drop(log);
-        // After a restart, the Raft log may name voters that are not applied yet.
-        let mut members = self.consensus.with_membership(|it| BTreeSet::from_iter(it.voter_ids()));
-        members.extend(applied.nonces.keys());
-        let (own, removed) = (self.id, &applied.retired);
-        Facts { own, began_empty, members: &members, removed, heard }.has_always_been_alone()
+/// Whether this member rejects writes because it is alone while its settings list others.
+pub fn is_wrongly_alone(core: &Core) -> bool {
+    let applied = core.state.members();
+    if !core.settings.lists_others || applied.nonces.len() > 1 {
+        return false;
     }
+    let log = lock(&core.log);
+    let began_empty = log.cluster_record.as_ref().is_some_and(|it| {
+        !it.founders.is_empty() || core.settings.empty_cluster == Some(it.cluster)
+    });
+    let founders = log.cluster_record.iter().flat_map(|it| it.founders.keys());
+    let heard = &founders.chain(log.generations.known.keys()).copied().collect();
+    drop(log);
+    // After a restart, the Raft log may name voters that are not applied yet.
+    let mut members = core.consensus.with_membership(|it| BTreeSet::from_iter(it.voter_ids()));
+    members.extend(applied.nonces.keys());
+    let (own, removed) = (core.id, &applied.retired);
+    Facts { own, began_empty, members: &members, removed, heard }.has_always_been_alone()
+}
 
-    /// Fails if the member is wrongly alone and a command would change data. Those are the same
-    /// commands that a cluster rejects while it waits for a restore, except for the first login's.
-    pub(crate) fn check_not_alone(&self, commands: &[LogCommand]) -> Result<(), RequestError> {
-        let changes_data = |command: &LogCommand| {
-            !command.is_admitted(RestoreMark::AWAITED) && !is_token_key(command)
-        };
-        match self.is_wrongly_alone() && commands.iter().any(changes_data) {
-            true => Err(RequestError::Blocked(WRONGLY_ALONE.into())),
-            false => Ok(()),
-        }
+/// Fails if the member is wrongly alone and a command would change data. Those are the same
+/// commands that a cluster rejects while it waits for a restore, except for the first login's.
+pub fn check_not_alone(core: &Core, commands: &[LogCommand]) -> Result<(), RequestError> {
+    let changes_data =
+        |command: &LogCommand| !command.is_admitted(RestoreMark::AWAITED) && !is_token_key(command);
+    match is_wrongly_alone(core) && commands.iter().any(changes_data) {
+        true => Err(RequestError::Blocked(WRONGLY_ALONE.into())),
+        false => Ok(()),
     }
 }
 

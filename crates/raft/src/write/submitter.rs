@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout_at};
 use super::forwarding::{APPLY_TIMEOUT, Attempt, Executed, Forwarder, NotAppended};
 use super::leader::Appender;
 use super::outputs::{ExecutedV3, to_v3_output};
+use super::single_member::check_not_alone;
 use crate::capacity::Capacity;
 use crate::core::Core;
 use crate::core::leader_calls::PAUSE;
@@ -56,7 +57,7 @@ impl Submitter {
         self.execute_all(vec![command], deadline, &|_| false).await.remove(0)
     }
 
-    /// Runs the commands of a [`CommandBatch`], and waits until this replica can render their
+    /// Runs the commands of a `CommandBatch`, and waits until this replica can render their
     /// responses or the deadline passes. `is_withdrawn(i)` says that the client of command `i` has
     /// gone. That command is not sent again, since a late delete could free someone else's lock.
     pub(crate) fn execute_all<'a>(
@@ -97,7 +98,7 @@ impl Submitter {
         if let Err(rejection) = self.core.wait_until_confirmed(deadline).await {
             return vec![Err(rejection); commands.len()];
         }
-        if let Err(rejection) = self.core.check_not_alone(commands) {
+        if let Err(rejection) = check_not_alone(&self.core, commands) {
             return vec![Err(rejection); commands.len()];
         }
         let mut leader = self.core.leader();
