@@ -115,10 +115,17 @@ pub struct ReadState {
     pub version: Version,
     /// The acceptors that reported the highest ballot.
     pub holders: Acceptors,
-    /// The acceptors that reported a lower ballot, each with that ballot.
-    pub outdated: Vec<(Ballot, AcceptorId)>,
+    /// The acceptors that reported a lower ballot.
+    pub outdated: Vec<Outdated>,
     /// When the read stops waiting for further replies, after a quorum has disagreed.
     pub read_deadline: Option<Instant>,
+}
+
+/// A reply to a read that another acceptor's reply has superseded.
+#[derive(Clone, Debug)]
+pub struct Outdated {
+    pub acceptor: AcceptorId,
+    pub accepted: Ballot,
 }
 
 impl ReadState {
@@ -128,12 +135,13 @@ impl ReadState {
             return;
         }
         if accepted > self.highest || self.answered.is_empty() {
-            self.outdated.extend(self.holders.drain(..).map(|id| (self.highest, id)));
+            let outdated = |acceptor| Outdated { acceptor, accepted: self.highest };
+            self.outdated.extend(self.holders.drain(..).map(outdated));
             (self.highest, self.version) = (accepted, version);
         }
         match accepted == self.highest {
             true => self.holders.push(from.clone()),
-            false => self.outdated.push((accepted, from.clone())),
+            false => self.outdated.push(Outdated { acceptor: from.clone(), accepted }),
         }
         self.answered.push(from);
     }
@@ -142,16 +150,16 @@ impl ReadState {
     /// for any replies that were given during the read.
     pub(crate) fn note_caught_up(&mut self, from: &AcceptorId, accepted: Ballot) {
         if accepted == self.highest
-            && let Some(at) = self.outdated.iter().position(|(_, id)| id == from)
+            && let Some(at) = self.outdated.iter().position(|it| it.acceptor == *from)
         {
-            self.holders.push(self.outdated.remove(at).1);
+            self.holders.push(self.outdated.remove(at).acceptor);
         }
     }
 
     /// The read as if only the acceptors that reported this lower ballot had replied.
     pub(crate) fn only(&self, ballot: Ballot, version: Version) -> ReadState {
-        let holders = self.outdated.iter().filter(|(it, _)| *it == ballot);
-        let holders: Acceptors = holders.map(|(_, id)| id.clone()).collect();
+        let holders = self.outdated.iter().filter(|it| it.accepted == ballot);
+        let holders: Acceptors = holders.map(|it| it.acceptor.clone()).collect();
         ReadState {
             asking: self.asking,
             needs_absence: self.needs_absence,

@@ -22,6 +22,12 @@ const AVOIDED_FOR: Duration = Duration::from_secs(1);
 /// If a round trip takes this long, all acceptors are asked, so that the nearest quorum decides.
 const DISTANT: Duration = Duration::from_millis(10);
 
+/// The acceptors of a phase: those to ask now, and those to ask only if one of them fails.
+pub struct Recipients {
+    pub asked: Acceptors,
+    pub left_out: Acceptors,
+}
+
 impl Context {
     /// Records that an acceptor has replied, or that no reply will come.
     pub(crate) fn note_answer(&mut self, from: &AcceptorId, has_come: bool) {
@@ -31,9 +37,8 @@ impl Context {
         }
     }
 
-    /// Splits a phase's acceptors into those to ask now and those to leave out, and starts timing
-    /// the first group's replies.
-    pub(crate) fn ask_first(&mut self, accepts: bool, asks_all: bool) -> (Acceptors, Acceptors) {
+    /// Chooses a phase's recipients, and starts timing the replies of those that are asked.
+    pub(crate) fn ask_first(&mut self, accepts: bool, asks_all: bool) -> Recipients {
         let (prepare, accept) = (&self.configuration.prepare, &self.configuration.accept);
         let mut all = Acceptors::from(&if accepts { accept } else { prepare }.acceptors[..]);
         // During a membership change, all acceptors are asked.
@@ -42,7 +47,7 @@ impl Context {
         let Some(nearest) =
             self.settings.nearest.as_ref().filter(|_| is_settled && is_near && !asks_all)
         else {
-            return (all, Acceptors::new());
+            return Recipients { asked: all, left_out: Acceptors::new() };
         };
         let needed = prepare.size.max(accept.size);
         let first = all.iter().position(|id| id == nearest);
@@ -55,13 +60,13 @@ impl Context {
             since.is_some_and(|(_, since)| now.saturating_sub(*since) > timeout)
         };
         all.sort_by_key(is_silent);
-        let spare = all.drain(needed.min(all.len())..).collect();
+        let left_out = all.drain(needed.min(all.len())..).collect();
         for id in &all {
             if !awaited.iter().any(|(awaited, _)| awaited == id) {
                 awaited.push((id.clone(), now));
             }
         }
-        (all, spare)
+        Recipients { asked: all, left_out }
     }
 
     /// How long a round waits before it asks the acceptors that it has left out.
