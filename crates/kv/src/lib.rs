@@ -27,7 +27,7 @@ pub use apply::{Outcome, Verdict, apply};
 pub use apply_once::{Applied, apply_once};
 pub use cache::{ByteSize, Cache};
 pub use command::{Command, Compare, VersionedJson};
-pub use error::{RequestError, SILENT};
+pub use error::{NO_EFFECT, RequestError, SILENT};
 pub use key::{BadKey, Key};
 pub use record::Record;
 pub use request::{BadRequestId, RequestId, Submission};

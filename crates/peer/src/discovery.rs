@@ -136,13 +136,14 @@ impl DiscoveryClient {
         let attempt = async || {
             let connection = self.pool.connection(&schemes::choose(&self.context, &url)).await?;
             let request = connection.request("GET", path, body.to_owned().into());
-            let response = connection.exchange(request, MAX_RESPONSE_BYTES).await?;
-            Ok((response.status, response.body))
+            connection.exchange(request, MAX_RESPONSE_BYTES).await
         };
         let exchange = async {
-            let first: Result<Reply, CallError> = attempt().await;
+            let first = attempt().await;
             let failure = match &first {
-                Ok((StatusCode::BAD_REQUEST, body)) => &CallError::rejected(String::new(), body),
+                Ok(it) if it.status == StatusCode::BAD_REQUEST => {
+                    &CallError::rejected(String::new(), it)
+                }
                 Ok(_) => return first,
                 Err(why) => why,
             };
@@ -150,6 +151,6 @@ impl DiscoveryClient {
         };
         let limit = self.timeout;
         let silent = |_| Err(format!("no response within {limit:?}").into());
-        timeout(limit, exchange).await.unwrap_or_else(silent)
+        timeout(limit, exchange).await.unwrap_or_else(silent).map(|it| (it.status, it.body))
     }
 }

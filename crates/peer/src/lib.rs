@@ -22,6 +22,7 @@
 mod acceptor;
 mod batch;
 mod discovery;
+mod former_errors;
 mod inquiries;
 mod link;
 mod metrics;
@@ -40,6 +41,7 @@ pub use batch::{
     WIRE_VERSION, WireError, decode, decode_batch, encode, encode_in, encode_replies,
 };
 pub use discovery::{DiscoveryClient, FOUNDING_PATH, MEMBERS_PATH, discover};
+pub use former_errors::{TYPED_ERRORS_HEADER, erase_error_kinds};
 pub use inquiries::{
     COUNTDOWNS_PATH, CountdownPage, InquiryClient, REACH_PATH, ROOM_PATH, TIMINGS_PATH,
 };

@@ -26,7 +26,8 @@ use net::chaos::Chaos;
 use net::tls::Caller;
 use peer::{
     Batch, BatchCalls, BatchReplies, BatchReservation, MAX_OVERSIZED_BYTES, MAX_REQUEST_BYTES,
-    ServeAcceptor, ServeReplica, TRAFFIC, WIRE_VERSION, WRONG_NODE_HEADER, encode_replies,
+    ServeAcceptor, ServeReplica, TRAFFIC, TYPED_ERRORS_HEADER, WIRE_VERSION, WRONG_NODE_HEADER,
+    encode_replies, erase_error_kinds,
 };
 use raft::{Message, ReplicaId};
 use service::clients::{Grant, Holder};
@@ -157,7 +158,10 @@ async fn process(
         answer.map_err(|why| (StatusCode::MISDIRECTED_REQUEST, why))
     };
     match tokio::time::timeout(timeout, answer).await {
-        Ok(Ok(Some(replies))) => {
+        Ok(Ok(Some(mut replies))) => {
+            if !request.headers().contains_key(TYPED_ERRORS_HEADER) {
+                erase_error_kinds(&mut replies);
+            }
             let body = encode_replies(version, replies);
             TRAFFIC.sent_bytes.inc_by(body.len() as u64);
             (StatusCode::OK, body.into())

@@ -5,7 +5,7 @@
 
 pub(crate) mod etcd;
 
-use ::peer::{BATCH_CONTENT_TYPE, BATCH_PATH, WIRE_HEADER, WIRE_VERSION};
+use ::peer::{BATCH_CONTENT_TYPE, BATCH_PATH, TYPED_ERRORS_HEADER, WIRE_HEADER, WIRE_VERSION};
 use actix_web::dev::RequestHead;
 use actix_web::guard::{Options, Post, fn_guard};
 use actix_web::http::Method;
@@ -43,7 +43,7 @@ enum Handlers {
     /// The handlers form one resource at the route's path.
     At(fn(&'static str) -> Resource),
     Custom(fn(&mut web::ServiceConfig)),
-    /// An earlier route in the list registers the handlers; this route only states the roles.
+    /// Another route in the list registers the handlers; this route only states the roles.
     Earlier,
 }
 
@@ -291,6 +291,7 @@ fn configurable<A: FromRequest + 'static>(path: &str, change: impl Respond<A>) -
 /// The routes of the peer listener.
 pub fn peer_routes(config: &mut web::ServiceConfig) {
     let version = DefaultHeaders::new().add((WIRE_HEADER, WIRE_VERSION.to_string()));
+    let version = version.add((TYPED_ERRORS_HEADER, "1"));
     // A scope matches by prefix. A pattern for the batch ID would cost each batch a regex search.
     let scope = || web::scope(BATCH_PATH).wrap(version.clone());
     let batches = scope().guard(Post()).guard(fn_guard(cross_site::is_batch));

@@ -375,7 +375,7 @@ fn keep_alive(stream: &TcpStream) {
 /// Performs the TLS handshake. A client that sends plain HTTP gets a 400 that explains why.
 async fn shake_hands(mut stream: TcpStream, tls: Arc<ServerConfig>) -> io::Result<Stream> {
     const REFUSAL: &[u8] = b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\
-        Content-Type: text/plain\r\nContent-Length: 43\r\n\r\n\
+        Gryadka-Needs-Tls: 1\r\nContent-Type: text/plain\r\nContent-Length: 43\r\n\r\n\
         This listener speaks TLS: ask it by https.\n";
     let shaken = async {
         let mut first = [0];

@@ -1,5 +1,6 @@
 //! The promises of `docs/run/upgrade.md`: interfaces of 0.9.0, and the data of every release.
 
 mod contract;
+mod former_errors;
 mod stored_data;
 mod too_old;

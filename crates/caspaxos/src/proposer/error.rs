@@ -1,7 +1,7 @@
 //! A proposer's errors, with messages for clients and operators.
 
 use identity::ClusterId;
-use kv::RequestError;
+use kv::{NO_EFFECT, RequestError};
 
 use crate::configuration::{AcceptorId, Epoch, UnsafeConfiguration};
 
@@ -9,7 +9,7 @@ use crate::configuration::{AcceptorId, Epoch, UnsafeConfiguration};
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Failure {
     /// The command took no effect and never will.
-    #[error("no quorum of acceptors answered in time; nothing was changed")]
+    #[error("no quorum of acceptors answered in time{NO_EFFECT}")]
     Failed,
     /// The command may have taken effect, or may do so later.
     #[error("no quorum of acceptors confirmed the change in time; it may have been made")]
@@ -57,7 +57,7 @@ pub enum ReconfigurationError {
     },
     /// An acceptor that is to be added knows a newer configuration than all members.
     #[error(
-        "acceptor {0} belonged to an earlier cluster with the same name; nothing was changed: \
+        "acceptor {0} belonged to an earlier cluster with the same name{NO_EFFECT}: \
          stop its node, remove its data directory (or flush its Redis), and start it again"
     )]
     Foreign(AcceptorId),
@@ -74,19 +74,19 @@ pub enum ReconfigurationError {
         silent: Vec<AcceptorId>,
     },
     /// An acceptor that is to be added does not answer; nothing was changed.
-    #[error("acceptor {0} does not answer; nothing was changed: start it")]
+    #[error("acceptor {0} does not answer{NO_EFFECT}: start it")]
     Unreachable(AcceptorId),
     /// The available acceptors are not a quorum of the current or of the next configuration.
     #[error(
-        "no quorum of acceptors is available (missing: {}); nothing was changed: start them",
+        "no quorum of acceptors is available (missing: {}){NO_EFFECT}: start them",
         names(.0)
     )]
     NoQuorum(Vec<AcceptorId>),
     /// The proposer does not know its cluster yet.
-    #[error("this node has not bootstrapped or joined a cluster yet; nothing was changed")]
+    #[error("this node has not bootstrapped or joined a cluster yet{NO_EFFECT}")]
     NotFounded,
     /// No quorum answered; nothing was changed.
-    #[error("no quorum of acceptors answered in time; nothing was changed")]
+    #[error("no quorum of acceptors answered in time{NO_EFFECT}")]
     Failed,
     /// The step may or may not take effect.
     #[error("no quorum of acceptors confirmed the change in time; it may still take effect")]

@@ -122,8 +122,8 @@ impl<'a> Loader<'a> {
         let loaded =
             response.and_then(|it| serde_json::from_value(it).map_err(|it| it.to_string()));
         let Loaded { written, skipped } = loaded.map_err(|why| {
-            // Drop "nothing was changed": that is true of this batch, but not of earlier ones.
-            let why = why.replace("; nothing was changed", "");
+            // This batch may have had no effect, but earlier ones had.
+            let why = why.replace(kv::NO_EFFECT, "");
             ControlError::NotNow(format!("{why}; {}", self.how_to_go_on))
         })?;
         self.progress.advance(keys, written);

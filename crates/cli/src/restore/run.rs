@@ -159,7 +159,7 @@ impl Run {
                 Err(ControlError::Refused(message))
             }
             Err(error) if may_be_made => {
-                let why = error.to_string().replace("; nothing was changed", "");
+                let why = error.to_string().replace(kv::NO_EFFECT, "");
                 Err(ControlError::NotNow(format!(
                     "{why}; the outcome is unknown, run the command again"
                 )))

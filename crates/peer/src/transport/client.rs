@@ -31,6 +31,7 @@ use crate::batch::{
     BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, BatchReplies, FORMER_WIRE_VERSION,
     MAX_REPLY_BYTES, WIRE_HEADER, WIRE_VERSION, check_peer, decode, encode_in,
 };
+use crate::former_errors::{TYPED_ERRORS_HEADER, infer_error_kinds};
 use crate::link::resend::{MAX_RESENT_BYTES, Resend, Resender};
 use crate::link::stall::{Transfer, Transfers};
 use crate::link::window::MAX_BATCHES;
@@ -331,6 +332,7 @@ impl PeerClient {
         };
         let mut request = connection.request("POST", post.path, post.body.clone());
         request.add_header("content-type", BATCH_CONTENT_TYPE);
+        request.add_header(TYPED_ERRORS_HEADER, "1");
         if post.opens_session {
             request.add_header(SESSION_HEADER, "new");
         }
@@ -382,7 +384,12 @@ impl PeerClient {
             self.clock.reading.set(header.and_then(|it| ClockReading::parse(it, asked_clock_at)));
         }
         let replies = decode(&response.body).inspect_err(|_| self.pool.report(Responder::Unknown));
-        replies.map_err(|error| Failure::MaybeServed(error.to_string().into()))
+        let mut replies =
+            replies.map_err(|error| Failure::MaybeServed(error.to_string().into()))?;
+        if response.header(TYPED_ERRORS_HEADER).is_none() {
+            infer_error_kinds(&mut replies);
+        }
+        Ok(replies)
     }
 
     fn note_rejection(&self, response: &Response) -> Failure {
@@ -392,7 +399,7 @@ impl PeerClient {
             ETCD_NOT_FOUND if status == StatusCode::NOT_FOUND => IS_ETCD.into(),
             start => format!("{status}: {start}"),
         };
-        let why = CallError::rejected(text, &response.body);
+        let why = CallError::rejected(text, response);
         let other = response.header(WRONG_NODE_HEADER).map(|_| responder::of_rejection(&start));
         let is_misdirected = other.is_some();
         // Keep the connections if the node is just slow: new ones would only add to its load.

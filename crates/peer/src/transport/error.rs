@@ -6,8 +6,8 @@ use awc::error::{ConnectError, SendRequestError};
 use client::ErrorKind;
 use tokio_rustls::rustls;
 
-/// How a TLS listener's response to plain HTTP begins. Existing releases give no other sign of TLS.
-const SPEAKS_TLS: &[u8] = b"This listener speaks TLS";
+use super::http1::Response;
+use crate::former_errors::asks_for_tls;
 
 #[derive(Debug, thiserror::Error)]
 #[error("{text}")]
@@ -22,9 +22,10 @@ pub struct CallError {
 }
 
 impl CallError {
-    /// The error for a response with an error status and this body.
-    pub fn rejected(text: String, body: &[u8]) -> Self {
-        CallError { needs_tls: body.starts_with(SPEAKS_TLS), ..text.into() }
+    /// The error for a response with an error status.
+    pub(crate) fn rejected(text: String, response: &Response) -> Self {
+        let needs_tls = response.header("gryadka-needs-tls").is_some();
+        CallError { needs_tls: needs_tls || asks_for_tls(&response.body), ..text.into() }
     }
 }
 

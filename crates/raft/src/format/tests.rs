@@ -277,23 +277,6 @@ fn an_envelope_that_cannot_be_opened_survives_its_batch() {
 }
 
 #[test]
-fn an_error_keeps_its_cause_between_peers_and_has_the_bytes_of_earlier_releases() {
-    let too_low = FeatureLevel::BASE.require(FeatureLevel::NEWEST).unwrap_err().to_string();
-    let restores = [0, 1, 2].map(|mark| RestoreMark::from(mark).rejection());
-    let blocked = restores.into_iter().chain([&too_low, WRONGLY_ALONE]);
-    let others = [
-        RequestError::displaced(),
-        RequestError::Stopped("the replica has stopped".into()),
-        RequestError::Failed("no quorum; a restore is unfinished".into()),
-    ];
-    for error in blocked.map(|why| RequestError::Blocked(why.into())).chain(others) {
-        let bytes = postcard::to_vec(&error).unwrap();
-        assert_eq!(bytes, postcard::to_vec(&(0_u8, error.to_string())).unwrap());
-        assert_eq!(postcard::from_bytes(&bytes), Ok(error));
-    }
-}
-
-#[test]
 fn a_v3_error_that_earlier_releases_lack_travels_as_its_code_and_text() {
     use mvcc::Error::{DeadlineExceeded, Other, ResponseTooLarge, TooManyScans};
     for error in [ResponseTooLarge, DeadlineExceeded] {

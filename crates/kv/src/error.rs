@@ -1,8 +1,6 @@
 //! Why a request has no outcome. Each API maps the variants to its own codes in one `match`, and
 //! only shows their messages.
 
-mod encoding;
-
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -11,9 +9,11 @@ use serde::{Deserialize, Serialize};
 /// A peer that has not responded for this long is reported as unresponsive.
 pub const SILENT: Duration = Duration::from_millis(500);
 
+/// The clause by which a message says that its request had no effect.
+pub const NO_EFFECT: &str = "; nothing was changed";
+
 /// Why a client gets no outcome. Peers send variants by position.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
-#[serde(remote = "Self")]
 pub enum RequestError {
     /// The request had no effect and never will.
     #[error("{0}")]
@@ -42,16 +42,14 @@ pub enum RequestError {
     )]
     Superseded,
     /// There is no space for the change. The request had no effect.
-    #[error("{0}; nothing was changed")]
+    #[error("{0}{NO_EFFECT}")]
     Full(String),
     /// The request had no effect, and fails until an operator acts: for example, until a restore
     /// ends or the feature level is raised.
     #[error("{0}")]
-    #[serde(skip)]
     Blocked(String),
     /// The replica or actor stopped while it had the request, which had no effect.
     #[error("{0}")]
-    #[serde(skip)]
     Stopped(String),
 }
 
