@@ -1,7 +1,7 @@
 //! Writes the v2, raw and Redis keys of a batch from a backup, and names them in the audit log.
 //! `run` identifies the restore that the batch belongs to.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
 use backup::Loaded;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -12,7 +12,7 @@ use service::clients::amend_audit;
 
 use crate::frontend::body;
 use crate::http::api::v2::response;
-use crate::http::{ApiResult, ClientState, Protocol};
+use crate::http::{ApiResult, ClientState};
 
 const CONCURRENT_KEYS: usize = 128;
 /// The most attempts at a key that clients keep changing between its read and its write.
@@ -24,11 +24,13 @@ pub async fn write(
     writes: Vec<Write>,
     loaded: &mut Loaded,
 ) -> ApiResult<()> {
-    amend_audit(|entry| entry.plan_writes(writes.iter().map(path)));
-    let errors = state.service.load(run, writes.clone()).await?;
-    audit_results(&writes, || match_errors(&writes, &errors));
-    loaded.written += (writes.len() - errors.len()) as u64;
-    loaded.skipped.extend(errors.iter().filter(|it| !is_conflict(it)).map(describe));
+    for error in attempt(state, run, &writes).await? {
+        match error {
+            None => loaded.written += 1,
+            Some(error) if is_conflict(&error) => {}
+            Some(error) => loaded.skipped.push(describe(&error)),
+        }
+    }
     Ok(())
 }
 
@@ -104,41 +106,12 @@ async fn attempt(
     writes: &[Write],
 ) -> Result<Vec<Option<Error>>, Failure> {
     amend_audit(|entry| entry.plan_writes(writes.iter().map(path)));
-    let errors: Vec<_> = if state.protocol == Protocol::Caspaxos {
-        // Send the writes singly, as CASPaxos does anyway. On CASPaxos, keys can share a modified
-        // index, so `match_errors` could not tell which write an error belongs to.
-        let loads = stream::iter(writes).map(|it| state.service.load(run, vec![it.clone()]));
-        loads.buffered(CONCURRENT_KEYS).map_ok(|mut errors| errors.pop()).try_collect().await?
-    } else {
-        match_errors(writes, &state.service.load(run, writes.to_vec()).await?)
-    };
-    audit_results(writes, || errors.clone());
-    Ok(errors)
-}
-
-/// Matches errors to writes. An error names the key, a parent of it, or the expected index.
-fn match_errors(writes: &[Write], errors: &[Error]) -> Vec<Option<Error>> {
-    let by_cause: HashMap<&str, &Error> = HashMap::from_iter(errors.iter().map(|error| {
-        let expected = error.cause.strip_prefix('[').and_then(|it| it.split(' ').next());
-        (expected.unwrap_or(&error.cause), error)
-    }));
-    let error_of = |write: &Write| {
-        let path = path(write);
-        let of_index = || by_cause.get(&*write.operation.compare()?.index?.to_string());
-        let of_key = by_cause.get(&*path).filter(|it| it.code != ErrorCode::NotADirectory);
-        let mut of_parents =
-            path.match_indices('/').filter_map(|(end, _)| by_cause.get(&path[..end]));
-        let of_parent = of_parents.find(|it| it.code == ErrorCode::NotADirectory);
-        of_key.or(of_parent).or_else(of_index).copied().cloned()
-    };
-    writes.iter().map(error_of).collect()
-}
-
-fn audit_results(writes: &[Write], errors: impl FnOnce() -> Vec<Option<Error>>) {
+    let errors = state.service.load(run, writes.to_vec()).await?;
     amend_audit(|entry| {
-        let done = writes.iter().zip(errors()).filter(|(_, error)| error.is_none());
+        let done = writes.iter().zip(&errors).filter(|(_, error)| error.is_none());
         entry.confirm_writes(done.map(|(write, _)| path(write)));
     });
+    Ok(errors)
 }
 
 fn path(write: &Write) -> String {

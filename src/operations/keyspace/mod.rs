@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 
 use caspaxos::{AcceptorId, Leases, ObserverSettings};
 use futures::future::LocalBoxFuture;
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use health::capacity::Cost;
 use identity::{FeatureLevel, RestoreMark};
 use kv::v2::{
@@ -171,16 +171,17 @@ impl Keyspace for ProposerKeyspace {
         run: RestoreMark,
         writes: Vec<Write>,
         admission: Admission,
-    ) -> Reply<'_, Vec<Error>> {
+    ) -> Reply<'_, Vec<Option<Error>>> {
         Box::pin(async move {
-            let (shards, mut rejected) = (self.shards(), Vec::new());
-            let results =
-                stream::iter(&writes).map(|write| shards.write(write, Some(run), &admission));
+            let (shards, mut rejected) = (self.shards(), vec![None; writes.len()]);
+            let results = stream::iter(&writes).enumerate().map(|(at, write)| {
+                shards.write(write, Some(run), &admission).map(move |result| (at, result))
+            });
             let mut results = results.buffer_unordered(CONCURRENT_LOADS);
-            while let Some(result) = results.next().await {
+            while let Some((at, result)) = results.next().await {
                 match result {
                     Ok(_) => {}
-                    Err(Failure::Rejected(error)) => rejected.push(error),
+                    Err(Failure::Rejected(error)) => rejected[at] = Some(error),
                     Err(Failure::Refused(why)) => {
                         Err(RequestError::Unknown(format!(
                             "some keys may be written; one failed: {why}"

@@ -87,7 +87,7 @@ impl Keyspace for Plain {
         needs_a_higher_level()
     }
 
-    fn load(&self, _: RestoreMark, _: Vec<Write>, _: Admission) -> Reply<'_, Vec<Error>> {
+    fn load(&self, _: RestoreMark, _: Vec<Write>, _: Admission) -> Reply<'_, Vec<Option<Error>>> {
         needs_a_higher_level()
     }
 

@@ -79,7 +79,11 @@ impl Service {
     }
 
     /// Applies a restore's writes, as `Keyspace::load`. The caller has checked the feature level.
-    pub async fn load(&self, run: RestoreMark, writes: Vec<Write>) -> Result<Vec<Error>, Failure> {
+    pub async fn load(
+        &self,
+        run: RestoreMark,
+        writes: Vec<Write>,
+    ) -> Result<Vec<Option<Error>>, Failure> {
         let bytes = writes.iter().map(|it| it.name.len() + it.size_bytes()).sum();
         let admission = self.admitter.admit(bytes).await?;
         Ok(self.keyspace().load(run, writes, admission).await?.value)

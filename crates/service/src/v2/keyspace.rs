@@ -29,7 +29,7 @@ pub trait Keyspace: Send + Sync {
     /// Applies a write, and returns the v2 event that describes the change.
     fn write(&self, write: Write, admission: Admission) -> Reply<'_, Event>;
 
-    /// Applies a restore's writes to distinct keys, and returns the errors of the rejected writes.
+    /// Applies a restore's writes to distinct keys, and returns the error of each, if it has one.
     /// After an unknown outcome, any of them may have been applied. `run` identifies the restore;
     /// writes are applied only while it is still the current restore state of the cluster.
     fn load(
@@ -37,7 +37,7 @@ pub trait Keyspace: Send + Sync {
         run: RestoreMark,
         writes: Vec<Write>,
         admission: Admission,
-    ) -> Reply<'_, Vec<Error>>;
+    ) -> Reply<'_, Vec<Option<Error>>>;
 
     /// Like `load`, for an import or a merge into the v3 keyspace. Returns the written key count.
     fn import(

@@ -175,10 +175,18 @@ impl Keyspace for ReplicaKeyspace {
         run: RestoreMark,
         writes: Vec<Write>,
         admission: Admission,
-    ) -> Reply<'_, Vec<Error>> {
-        self.restore(run, RestoreBatch::Nodes(writes), admission, |output| match output {
-            MachineOutput::Loaded(errors) => Ok(errors),
-            other => Err(RequestError::Unknown(format!("unexpected output: {other:?}"))),
+    ) -> Reply<'_, Vec<Option<Error>>> {
+        let count = writes.len();
+        let reply =
+            self.restore(run, RestoreBatch::Nodes(writes), admission, |output| match output {
+                MachineOutput::Loaded(errors) => Ok(errors),
+                other => Err(RequestError::Unknown(format!("unexpected output: {other:?}"))),
+            });
+        Box::pin(async move {
+            let Indexed { value, index, position, .. } = reply.await?;
+            let errors = align_errors(count, value, index)
+                .ok_or_else(|| RequestError::Unknown("the errors do not fit the writes".into()))?;
+            Ok(Indexed::new(errors, index, position))
         })
     }
 
@@ -252,5 +260,40 @@ impl Keyspace for ReplicaKeyspace {
     fn ttl_counts(&self) -> TtlCounts {
         let state = self.state();
         TtlCounts { tracked: state.ttl_count(), expired: state.expired_count() }
+    }
+}
+
+/// Returns the error of each of `count` writes, given the errors of the rejected ones in order.
+/// Every other write has raised the index by one, up to `last_index`. So an error's index says how
+/// many writes had succeeded before it.
+fn align_errors(count: usize, errors: Vec<Error>, last_index: u64) -> Option<Vec<Option<Error>>> {
+    let mut index = last_index.checked_sub(count.checked_sub(errors.len())? as u64)?;
+    let mut errors = errors.into_iter().peekable();
+    let aligned = Vec::from_iter((0..count).map(|_| {
+        let error = errors.next_if(|it| it.index == index);
+        index += u64::from(error.is_none());
+        error
+    }));
+    errors.next().is_none().then_some(aligned)
+}
+
+#[cfg(test)]
+mod tests {
+    use kv::v2::ErrorCode;
+
+    use super::*;
+
+    #[test]
+    fn an_error_belongs_to_the_write_at_its_index_whatever_its_cause() {
+        let error = |index| Error::new(ErrorCode::KeyNotFound, "/parent", index);
+        let rejected = |count, indices: &[u64], last| {
+            let aligned = align_errors(count, indices.iter().copied().map(error).collect(), last)?;
+            Some(String::from_iter(aligned.iter().map(|it| if it.is_some() { 'x' } else { '.' })))
+        };
+        assert_eq!(rejected(3, &[], 10).unwrap(), "...");
+        assert_eq!(rejected(2, &[10, 10], 10).unwrap(), "xx");
+        assert_eq!(rejected(7, &[7, 9, 9, 10], 10).unwrap(), "x..xx.x");
+        assert_eq!(rejected(3, &[7], 10), None);
+        assert_eq!(rejected(1, &[10, 10], 10), None);
     }
 }
