@@ -12,8 +12,6 @@ use storage::OpenError;
 
 /// The exit code for a disk that has failed (`EX_IOERR` of sysexits).
 pub(super) const DISK_STATUS: i32 = 74;
-/// The highest error number that Linux can return.
-const MAX_ERRNO: i32 = 4095;
 
 /// Why a node failed to start. The message says what to change.
 #[derive(Debug, thiserror::Error)]
@@ -77,6 +75,8 @@ pub enum StartError {
         id: ReplicaId,
         /// The error from reading the replica's store.
         error: StoreError,
+        /// Whether the cause is an I/O error.
+        is_io: bool,
     },
     /// A replica can neither join nor bootstrap a cluster.
     #[error("the replica cannot join or bootstrap a cluster: {0}")]
@@ -98,10 +98,13 @@ impl StartError {
     /// Describes a corrupt store. Omits the remedy, which depends on the server binary.
     pub fn damage(&self) -> Option<String> {
         match self {
-            StartError::Store { error: OpenError::Failed { directory, why }, .. }
-            | StartError::ReplicaStore { error: OpenError::Failed { directory, why }, .. } => {
-                Some(format!("{directory}: {why}"))
-            }
+            StartError::Store { error, .. } | StartError::ReplicaStore { error, .. } => match error
+            {
+                OpenError::Failed { directory, why } | OpenError::Io { directory, why } => {
+                    Some(format!("{directory}: {why}"))
+                }
+                _ => None,
+            },
             StartError::ReplicaData { error, .. } => Some(error.to_string()),
             _ => None,
         }
@@ -110,11 +113,12 @@ impl StartError {
     /// Returns exit code 74 if the store failed because of an I/O error. For corrupt data it
     /// returns `None`, because the manual lists that under the exit codes 1 and 2.
     pub(crate) fn disk_status(&self) -> Option<i32> {
-        // `OpenError` and `StoreError` carry only text. So an I/O error is detected
-        // by searching that text for the message of each error number.
-        let damage = self.damage()?;
-        let mut known = (1..=MAX_ERRNO).map(io::Error::from_raw_os_error);
-        known.any(|error| damage.contains(&error.to_string())).then_some(DISK_STATUS)
+        match self {
+            StartError::Store { error: OpenError::Io { .. }, .. }
+            | StartError::ReplicaStore { error: OpenError::Io { .. }, .. }
+            | StartError::ReplicaData { is_io: true, .. } => Some(DISK_STATUS),
+            _ => None,
+        }
     }
 
     /// The error message without the remedy, for a member that will repair itself.
@@ -144,5 +148,18 @@ fn remedy(address: &SocketAddr, error: &io::Error) -> &'static str {
             "the user who runs the node may not use it: choose a port from 1024"
         }
         _ => "choose another address",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_exit_code_follows_the_cause_and_not_the_message() {
+        let status = |error| StartError::ReplicaStore { id: 1, error }.disk_status();
+        assert_eq!(status(OpenError::Io { directory: "d".into(), why: "new".into() }), Some(74));
+        let why = io::Error::from_raw_os_error(5).to_string();
+        assert_eq!(status(OpenError::Failed { directory: "d".into(), why }), None);
     }
 }

@@ -184,8 +184,12 @@ fn open_store(
     let identity = ReplicaIdentity { cluster: context.config.deployment.cluster.clone(), id };
     let opened = disk.get().map_err(unopened)?;
     claim(&opened, disk.directory(), identity.into()).map_err(unopened)?;
-    let store = Store::open(opened, Nonce(rand::random()));
-    let store = store.map_err(|error| StartError::ReplicaData { id, error })?;
+    let store = Store::open(opened.clone(), Nonce(rand::random()));
+    let store = store.map_err(|error| StartError::ReplicaData {
+        id,
+        error,
+        is_io: opened.has_io_failure(),
+    })?;
     store.state().set_memory_budget(super::monitors::memory::catch_up_bytes(context));
     // A new cluster's store holds only its members, in term 0. A converted one also has keys.
     let has_entries = lock(store.log()).last.is_some_and(|id| **id.committed_leader_id() > 0);

@@ -129,7 +129,7 @@ fn verify(deployment: &Deployment, directory: &Path) -> Result<(), Box<dyn Error
         false => Ok(Vec::new()),
     };
     // Replace the error's usual advice, because replacing the member needs a quorum.
-    if let Err(OpenError::Failed { why, .. }) = &held {
+    if let Err(OpenError::Failed { why, .. } | OpenError::Io { why, .. }) = &held {
         return Err(format!("{why}; recover from another node or restore a backup").into());
     }
     let held = held?;
@@ -148,7 +148,7 @@ pub fn lock_own_store(deployment: &Deployment) -> Result<Option<StoppedStore>, B
     }
     let store = StoppedStore::open(&directory)?;
     let held = match owners(&store) {
-        Err(OpenError::Failed { .. }) => Vec::new(),
+        Err(OpenError::Failed { .. } | OpenError::Io { .. }) => Vec::new(),
         held => held?,
     };
     match held.iter().find(|owner| !roles(deployment).contains(owner)) {

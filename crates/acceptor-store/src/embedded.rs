@@ -63,7 +63,7 @@ impl EmbeddedStore {
         if !is_planted!(AcceptorTrustsDirectory) {
             claimed?;
         }
-        let failed = |why| OpenError::Failed { directory: directory.display().to_string(), why };
+        let failed = |why| disk.open_error(directory, why);
         let stored = disk.get(Space::Acceptor, MEMBERSHIP.as_bytes());
         let mut membership = match stored.map_err(|error| failed(error.to_string()))? {
             Some(stored) => decode(&stored)
@@ -74,7 +74,7 @@ impl EmbeddedStore {
         membership.open(drawn);
         let mut registers = DiskRegisters {
             known: Cache::new(disk.shared_account().cache_bytes(KNOWN_BYTES)),
-            disk,
+            disk: disk.clone(),
             directory: directory.into(),
             writes: Writes::default(),
             is_durable: true,

@@ -51,13 +51,16 @@ pub enum OpenError {
         /// Advice for the operator.
         remedy: &'static str,
     },
-    /// The store cannot be read or written, or is corrupt.
-    #[error(
-        "{directory}: {why}; if its data is damaged, replace the acceptor (gryadkactl acceptors \
-         replace) or the replica (raftkvd --rebuild; or curl -X DELETE http://ANOTHER-MEMBER/ID, \
-         then add a member with an id that was never used); do not restore an old copy of the \
-         directory, which could lose writes"
-    )]
+    /// The operating system has reported an error in reading or writing the store.
+    #[error("{directory}: {why}; {REPLACE}")]
+    Io {
+        /// The data directory.
+        directory: String,
+        /// What failed, and how.
+        why: String,
+    },
+    /// The store is corrupt.
+    #[error("{directory}: {why}; {REPLACE}")]
     Failed {
         /// The data directory.
         directory: String,
@@ -65,6 +68,11 @@ pub enum OpenError {
         why: String,
     },
 }
+
+const REPLACE: &str = "if its data is damaged, replace the acceptor (gryadkactl acceptors replace) \
+    or the replica (raftkvd --rebuild; or curl -X DELETE http://ANOTHER-MEMBER/ID, then add a \
+    member with an id that was never used); do not restore an old copy of the directory, which \
+    could lose writes";
 
 /// The newest store format that this release reads. It is separate from each record's version byte.
 /// A store keeps an older format until the feature level of its cluster is raised.
@@ -75,10 +83,20 @@ pub fn failed(directory: &Path, what: &str, error: &io::Error) -> OpenError {
     match remedy(error) {
         Some(_) => unusable(directory, what, error),
         None => {
-            let why = format!("{what} failed: {error}");
-            OpenError::Failed { directory: directory.display().to_string(), why }
+            broken_store(directory, format!("{what} failed: {error}"), is_from_system(error.kind()))
         }
     }
+}
+
+/// The error for a store whose disk has failed, or else that is corrupt.
+pub(super) fn broken_store(directory: &Path, why: String, is_io: bool) -> OpenError {
+    let directory = directory.display().to_string();
+    if is_io { OpenError::Io { directory, why } } else { OpenError::Failed { directory, why } }
+}
+
+/// Whether the operating system reports errors of this kind. The others describe a file's content.
+pub(super) fn is_from_system(kind: ErrorKind) -> bool {
+    !matches!(kind, ErrorKind::UnexpectedEof | ErrorKind::InvalidData | ErrorKind::Other)
 }
 
 /// How [`OpenError::Format`] names the formats of the previous storage engine, fjall.
@@ -126,6 +144,15 @@ fn remedy(error: &io::Error) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failing_disk_differs_from_a_short_file() {
+        let is_io =
+            |error| matches!(failed(Path::new("d"), "a read", &error), OpenError::Io { .. });
+        assert!(is_io(io::Error::from_raw_os_error(5)));
+        assert!(!is_io(ErrorKind::UnexpectedEof.into()));
+        assert!(!is_io(io::Error::other(io::Error::from_raw_os_error(5).to_string())));
+    }
 
     #[test]
     fn only_what_may_be_damage_is_told_to_be_replaced() {

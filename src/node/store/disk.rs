@@ -72,7 +72,7 @@ impl NodeDisk {
         match (&self.disk, error) {
             (Some(opened), _) => opened.log().is_damaged(),
             (None, StartError::ReplicaStore { error, .. } | StartError::Store { error, .. }) => {
-                matches!(error, OpenError::Failed { .. })
+                matches!(error, OpenError::Failed { .. } | OpenError::Io { .. })
             }
             (None, _) => false,
         }

@@ -32,7 +32,9 @@ use writes::{STATES, Space, Writes};
 
 use super::error::StoreError;
 use super::files::{create_directory, lock_file};
-use super::open_error::{OpenError, PRE_LOG_FORMAT, failed, unusable};
+use super::open_error::{
+    OpenError, PRE_LOG_FORMAT, broken_store, failed, is_from_system, unusable,
+};
 use super::shared_account::SharedAccount;
 use crate::engine::{Change, Corruption, Error, Log, RealDirectory, SimulatedDirectory, View};
 pub use crate::engine::{Durability, Pair, Usage, Work};
@@ -94,6 +96,16 @@ impl Disk {
     /// whether or not anything is written. Only the first handler is kept.
     pub fn on_failure(&self, handler: impl Fn(StoreError) + Send + Sync + 'static) {
         self.0.on_failure(move |error| handler(broken(error)));
+    }
+
+    /// Whether the disk has failed after an I/O error, as opposed to corruption.
+    pub fn has_io_failure(&self) -> bool {
+        self.0.io_failure().is_some_and(is_from_system)
+    }
+
+    /// The error for this store in `directory`, if it has opened but its user cannot start on it.
+    pub fn open_error(&self, directory: &Path, why: impl ToString) -> OpenError {
+        broken_store(directory, why.to_string(), self.has_io_failure())
     }
 
     /// Opens the store in a simulated directory, whose files lose unsynced data in a power cut.

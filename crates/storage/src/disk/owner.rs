@@ -48,8 +48,8 @@ impl From<ReplicaIdentity> for Owner {
 /// Checks that the disk's data for this role belongs to `wanted`, or records `wanted` as the owner
 /// if there is none yet. `directory` is only used in messages.
 pub fn claim(disk: &Disk, directory: &Path, wanted: Owner) -> Result<(), OpenError> {
+    let failed = |why: String| disk.open_error(directory, why);
     let directory = || directory.display().to_string();
-    let failed = |why: String| OpenError::Failed { directory: directory(), why };
     let view = disk.view();
     let fact = |name: &str| {
         let stored = view.get(Space::Owner, name.as_bytes());

@@ -73,6 +73,6 @@ fn missing(directory: &Path) -> ! {
 }
 
 fn unreadable(error: &OpenError) -> ! {
-    let is_damaged = matches!(error, OpenError::Failed { .. });
+    let is_damaged = matches!(error, OpenError::Failed { .. } | OpenError::Io { .. });
     fail(if is_damaged { 1 } else { EXIT_BAD_CONFIG }, error)
 }

@@ -381,6 +381,12 @@ impl Log {
         self.shared.is_in_place()
     }
 
+    /// The kind of the I/O error after which the log has failed, if it has.
+    pub fn io_failure(&self) -> Option<std::io::ErrorKind> {
+        let Err(Error::Failed { kind, .. }) = self.shared.check() else { return None };
+        Some(kind)
+    }
+
     /// Whether the log has failed because a read found corruption.
     pub fn is_damaged(&self) -> bool {
         matches!(self.shared.check(), Err(Error::Damaged(_)))
